@@ -17,9 +17,14 @@ pub(crate) const APPEND_QUEUE_MAX_BYTES: usize = 32 * 1_024 * 1_024;
 /// Most bytes of applied rows that are not synced yet, over all groups. Beyond that, groups wait before they apply more. The rows are held
 /// in memory, in the overlay.
 pub(crate) const OVERLAY_MAX_BYTES: usize = 16 * 1_024 * 1_024;
-/// How long applied rows may wait for a round, ms. Their entries are in the log already, so no caller waits for them: they go with the next
+/// How long applied rows may wait for a round, ms. Their entries are in the log already, so no caller waits for them: they go with an
 /// append, or in a round of their own after this time.
 pub(crate) const LAZY_MAX_MS: u64 = 100;
+/// How long applied rows gather before they go with an append, ms. A row that changes again meanwhile is written once, and so is the header of
+/// each state. The other half of [`LAZY_MAX_MS`] is left for an append to come.
+pub(crate) const LAZY_GATHER_MS: u64 = LAZY_MAX_MS / 2;
+/// Applied rows that go with the next append in any case, bytes. More would make its callers wait for over a millisecond.
+pub(crate) const LAZY_GATHER_BYTES: usize = 64 * 1_024;
 /// Applied rows that start a round at once, bytes: half of what may wait, so that applying does not stop.
 pub(crate) const LAZY_MAX_BYTES: usize = OVERLAY_MAX_BYTES / 2;
 /// Length of the journal's records after which its other file takes the next ones, and a checkpoint puts these into the database, bytes: some
@@ -66,6 +71,10 @@ pub(crate) const ENTRY_MAX_BYTES: usize = 1_024 * 1_024;
 /// Contacts and blocks after which one search for times ahead of the present stops. The lists of its last user are read to the end. Nothing
 /// is applied during a search, so it may take only a few milliseconds.
 pub(crate) const LISTED_PER_LOOK: usize = 4_096;
+/// Contacts that one read may put into the cache although it does not need them. Nothing is applied meanwhile: less than a millisecond.
+pub(crate) const CONTACTS_READ_AHEAD_MAX: usize = 400;
+/// Memory of an entry in the cache of users, without its id and what its value points to, bytes.
+pub(crate) const CACHE_ENTRY_BYTES: usize = 128;
 /// How long a proposer waits for its outcome, ms: longer than a failover, shorter than a client waits.
 pub(crate) const PROPOSE_DEADLINE_MS: u64 = 5_000;
 

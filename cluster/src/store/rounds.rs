@@ -102,9 +102,7 @@ impl Rounds {
         }
         // Bulk work comes before state work: a purge may only rely on state that earlier rounds made durable.
         self.bulk(&mut round, taken.bulk)?;
-        for work in taken.state {
-            self.state(&mut round, work);
-        }
+        self.states(&mut round, taken.state);
         for partition in std::mem::take(&mut round.touched) {
             let sealed = self.position.logs.entry(partition).or_default().sealed();
             self.describe(&mut round.batch, key::log_ledger(partition), sealed);
@@ -283,14 +281,22 @@ impl Rounds {
         }
     }
 
-    fn state(&mut self, round: &mut WriterRound, work: StateWork) {
-        work.rows.into_iter().for_each(|row| round.batch.share(row));
-        self.describe(&mut round.batch, key::state_header(work.partition), work.header);
-        if let Some(applied) = work.applied {
-            self.position.applied.insert(work.partition, applied);
+    /// Adds applied rows. A round takes effect as a whole, so it needs only the last value of each row and header.
+    fn states(&mut self, round: &mut WriterRound, steps: Vec<StateWork>) {
+        let (mut rows, mut headers) = (BTreeMap::new(), BTreeMap::new());
+        for work in steps {
+            rows.extend(work.rows);
+            headers.insert(work.partition, work.header);
+            if let Some(applied) = work.applied {
+                self.position.applied.insert(work.partition, applied);
+            }
+            round.room.extend(work.room);
+            round.done.push(work.done);
         }
-        round.room.extend(work.room);
-        round.done.push(work.done);
+        rows.into_iter().for_each(|row| round.batch.share(row));
+        for (partition, header) in headers {
+            self.describe(&mut round.batch, key::state_header(partition), header);
+        }
     }
 
     fn bulk(&mut self, round: &mut WriterRound, work: Option<BulkWork>) -> io::Result<()> {

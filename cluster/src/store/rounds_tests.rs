@@ -33,3 +33,27 @@ fn entries_that_are_given_up_in_the_round_that_appends_them_go_with_the_next() {
     assert_eq!(left, [9, 10]);
     disk.close();
 }
+
+#[test]
+fn a_round_writes_only_the_last_value_of_a_row_and_of_a_header() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = Arc::new(SledDisk::open(&dir.path().join("store"), 1 << 20).unwrap());
+    let marker = Marker::here(Watermark::create(&dir.path().join("watermark")).unwrap());
+    let step = |n: u8| StateWork {
+        partition: P,
+        rows: vec![(b"row".into(), Some(vec![n].into()))],
+        header: vec![n],
+        applied: Some(id(n.into())),
+        bytes: 4,
+        room: None,
+        done: Box::new(|| {}),
+    };
+    let taken = RoundWork { state: (1..=3).map(step).collect(), ..RoundWork::default() };
+    let round = Rounds::new(disk, marker, Position::default()).gather(taken).unwrap();
+    assert_eq!(round.done.len(), 3, "each step is answered");
+    let rows = round.batch.into_rows();
+    for key in [b"row".to_vec(), key::state_header(P)] {
+        let values: Vec<_> = rows.iter().filter(|row| row.0 == key).map(|row| row.1.as_deref()).collect();
+        assert_eq!(values, [Some(&[3][..])]);
+    }
+}

@@ -1,10 +1,12 @@
 //! The work for the writer, and the queue in which it waits.
 //!
 //! Work on one group's log keeps its order, but votes may overtake the work of other groups. Each round takes a limited
-//! amount. Applied rows wait for a round that appends entries anyway, but at most [`LAZY_MAX_MS`].
+//! amount. Applied rows gather, and go with a round that is written anyway. They wait at most [`LAZY_MAX_MS`].
 
 use crate::{
-    limits::{LAZY_MAX_BYTES, LAZY_MAX_MS, ROUND_APPEND_MAX_BYTES, ROUND_STATE_MAX_BYTES},
+    limits::{
+        LAZY_GATHER_BYTES, LAZY_GATHER_MS, LAZY_MAX_BYTES, LAZY_MAX_MS, ROUND_APPEND_MAX_BYTES, ROUND_STATE_MAX_BYTES,
+    },
     raft::wire::{StoredLogId, StoredVote},
     store::disk::ChangedRow,
 };
@@ -170,9 +172,14 @@ impl WorkQueue {
     fn put(&self, put: impl FnOnce(&mut WaitingWork)) {
         let mut waiting = self.waiting.lock();
         if !waiting.dead {
+            let had_state = waiting.state_since.is_some();
             put(&mut waiting);
-            self.wake.notify_one();
-            self.wake_task.notify_one();
+            // Further applied rows do not change when the next round is due. A wake-up for each would cost a context switch.
+            if waiting.is_urgent() || !had_state {
+                drop(waiting);
+                self.wake.notify_one();
+                self.wake_task.notify_one();
+            }
         }
     }
 
@@ -213,7 +220,7 @@ impl WorkQueue {
         self.put(|w| w.bulk.push_back(work));
     }
 
-    /// Records the last committed entry. It is written with the next round, but starts no round.
+    /// Records the last committed entry. It is written with the next applied rows, and starts no round.
     pub(crate) fn committed(&self, partition: PartitionId, committed: StoredLogId) {
         self.waiting.lock().committed.insert(partition, committed);
     }
@@ -285,16 +292,30 @@ enum Patience {
 }
 
 impl WaitingWork {
-    /// How long the next round can wait; `None` when it is due.
-    fn patience(&self, at_once: bool) -> Option<Patience> {
-        let lazy = self.state_since.map(|since| Duration::from_millis(LAZY_MAX_MS).saturating_sub(since.elapsed()));
-        let now = at_once
-            || self.closing
+    /// Whether some work must not wait.
+    fn is_urgent(&self) -> bool {
+        self.closing
             || self.state_wanted
             || !self.log.is_empty()
             || !self.bulk.is_empty()
             || self.state_bytes >= LAZY_MAX_BYTES
-            || lazy.is_some_and(|left| left.is_zero());
+    }
+
+    /// Whether the next round leaves the applied rows for a later one. Only a round of appends does.
+    fn is_gathering(&self) -> bool {
+        let is_young = |since: Instant| since.elapsed() < Duration::from_millis(LAZY_GATHER_MS);
+        let only_appends = !self.log.is_empty() && self.log.iter().all(|work| matches!(work, LogWork::Append { .. }));
+        only_appends
+            && !self.closing
+            && !self.state_wanted
+            && self.state_bytes < LAZY_GATHER_BYTES
+            && self.state_since.is_some_and(is_young)
+    }
+
+    /// How long the next round can wait; `None` when it is due.
+    fn patience(&self, at_once: bool) -> Option<Patience> {
+        let lazy = self.state_since.map(|since| Duration::from_millis(LAZY_MAX_MS).saturating_sub(since.elapsed()));
+        let now = at_once || self.is_urgent() || lazy.is_some_and(|left| left.is_zero());
         (!now).then(|| lazy.map_or(Patience::Endless, Patience::Left))
     }
 
@@ -304,22 +325,28 @@ impl WaitingWork {
     }
 
     fn round(&mut self) -> RoundWork {
-        let mut taken = RoundWork { committed: std::mem::take(&mut self.committed), ..RoundWork::default() };
+        let mut taken = RoundWork { bulk: self.bulk.pop_front(), ..RoundWork::default() };
+        if !self.is_gathering() {
+            taken.committed = std::mem::take(&mut self.committed);
+            self.take_state(&mut taken.state);
+        }
         self.take_log(&mut taken.log);
+        taken
+    }
+
+    fn take_state(&mut self, taken: &mut Vec<StateWork>) {
         let mut bytes = 0;
         while bytes < ROUND_STATE_MAX_BYTES
             && let Some(work) = self.state.pop_front()
         {
             bytes += work.bytes;
             self.state_bytes -= work.bytes;
-            taken.state.push(work);
+            taken.push(work);
         }
         if self.state.is_empty() {
             self.state_since = None;
             self.state_wanted = false;
         }
-        taken.bulk = self.bulk.pop_front();
-        taken
     }
 
     fn take_log(&mut self, taken: &mut Vec<LogWork>) {

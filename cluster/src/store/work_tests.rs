@@ -87,3 +87,31 @@ fn a_closed_queue_gives_out_what_waits_and_then_ends() {
     assert!(queue.take(false, std::time::Instant::now()).is_some());
     assert!(queue.take(false, std::time::Instant::now()).is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn applied_rows_gather_until_they_are_old_or_many_or_wanted() {
+    let queue = WorkQueue::default();
+    let taken_after = async |bytes| {
+        queue.state(state(1, bytes));
+        queue.log(append(1, 1, 10));
+        queue.next(false).await.unwrap().state.len()
+    };
+    assert_eq!(taken_after(10).await, 0);
+    tokio::time::advance(Duration::from_millis(LAZY_GATHER_MS)).await;
+    assert_eq!(taken_after(10).await, 2, "old");
+    assert_eq!(taken_after(LAZY_GATHER_BYTES).await, 1, "many");
+    assert_eq!(taken_after(10).await, 0);
+    queue.want_state();
+    assert_eq!(taken_after(10).await, 2, "wanted");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waiting_writer_takes_applied_rows_although_no_append_comes() {
+    let queue = std::sync::Arc::new(WorkQueue::default());
+    let own = queue.clone();
+    let writer = tokio::spawn(async move { own.next(false).await.unwrap().state.len() });
+    tokio::task::yield_now().await;
+    queue.state(state(1, 10));
+    queue.state(state(2, 10));
+    assert_eq!(tokio::time::timeout(Duration::from_secs(1), writer).await.unwrap().unwrap(), 2);
+}
