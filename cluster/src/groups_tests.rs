@@ -155,6 +155,7 @@ impl GroupNode {
             observer: Arc::new(NoObserver),
             config: hosting::config(&options).unwrap(),
             policy: options.policy,
+            cache_bytes: 1 << 20,
             writes_in_flight: 64,
             present: Arc::default(),
             health: healthy.subscribe(),

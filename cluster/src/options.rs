@@ -34,7 +34,7 @@ pub struct Options {
     pub policy: Policy,
     /// Writes in flight in each partition; more are refused as busy.
     pub writes_in_flight: usize,
-    /// The size of the database's cache, bytes.
+    /// The size of the database's cache, bytes. The partitions' caches of users share as much again.
     pub cache_bytes: u64,
     /// Addresses of members to join through. If there are none, a node without data founds a cluster. A node with data neither
     /// joins nor founds.

@@ -147,7 +147,7 @@ fn disk_failed(data_dir: &Path) -> StartError {
 fn look(data_dir: &Path, opened: &OpenedDir) -> Result<Remains, StartError> {
     let identity = opened.identity.as_ref().ok_or_else(|| damaged(data_dir, "the node's identity is missing"))?;
     let header = opened.states.get(&PLACEMENT).cloned().unwrap_or_default();
-    let state = StateCell::new(PLACEMENT, Arc::clone(&opened.disk), header);
+    let state = StateCell::new(PLACEMENT, Arc::clone(&opened.disk), header, 0);
     let known: Placement = state.with_rows(placement).map_err(|error| damaged(data_dir, &error.to_string()))?;
     if !known.members.contains_key(&identity.node) {
         return Err(damaged(
@@ -246,6 +246,7 @@ async fn settle(data_dir: &Path, opened: OpenedDir, remains: &Remains) -> Result
         observer: Arc::new(NoObserver),
         config: hosting::config(&options)?,
         policy: options.policy,
+        cache_bytes: 0,
         writes_in_flight: options.writes_in_flight,
         present: Arc::default(),
         health,

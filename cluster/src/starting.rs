@@ -111,17 +111,14 @@ pub(crate) async fn start(
         observer,
         config,
         policy: options.policy,
+        cache_bytes: options.cache_bytes / u64::from(identity.partitions.max(1)),
         writes_in_flight: options.writes_in_flight,
         present: Arc::clone(&present),
         health: healthy.clone(),
     };
     let hosting = Hosting::new(context, identity.partitions, found);
     links.side.answer_from(&hosting);
-    hosting.open_held().await?;
-    match identity.founder {
-        true => hosting.found_all().await?,
-        false => hosting.open(PLACEMENT).await?,
-    }
+    open_groups(&hosting, identity.founder).await?;
     let watched = (Arc::clone(&writer), failed_read);
     let tasks = look_after(watched, &hosting, health_says, &on_fatal, &options, surroundings.snapshot_entries);
     let control = Control::start(Foundation {
@@ -149,6 +146,16 @@ pub(crate) async fn start(
     let identity = NodeIdentity { cluster_id, node, generation };
     let (link, peer_addr) = (links.link, links.addr);
     Ok(Started { identity, hosting, control, link, peer_addr, writer, disk, healthy, tasks, lock })
+}
+
+/// Opens the replicas on disk, and those that a new node begins with.
+async fn open_groups(hosting: &Arc<Hosting>, is_founder: bool) -> Result<(), StartError> {
+    hosting.open_held().await?;
+    match is_founder {
+        true => hosting.found_all().await?,
+        false => hosting.open(PLACEMENT).await?,
+    }
+    Ok(())
 }
 
 /// Makes sure that this node belongs to a cluster: the one that it knows, or one that it joins or founds.

@@ -56,7 +56,7 @@ impl StoreBuilder<TypeConfig, LogStore, Machine, Guard> for Stores {
         let writer = Writer::start(Arc::clone(&disk), watermark, Position::default(), on_fatal).unwrap();
         let partition = PartitionId(3);
         let log = LogCell::new(partition, Arc::clone(&disk), &LogLedger::default(), Extent::default());
-        let state = StateCell::new(partition, Arc::clone(&disk), StateHeader::default());
+        let state = StateCell::new(partition, Arc::clone(&disk), StateHeader::default(), 0);
         let (guard, _) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&writer), guard.clone());
         let audience = ApplyReceiver::Observer(Arc::new(NoObserver));

@@ -77,7 +77,8 @@ impl TestReplica {
             &ledger,
             log_extents.get(&PARTITION).copied().unwrap_or_default(),
         );
-        let state = StateCell::new(PARTITION, Arc::clone(&disk), states.get(&PARTITION).cloned().unwrap_or_default());
+        let state =
+            StateCell::new(PARTITION, Arc::clone(&disk), states.get(&PARTITION).cloned().unwrap_or_default(), 1 << 20);
         let (guard, _) = track_writers();
         let audience = ApplyReceiver::Observer(Arc::new(NoObserver));
         let machine =

@@ -45,7 +45,7 @@ async fn leap_one(writer: &Writer, disk: &Arc<dyn Disk>, id: PartitionId, header
     let (done, purged) = promise();
     writer.queue().log(LogWork::Probation(id, false, done));
     purged.await.map_err(failed)?;
-    let state = StateCell::new(id, Arc::clone(disk), header);
+    let state = StateCell::new(id, Arc::clone(disk), header, 0);
     let mut last = None;
     loop {
         let lifted = state.step(applied, None, |state| republish(state, last.as_ref(), RECOVER_STEP_USERS));

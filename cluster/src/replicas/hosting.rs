@@ -47,6 +47,8 @@ pub(crate) struct ReplicaContext {
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) config: Arc<Config>,
     pub(crate) policy: Policy,
+    /// The size of each replica's cache of users.
+    pub(crate) cache_bytes: u64,
     pub(crate) writes_in_flight: usize,
     pub(crate) present: Arc<ClusterTime>,
     pub(crate) health: watch::Receiver<bool>,

@@ -110,7 +110,7 @@ impl Replica {
         // run out, this replica must not vote for another leader.
         let lease = Duration::from_millis(context.config.election_timeout_max);
         let mut bound_until = log.vote.map(|_| Instant::now() + lease);
-        let state = StateCell::new(id, Arc::clone(&context.disk), state);
+        let state = StateCell::new(id, Arc::clone(&context.disk), state, context.cache_bytes);
         let log = LogCell::new(id, Arc::clone(&context.disk), &log, log_extent);
         let (guard, writers) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&context.writer), guard.clone());

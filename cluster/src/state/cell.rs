@@ -120,10 +120,10 @@ pub(crate) struct StateCell {
 }
 
 impl StateCell {
-    /// The state of `partition` on `disk`, as `header` describes it.
+    /// The state of `partition` on `disk`, as `header` describes it. It caches users in at most `cache_bytes`.
     #[must_use]
-    pub(crate) fn new(partition: PartitionId, disk: Arc<dyn Disk>, header: StateHeader) -> Arc<Self> {
-        let rows = Rows::new(partition, disk, header.epoch, header.digest);
+    pub(crate) fn new(partition: PartitionId, disk: Arc<dyn Disk>, header: StateHeader, cache_bytes: u64) -> Arc<Self> {
+        let rows = Rows::new(partition, disk, header.epoch, header.digest, cache_bytes);
         // Starts at 0: a home is up to date only once this process has applied an entry of its term.
         let term = watch::Sender::new(0);
         let StateHeader { applied, members, ledger, .. } = header;

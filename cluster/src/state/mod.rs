@@ -1,12 +1,15 @@
 //! The state of a partition: its rows on disk, the changes that are not on disk yet, and how entries are applied.
 
 pub(crate) mod apply_placement;
+mod cache;
 pub(crate) mod cell;
 mod merge;
+mod packed_ids;
 pub(crate) mod pieces;
 pub(crate) mod read_error;
 pub(crate) mod republish;
 pub(crate) mod rows;
 pub(crate) mod step;
 pub(crate) mod stream;
+mod user_rows;
 pub(crate) mod view;

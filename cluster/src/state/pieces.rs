@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The stored pieces of a long value. Code that replaces the value can pass them on instead of reading them again.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Pieces(pub(super) Vec<Bytes>);
 
 /// The key of a piece of the value under `key`.

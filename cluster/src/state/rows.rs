@@ -5,6 +5,7 @@
 //! ones are cut into pieces.
 
 use super::{
+    cache::UserCache,
     merge::Merged,
     pieces::{Pieces, piece_key, pieces_of},
     read_error::ReadError,
@@ -51,12 +52,19 @@ pub(crate) struct Rows {
     streams: Vec<Weak<OldRows>>,
     /// The keys that the present step has changed, each once.
     touched: Vec<Arc<[u8]>>,
+    pub(super) cache: UserCache,
 }
 
 impl Rows {
-    /// The rows of `partition` in `epoch` on `disk`, with their `digest`.
+    /// The rows of `partition` in `epoch` on `disk`, with their `digest`. Their cache takes at most `cache_bytes`.
     #[must_use]
-    pub(crate) fn new(partition: PartitionId, disk: Arc<dyn Disk>, epoch: u32, digest: Digest) -> Self {
+    pub(crate) fn new(
+        partition: PartitionId,
+        disk: Arc<dyn Disk>,
+        epoch: u32,
+        digest: Digest,
+        cache_bytes: u64,
+    ) -> Self {
         Self {
             partition,
             disk,
@@ -66,6 +74,7 @@ impl Rows {
             steps: VecDeque::new(),
             streams: Vec::new(),
             touched: Vec::new(),
+            cache: UserCache::new(cache_bytes),
         }
     }
 
@@ -187,7 +196,7 @@ impl Rows {
     /// Sets a row that does not exist yet. This saves reading the old one.
     pub(crate) fn set_new<T: bincode::Encode>(&mut self, key: &[u8], value: &T) {
         let sealed = envelope::seal(ContentKind::StateRow, &codec::encode(value));
-        self.replace(key, None, Some(&sealed));
+        self.replace(key, None, Some(sealed.into()));
     }
 
     /// Sets or removes the long value at `key`.
@@ -201,13 +210,14 @@ impl Rows {
     }
 
     /// Like [`set_long`](Self::set_long), without reading the old value. `old` has its pieces; they must have been
-    /// loaded in this step and not changed since.
-    pub(crate) fn store_long<T: bincode::Encode>(&mut self, key: &[u8], old: &Pieces, value: Option<&T>) {
+    /// loaded in this step and not changed since. Returns the new pieces.
+    pub(crate) fn store_long<T: bincode::Encode>(&mut self, key: &[u8], old: &Pieces, value: Option<&T>) -> Pieces {
         let sealed = value.map(|v| envelope::seal(ContentKind::StateRow, &codec::encode(v))).unwrap_or_default();
-        let new: Vec<&[u8]> = sealed.chunks(VALUE_MAX_BYTES).collect();
+        let new: Vec<Bytes> = sealed.chunks(VALUE_MAX_BYTES).map(Bytes::from).collect();
         for (piece, index) in (0..=u8::MAX).zip(0..new.len().max(old.0.len())) {
-            self.replace(&piece_key(key, piece), old.0.get(index).map(|piece| &**piece), new.get(index).copied());
+            self.replace(&piece_key(key, piece), old.0.get(index).map(|piece| &**piece), new.get(index).cloned());
         }
+        Pieces(new)
     }
 
     /// Removes all rows whose key starts with `prefix`.
@@ -226,19 +236,20 @@ impl Rows {
     /// Changes one stored row.
     fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> io::Result<()> {
         let old = self.raw(key)?;
-        self.replace(key, old.as_deref(), value);
+        self.replace(key, old.as_deref(), value.map(Bytes::from));
         Ok(())
     }
 
-    /// Changes one stored row from `old` to `value`, and updates digest, overlay and streams.
-    fn replace(&mut self, key: &[u8], old: Option<&[u8]>, value: Option<&[u8]>) {
-        if old == value {
+    /// Changes one stored row from `old` to `value`, and updates digest, cache, overlay and streams.
+    fn replace(&mut self, key: &[u8], old: Option<&[u8]>, value: Option<Bytes>) {
+        if old == value.as_deref() {
             return;
         }
+        self.cache.forget(key, old.is_none());
         if let Some(old) = old {
             self.digest.take(key, old);
         }
-        if let Some(new) = value {
+        if let Some(new) = &value {
             self.digest.add(key, new);
         }
         self.streams.retain(|stream| match stream.upgrade() {
@@ -249,7 +260,7 @@ impl Rows {
             None => false,
         });
         let shared: Arc<[u8]> = Arc::from(key);
-        let unsynced = Unsynced { seq: THIS_STEP, value: value.map(Bytes::from) };
+        let unsynced = Unsynced { seq: THIS_STEP, value };
         let before = self.overlay.insert(Arc::clone(&shared), unsynced);
         if before.is_none_or(|unsynced| unsynced.seq != THIS_STEP) {
             self.touched.push(shared);
@@ -299,6 +310,7 @@ impl Rows {
         }
         self.epoch = epoch;
         self.digest = digest;
+        self.cache.clear();
         self.overlay.clear();
         self.steps.clear();
     }
@@ -318,7 +330,7 @@ mod tests {
 
     fn rows(dir: &tempfile::TempDir) -> (Arc<dyn Disk>, Rows) {
         let disk: Arc<dyn Disk> = Arc::new(SledDisk::open(dir.path(), 1 << 20).unwrap());
-        (Arc::clone(&disk), Rows::new(PartitionId(1), disk, 0, Digest::default()))
+        (Arc::clone(&disk), Rows::new(PartitionId(1), disk, 0, Digest::default(), 0))
     }
 
     fn sync(disk: &Arc<dyn Disk>, rows: &mut Rows, seq: u64) {

@@ -3,7 +3,7 @@
 //! `presence::apply` decides what a command does; this module stores the outcome as rows. Every replica stores the same
 //! rows.
 
-use super::{cell::State, pieces::Pieces, read_error::ReadError, view::user_in};
+use super::{cache::StoredRecord, cell::State, pieces::Pieces, read_error::ReadError};
 use crate::{
     limits::{DELETION_KEPT_MS, DELETIONS_DROPPED_MAX},
     planted::{self, PlantedClusterFault},
@@ -73,7 +73,7 @@ impl Relations for Lists<'_> {
     }
 
     fn history_at(&self, seq: u64) -> Option<UnixMs> {
-        self.history(seq).map(|entry| entry.at)
+        self.unless_failed(self.state.rows.history_time(self.user, seq))
     }
 
     fn history(&self, seq: u64) -> Option<HistoryEntry> {
@@ -85,7 +85,7 @@ impl Relations for Lists<'_> {
     }
 
     fn listed(&self, list: ListKind) -> Vec<UserId> {
-        self.unless_failed(listed(self.state, self.user, list))
+        self.unless_failed(self.state.rows.listed(self.user, list, usize::MAX))
     }
 
     fn restoring(&self) -> Option<RestoreMark> {
@@ -97,24 +97,17 @@ impl Relations for Lists<'_> {
     }
 }
 
-/// The users on a list.
-fn listed(state: &State, user: &UserId, list: ListKind) -> Result<Vec<UserId>, ReadError> {
-    let prefix = key::list_rows(user, list);
-    state.rows.scan(&prefix, &key::after(&prefix)).map(|row| user_in(&row?.0[prefix.len()..])).collect()
-}
-
 fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Command) -> Result<Outcome, ReadError> {
     let user = &command.user;
-    let record_key = key::cell(user, Cell::Record);
     let keys_key = key::cell(user, Cell::Keys);
-    let (before, record_pieces) = state.rows.load_long::<UserRecord>(&record_key)?;
+    let StoredRecord { record: before, pieces: record_pieces } = state.rows.record(user)?;
     let (keys, keys_pieces) = match command.key.is_some() || command.intent == Intent::DropExpired {
         true => state.rows.load_long::<KeyTable>(&keys_key)?,
         false => (None, Pieces::default()),
     };
     let mut keys = keys.unwrap_or_default();
     let mut ledger = state.ledger;
-    let mut record = before.clone();
+    let mut record = before.as_deref().cloned();
     let lists = Lists { state, user, failure: RefCell::new(None) };
     let outcome = apply(&mut ledger, term, policy, &mut record, &mut keys, &lists, command);
     if let Some(error) = lists.failure.into_inner() {
@@ -127,8 +120,9 @@ fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Comman
     } else {
         keys_pieces
     };
+    let is_live = record.as_ref().is_some_and(has_timers);
     if outcome.record_changed {
-        state.rows.store_long(&record_key, &record_pieces, record.as_ref());
+        state.rows.store_record(user, &record_pieces, record);
     }
     if outcome.keys_changed {
         state.rows.store_long(&keys_key, &keys_pieces, (!keys.is_empty()).then_some(&keys));
@@ -136,7 +130,7 @@ fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Comman
     for row in &outcome.rows {
         store_row(state, user, row)?;
     }
-    index_live(state, user, before.as_ref(), record.as_ref())?;
+    index_live(state, user, before.as_deref().is_some_and(has_timers), is_live)?;
     Ok(outcome)
 }
 
@@ -197,16 +191,14 @@ fn store_row(state: &mut State, user: &UserId, row: &ChangedRow) -> Result<(), R
     }
 }
 
+/// Whether the user has a session, or a setting that expires.
+fn has_timers(record: &UserRecord) -> bool {
+    !record.sessions.is_empty() || record.setting.expires_at.is_some()
+}
+
 /// Updates the index of users with timers.
-fn index_live(
-    state: &mut State,
-    user: &UserId,
-    before: Option<&UserRecord>,
-    after: Option<&UserRecord>,
-) -> Result<(), ReadError> {
-    let timed =
-        |record: Option<&UserRecord>| record.is_some_and(|r| !r.sessions.is_empty() || r.setting.expires_at.is_some());
-    match (timed(before), timed(after)) {
+fn index_live(state: &mut State, user: &UserId, was_live: bool, is_live: bool) -> Result<(), ReadError> {
+    match (was_live, is_live) {
         (false, true) => state.rows.set(&key::live(user), &()),
         (true, false) => state.rows.remove(&key::live(user)),
         _ => Ok(()),

@@ -2,12 +2,14 @@
 
 use super::{cell::State, read_error::ReadError, rows::ScannedRow, step::DeletedUser};
 use crate::{
-    limits::{DELETION_KEPT_MS, LISTED_PER_LOOK},
+    limits::{CONTACTS_READ_AHEAD_MAX, DELETION_KEPT_MS, LISTED_PER_LOOK},
     store::key::{self, Cell},
 };
 use rollcall_presence::{
     HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserId, UserRecord,
+    limits::USER_ID_MAX_BYTES,
 };
+use std::sync::Arc;
 
 /// The result of a search for expired rows.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,11 +38,13 @@ pub struct ChangedUsers {
 /// One consistent view. No entry is applied while it is held, so hold it briefly.
 pub struct View<'a> {
     state: &'a State,
+    /// How many contacts this view may still read ahead.
+    read_ahead: std::cell::Cell<usize>,
 }
 
 impl<'a> View<'a> {
     pub(super) fn new(state: &'a State) -> Self {
-        Self { state }
+        Self { state, read_ahead: CONTACTS_READ_AHEAD_MAX.into() }
     }
 
     /// The counters of the partition.
@@ -49,12 +53,50 @@ impl<'a> View<'a> {
         self.state.ledger
     }
 
-    /// The user's record, if there is one.
+    /// The user's record, if there is one. It does not get into the cache, so this suits searches through many users.
     ///
     /// # Errors
     /// When it cannot be read.
     pub fn record(&self, user: &UserId) -> Result<Option<UserRecord>, ReadError> {
         self.state.rows.get_long(&key::cell(user, Cell::Record))
+    }
+
+    /// The record of a user who is likely to be read again, if there is one.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn cached_record(&self, user: &UserId) -> Result<Option<Arc<UserRecord>>, ReadError> {
+        Ok(self.state.rows.record(user)?.record)
+    }
+
+    /// The first `limit` contacts of the user, in byte order.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn contacts(&self, user: &UserId, limit: usize) -> Result<Vec<UserId>, ReadError> {
+        self.state.rows.contacts(user, limit)
+    }
+
+    /// Whether the cache has `other` as a contact of `user`. `false` only means that [`added_at`](Self::added_at) has to be asked.
+    #[must_use]
+    pub fn is_cached_contact(&self, user: &UserId, other: &UserId) -> bool {
+        self.state.rows.cache.contacts.get(user).is_some_and(|contacts| contacts.contains(other))
+    }
+
+    /// Reads the `count` contacts of `user` into the cache, because more of them will ask for the user. Does nothing if they might push out
+    /// others: a list that is read for a single question costs more than it saves.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn read_contacts_ahead(&self, user: &UserId, count: usize) -> Result<(), ReadError> {
+        let rows = &self.state.rows;
+        if let Some(left) = self.read_ahead.get().checked_sub(count)
+            && rows.cache.contacts.has_room((count + 1) * USER_ID_MAX_BYTES)
+        {
+            self.read_ahead.set(left);
+            rows.contacts(user, count + 1)?;
+        }
+        Ok(())
     }
 
     /// When `other` was added to a list of `user`; `None` if not on it.

@@ -191,17 +191,25 @@ pub(crate) fn deletion_of(key: &[u8]) -> Option<u64> {
     key.strip_prefix(deleted_rows().as_slice())?.try_into().ok().map(u64::from_be_bytes)
 }
 
+const USERS: [u8; 3] = [APP_MAIN.to_be_bytes()[0], APP_MAIN.to_be_bytes()[1], FAMILY_USER];
+
 /// The prefix of all users' rows within a partition's state.
 #[must_use]
 pub(crate) fn users() -> Vec<u8> {
-    let [a, b] = APP_MAIN.to_be_bytes();
-    vec![a, b, FAMILY_USER]
+    USERS.to_vec()
 }
 
 /// The user id in the key of a user's row, as bytes.
 #[must_use]
 pub(crate) fn user_of(key: &[u8]) -> Option<&[u8]> {
-    key.strip_prefix(users().as_slice())?.split(|byte| *byte == 0).next()
+    key.strip_prefix(&USERS)?.split(|byte| *byte == 0).next()
+}
+
+/// The user id in the key of a user's row, and the number of its [`Cell`].
+#[must_use]
+pub(crate) fn cell_of(key: &[u8]) -> Option<(&str, u8)> {
+    let user = user_of(key)?;
+    Some((str::from_utf8(user).ok()?, *key.get(USERS.len() + user.len() + 1)?))
 }
 
 /// The prefix of all rows of `user` within a partition's state.

@@ -46,7 +46,8 @@ impl UserConnections {
     /// Remembers `at` as a connection of `user`, and applies `change` to the entry.
     pub fn hold(&self, user: &UserId, at: &ConnectionAt, change: impl FnOnce(&mut UserConnection)) {
         let mut table = self.0.lock();
-        let all = table.entry(user.clone()).or_default();
+        // Most users have one connection, and an empty list would grow to four places.
+        let all = table.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
         let index = all.iter().position(|c| c.at == *at).unwrap_or_else(|| {
             all.push(UserConnection { at: at.clone(), session: None, follows: false, setting: false });
             all.len() - 1

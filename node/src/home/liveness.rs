@@ -10,6 +10,7 @@ use super::actors::{
 use crate::messages::request::ListedSession;
 use ractor::{ActorProcessingErr, ActorRef};
 use rollcall_presence::{EndCause, Intent, Session, SessionId, SessionKind, UnixMs};
+use std::sync::Arc;
 
 impl UserState {
     pub(super) fn due(&mut self, myself: &ActorRef<UserMsg>, due: UserTimer) -> Result<(), ActorProcessingErr> {
@@ -85,11 +86,11 @@ impl UserState {
             self.partition.last_heard.lock().forget(session);
             self.partition.deadlines.lock().clear(&(self.user.clone(), UserTimer::Session(session.clone())));
         }
-        for session in self.record.sessions.clone() {
+        for session in &Arc::clone(&self.record).sessions {
             let heard = self.partition.last_heard.lock().get(&session.id).is_some();
             if !heard {
                 self.hear(&session.id, Some(session.heard_at));
-                self.time_session(&session);
+                self.time_session(session);
             }
         }
     }

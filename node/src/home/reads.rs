@@ -8,6 +8,7 @@ use rollcall_presence::{
     limits::CONTACTS_MAX,
     visibility::{Visibility, subject_allows},
 };
+use std::sync::Arc;
 
 impl From<NotHeld> for HomeError {
     fn from(_: NotHeld) -> Self {
@@ -66,14 +67,14 @@ impl HomePartition {
             }
             HomeRequest::Subscribe { viewer, subjects, .. } => self.grants(viewer, subjects, stale),
             HomeRequest::Status(user) => {
-                let record = self.group.read(|view| view.record(user))??.unwrap_or_else(UserRecord::unknown);
+                let record = self.record(user)?;
                 let presence = PublicPresence::of(user, &record);
-                Ok(HomeReply::Status { setting: record.setting, presence, stale })
+                Ok(HomeReply::Status { setting: record.setting.clone(), presence, stale })
             }
             HomeRequest::Profile { viewer, user } => {
                 let profile = self.group.read(|view| {
-                    let record = view.record(user)?;
-                    if self.allows(view, viewer, user, record.as_ref())? { view.profile(user) } else { Ok(None) }
+                    let record = view.cached_record(user)?;
+                    if self.allows(view, viewer, user, record.as_deref())? { view.profile(user) } else { Ok(None) }
                 })??;
                 Ok(HomeReply::Profile(profile))
             }
@@ -108,9 +109,9 @@ impl HomePartition {
             let grants: Result<Vec<Grant>, ReadError> = subjects
                 .iter()
                 .map(|subject| {
-                    let record = view.record(subject)?;
-                    let allowed = self.allows(view, viewer, subject, record.as_ref())?;
-                    Ok(Grant { allowed, presence: shown(subject, record.as_ref()) })
+                    let record = view.cached_record(subject)?;
+                    let allowed = self.allows(view, viewer, subject, record.as_deref())?;
+                    Ok(Grant { allowed, presence: shown(subject, record.as_deref()) })
                 })
                 .collect();
             (grants, view.ledger().revision)
@@ -121,15 +122,15 @@ impl HomePartition {
     fn presences(&self, view: &View<'_>, viewer: &Viewer, of: &[UserId]) -> Result<Vec<PublicPresence>, ReadError> {
         of.iter()
             .map(|user| {
-                let record = view.record(user)?;
-                let allowed = self.allows(view, viewer, user, record.as_ref())?;
-                Ok(if allowed { shown(user, record.as_ref()) } else { PublicPresence::never_seen(user.clone()) })
+                let record = view.cached_record(user)?;
+                let allowed = self.allows(view, viewer, user, record.as_deref())?;
+                Ok(if allowed { shown(user, record.as_deref()) } else { PublicPresence::never_seen(user.clone()) })
             })
             .collect()
     }
 
     /// The subject's half of the decision: whether the subject, who has this `record`, allows the viewer. A refusal takes the same reads
-    /// as an unknown user. Only where the answer is yes without it, the blocks are left out: most users have none.
+    /// as an unknown user. Only a yes takes a short cut: most users block nobody, and their contacts may be cached.
     pub(super) fn allows(
         &self,
         view: &View<'_>,
@@ -139,18 +140,31 @@ impl HomePartition {
     ) -> Result<bool, ReadError> {
         let is_on = |list| Ok::<_, ReadError>(view.added_at(subject, list, &viewer.user)?.is_some());
         let visibility = self.rules.visibility;
-        let listed = visibility == Visibility::Everyone || is_on(ListKind::Contacts)?;
-        if listed && record.is_some_and(|record| record.blocks == 0) {
+        let without_blocks = record.filter(|record| record.blocks == 0);
+        let is_public = visibility == Visibility::Everyone;
+        let is_always_allowed = subject_allows(visibility, subject, viewer, false, true);
+        if is_always_allowed
+            || ((is_public || view.is_cached_contact(subject, &viewer.user)) && without_blocks.is_some())
+        {
+            return Ok(true);
+        }
+        let listed = is_public || is_on(ListKind::Contacts)?;
+        if listed && let Some(record) = without_blocks {
+            view.read_contacts_ahead(subject, record.contacts as usize)?;
             return Ok(true);
         }
         Ok(subject_allows(visibility, subject, viewer, listed, is_on(ListKind::Blocks)?))
     }
 
+    /// The user's record, or that of an unknown user.
+    pub(super) fn record(&self, user: &UserId) -> Result<Arc<UserRecord>, HomeError> {
+        Ok(self.group.read(|view| view.cached_record(user))??.unwrap_or_else(|| Arc::new(UserRecord::unknown())))
+    }
+
     /// The user's contacts, and which of them the user blocks.
     pub(super) fn contacts(&self, user: &UserId) -> Result<HomeReply, HomeError> {
         let (contacts, revision) = self.group.read(|view| {
-            let listed = view.list(user, ListKind::Contacts, None, CONTACTS_READ_MAX)?;
-            let listed: Vec<UserId> = listed.into_iter().map(|(other, _)| other).collect();
+            let listed = view.contacts(user, CONTACTS_READ_MAX)?;
             let blocked = blocked(view, user, &listed)?;
             let contacts = listed.into_iter().zip(blocked).map(|(user, blocked)| VettedUser { user, blocked });
             Ok::<_, ReadError>((contacts.collect(), view.ledger().revision))
@@ -193,7 +207,7 @@ pub(super) fn shown(user: &UserId, record: Option<&UserRecord>) -> PublicPresenc
 
 /// Which of `others` the user blocks. Most users block nobody.
 fn blocked(view: &View<'_>, user: &UserId, others: &[UserId]) -> Result<Vec<bool>, ReadError> {
-    if view.record(user)?.is_none_or(|record| record.blocks == 0) {
+    if view.cached_record(user)?.is_none_or(|record| record.blocks == 0) {
         return Ok(vec![false; others.len()]);
     }
     others.iter().map(|other| Ok(view.added_at(user, ListKind::Blocks, other)?.is_some())).collect()
@@ -207,7 +221,7 @@ fn own(view: &View<'_>, request: &HomeRequest, stale: bool) -> Result<HomeReply,
             HomeReply::Vetted { blocked, revision: view.ledger().revision, stale }
         }
         HomeRequest::Privacy(user) => {
-            HomeReply::Privacy(view.record(user)?.map(|record| record.privacy).unwrap_or_default())
+            HomeReply::Privacy(view.cached_record(user)?.map(|record| record.privacy).unwrap_or_default())
         }
         HomeRequest::List { user, list, after, limit } => {
             HomeReply::List(view.list(user, *list, after.as_ref(), *limit as usize)?)

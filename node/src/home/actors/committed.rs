@@ -16,8 +16,7 @@ use crate::messages::{
 use ractor::{ActorProcessingErr, ActorRef};
 use rollcall_cluster::{ProposeError, ReadError};
 use rollcall_presence::{
-    Answer, ChangedRow, EndCause, ListKind, Outcome, Refusal, SessionId, UserId, UserRecord, Viewer,
-    visibility::viewer_allows,
+    Answer, ChangedRow, EndCause, ListKind, Outcome, Refusal, SessionId, UserId, Viewer, visibility::viewer_allows,
 };
 use std::sync::Arc;
 
@@ -84,7 +83,7 @@ impl UserState {
             return Ok(());
         }
         let was = self.record.setting.expires_at;
-        self.record = self.partition.group.read(|view| view.record(&self.user))??.unwrap_or_else(UserRecord::unknown);
+        self.record = self.partition.record(&self.user)?;
         self.time_sessions(&outcome.ended);
         if self.record.setting.expires_at != was {
             self.partition.time_setting(&self.user, &self.record);

@@ -42,12 +42,12 @@ pub struct UserActorArgs {
 pub struct UserState {
     pub(crate) user: UserId,
     pub(crate) partition: Arc<HomePartition>,
-    pub(crate) record: UserRecord,
+    pub(crate) record: Arc<UserRecord>,
     queued: Arc<AtomicU32>,
     in_flight: u32,
     /// Sessions of which a change was proposed since nothing was in flight: the record may not have it yet.
     changing: Vec<SessionId>,
-    /// Whether nobody has asked for anything since the actor was told to rest.
+    /// Whether nobody has asked for anything since the actor was told to rest, or a connection got its contacts.
     may_rest: bool,
 }
 
@@ -61,7 +61,7 @@ impl Actor for UserActor {
 
     async fn pre_start(&self, _: ActorRef<UserMsg>, start: UserActorArgs) -> Result<UserState, ActorProcessingErr> {
         let UserActorArgs { user, partition, queued, again } = start;
-        let record = partition.group.read(|view| view.record(&user))??.unwrap_or_else(UserRecord::unknown);
+        let record = partition.record(&user)?;
         let (in_flight, changing, may_rest) = (0, Vec::new(), false);
         let mut state = UserState { user, partition, record, queued, in_flight, changing, may_rest };
         if again {
@@ -84,7 +84,8 @@ impl Actor for UserActor {
     ) -> Result<(), ActorProcessingErr> {
         if !matches!(message, UserMsg::Committed { .. }) {
             state.queued.fetch_sub(1, Ordering::AcqRel);
-            state.may_rest = matches!(message, UserMsg::Rest);
+            // A new connection asks for its contacts last. In a storm of connections, actors that stayed would take as much memory as the sockets.
+            state.may_rest = matches!(message, UserMsg::Rest | UserMsg::Follow { .. });
         }
         match message {
             UserMsg::Write { intent, key, reply } => state.propose(&myself, intent, key, AfterCommit::Reply(reply))?,
