@@ -63,3 +63,22 @@ async fn a_whole_cluster_that_starts_again_at_new_addresses_forms_and_takes_writ
     several.write(11).await;
     several.stop_all().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_founder_at_a_new_address_comes_back_although_the_others_elect_a_leader_without_it() {
+    let several = Several::over_sockets(4);
+    tokio::join!(several.start(1), several.start(2), several.start(3));
+    several.settled(3, 3, 0).await;
+    // The founder misses a change of the placement, so it cannot win the next election.
+    several.stop(1).await;
+    let (epoch, mut placement) = (several.placement().epoch, several.get(2).placement());
+    let changed = placement.wait_for(|placement| placement.epoch > epoch);
+    assert!(tokio::time::timeout(std::time::Duration::from_secs(60), changed).await.unwrap().is_ok());
+    several.stop_all().await;
+    let start = async |n, join: &[u64]| several.try_start(n, several.moved(n, join), b"key").await.unwrap();
+    start(1, &[]).await;
+    tokio::join!(start(2, &[1, 3]), start(3, &[1, 2]));
+    several.settled(3, 3, 0).await;
+    several.write(1).await;
+    several.stop_all().await;
+}

@@ -113,9 +113,9 @@ impl Control {
     /// Asks all known addresses at once. Any member passes the question on to the placement leader. If there is none, it takes note
     /// of this node's new address.
     async fn ask_by_address(&self, question: &MembershipQuestion) -> Option<MembershipAnswer> {
-        let placement = self.placement_now();
-        let others = placement.members.iter().filter(|(name, _)| *name != self.me());
-        let known = others.map(|(_, member)| member.peer.as_str());
+        // Members that have moved count with their new addresses. The placement here learns of those only once this node is reached.
+        let members = self.base.side.members(&self.placement_now());
+        let known = members.iter().filter(|member| member.name != *self.me()).map(|member| member.peer.as_str());
         let addresses: BTreeSet<&str> = known.chain(self.base.join.iter().map(String::as_str)).collect();
         let ask = |address| async move {
             let asked = self.base.link.join(address, question.sealed());
