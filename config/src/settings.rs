@@ -325,7 +325,7 @@ section! {
         /// Writes in flight per partition; further ones are answered 503.
         writes_in_flight: u32 = 4_096, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
             "about one second of what a disk takes; beyond it waiting helps nobody";
-        /// Pages of the store kept in memory, bytes. Cached users take as much again.
+        /// Pages of the store kept in memory, bytes. Cached users take up to as much again.
         store_cache_bytes: u64 = 16 * 1_024 * 1_024, Bound::Integer { min: 1_048_576, max: 68_719_476_736, unit: "bytes" },
             "an empty node stays below 100 MiB; more pays where many offline users are read";
         /// How long a start may copy the store into a smaller file, s, when less than half of the file is in use; 0: never.

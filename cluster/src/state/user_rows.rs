@@ -1,6 +1,6 @@
 //! Reads a user's record, lists and history from the [cache](super::cache), or else from the rows.
 //!
-//! A debug build compares each cached record with its row. So every test and simulation also checks the cache.
+//! A debug build compares each cached value with its rows. So every test and simulation also checks the cache.
 
 use super::{
     cache::{HistoryTime, StoredRecord},
@@ -53,6 +53,9 @@ impl Rows {
     /// The first `limit` contacts of the user.
     pub(super) fn contacts(&self, user: &UserId, limit: usize) -> Result<Vec<UserId>, ReadError> {
         if let Some(cached) = self.cache.contacts.get(user) {
+            debug_assert!(
+                cached.iter().eq(self.listed(user, ListKind::Contacts, usize::MAX)?.iter().map(UserId::as_str))
+            );
             return cached.iter().take(limit).map(|id| user_in(id.as_bytes())).collect();
         }
         let contacts = self.listed(user, ListKind::Contacts, limit)?;
@@ -65,11 +68,12 @@ impl Rows {
 
     /// The time of an entry of the user's history.
     pub(super) fn history_time(&self, user: &UserId, seq: u64) -> Result<Option<UnixMs>, ReadError> {
+        let load = || self.get::<HistoryEntry>(&key::history(user, seq)).map(|entry| entry.map(|entry| entry.at));
         if let Some(cached) = self.cache.history_times.get(user).filter(|cached| cached.seq == seq) {
+            debug_assert_eq!(Some(cached.at), load()?);
             return Ok(Some(cached.at));
         }
-        let at = self.get::<HistoryEntry>(&key::history(user, seq))?.map(|entry| entry.at);
-        Ok(at.inspect(|&at| self.cache.history_times.insert(user, HistoryTime { seq, at })))
+        Ok(load()?.inspect(|&at| self.cache.history_times.insert(user, HistoryTime { seq, at })))
     }
 }
 

@@ -80,7 +80,9 @@ impl<'a> View<'a> {
     /// Whether the cache has `other` as a contact of `user`. `false` only means that [`added_at`](Self::added_at) has to be asked.
     #[must_use]
     pub fn is_cached_contact(&self, user: &UserId, other: &UserId) -> bool {
-        self.state.rows.cache.contacts.get(user).is_some_and(|contacts| contacts.contains(other))
+        let is_cached = self.state.rows.cache.contacts.get(user).is_some_and(|contacts| contacts.contains(other));
+        debug_assert!(!is_cached || !matches!(self.added_at(user, ListKind::Contacts, other), Ok(None)));
+        is_cached
     }
 
     /// Reads the `count` contacts of `user` into the cache, because more of them will ask for the user. Does nothing if they might push out

@@ -220,7 +220,7 @@ impl WorkQueue {
         self.put(|w| w.bulk.push_back(work));
     }
 
-    /// Records the last committed entry. It is written with the next applied rows, and starts no round.
+    /// Records the last committed entry. It is written with the next applied rows at the latest, and starts no round.
     pub(crate) fn committed(&self, partition: PartitionId, committed: StoredLogId) {
         self.waiting.lock().committed.insert(partition, committed);
     }

@@ -110,7 +110,7 @@ impl HomePartition {
                 .iter()
                 .map(|subject| {
                     let record = view.cached_record(subject)?;
-                    let allowed = self.allows(view, viewer, subject, record.as_deref())?;
+                    let allowed = self.allows_watch(view, viewer, subject, record.as_deref())?;
                     Ok(Grant { allowed, presence: shown(subject, record.as_deref()) })
                 })
                 .collect();
@@ -130,7 +130,7 @@ impl HomePartition {
     }
 
     /// The subject's half of the decision: whether the subject, who has this `record`, allows the viewer. A refusal takes the same reads
-    /// as an unknown user. Only a yes takes a short cut: most users block nobody, and their contacts may be cached.
+    /// as an unknown user. Only where the answer is yes without it, the blocks are left out: most users have none.
     pub(super) fn allows(
         &self,
         view: &View<'_>,
@@ -140,20 +140,35 @@ impl HomePartition {
     ) -> Result<bool, ReadError> {
         let is_on = |list| Ok::<_, ReadError>(view.added_at(subject, list, &viewer.user)?.is_some());
         let visibility = self.rules.visibility;
-        let without_blocks = record.filter(|record| record.blocks == 0);
-        let is_public = visibility == Visibility::Everyone;
-        let is_always_allowed = subject_allows(visibility, subject, viewer, false, true);
-        if is_always_allowed
-            || ((is_public || view.is_cached_contact(subject, &viewer.user)) && without_blocks.is_some())
-        {
-            return Ok(true);
+        if subject_allows(visibility, subject, viewer, false, true) {
+            return Ok(true); // no list binds this viewer
         }
-        let listed = is_public || is_on(ListKind::Contacts)?;
-        if listed && let Some(record) = without_blocks {
-            view.read_contacts_ahead(subject, record.contacts as usize)?;
+        let listed = visibility == Visibility::Everyone || is_on(ListKind::Contacts)?;
+        if listed && record.is_some_and(|record| record.blocks == 0) {
             return Ok(true);
         }
         Ok(subject_allows(visibility, subject, viewer, listed, is_on(ListKind::Blocks)?))
+    }
+
+    /// Like [`allows`](Self::allows), but cached contacts may say yes. Reads do without them: a query may name a user hundreds of times,
+    /// and its duration would then tell whether that user's contacts are cached.
+    fn allows_watch(
+        &self,
+        view: &View<'_>,
+        viewer: &Viewer,
+        subject: &UserId,
+        record: Option<&UserRecord>,
+    ) -> Result<bool, ReadError> {
+        let contacts_decide = self.rules.visibility == Visibility::Contacts && !viewer.service;
+        let without_blocks = record.filter(|record| contacts_decide && record.blocks == 0);
+        if view.is_cached_contact(subject, &viewer.user) && without_blocks.is_some() {
+            return Ok(true);
+        }
+        let allowed = self.allows(view, viewer, subject, record)?;
+        if allowed && let Some(record) = without_blocks {
+            view.read_contacts_ahead(subject, record.contacts as usize)?;
+        }
+        Ok(allowed)
     }
 
     /// The user's record, or that of an unknown user.

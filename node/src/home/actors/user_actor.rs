@@ -1,7 +1,8 @@
 //! The actor of a user. It handles the user's requests and timers, turns them into intents, and keeps the live status in memory.
 //!
 //! The actor exists while the user has work in flight or HTTP sessions, which send it heartbeats. If the user has only connections, it
-//! stops once nobody has asked it for anything for a while. It never awaits a commit: it proposes in the order of its mailbox, and the
+//! stops once nobody has asked it for anything for a while, or a new connection has got its contacts.
+//! It never awaits a commit: it proposes in the order of its mailbox, and the
 //! outcome comes back as a message. The store holds the truth; everything here can be rebuilt from it and from the nodes that hold the
 //! user's sockets.
 
