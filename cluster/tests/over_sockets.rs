@@ -73,7 +73,7 @@ async fn a_founder_at_a_new_address_comes_back_although_the_others_elect_a_leade
     several.stop(1).await;
     let (epoch, mut placement) = (several.placement().epoch, several.get(2).placement());
     let changed = placement.wait_for(|placement| placement.epoch > epoch);
-    assert!(tokio::time::timeout(std::time::Duration::from_secs(60), changed).await.unwrap().is_ok());
+    assert!(tokio::time::timeout(crate::bench::DEADLINE, changed).await.unwrap().is_ok());
     several.stop_all().await;
     let start = async |n, join: &[u64]| several.try_start(n, several.moved(n, join), b"key").await.unwrap();
     start(1, &[]).await;

@@ -304,14 +304,26 @@ impl Drop for Writer<'_> {
 /// The kernel treats a failed write as done: it still shows the data to readers, and has nothing left to sync.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_start() {
-    let volume = match Volume::new() {
-        Ok(volume) => volume,
-        Err(why) => {
-            return not_run("what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_start", &why);
+    // If the write made a file longer, some kernels refuse to read that file. Nothing may be lost then either, but only a node that starts
+    // could believe the cache.
+    for _ in 0..100 {
+        let volume = match Volume::new() {
+            Ok(volume) => volume,
+            Err(why) => {
+                return not_run("what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_start", &why);
+            }
+        };
+        if starts_after_a_failed_write(&volume).await {
+            return;
         }
-    };
+    }
+    panic!("the node never started before its disk was mounted again");
+}
+
+/// Lets a write fail, starts the node, cuts the power, and checks that nothing is lost. Returns whether that first start succeeded.
+async fn starts_after_a_failed_write(volume: &Volume) -> bool {
     let first_of_files = volume.first_of_files();
-    let mut writer = Writer { process: child(&volume.point.join("data"), true), volume: &volume };
+    let mut writer = Writer { process: child(&volume.point.join("data"), true), volume };
     let lines = BufReader::new(writer.process.stdout.take().unwrap()).lines().map_while(Result::ok);
     let (enough, seen) = std::sync::mpsc::channel();
     let noting = std::thread::spawn(move || {
@@ -329,9 +341,14 @@ async fn what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_st
     drop(writer);
     let acknowledged = noting.join().unwrap();
 
-    assert_eq!(missing(&volume, &acknowledged).await.unwrap(), 0, "of {}", acknowledged.len());
+    let started = missing(volume, &acknowledged).await;
+    match &started {
+        Ok(missing) => assert_eq!(*missing, 0, "of {}", acknowledged.len()),
+        Err(error) => assert!(error.to_string().contains("mount it again"), "{error}"),
+    }
     volume.cut_power();
     volume.unmount();
     volume.mount().unwrap();
-    assert_eq!(missing(&volume, &acknowledged).await.unwrap(), 0, "of {}", acknowledged.len());
+    assert_eq!(missing(volume, &acknowledged).await.unwrap(), 0, "of {}", acknowledged.len());
+    started.is_ok()
 }

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{links::PeersError, raft::wire::StoredVote};
 use rollcall_presence::{NodeName, PartitionId};
+use rustix::io::Errno;
 use std::{
     collections::BTreeMap,
     fs::{DirBuilder, File},
@@ -322,6 +323,11 @@ pub(super) fn open_database<T>(
     open(store).map_err(|source| match source.kind() {
         io::ErrorKind::WouldBlock => StartError::Held(path.to_owned()),
         kind if is_of_surroundings(kind) => StartError::Io { path: store.to_owned(), source },
+        // After a failed write, ext4 may refuse to read a file's new blocks until it is mounted again. No acknowledged change is in them.
+        _ if Errno::from_io_error(&source) == Some(Errno::IO) => {
+            let text = format!("{source}; see to the disk, mount it again, then start this node again");
+            StartError::Io { path: store.to_owned(), source: io::Error::other(text) }
+        }
         _ => {
             let is_of_journal = source.get_ref().is_some_and(|error| error.is::<DamagedJournal>());
             let hint = if is_of_journal { String::new() } else { index_hint(store) };
