@@ -15,5 +15,6 @@ pub(crate) mod storage_suite;
 pub(crate) mod tests;
 pub(crate) mod transfer;
 pub(crate) mod types;
+pub(crate) mod watch;
 pub(crate) mod wire;
 pub(crate) mod writer_guard;

@@ -3,12 +3,15 @@
 //! openraft ticks each group at a phase of its own, so many idle groups wake the process at many different moments. On a grid they
 //! wake it together, which costs half as much (decision 0001). A timer never fires early.
 
-use super::instant::{MachineClock, MachineInstant};
+use super::{
+    instant::{MachineClock, MachineInstant},
+    watch::SmallWatch,
+};
 use crate::limits::WAKE_GRID_MS;
 use openraft::{AsyncRuntime, OptionalSend, TokioInstant, TokioRuntime, async_runtime::Instant};
 use std::{future::Future, pin::Pin, sync::OnceLock, time::Duration};
 
-/// tokio, except that deadlines are rounded up to the grid.
+/// tokio, except that deadlines are rounded up to the grid, and that watch channels are smaller.
 #[derive(Debug)]
 pub struct GridRuntime;
 
@@ -39,7 +42,7 @@ impl AsyncRuntime for GridRuntime {
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <TokioRuntime as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <TokioRuntime as AsyncRuntime>::ThreadLocalRng;
     type Mpsc = <TokioRuntime as AsyncRuntime>::Mpsc;
-    type Watch = <TokioRuntime as AsyncRuntime>::Watch;
+    type Watch = SmallWatch;
     type Oneshot = <TokioRuntime as AsyncRuntime>::Oneshot;
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
