@@ -87,6 +87,9 @@ pub(crate) const TRANSFER_DEADLINE_MS: u64 = 3_000;
 /// How long a group that is being dropped may go on using its store, ms. It first finishes what it applies or installs.
 pub(crate) const REPLICA_END_MS: u64 = 10_000;
 
+/// How long a busy follower gathers committed entries before it applies them, ms: as long as applied rows gather for the disk. Its `stale`
+/// answers are that much older.
+pub(crate) const COMMITS_HELD_MS: u64 = LAZY_GATHER_MS;
 /// Log entries of a group that stay in memory until they are applied, although they are on disk. Followers apply them soon after.
 pub(crate) const RECENT_MAX_ENTRIES: usize = 256;
 /// Most bytes of the log that one read returns, and so the most that is sent to a peer at once.

@@ -1,5 +1,6 @@
 //! The replicas that this node keeps: opening, leading, proposing, reading and dropping.
 
+mod held_commits;
 pub(crate) mod hosting;
 pub(crate) mod leaps;
 pub(crate) mod on_disk;

@@ -3,6 +3,7 @@
 //! [`Hosting`](crate::replicas::hosting::Hosting) makes and ends it. Callers must not hold a replica across its end.
 
 use super::{
+    held_commits::HeldCommits,
     hosting::ReplicaContext,
     leaps::Leaps,
     pacing::LastAppend,
@@ -11,6 +12,7 @@ use super::{
     proposer::{Group, Proposer, Terms},
 };
 use crate::{
+    group_ids::PLACEMENT,
     raft::{
         instant::MachineClock,
         leadership::Leadership,
@@ -73,6 +75,7 @@ pub(crate) struct Replica {
     /// Whether peers get no answers.
     closed: AtomicBool,
     probation: Arc<Probation>,
+    held_commits: HeldCommits,
     /// The replica votes for no other node before this time.
     bound_until: Option<Instant>,
     leaps: Arc<Leaps>,
@@ -168,6 +171,7 @@ impl Replica {
             bound_until,
             leaps,
             confirmed_after,
+            held_commits: HeldCommits::default(),
             last_append: LastAppend::none(),
             leadership,
             lease,
@@ -208,9 +212,13 @@ impl Replica {
     /// replica that a restart would put on probation again. `None` when the group or the writer has ended.
     pub(crate) async fn append(
         &self,
-        append: AppendEntriesRequest<TypeConfig>,
+        mut append: AppendEntriesRequest<TypeConfig>,
     ) -> Option<AppendEntriesResponse<TypeConfig>> {
         if self.takes_part() {
+            // Every node waits for each step of the placement.
+            if self.id != PLACEMENT {
+                self.held_commits.hold(&mut append);
+            }
             let answer = self.group.append_entries(append).await.ok()?;
             self.note_append(&answer);
             return Some(answer);

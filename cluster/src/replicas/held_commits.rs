@@ -1,0 +1,85 @@
+//! Lets a busy follower apply several entries at once.
+//!
+//! Each append tells a follower that the entry before it is committed. To apply that one alone wakes two tasks of the group, and finds
+//! nothing in the processor's caches. No caller waits for a follower's rows, and the entries are on its disk all the same. So under load the
+//! group learns of commits only every [`COMMITS_HELD_MS`]. A heartbeat always tells them.
+
+use crate::{
+    limits::COMMITS_HELD_MS,
+    raft::types::{LogId, TypeConfig, Vote},
+};
+use openraft::raft::AppendEntriesRequest;
+use parking_lot::Mutex;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// What a follower's group was last told to be committed.
+#[derive(Debug, Default)]
+pub(super) struct HeldCommits(Mutex<Option<Told>>);
+
+#[derive(Debug)]
+struct Told {
+    by: Vote,
+    committed: Option<LogId>,
+    at: Instant,
+}
+
+impl HeldCommits {
+    /// Makes `append` repeat what its leader said a moment ago, if it brings entries. That is still true, and only less than is known.
+    pub(super) fn hold(&self, append: &mut AppendEntriesRequest<TypeConfig>) {
+        let (mut last, now) = (self.0.lock(), Instant::now());
+        match last.as_ref().filter(|told| told.by == append.vote) {
+            Some(told) if append.leader_commit <= told.committed => {}
+            Some(told) if !append.entries.is_empty() && now < told.at + Duration::from_millis(COMMITS_HELD_MS) => {
+                append.leader_commit = told.committed;
+            }
+            _ => *last = Some(Told { by: append.vote, committed: append.leader_commit, at: now }),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::{CommittedLeader, RaftEntry};
+    use openraft::entry::RaftEntry as _;
+    use tokio::time::advance;
+
+    /// What the group is told when the leader of `term` says that `committed` is, and sends so many entries.
+    fn told(held: &HeldCommits, term: u64, committed: u64, entries: u64) -> u64 {
+        let id = |index| LogId::new(CommittedLeader { term }, index);
+        let mut append = AppendEntriesRequest {
+            vote: Vote::new_committed(term, 1),
+            prev_log_id: Some(id(committed)),
+            entries: (1..=entries).map(|n| RaftEntry::new_blank(id(committed + n))).collect(),
+            leader_commit: Some(id(committed)),
+        };
+        held.hold(&mut append);
+        append.leader_commit.unwrap().index
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn commits_wait_only_for_a_moment() {
+        let held = HeldCommits::default();
+        assert_eq!(told(&held, 1, 5, 1), 5, "the first one is told at once");
+        advance(Duration::from_millis(COMMITS_HELD_MS - 1)).await;
+        assert_eq!(told(&held, 1, 6, 1), 5);
+        advance(Duration::from_millis(1)).await;
+        assert_eq!(told(&held, 1, 7, 1), 7);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_heartbeat_and_a_new_leader_do_not_wait() {
+        let held = HeldCommits::default();
+        told(&held, 1, 5, 1);
+        assert_eq!(told(&held, 1, 6, 0), 6);
+        assert_eq!(told(&held, 2, 7, 1), 7);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_append_never_tells_more_than_it_came_with() {
+        let held = HeldCommits::default();
+        told(&held, 1, 9, 0);
+        assert_eq!(told(&held, 1, 5, 1), 5);
+    }
+}
