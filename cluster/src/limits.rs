@@ -47,7 +47,7 @@ pub(crate) const WATERMARK_LAG_MS: u64 = 100;
 pub(crate) const ROUND_SPACING_MS: u64 = 2;
 /// Smallest database that a start copies to give disk space back, bytes. Less is not worth a later start.
 pub(crate) const COMPACTION_MIN_BYTES: u64 = 64 * 1_024 * 1_024;
-/// Size of a new database in percent of its rows: 171 was measured with rows of 144 bytes, and longer rows need less.
+/// Size of a new database in percent of its rows: 171 was measured with rows of 144 bytes, and longer rows need less. Contacts with long ids took 700.
 pub(crate) const SLED_OVERHEAD_PERCENT: u64 = 175;
 /// Free disk that must be left beside the copy, bytes: other programs write, too.
 pub(crate) const COMPACTION_SPARE_BYTES: u64 = 64 * 1_024 * 1_024;

@@ -37,12 +37,17 @@ async fn write(bench: &Bench, cluster: &Cluster, n: u64, intent: Intent) {
 /// Leaves a stopped store of which little is in use. Returns what can be read in it.
 pub(crate) async fn mostly_deleted(bench: &Bench, mut options: Options) -> Vec<String> {
     options.erase_within_s = 1;
-    let cluster = bench.try_start(options).await.unwrap();
+    let cluster = bench.try_start(options.clone()).await.unwrap();
     bench.all_home(&cluster).await;
     for n in 0..USERS {
         write(bench, &cluster, n, open_session(n)).await;
         write(bench, &cluster, n, add_contacts(1_000)).await;
     }
+    // A stop puts all rows into the database. Those that are deleted while they are only in the journal would never take space there.
+    cluster.stop().await;
+    drop(cluster);
+    let cluster = bench.try_start(options).await.unwrap();
+    bench.all_home(&cluster).await;
     for n in STAY..USERS {
         write(bench, &cluster, n, Intent::DeleteUser).await;
     }

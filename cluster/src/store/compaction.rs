@@ -64,6 +64,8 @@ enum Kept {
     NoRoom { needed: u64, free: u64 },
     #[error("a copy would take about {} s, and may take {} (limits.compaction_s, half of cluster.replace_after_ms)", .expected.as_secs(), .patience.as_secs())]
     TooSlow { expected: Duration, patience: Duration },
+    #[error("a copy is no smaller; limits.compaction_s = 0 saves the time for trying")]
+    NotSmaller,
     #[error("the copy is not whole: {0}")]
     NotWhole(String),
     #[error(transparent)]
@@ -137,6 +139,10 @@ impl Compaction {
         keep_access(store, &folder)?;
         read_anew(&folder)?;
         self.done(CompactionStep::Copied);
+        // The size of a copy is only estimated. Short rows with long keys take several times as much.
+        if size_of(&folder) >= size_of(store) {
+            return Err(Kept::NotSmaller);
+        }
         let copy = SledDisk::open(&folder, self.cache_bytes)?;
         let round = opening::check_copy(&copy);
         copy.close();

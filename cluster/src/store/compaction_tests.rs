@@ -10,6 +10,9 @@ use crate::{
 use rollcall_presence::NodeName;
 use std::sync::Mutex;
 
+/// The free space that a database is given.
+const FREE_BYTES: u64 = 8 << 20;
+
 /// Collects what is logged.
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);
@@ -41,7 +44,7 @@ fn run(path: &Path, compaction: &Compaction) -> String {
     let (round, lines) = (opened.position.round, Lines::default());
     // Free space. sled gives up what is at the end of its file when it opens it, so it is made afterwards.
     let file = File::options().write(true).open(path.join("store/db")).unwrap();
-    file.set_len(file.metadata().unwrap().len() + (8 << 20)).unwrap();
+    file.set_len(file.metadata().unwrap().len() + FREE_BYTES).unwrap();
     let own = lines.clone();
     let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(move || own.clone()).finish();
     let left = tracing::subscriber::with_default(subscriber, || compaction.run(path, opened)).unwrap();
@@ -62,6 +65,24 @@ async fn a_node_that_cannot_copy_its_database_says_why_and_goes_on() {
     assert_eq!(run(dir.path(), &Compaction { patience: Duration::ZERO, ..eager() }), "", "it is turned off");
     let said = run(dir.path(), &eager());
     assert!(said.contains("MB of disk now"), "{said}");
+}
+
+#[tokio::test]
+async fn a_copy_that_is_no_smaller_does_not_take_the_place_of_the_database() {
+    let dir = tempfile::tempdir().unwrap();
+    stopped(dir.path()).await;
+    let store = dir.path().join("store");
+    let inode = || fs::metadata(store.join("db")).unwrap().ino();
+    let (before, copy) = (inode(), store.join(COPY).join("db"));
+    let lengthen = move |step| {
+        if step == CompactionStep::Copied {
+            File::options().write(true).open(&copy).unwrap().set_len(2 * FREE_BYTES).unwrap();
+        }
+    };
+    let eager = Compaction { min_bytes: 0, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
+    let said = run(dir.path(), &Compaction { after: Some(Arc::new(lengthen)), ..eager });
+    assert!(said.contains("a copy is no smaller"), "{said}");
+    assert_eq!(inode(), before);
 }
 
 #[test]
