@@ -97,7 +97,8 @@ impl Node {
         revision: u64,
         explicit: bool,
     ) -> Result<(), ServiceError> {
-        let mut new = Vec::new();
+        outbox.reserve(vetted.len());
+        let mut new = Vec::with_capacity(vetted.len());
         for VettedUser { user, .. } in vetted {
             if outbox.add(self.sockets.subjects(), user, explicit) {
                 new.push(user);

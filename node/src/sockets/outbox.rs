@@ -230,6 +230,15 @@ impl Outbox {
         inner.explicit + u32::try_from(new).unwrap_or(u32::MAX)
     }
 
+    /// Makes room for the first `count` watches at once. A table that grows step by step reads each subject again every time.
+    pub(crate) fn reserve(&self, count: usize) {
+        let mut inner = self.inner.lock();
+        if inner.slots.is_empty() {
+            inner.slots.reserve_exact(count);
+            inner.by_user = HashTable::with_capacity(count);
+        }
+    }
+
     /// Watches `user` for one more reason. The client is sent nothing about the user before the snapshot. Returns `true` if the user was
     /// not watched for this reason before.
     pub fn add(self: &Arc<Self>, subjects: &Subjects, user: &UserId, explicit: bool) -> bool {
