@@ -224,6 +224,10 @@ impl PresenceService for NodeService {
         if let Some(early) = self.early_return(viewer, users).await? {
             return Ok(early);
         }
+        if viewer.service {
+            // No block binds a service.
+            return self.subjects(viewer, users).await;
+        }
         let vetting = self.node.vet(viewer, users.to_vec());
         let (vetted, seen) = futures::future::try_join(vetting, self.subjects(viewer, users)).await?;
         let seen = seen.into_iter().map(|seen| Seen { stale: seen.stale || vetted.stale, ..seen });

@@ -26,6 +26,8 @@ use std::{borrow::Cow, sync::Arc, time::Duration};
 
 /// The largest body, bytes. Contract, section 1.
 pub(crate) const BODY_MAX_BYTES: usize = 256 * 1_024;
+/// Room for a presence and a setting with a short text, bytes. Longer answers grow.
+const USUAL_ANSWER_BYTES: usize = 384;
 /// The media type of backups.
 pub(crate) const BYTES: &str = "application/octet-stream";
 /// How much of a body that is too large is still read. The client can read the refusal only after it has finished
@@ -375,12 +377,16 @@ async fn collected(mut body: Body) -> Result<Bytes, Problem> {
 
 /// A JSON response.
 pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Answered {
-    let bytes = serde_json::to_vec(body).map_err(|e| {
+    let mut bytes = Vec::with_capacity(USUAL_ANSWER_BYTES);
+    serde_json::to_writer(&mut bytes, body).map_err(|e| {
         tracing::error!(error = %e, "an answer could not be serialized");
         Problem::new(Code::Internal, "internal error")
     })?;
     const JSON: HeaderValue = HeaderValue::from_static("application/json");
-    Ok((status, [(header::CONTENT_TYPE, JSON)], bytes).into_response())
+    let mut response = Response::new(Body::from(bytes));
+    *response.status_mut() = status;
+    response.headers_mut().insert(header::CONTENT_TYPE, JSON);
+    Ok(response)
 }
 
 /// A response without a body.
