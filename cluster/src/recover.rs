@@ -28,7 +28,6 @@ use crate::{
     state::{apply_placement::placement, cell::StateCell},
     store::{
         disk::Disk,
-        envelope::{self, ContentKind},
         journaled, key,
         ledger::{Described, StoredIdentity},
         opening::{self, OpenedDir, StartError},
@@ -199,7 +198,7 @@ async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
         let mut next = end;
         next.index += 1;
         let entry = RaftEntry::new(LogId::from(next), EntryPayload::Membership(members));
-        let sealed = envelope::seal(ContentKind::LogEntry, &wire::encode_entry(&entry));
+        let sealed = wire::seal_entry(&entry);
         let room = writer.append_room(sealed.len()).await;
         let (done, wait) = promise();
         let entries = vec![SealedEntry { id: next, sealed }];

@@ -4,7 +4,7 @@
 
 use crate::limits::COMMAND_MAX_BYTES;
 use alloc::vec::Vec;
-use bincode::{Decode, Encode, config};
+use bincode::{Decode, Encode, config, enc::write::Writer, error::EncodeError};
 
 /// The most memory that a decoded value may claim. Proposals are cut at 1 MiB, so this leaves ample room for envelopes.
 /// (A full entry of the largest commands would take 10 MiB.)
@@ -39,6 +39,22 @@ pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
     // Encoding into a growing vector fails only for types that refuse to be encoded (a poisoned lock, a time before the
     // epoch). No type encoded here contains one; the golden-bytes tests encode each of them.
     bincode::encode_to_vec(value, config::standard()).unwrap_or_default()
+}
+
+/// Appends the encoded `value` to `bytes`. Unlike [`encode`], this does not go through the value a second time to measure it.
+pub fn append<T: Encode>(bytes: &mut Vec<u8>, value: &T) {
+    // As above, this never fails.
+    let _ = bincode::encode_into_writer(value, Appender(bytes), config::standard());
+}
+
+struct Appender<'a>(&'a mut Vec<u8>);
+
+impl Writer for Appender<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
 }
 
 /// Decodes one `T` from all of `bytes`.

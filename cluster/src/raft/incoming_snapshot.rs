@@ -3,7 +3,6 @@
 //! This happens before openraft learns of the snapshot, because openraft treats an install that breaks off as a broken store, and
 //! ends the group. A snapshot that has landed is complete and durable, so installing it is only a switch.
 
-use super::wire::StoredMembers;
 use crate::{
     state::{
         cell::StateCell,
@@ -17,7 +16,7 @@ use crate::{
     },
 };
 use futures::future::BoxFuture;
-use std::io;
+use std::{io, sync::Arc};
 
 /// A snapshot with all its rows on this disk.
 struct Landed(StateHeader);
@@ -62,7 +61,7 @@ pub(crate) async fn land(cell: &StateCell, writer: &Writer, mut stream: Snapshot
         return Err(damaged("the snapshot's rows do not add up to what its header says"));
     }
     // openraft says which entry and members the snapshot belongs to.
-    Ok(Box::new(Landed(StateHeader { epoch, applied: None, members: StoredMembers::default(), ..header })))
+    Ok(Box::new(Landed(StateHeader { epoch, applied: None, members: Arc::default(), ..header })))
 }
 
 /// Waits until `rows` are durable.

@@ -316,7 +316,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: OptionalSend,
     {
         let seal = |entry: RaftEntry| {
-            let sealed = envelope::seal(ContentKind::LogEntry, &wire::encode_entry(&entry));
+            let sealed = wire::seal_entry(&entry);
             (SealedEntry { id: entry.log_id.into(), sealed }, entry)
         };
         let entries: Vec<(SealedEntry, RaftEntry)> = entries.into_iter().map(seal).collect();

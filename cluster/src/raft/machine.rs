@@ -22,7 +22,7 @@ use crate::{
     },
     store::{
         key,
-        ledger::{Described, StateHeader},
+        ledger::StateHeader,
         work::{BulkWork, StateWork, promise},
         writer::Writer,
     },
@@ -146,7 +146,6 @@ impl Machine {
             partition: self.state.partition(),
             rows: step.rows,
             header: step.header,
-            applied: step.applied,
             bytes,
             room,
             done: Box::new(move || state.synced(step.seq)),
@@ -169,15 +168,14 @@ impl Machine {
         let landed = stream.landed().ok_or_else(writer_ended)?;
         let header = StateHeader {
             applied: meta.last_log_id.map(Into::into),
-            members: StoredMembers::from(&meta.last_membership),
+            members: Arc::new(StoredMembers::from(&meta.last_membership)),
             ..landed.clone()
         };
         let (done, wait) = promise();
         self.writer.queue().state(StateWork {
             partition,
             rows: Vec::new(),
-            header: header.sealed(),
-            applied: header.applied,
+            header: header.clone(),
             bytes: 0,
             room: None,
             done,

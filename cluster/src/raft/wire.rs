@@ -4,6 +4,7 @@
 //! The order of the variants gives the enum tags, and a test pins their bytes. It relies on the codec of `presence`.
 
 use super::types::{CommittedLeader, GroupMember, LogId, Membership, Proposal, RaftEntry, StoredMembership, Vote};
+use crate::store::envelope::{self, ContentKind};
 use bincode::{Decode, Encode};
 use openraft::{EntryPayload, entry::RaftEntry as _};
 use rollcall_presence::{Entry, NodeName, PlacementCommand, codec};
@@ -114,13 +115,23 @@ struct StoredEntry {
 /// Encodes an entry.
 #[must_use]
 pub(crate) fn encode_entry(entry: &RaftEntry) -> Vec<u8> {
+    codec::encode(&stored(entry))
+}
+
+/// An entry in its envelope, as the log keeps it.
+#[must_use]
+pub(crate) fn seal_entry(entry: &RaftEntry) -> Vec<u8> {
+    envelope::seal_value(ContentKind::LogEntry, &stored(entry))
+}
+
+fn stored(entry: &RaftEntry) -> StoredEntry {
     let payload = match &entry.payload {
         EntryPayload::Blank => StoredPayload::Blank,
         EntryPayload::Normal(Proposal::Presence(entry)) => StoredPayload::Commands(Arc::clone(entry)),
         EntryPayload::Normal(Proposal::Placement(command)) => StoredPayload::Placement(Arc::clone(command)),
         EntryPayload::Membership(membership) => StoredPayload::Members(StoredMembers::of(None, membership)),
     };
-    codec::encode(&StoredEntry { id: entry.log_id.into(), payload })
+    StoredEntry { id: entry.log_id.into(), payload }
 }
 
 /// Decodes an entry.

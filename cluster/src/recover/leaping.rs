@@ -49,9 +49,9 @@ async fn leap_one(writer: &Writer, disk: &Arc<dyn Disk>, id: PartitionId, header
     let mut last = None;
     loop {
         let lifted = state.step(applied, None, |state| republish(state, last.as_ref(), RECOVER_STEP_USERS));
-        let (next, StepChanges { seq, rows, header, applied }) = lifted?;
+        let (next, StepChanges { seq, rows, header }) = lifted?;
         let (done, written) = promise();
-        writer.queue().state(StateWork { partition: id, rows, header, applied, bytes: 0, room: None, done });
+        writer.queue().state(StateWork { partition: id, rows, header, bytes: 0, room: None, done });
         writer.queue().want_state();
         written.await.map_err(failed)?;
         state.synced(seq);

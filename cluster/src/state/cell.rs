@@ -14,7 +14,7 @@ use crate::{
     store::{
         disk::{ChangedRow, Disk},
         key,
-        ledger::{Described, StateHeader},
+        ledger::StateHeader,
     },
 };
 use parking_lot::RwLock;
@@ -34,7 +34,7 @@ pub(crate) struct State {
     pub(super) ledger: Ledger,
     ahead_until: UnixMs,
     applied: Option<StoredLogId>,
-    members: StoredMembers,
+    members: Arc<StoredMembers>,
     seq: u64,
 }
 
@@ -102,10 +102,8 @@ pub(crate) struct StepChanges {
     pub seq: u64,
     /// The changed rows.
     pub rows: Vec<ChangedRow>,
-    /// The new header in its envelope.
-    pub header: Vec<u8>,
-    /// The entry that was applied.
-    pub applied: Option<StoredLogId>,
+    /// The new header.
+    pub header: StateHeader,
 }
 
 /// The state, shared by the code that applies entries and the code that reads.
@@ -159,12 +157,12 @@ impl StateCell {
         self.time.store(state.ledger.now, Ordering::Relaxed);
         state.applied = Some(id);
         if let Some(members) = members {
-            state.members = members;
+            state.members = Arc::new(members);
         }
         state.seq += 1;
         let seq = state.seq;
         let rows = state.rows.end_step(seq);
-        let step = StepChanges { seq, rows, header: state.header().sealed(), applied: state.applied };
+        let step = StepChanges { seq, rows, header: state.header() };
         drop(state);
         Ok((result, step))
     }

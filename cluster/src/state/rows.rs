@@ -181,7 +181,7 @@ impl Rows {
     /// # Errors
     /// When the old row cannot be read. Nothing has changed then.
     pub(crate) fn set<T: bincode::Encode>(&mut self, key: &[u8], value: &T) -> Result<(), ReadError> {
-        let sealed = envelope::seal(ContentKind::StateRow, &codec::encode(value));
+        let sealed = envelope::seal_value(ContentKind::StateRow, value);
         Ok(self.put(key, Some(&sealed))?)
     }
 
@@ -195,7 +195,7 @@ impl Rows {
 
     /// Sets a row that does not exist yet. This saves reading the old one.
     pub(crate) fn set_new<T: bincode::Encode>(&mut self, key: &[u8], value: &T) {
-        let sealed = envelope::seal(ContentKind::StateRow, &codec::encode(value));
+        let sealed = envelope::seal_value(ContentKind::StateRow, value);
         self.replace(key, None, Some(sealed.into()));
     }
 
@@ -212,7 +212,7 @@ impl Rows {
     /// Like [`set_long`](Self::set_long), without reading the old value. `old` has its pieces; they must have been
     /// loaded in this step and not changed since. Returns the new pieces.
     pub(crate) fn store_long<T: bincode::Encode>(&mut self, key: &[u8], old: &Pieces, value: Option<&T>) -> Pieces {
-        let sealed = value.map(|v| envelope::seal(ContentKind::StateRow, &codec::encode(v))).unwrap_or_default();
+        let sealed = value.map(|v| envelope::seal_value(ContentKind::StateRow, v)).unwrap_or_default();
         let new: Vec<Bytes> = sealed.chunks(VALUE_MAX_BYTES).map(Bytes::from).collect();
         for (piece, index) in (0..=u8::MAX).zip(0..new.len().max(old.0.len())) {
             self.replace(&piece_key(key, piece), old.0.get(index).map(|piece| &**piece), new.get(index).cloned());

@@ -3,6 +3,8 @@
 //! Opening an envelope returns exactly what was sealed. A flipped bit, a foreign value or a newer version gives an
 //! error. The layout is fixed: a change needs a new version, and code that still reads the old one.
 
+use bincode::Encode;
+use rollcall_presence::codec;
 use thiserror::Error;
 
 /// The first bytes of each envelope.
@@ -11,6 +13,8 @@ pub(super) const MAGIC: [u8; 2] = *b"RC";
 const VERSION: u8 = 1;
 /// Magic 2 bytes, kind 1, version 1, length 4, crc32c 4.
 pub(crate) const HEADER_BYTES: usize = 12;
+/// Room for a usual record or entry of the log, bytes. Longer ones grow.
+const USUAL_BYTES: usize = 256;
 
 /// What an envelope contains. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,15 +79,28 @@ pub enum EnvelopeError {
 #[must_use]
 pub(crate) fn seal(kind: ContentKind, payload: &[u8]) -> Vec<u8> {
     let mut sealed = Vec::with_capacity(HEADER_BYTES + payload.len());
-    sealed.extend_from_slice(&MAGIC);
-    sealed.push(kind as u8);
-    sealed.push(VERSION);
-    // Payloads are far below 4 GiB: larger ones would not decode.
-    sealed.extend_from_slice(&(payload.len() as u32).to_le_bytes());
-    let crc = crc32c::crc32c_append(crc32c::crc32c(&sealed), payload);
-    sealed.extend_from_slice(&crc.to_le_bytes());
-    sealed.extend_from_slice(payload);
+    append(&mut sealed, kind, |sealed| sealed.extend_from_slice(payload));
     sealed
+}
+
+/// Encodes `value` straight into an envelope.
+#[must_use]
+pub(crate) fn seal_value(kind: ContentKind, value: &impl Encode) -> Vec<u8> {
+    let mut sealed = Vec::with_capacity(USUAL_BYTES);
+    append(&mut sealed, kind, |sealed| codec::append(sealed, value));
+    sealed
+}
+
+/// Appends an envelope to `bytes`. `write` appends its payload.
+pub(super) fn append(bytes: &mut Vec<u8>, kind: ContentKind, write: impl FnOnce(&mut Vec<u8>)) {
+    let start = bytes.len();
+    bytes.extend_from_slice(&[MAGIC[0], MAGIC[1], kind as u8, VERSION, 0, 0, 0, 0, 0, 0, 0, 0]);
+    write(bytes);
+    let (header, payload) = bytes[start..].split_at_mut(HEADER_BYTES);
+    // Payloads are far below 4 GiB: larger ones would not decode.
+    header[4..8].copy_from_slice(&(payload.len() as u32).to_le_bytes());
+    let crc = crc32c::crc32c_append(crc32c::crc32c(&header[..8]), payload);
+    header[8..].copy_from_slice(&crc.to_le_bytes());
 }
 
 /// The length of a whole envelope, read from its beginning.
@@ -128,6 +145,7 @@ mod tests {
         let sealed = seal(ContentKind::StateRow, b"abc");
         assert_eq!(sealed, [b'R', b'C', 6, 1, 3, 0, 0, 0, 219, 210, 177, 94, b'a', b'b', b'c']);
         assert_eq!(open(ContentKind::StateRow, &sealed), Ok(&b"abc"[..]));
+        assert_eq!(seal_value(ContentKind::StateRow, b"abc"), sealed);
     }
 
     #[test]

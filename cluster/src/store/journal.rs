@@ -10,6 +10,7 @@ use super::{
     ledger::{Described, Digest, RoundRow},
     uncached::forget,
 };
+use rollcall_presence::codec;
 use std::{fs::File, io, os::unix::fs::FileExt};
 
 /// Why a journal cannot be used.
@@ -125,14 +126,12 @@ impl<F: JournalFile> Journal<F> {
     }
 
     /// Adds a record. [`write`](Self::write) hands it to the operating system.
-    pub(super) fn add(&mut self, round: RoundRow, rows: &Rows) -> io::Result<()> {
+    pub(super) fn add(&mut self, round: RoundRow, rows: &Rows) {
         let rows: Vec<(&[u8], Option<&[u8]>)> = rows.iter().map(|(key, value)| (&**key, value.as_deref())).collect();
         let record = (self.opening, self.before, round.number, rows);
-        let record = bincode::encode_to_vec(record, bincode::config::standard());
+        envelope::append(&mut self.unwritten, ContentKind::JournalRecord, |bytes| codec::append(bytes, &record));
         self.before = round.digest;
-        self.unwritten.extend(envelope::seal(ContentKind::JournalRecord, &record.map_err(io::Error::other)?));
         self.is_synced = false;
-        Ok(())
     }
 
     /// Writes the added records, so that they survive the end of the process.
@@ -264,7 +263,7 @@ mod tests {
 
     fn add(journal: &mut Journal<File>, rounds: std::ops::RangeInclusive<u64>) {
         for round in rounds {
-            journal.add(at(round), &rows(round)).unwrap();
+            journal.add(at(round), &rows(round));
             journal.write().unwrap();
             journal.sync().unwrap();
         }

@@ -396,7 +396,7 @@ impl<F: JournalFile> Disk for JournaledDisk<F> {
             let has_thread = self.thread.lock().is_some();
             shared.noted(shared.make_room(&mut journal, has_thread))?;
         }
-        shared.noted(journal.add(round, &rows))?;
+        journal.add(round, &rows);
         shared.journaled.store(journal.len(), atomic::Ordering::Relaxed);
         shared.unstored.write().new.extend(rows);
         Ok(())

@@ -9,7 +9,7 @@ use crate::raft::wire::{StoredLogId, StoredMembers, StoredVote};
 use bincode::{Decode, Encode};
 use rollcall_presence::{Ledger, NodeName, codec};
 use siphasher::sip::SipHasher13;
-use std::{collections::BTreeMap, hash::Hasher};
+use std::{collections::BTreeMap, hash::Hasher, sync::Arc};
 use thiserror::Error;
 
 /// A sum over rows in any order. Rows can be added and taken away again.
@@ -101,8 +101,8 @@ pub(crate) struct StateHeader {
     pub epoch: u32,
     /// The last entry applied.
     pub applied: Option<StoredLogId>,
-    /// The members of the group.
-    pub members: StoredMembers,
+    /// The members of the group. The headers of all steps share them.
+    pub members: Arc<StoredMembers>,
     /// The counters of the partition.
     pub ledger: Ledger,
     /// The digest of the rows of this epoch.
@@ -127,7 +127,7 @@ pub(crate) trait Described: Encode + Decode<()> {
 
     /// The stored form.
     fn sealed(&self) -> Vec<u8> {
-        envelope::seal(Self::KIND, &codec::encode(self))
+        envelope::seal_value(Self::KIND, self)
     }
 
     /// Reads the stored form.

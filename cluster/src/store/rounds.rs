@@ -286,16 +286,16 @@ impl Rounds {
         let (mut rows, mut headers) = (BTreeMap::new(), BTreeMap::new());
         for work in steps {
             rows.extend(work.rows);
-            headers.insert(work.partition, work.header);
-            if let Some(applied) = work.applied {
+            if let Some(applied) = work.header.applied {
                 self.position.applied.insert(work.partition, applied);
             }
+            headers.insert(work.partition, work.header);
             round.room.extend(work.room);
             round.done.push(work.done);
         }
         rows.into_iter().for_each(|row| round.batch.share(row));
         for (partition, header) in headers {
-            self.describe(&mut round.batch, key::state_header(partition), header);
+            self.describe(&mut round.batch, key::state_header(partition), header.sealed());
         }
     }
 

@@ -1,6 +1,7 @@
 //! Tests of what a round leaves on disk.
 
 use super::*;
+use crate::store::ledger::StateHeader;
 use crate::store::{disk::SledDisk, watermark::Watermark};
 
 const P: PartitionId = PartitionId(1);
@@ -39,11 +40,11 @@ fn a_round_writes_only_the_last_value_of_a_row_and_of_a_header() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Arc::new(SledDisk::open(&dir.path().join("store"), 1 << 20).unwrap());
     let marker = Marker::here(Watermark::create(&dir.path().join("watermark")).unwrap());
+    let header = |n: u8| StateHeader { applied: Some(id(n.into())), ..StateHeader::default() };
     let step = |n: u8| StateWork {
         partition: P,
         rows: vec![(b"row".into(), Some(vec![n].into()))],
-        header: vec![n],
-        applied: Some(id(n.into())),
+        header: header(n),
         bytes: 4,
         room: None,
         done: Box::new(|| {}),
@@ -52,8 +53,8 @@ fn a_round_writes_only_the_last_value_of_a_row_and_of_a_header() {
     let round = Rounds::new(disk, marker, Position::default()).gather(taken).unwrap();
     assert_eq!(round.done.len(), 3, "each step is answered");
     let rows = round.batch.into_rows();
-    for key in [b"row".to_vec(), key::state_header(P)] {
+    for (key, last) in [(b"row".to_vec(), vec![3]), (key::state_header(P), header(3).sealed())] {
         let values: Vec<_> = rows.iter().filter(|row| row.0 == key).map(|row| row.1.as_deref()).collect();
-        assert_eq!(values, [Some(&[3][..])]);
+        assert_eq!(values, [Some(&last[..])]);
     }
 }

@@ -8,7 +8,7 @@ use crate::{
         LAZY_GATHER_BYTES, LAZY_GATHER_MS, LAZY_MAX_BYTES, LAZY_MAX_MS, ROUND_APPEND_MAX_BYTES, ROUND_STATE_MAX_BYTES,
     },
     raft::wire::{StoredLogId, StoredVote},
-    store::disk::ChangedRow,
+    store::{disk::ChangedRow, ledger::StateHeader},
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rollcall_presence::PartitionId;
@@ -113,10 +113,8 @@ pub(crate) struct StateWork {
     pub partition: PartitionId,
     /// The rows.
     pub rows: Vec<ChangedRow>,
-    /// The header in its envelope.
-    pub header: Vec<u8>,
-    /// The last entry applied with it.
-    pub applied: Option<StoredLogId>,
+    /// The header. Only the last one of a round is encoded.
+    pub header: StateHeader,
     /// The size of the rows.
     pub bytes: usize,
     /// The reserved room in the overlay.

@@ -52,15 +52,7 @@ fn a_truncation_waits_until_what_it_removes_is_written() {
 
 fn state(partition: u16, bytes: usize) -> StateWork {
     let partition = PartitionId(partition);
-    StateWork {
-        partition,
-        rows: Vec::new(),
-        header: Vec::new(),
-        applied: None,
-        bytes,
-        room: None,
-        done: Box::new(|| {}),
-    }
+    StateWork { partition, rows: Vec::new(), header: StateHeader::default(), bytes, room: None, done: Box::new(|| {}) }
 }
 
 #[test]
