@@ -160,21 +160,24 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn it_passes_the_tests_of_openraft() {
         type Suite = openraft::testing::runtime::Suite<GridRuntime>;
-        Suite::test_watch_init_value().await;
-        Suite::test_watch_overwrite_init_value().await;
-        Suite::test_watch_send_error_no_receiver().await;
-        Suite::test_watch_send_if_modified().await;
-        Suite::test_watch_wait_until_ge().await;
-        Suite::test_watch_wait_until().await;
-        Suite::test_watch_changed_marks_as_seen().await;
-        Suite::test_watch_borrow_and_update_marks_seen().await;
-        Suite::test_watch_changed_returns_immediately_when_unseen().await;
-        Suite::test_watch_multiple_borrow_then_changed().await;
-        Suite::test_watch_wait_loop_pattern().await;
-        Suite::test_watch_multiple_receivers().await;
-        Suite::test_watch_subscribe().await;
-        Suite::test_watch_send_if_different().await;
-        Suite::test_watch_send_if_greater().await;
+        let all = async {
+            Suite::test_watch_init_value().await;
+            Suite::test_watch_overwrite_init_value().await;
+            Suite::test_watch_send_error_no_receiver().await;
+            Suite::test_watch_send_if_modified().await;
+            Suite::test_watch_wait_until_ge().await;
+            Suite::test_watch_wait_until().await;
+            Suite::test_watch_changed_marks_as_seen().await;
+            Suite::test_watch_borrow_and_update_marks_seen().await;
+            Suite::test_watch_changed_returns_immediately_when_unseen().await;
+            Suite::test_watch_multiple_borrow_then_changed().await;
+            Suite::test_watch_wait_loop_pattern().await;
+            Suite::test_watch_multiple_receivers().await;
+            Suite::test_watch_subscribe().await;
+            Suite::test_watch_send_if_different().await;
+            Suite::test_watch_send_if_greater().await;
+        };
+        timeout(DEADLINE, all).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
