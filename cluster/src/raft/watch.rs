@@ -9,7 +9,7 @@ use std::sync::{
     Arc,
     atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst},
 };
-use tokio::sync::Notify;
+use tokio::{sync::Notify, task::coop::cooperative};
 
 /// The kind of channel.
 #[derive(Debug)]
@@ -104,12 +104,8 @@ impl<T> Receiver<T> {
         channel.receivers.fetch_add(1, SeqCst);
         Self { channel: Arc::clone(channel), seen }
     }
-}
 
-impl<T: Send + Sync> WatchReceiver<SmallWatch, T> for Receiver<T> {
-    async fn changed(&mut self) -> Result<(), RecvError> {
-        // A task that always finds a change must still let others have their turn, as with tokio's channel.
-        tokio::task::consume_budget().await;
+    async fn next_change(&mut self) -> Result<(), RecvError> {
         loop {
             // In this order, no change is missed: neither one after the look, nor the last one before the end.
             let notified = self.channel.changed.notified();
@@ -123,6 +119,13 @@ impl<T: Send + Sync> WatchReceiver<SmallWatch, T> for Receiver<T> {
             }
             notified.await;
         }
+    }
+}
+
+impl<T: Send + Sync> WatchReceiver<SmallWatch, T> for Receiver<T> {
+    async fn changed(&mut self) -> Result<(), RecvError> {
+        // A task that always finds a change must still let others have their turn, as with tokio's channel.
+        cooperative(self.next_change()).await
     }
 
     fn borrow_watched(&self) -> RwLockReadGuard<'_, T> {
@@ -190,6 +193,15 @@ mod tests {
         assert!(!waiting.is_finished(), "one sender is left");
         drop(second);
         assert!(timeout(DEADLINE, waiting).await.unwrap().unwrap());
+    }
+
+    #[tokio::test]
+    async fn the_last_change_comes_before_the_end() {
+        let (sender, mut receiver) = SmallWatch::channel(0);
+        sender.send(1).unwrap();
+        drop(sender);
+        assert!(receiver.changed().await.is_ok());
+        assert!(receiver.changed().await.is_err());
     }
 
     /// Each side waits for the other, so one lost wake-up stops both.

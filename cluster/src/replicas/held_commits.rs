@@ -2,7 +2,7 @@
 //!
 //! Each append tells a follower that the entry before it is committed. To apply that one alone wakes two tasks of the group, and finds
 //! nothing in the processor's caches. No caller waits for a follower's rows, and the entries are on its disk all the same. So under load the
-//! group learns of commits only every [`COMMITS_HELD_MS`]. A heartbeat always tells them.
+//! group learns of commits only with the first append after [`COMMITS_HELD_MS`], or with the next heartbeat.
 
 use crate::{
     limits::COMMITS_HELD_MS,
