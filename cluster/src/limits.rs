@@ -51,7 +51,7 @@ pub(crate) const COMPACTION_MIN_BYTES: u64 = 64 * 1_024 * 1_024;
 pub(crate) const SLED_OVERHEAD_PERCENT: u64 = 175;
 /// Free disk that must be left beside the copy, bytes: other programs write, too.
 pub(crate) const COMPACTION_SPARE_BYTES: u64 = 64 * 1_024 * 1_024;
-/// Bytes of copied rows after which the speed of the copy is looked at: some milliseconds.
+/// Bytes of copied rows after which the speed of the copy and the room for it are looked at: some milliseconds.
 pub(crate) const COMPACTION_CHECK_BYTES: u64 = 256 * 1_024;
 /// Time after which the speed of a copy says how long all of it will take, ms.
 pub(crate) const COMPACTION_JUDGED_MS: u64 = 2_000;
@@ -87,8 +87,8 @@ pub(crate) const TRANSFER_DEADLINE_MS: u64 = 3_000;
 /// How long a group that is being dropped may go on using its store, ms. It first finishes what it applies or installs.
 pub(crate) const REPLICA_END_MS: u64 = 10_000;
 
-/// How long a busy follower gathers committed entries before it applies them, ms: as long as applied rows gather for the disk. Its `stale`
-/// answers are that much older.
+/// How long appends tell a busy follower of no further commits, ms: as long as applied rows gather for the disk. Its `stale` answers may lack
+/// the changes of that time.
 pub(crate) const COMMITS_HELD_MS: u64 = LAZY_GATHER_MS;
 /// Log entries of a group that stay in memory until they are applied, although they are on disk. Followers apply them soon after.
 pub(crate) const RECENT_MAX_ENTRIES: usize = 256;

@@ -1,5 +1,5 @@
-//! A few seconds of `just compare`, on Rollcall alone: every figure of the table is there. Redis and etcd are left out, since they are
-//! installed where the table is made, and not where tests run.
+//! A few seconds of `just compare`, on Rollcall alone: the quick scenarios give all their figures. Redis and etcd are left out, since
+//! they are installed where the table is made, and not where tests run.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 

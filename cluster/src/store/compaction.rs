@@ -129,17 +129,13 @@ impl Compaction {
 
     /// Makes a copy, and checks it.
     fn copy(&self, store: &Path, opened: &OpenedDir, size: u64) -> Result<(), Kept> {
-        let (needed, free) = (size.saturating_add(self.spare_bytes), free_bytes(store)?);
-        if free < needed {
-            return Err(Kept::NoRoom { needed, free });
-        }
+        self.check_room(store, size)?;
         let folder = store.join(COPY);
         opening::make_private(&folder)?;
         self.copy_rows(opened, &folder)?;
         keep_access(store, &folder)?;
         read_anew(&folder)?;
         self.done(CompactionStep::Copied);
-        // The size of a copy is only estimated. Short rows with long keys take several times as much.
         if size_of(&folder) >= size_of(store) {
             return Err(Kept::NotSmaller);
         }
@@ -157,22 +153,30 @@ impl Compaction {
         Ok(())
     }
 
+    /// Whether the disk takes `more` bytes and still has its spare room.
+    fn check_room(&self, folder: &Path, more: u64) -> Result<(), Kept> {
+        let (needed, free) = (more.saturating_add(self.spare_bytes), free_bytes(folder)?);
+        if free < needed { Err(Kept::NoRoom { needed, free }) } else { Ok(()) }
+    }
+
     fn copy_rows(&self, opened: &OpenedDir, folder: &Path) -> Result<(), Kept> {
-        let (since, mut copied, mut checked, mut too_slow) = (Instant::now(), 0, 0, None);
+        let (since, mut copied, mut checked, mut given_up) = (Instant::now(), 0, 0, None);
         let rows = opened.disk.scan(&[], &[u8::MAX]).map(|row| {
             let (key, value) = row?;
             copied += (key.len() + value.len()) as u64;
             if copied - checked >= COMPACTION_CHECK_BYTES {
                 checked = copied;
-                if let Err(why) = self.check_pace(since.elapsed(), copied, opened.row_bytes) {
-                    too_slow = Some(why);
-                    return Err(io::ErrorKind::TimedOut.into());
+                // The size of a copy was only estimated. Short rows with long keys take several times as much.
+                let has_room = self.check_room(folder, size_of_copy(opened.row_bytes.saturating_sub(copied)));
+                if let Err(why) = has_room.and_then(|()| self.check_pace(since.elapsed(), copied, opened.row_bytes)) {
+                    given_up = Some(why);
+                    return Err(io::ErrorKind::Other.into());
                 }
             }
             Ok((key, value))
         });
         let created = SledDisk::create(folder, self.cache_bytes, rows);
-        match too_slow {
+        match given_up {
             Some(why) => Err(why),
             None => Ok(created?),
         }

@@ -6,6 +6,7 @@ use crate::{
     links::interface::NoPresence,
     observer::NoObserver,
     options::{Options, Surroundings},
+    store::disk::Batch,
 };
 use rollcall_presence::NodeName;
 use std::sync::Mutex;
@@ -83,6 +84,19 @@ async fn a_copy_that_is_no_smaller_does_not_take_the_place_of_the_database() {
     let said = run(dir.path(), &Compaction { after: Some(Arc::new(lengthen)), ..eager });
     assert!(said.contains("a copy is no smaller"), "{said}");
     assert_eq!(inode(), before);
+}
+
+#[tokio::test]
+async fn a_copy_ends_when_the_room_for_it_runs_out() {
+    let dir = tempfile::tempdir().unwrap();
+    stopped(dir.path()).await;
+    let opened = opening::open(dir.path(), Box::new(sled), None).unwrap();
+    let mut rows = Batch::default();
+    (0..=COMPACTION_CHECK_BYTES / 1_024).for_each(|n| rows.set(n.to_be_bytes().to_vec(), Some(vec![0; 1_024])));
+    opened.disk.apply(rows).unwrap();
+    let compaction = Compaction { spare_bytes: u64::MAX, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
+    let copied = compaction.copy_rows(&opened, &dir.path().join(COPY));
+    assert!(matches!(copied, Err(Kept::NoRoom { .. })), "{copied:?}");
 }
 
 #[test]
