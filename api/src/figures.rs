@@ -2,6 +2,7 @@
 //!
 //! No figure describes a single user.
 
+use crate::warnings::Warning;
 use rollcall_presence::NodeName;
 use std::collections::BTreeMap;
 
@@ -27,6 +28,15 @@ pub struct Durations {
     pub sum_us: u64,
 }
 
+/// The space on a file system.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// The space that the node may still use.
+    pub available_bytes: u64,
+    /// The used and the available space together.
+    pub size_bytes: u64,
+}
+
 /// The figures of one node. Counters start at zero when the process starts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Figures {
@@ -42,11 +52,11 @@ pub struct Figures {
     pub room_members: u64,
     /// User actors that run on this node.
     pub user_actors: u64,
-    /// Partitions that this node leads, as far as it knows.
+    /// Partitions that this node leads with a confirmed lease.
     pub partitions_led: u64,
     /// Partitions of which this node keeps a replica.
     pub partitions_held: u64,
-    /// Partitions of which this node knows no leader.
+    /// Partitions for which no reachable node has a confirmed lease.
     pub partitions_leaderless: u64,
     /// Partitions that this node leads and that have fewer replicas on live nodes than they should.
     pub partitions_short: u64,
@@ -60,6 +70,10 @@ pub struct Figures {
     pub open_files_max: Option<u64>,
     /// What the data directory takes on disk, bytes; `None` if that is not known.
     pub store_bytes: Option<u64>,
+    /// The file system of the store; `None` if that is not known.
+    pub disk: Option<DiskSpace>,
+    /// The node's current warnings.
+    pub warnings: Vec<Warning>,
     /// Watches of the connections on this node: one for each pair of connection and watched user.
     pub watches: u64,
     /// Commands that were proposed to the partitions' Raft groups.

@@ -21,6 +21,7 @@ mod routes;
 pub mod service;
 mod sse;
 mod starting;
+pub mod warnings;
 mod websocket;
 pub mod wire;
 

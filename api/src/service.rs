@@ -495,7 +495,7 @@ pub trait PresenceService: Send + Sync + 'static {
     /// call.
     async fn restore(&self, items: Bytes, overwrite: bool) -> Result<RestoreCounts, ServiceError>;
 
-    /// The figures of this node. This is cheap and asks no other node.
+    /// The metrics of this node. This waits up to a second for other nodes to report which partitions they lead.
     async fn figures(&self) -> Figures;
 
     /// Whether the node can serve requests. `Err` contains the reason why not.

@@ -1,5 +1,6 @@
 //! The JSON types of the API, exactly as clients receive them.
 
+use crate::warnings::Warning;
 use rollcall_presence::{Device, NodeName, PartitionId, PublicPresence, Status, UnixMs, UserId, ZoneName};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -88,6 +89,7 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeStatus>,
     pub partitions: Vec<PartitionStatus>,
     pub moves: Vec<MoveStatus>,
+    pub warnings: Vec<Warning>,
 }
 
 /// The ring, as part of the cluster status.

@@ -23,6 +23,16 @@ pub(crate) struct ClusterHealth {
     pub(crate) nodes: Vec<NodeHealth>,
     pub(crate) partitions: Vec<PartitionHealth>,
     pub(crate) moves: Vec<ReplicaMove>,
+    /// Older servers report none. Warnings do not affect [`Health`].
+    #[serde(default)]
+    pub(crate) warnings: Vec<Warning>,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Warning {
+    pub(crate) code: String,
+    pub(crate) detail: String,
+    pub(crate) nodes: Vec<String>,
 }
 
 #[derive(Deserialize)]

@@ -7,7 +7,7 @@ use super::{
     command_line::StatusOptions,
     connect::note,
     failure::{FAILED, Failure},
-    health::{ClusterHealth, Health, PartitionHealth},
+    health::{ClusterHealth, Health, PartitionHealth, Warning},
     leaving::is_passing,
     stop,
 };
@@ -158,6 +158,9 @@ fn table(cluster: &ClusterHealth) -> String {
     if !drained.is_empty() && health != Health::Down {
         let _ = writeln!(text, "- drained: {}. They take no clients until they are restarted", drained.join(", "));
     }
+    for Warning { code, detail, nodes } in &cluster.warnings {
+        let _ = writeln!(text, "{UNDER_WAY}warning{UNDER_WAY:#} {code} ({}): {detail}", nodes.join(", "));
+    }
     let mut rows = vec![(
         Style::new().dimmed(),
         ["node", "state", "zone", "http", "up", "sessions", "connections", "actors", "led", "held", "MiB"]
@@ -288,6 +291,18 @@ mod tests {
         assert!(text.contains("down: all 2 partitions\n"), "{text}");
         assert!(text.lines().any(|l| l.starts_with("n2") && l.contains('?') && !l.contains('0')), "{text}");
     }
+
+    #[test]
+    fn a_warning_is_shown_and_leaves_the_cluster_healthy() {
+        let cluster = r#"{"cluster_id":"c","version":"0.1.0","healthy":true,"nodes_up":1,"nodes_total":1,
+            "ring":{"partitions":1,"replication":1,"epoch":7},"nodes":[],"partitions":[],"moves":[],
+            "warnings":[{"code":"disk_nearly_full","detail":"free up space","nodes":["n1","n2"]}]}"#;
+        let cluster: ClusterHealth = serde_json::from_str(cluster).unwrap();
+        let text = anstream::adapter::strip_str(&table(&cluster)).to_string();
+        assert!(text.contains("\nwarning disk_nearly_full (n1, n2): free up space\n"), "{text}");
+        assert_eq!(cluster.health(), Health::Healthy);
+    }
+
     #[test]
     fn moves_and_spans_read_at_a_glance() {
         let cluster = r#"{"cluster_id":"c","version":"0.1.0","healthy":true,"nodes_up":1,"nodes_total":1,

@@ -79,6 +79,7 @@ impl PresenceLane for LaneServer {
             let reply = match question {
                 PeerQuestion::Report => PeerReply::Report(report::of(&served.node, served.started).await),
                 PeerQuestion::Recent => PeerReply::Recent(served.node.recent.all()),
+                PeerQuestion::Warnings => PeerReply::Warnings(report::warnings(&served.node)),
                 PeerQuestion::RemoveFromRoom { room, user } => {
                     served.node.remove_from_room(&room, &user).await;
                     PeerReply::Done

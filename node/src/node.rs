@@ -21,7 +21,7 @@ use crate::{
     },
 };
 use futures::future::try_join_all;
-use rollcall_api::service::ServiceError;
+use rollcall_api::{service::ServiceError, warnings::Warnings};
 use rollcall_presence::{PartitionId, Refusal, UserId, Viewer};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -55,6 +55,8 @@ pub struct Node {
     pub connect_queue: ConnectQueue,
     /// The last minutes in figures.
     pub recent: RecentPoints,
+    /// The conditions that this node reports to operators.
+    pub warnings: Warnings,
 }
 
 /// Subjects of one partition, whose home is asked for permission.

@@ -6,14 +6,20 @@ use crate::{
         group::{self, Proposals},
     },
     lifecycle::open_files,
-    messages::peer::{LedReport, NodeReport},
+    messages::peer::{LedReport, NodeReport, ReportedWarning},
     node::Node,
 };
 use futures::future::join_all;
-use rollcall_api::figures::Figures;
+use rollcall_api::{figures::Figures, warnings::Warning};
 use rollcall_cluster::Role;
 use rollcall_presence::{NodeName, PartitionId, Placement};
-use std::{io, os::unix::fs::MetadataExt as _, path::Path, time::Instant};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Instant,
+};
+
+/// The reports of several nodes.
+pub(crate) type Reports = BTreeMap<NodeName, NodeReport>;
 
 /// The report of `node`, which has run since `started`. It counts a partition as led only if its lease was confirmed just now.
 pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
@@ -48,13 +54,24 @@ pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
     report
 }
 
-/// The figures of `node` for its metrics. They come from this node alone, and no lease is confirmed for them. Some take a look at each
-/// connection.
-pub(crate) fn all_figures(node: &Node, started: Instant) -> Figures {
+/// The current warnings of `node`, for another node.
+pub(crate) fn warnings(node: &Node) -> Vec<ReportedWarning> {
+    let warnings = node.warnings.list(&node.sockets.instance().node).into_iter();
+    warnings.map(|Warning { code, detail, nodes }| ReportedWarning { code, detail, nodes }).collect()
+}
+
+/// The metrics of `node`. Leaders are counted from `reports`, as in the cluster status. Some metrics visit every connection.
+pub(crate) fn all_figures(node: &Node, started: Instant, reports: &Reports) -> Figures {
     let peers = node.homes.peers();
     let placement = peers.placement();
     let others = || placement.members.keys().filter(|name| **name != peers.this().node);
+    let led_here = reports.get(&peers.this().node).map_or(&[][..], |report| &report.led);
+    let led: BTreeSet<PartitionId> = reports.values().flat_map(|report| &report.led).map(|led| led.id).collect();
     Figures {
+        partitions_led: led_here.len() as u64,
+        partitions_short: led_here.iter().filter(|led| is_short(&placement, led.id)).count() as u64,
+        partitions_leaderless: node.homes.partitions().len().saturating_sub(led.len()) as u64,
+        warnings: node.warnings.list(&peers.this().node),
         peers: others().count() as u64,
         peers_up: others().filter(|name| peers.links().reaches(name)).count() as u64,
         open_files: std::fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as u64),
@@ -68,7 +85,6 @@ pub(crate) fn all_figures(node: &Node, started: Instant) -> Figures {
 /// The figures that cost little.
 pub(crate) fn figures(node: &Node, started: Instant) -> Figures {
     let peers = node.homes.peers();
-    let placement = peers.placement();
     // A leader that reaches no majority still takes itself for one until it is elected off.
     let reaches_majority = *peers.links().reaches_majority().borrow();
     let mut figures = Figures {
@@ -86,15 +102,9 @@ pub(crate) fn figures(node: &Node, started: Instant) -> Figures {
         let Proposals { proposed, committed } = home.group().proposals();
         figures.proposals += proposed;
         figures.commits += committed;
-        let role = home.role();
-        let leads = reaches_majority && matches!(role, Role::Leader { .. }) && !home.is_given_up();
-        let is_led = leads || reaches_majority && matches!(role, Role::Follower { leader: Some(_) });
-        figures.partitions_leaderless += u64::from(!is_led);
         let Ok(sessions) = home.group().read(|view| view.ledger().sessions) else { continue };
         figures.partitions_held += 1;
-        if leads {
-            figures.partitions_led += 1;
-            figures.partitions_short += u64::from(is_short(&placement, home.id()));
+        if reaches_majority && matches!(home.role(), Role::Leader { .. }) && !home.is_given_up() {
             figures.sessions += sessions;
         }
     }
@@ -107,22 +117,6 @@ fn is_short(placement: &Placement, partition: PartitionId) -> bool {
     let is_live = |node: &NodeName| placement.members.get(node).is_some_and(|member| !member.is_down());
     let voters = placement.assignment(partition).map(|at| at.voters.iter().filter(|node| is_live(node)).count());
     voters.is_some_and(|live| live < wanted)
-}
-
-/// What a directory takes on disk, with what is in it.
-pub(crate) fn disk_bytes(directory: &Path) -> io::Result<u64> {
-    const BLOCK_BYTES: u64 = 512;
-    let mut bytes = 0;
-    for entry in std::fs::read_dir(directory)? {
-        // A file may go away meanwhile.
-        let Ok(entry) = entry else { continue };
-        let Ok(metadata) = entry.metadata() else { continue };
-        bytes += metadata.blocks() * BLOCK_BYTES;
-        if metadata.is_dir() {
-            bytes += disk_bytes(&entry.path()).unwrap_or(0);
-        }
-    }
-    Ok(bytes)
 }
 
 /// Resident memory of this process, bytes. Source: `/proc/self/statm`, second field, in pages.

@@ -5,26 +5,27 @@
 
 use crate::{
     bounds::REPORT_DEADLINE_MS,
-    messages::peer::{LedReport, NodeReport, PeerQuestion, PeerReply, RecentPoint},
+    disk_space,
+    messages::peer::{LedReport, PeerQuestion, PeerReply, RULES_WITH_WARNINGS, RecentPoint, ReportedWarning},
     node::Node,
-    recent_figures, report,
+    recent_figures,
+    report::{self, Reports},
     routing::homes::Homes,
 };
-use futures::future::join_all;
-use rollcall_api::figures::Figures;
+use futures::future::{join, join_all};
 use rollcall_api::wire::{
     ClusterFigures, ClusterStatus, FigurePoint, Located, MoveStatus, NodeFigures, NodeState, NodeStatus,
     PartitionStatus, RingStatus,
 };
+use rollcall_api::{figures::Figures, warnings::Warning};
 use rollcall_cluster::Role;
 use rollcall_presence::{IncomingReplica, Member, MemberState, NodeName, PartitionId, Placement, UserId};
 use sha2::{Digest as _, Sha256};
 use std::{
-    collections::BTreeMap,
     path::PathBuf,
     time::{Duration, Instant},
 };
-use tokio::{task::spawn_blocking, time::timeout};
+use tokio::{sync::Mutex, task::spawn_blocking, time::timeout};
 
 /// How long the size of the data directory is waited for. It takes a millisecond.
 const DISK_LOOK_MAX: Duration = Duration::from_millis(500);
@@ -36,15 +37,15 @@ pub struct ClusterView {
     peer: String,
     data_dir: Option<PathBuf>,
     started: Instant,
+    /// The reports for the latest request of `/metrics`, and when they were requested.
+    scraped: Mutex<Option<(Instant, Reports)>>,
 }
-
-type Reports = BTreeMap<NodeName, NodeReport>;
 
 impl ClusterView {
     /// The view of a node that listens for clients on `http` and for other nodes on `peer`.
     #[must_use]
     pub fn new(cluster_id: String, http: String, peer: String) -> Self {
-        Self { cluster_id, http, peer, data_dir: None, started: Instant::now() }
+        Self { cluster_id, http, peer, data_dir: None, started: Instant::now(), scraped: Mutex::default() }
     }
 
     /// The view of a node that keeps its data in `directory`.
@@ -80,12 +81,23 @@ impl ClusterView {
     /// The figures of this node for its metrics.
     pub(crate) async fn figures(&self, node: &Node) -> Figures {
         // In a thread that may wait: the disk may hang, and metrics are needed most then.
-        let measured = self.data_dir.clone().map(|directory| spawn_blocking(move || report::disk_bytes(&directory)));
-        let store_bytes = match measured {
-            Some(measured) => timeout(DISK_LOOK_MAX, measured).await.ok().and_then(Result::ok).and_then(Result::ok),
-            None => None,
+        let measure = |directory: PathBuf| {
+            spawn_blocking(move || (disk_space::used_bytes(&directory).ok(), disk_space::of_store(&directory).ok()))
         };
-        Figures { store_bytes, ..report::all_figures(node, self.started) }
+        let measured = async { timeout(DISK_LOOK_MAX, self.data_dir.clone().map(measure)?).await.ok()?.ok() };
+        let (measured, reports) = join(measured, self.shared_reports(node)).await;
+        let (store_bytes, disk) = measured.unwrap_or_default();
+        Figures { store_bytes, disk, ..report::all_figures(node, self.started, &reports) }
+    }
+
+    /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one round of requests to the peers.
+    async fn shared_reports(&self, node: &Node) -> Reports {
+        let called_at = Instant::now();
+        let mut scraped = self.scraped.lock().await;
+        match &*scraped {
+            Some((requested_at, reports)) if *requested_at > called_at => reports.clone(),
+            _ => scraped.insert((Instant::now(), self.reports(node).await)).1.clone(),
+        }
     }
 
     /// A number that tells this cluster from others.
@@ -99,7 +111,7 @@ impl ClusterView {
         let homes = &node.homes;
         let placement = homes.peers().placement();
         let is_led = homes.peers().links().is_led();
-        let reports = self.reports(node).await;
+        let (reports, warnings) = join(self.reports(node), warnings(node, &placement)).await;
         let nodes = self.nodes(node, &placement, is_led, &reports);
         let partitions: Vec<PartitionStatus> =
             homes.partitions().iter().map(|home| partition_status(homes, &placement, home.id(), &reports)).collect();
@@ -120,6 +132,7 @@ impl ClusterView {
             nodes,
             partitions,
             moves,
+            warnings,
         }
     }
 
@@ -150,7 +163,7 @@ impl ClusterView {
                 _ => None,
             }
         });
-        let (own, others) = futures::future::join(report::of(node, self.started), join_all(others)).await;
+        let (own, others) = join(report::of(node, self.started), join_all(others)).await;
         let this = node.sockets.instance().node.clone();
         others.into_iter().flatten().chain(std::iter::once((this, own))).collect()
     }
@@ -191,6 +204,23 @@ impl ClusterView {
         let removed = is_removed.then(|| status(this, None));
         placement.members.iter().map(|(name, member)| status(name, Some(member))).chain(removed).collect()
     }
+}
+
+/// The warnings of this node and of the live nodes that respond in time.
+async fn warnings(node: &Node, placement: &Placement) -> Vec<Warning> {
+    let peers = node.homes.peers();
+    let this = &peers.this().node;
+    let reports_them = |member: &Member| !member.is_down() && member.rules >= RULES_WITH_WARNINGS;
+    let others = placement.members.iter().filter(|(name, member)| *name != this && reports_them(member));
+    let requests = others.map(|(name, _)| async move {
+        match peers.ask(name, &PeerQuestion::Warnings, Duration::from_millis(REPORT_DEADLINE_MS)).await {
+            Ok(PeerReply::Warnings(warnings)) => warnings,
+            _ => Vec::new(),
+        }
+    });
+    let reported = join_all(requests).await.into_iter().flatten();
+    let reported = reported.map(|ReportedWarning { code, detail, nodes }| Warning { code, detail, nodes });
+    Warning::merge(reported.chain(node.warnings.list(this)))
 }
 
 fn figures_of(name: &NodeName, points: Vec<RecentPoint>) -> NodeFigures {

@@ -55,8 +55,9 @@ pub type UnixMs = u64;
 ///
 /// 1: the first. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`]
 /// restores a user from a backup. 4: user ids may hold `|` and `=`, an entry may correct a partition's time, and sessions
-/// may carry a status of their own, and nodes may have zones.
-pub const RULES_VERSION: u16 = 4;
+/// may carry a status of their own, and nodes may have zones. 5: each `RULES_WITH_…` constant with that value names an
+/// addition.
+pub const RULES_VERSION: u16 = 5;
 
 /// The first rules under which history has a maximum age.
 pub const RULES_WITH_HISTORY_AGE: u16 = 2;

@@ -30,7 +30,18 @@ async fn the_status_has_true_figures_for_one_node() {
     .await;
     assert_eq!(
         fields(&status),
-        ["cluster_id", "healthy", "moves", "nodes", "nodes_total", "nodes_up", "partitions", "ring", "version"]
+        [
+            "cluster_id",
+            "healthy",
+            "moves",
+            "nodes",
+            "nodes_total",
+            "nodes_up",
+            "partitions",
+            "ring",
+            "version",
+            "warnings"
+        ]
     );
     assert_eq!((&status["healthy"], &status["nodes_up"], &status["nodes_total"]), (&json!(true), &json!(1), &json!(1)));
     assert_eq!(status["version"], env!("CARGO_PKG_VERSION"));

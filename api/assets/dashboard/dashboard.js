@@ -153,6 +153,9 @@ function notice(text) {
   if (text && byId('notice').textContent !== text) byId('notice').textContent = text;
 }
 
+/** @param {{detail: string, nodes: string[]}} warning */
+const warningItem = ({ detail, nodes }) => element('li', [element('strong', nodes.join(', ')), `: ${detail}`]);
+
 /** @param {any} status */
 function show(status) {
   const isUnled = status.nodes_up !== null && status.partitions.some((/** @type {any} */ { healthy }) => !healthy);
@@ -162,6 +165,10 @@ function show(status) {
   byId('troubles').hidden = !troubles.length;
   byId('troubles').className = `notice ${KINDS[word]}`;
   byId('troubles').replaceChildren(...troubles.map((text) => element('li', text)));
+  // An older node behind the same load balancer reports none.
+  const warnings = status.warnings ?? [];
+  byId('warnings').hidden = !warnings.length;
+  byId('warnings').replaceChildren(...warnings.map(warningItem));
   byId('summary').replaceChildren(...summary(status));
   refill('nodes', status.nodes.map(nodeRow));
   ring(status);

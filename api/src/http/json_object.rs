@@ -283,7 +283,7 @@ impl<'de> Deserialize<'de> for Watches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::RULES_VERSION;
+    use rollcall_presence::{RULES_VERSION, RULES_WITH_WIDE_IDS};
 
     fn members(json: &str) -> ObjectMembers<'_> {
         ObjectMembers::parse(json.as_bytes(), "body", RULES_VERSION).unwrap()
@@ -377,7 +377,8 @@ mod tests {
 
     #[test]
     fn an_id_that_some_node_cannot_read_is_refused_wherever_it_stands() {
-        let older = |json: &'static str| ObjectMembers::parse(json.as_bytes(), "body", RULES_VERSION - 1).unwrap();
+        let older =
+            |json: &'static str| ObjectMembers::parse(json.as_bytes(), "body", RULES_WITH_WIDE_IDS - 1).unwrap();
         assert!(older(r#"{"users":["a","auth0|b"]}"#).users("users").unwrap_err().detail.contains("once every node"));
         assert!(older(r#"{"users":["YWI="]}"#).watches("users").unwrap_err().detail.contains("once every node"));
         assert!(older(r#"{"users":{"auth0|b":7}}"#).watches("users").is_err());

@@ -10,6 +10,7 @@ use crate::{
     http::request::Answered,
     problem::{Code, Problem},
     service::GoodbyeReason,
+    warnings::WarningCode,
 };
 use axum::{extract::State, response::IntoResponse};
 use http::{HeaderValue, Method, header};
@@ -162,7 +163,11 @@ impl Collector for FiguresCollector {
         put("rollcall_rooms", "Rooms whose home this node is", &gauge(figures.rooms))?;
         put("rollcall_room_members", "Members of the rooms whose home this node is", &gauge(figures.room_members))?;
         put("rollcall_user_actors", "Users with live sessions or work in flight", &gauge(figures.user_actors))?;
-        put("rollcall_partitions_led", "Partitions that this node leads", &gauge(figures.partitions_led))?;
+        put(
+            "rollcall_partitions_led",
+            "Partitions that this node leads with a confirmed lease",
+            &gauge(figures.partitions_led),
+        )?;
         put(
             "rollcall_partitions_held",
             "Partitions of which this node keeps a replica",
@@ -170,7 +175,7 @@ impl Collector for FiguresCollector {
         )?;
         put(
             "rollcall_partitions_leaderless",
-            "Partitions of which this node knows no leader",
+            "Partitions for which no reachable node has a confirmed lease",
             &gauge(figures.partitions_leaderless),
         )?;
         put(
@@ -189,6 +194,10 @@ impl Collector for FiguresCollector {
         if let Some(bytes) = figures.store_bytes {
             put("rollcall_store_bytes", "Disk that the data directory takes", &gauge(bytes))?;
         }
+        if let Some(disk) = figures.disk {
+            put("rollcall_disk_available_bytes", "Free space on the disk of the store", &gauge(disk.available_bytes))?;
+            put("rollcall_disk_size_bytes", "Size of the disk of the store", &gauge(disk.size_bytes))?;
+        }
         put("rollcall_watches", "Watches of the connections here", &gauge(figures.watches))?;
         put("rollcall_proposals", "Commands proposed to the partitions' groups", &count(figures.proposals))?;
         put("rollcall_commits", "Proposed commands that were committed and applied", &count(figures.commits))?;
@@ -201,6 +210,7 @@ impl Collector for FiguresCollector {
         for (node, sent) in &figures.frames_sent {
             count(*sent).encode(frames.encode_family(&[("node", node.as_str())])?)?;
         }
+        warnings(&figures, &mut encoder)?;
         commits_took(&figures, &mut encoder)?;
         webhooks(&figures, &mut encoder)?;
         let build = [("version", env!("CARGO_PKG_VERSION")), ("node", figures.node.as_str())];
@@ -209,6 +219,18 @@ impl Collector for FiguresCollector {
             encoder.encode_descriptor("rollcall_build_info", "The program and the node; always 1", None, kind)?;
         gauge(1).encode(info.encode_family(&build)?)
     }
+}
+
+/// The number of warnings for every code, so that a cleared warning reads as 0.
+fn warnings(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let kind = prometheus_client::metrics::MetricType::Gauge;
+    let mut family =
+        encoder.encode_descriptor("rollcall_warnings", "Current warnings of this node, by code", None, kind)?;
+    for code in WarningCode::ALL {
+        let raised = figures.warnings.iter().filter(|warning| warning.code == code.name()).count();
+        ConstGauge::new(raised as u64).encode(family.encode_family(&[("code", code.name())])?)?;
+    }
+    Ok(())
 }
 
 fn commits_took(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {

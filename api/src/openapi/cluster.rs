@@ -71,6 +71,18 @@ fn status() -> Vec<(&'static str, Shape)> {
                     ("nodes", list(named("NodeStatus"))),
                     ("partitions", list(named("PartitionStatus"))),
                     ("moves", list(named("ReplicaMove"))),
+                    ("warnings", list(named("Warning"))),
+                ],
+            ),
+        ),
+        (
+            "Warning",
+            answer(
+                "A condition that needs an operator's attention. It does not affect `healthy`.",
+                [
+                    ("code", string("The kind of warning, such as `settings_differ`. Later versions may add codes.")),
+                    ("detail", string("What is wrong and what to do.")),
+                    ("nodes", list(named("NodeName"))),
                 ],
             ),
         ),

@@ -28,6 +28,7 @@ use crate::{
 use futures::future::join_all;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
+use rollcall_api::warnings::Warnings;
 use rollcall_cluster::{OnFatal, spawn_restarted, spawn_vital};
 use rollcall_presence::NodeInstance;
 use std::{
@@ -127,6 +128,7 @@ impl AssembledNode {
             admission: Admission::default(),
             connect_queue: ConnectQueue::new(limits.connects_in_flight),
             recent: RecentPoints::default(),
+            warnings: Warnings::default(),
         });
         nodes.begin(&home_sync);
         fanout.begin(partitions.clone());

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     clock::{Clock, ClusterClock},
+    disk_space,
     home::{fanout::Fanout, group::RaftGroup},
     lane::LaneServer,
     node::Node,
@@ -275,13 +276,22 @@ async fn start_from(
     }
     node.admission.set_starting(false);
     WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
-    let (alive, homes) = (data_dir.join(alive::FILE), node.homes.clone());
-    tending.push(spawn_restarted("noting who is alive", move || alive::keep(alive.clone(), homes.clone())));
+    tending.extend(tend_data_dir(&data_dir, &node));
     tending.extend(webhooks.begin(&node));
     let remembered = data_dir.join(remembered::FILE);
     remembered::remove(&remembered);
     let shutdown_delay = Duration::from_millis(settings.http.shutdown_delay_ms);
     Ok(RunningNode { http, node, cluster, assembled, api, shutdown_delay, stopping, remembered, serving, tending })
+}
+
+/// Starts the tasks that look after the data directory.
+fn tend_data_dir(data_dir: &std::path::Path, node: &Node) -> [JoinHandle<()>; 2] {
+    let (alive, homes) = (data_dir.join(alive::FILE), node.homes.clone());
+    let (data_dir, warnings) = (data_dir.to_owned(), node.warnings.clone());
+    [
+        spawn_restarted("noting who is alive", move || alive::keep(alive.clone(), homes.clone())),
+        spawn_restarted("monitoring disk space", move || disk_space::monitor(data_dir.clone(), warnings.clone())),
+    ]
 }
 
 /// Answers clients and operators that the node is alive and starting, for as long as this future is polled.

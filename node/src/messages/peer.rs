@@ -98,6 +98,22 @@ pub enum PeerQuestion {
     /// Show or hide the devices of this user's members on this node, as the privacy setting is now. Known since
     /// [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
     RefreshRoomDevices(UserId),
+    /// The node's current warnings. Known since [`RULES_WITH_WARNINGS`].
+    Warnings,
+}
+
+/// The first protocol version whose nodes report warnings.
+pub const RULES_WITH_WARNINGS: u16 = 5;
+
+/// A warning of a node, with the fields that it has in the cluster status.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ReportedWarning {
+    /// The kind of warning.
+    pub code: String,
+    /// What is wrong and what to do.
+    pub detail: String,
+    /// The affected nodes.
+    pub nodes: Vec<NodeName>,
 }
 
 /// A page of a partition's users, for a backup.
@@ -184,6 +200,8 @@ pub enum PeerReply {
     Section(Result<SectionPage, SectionFault>),
     /// To `Recent`.
     Recent(Vec<RecentPoint>),
+    /// To `Warnings`.
+    Warnings(Vec<ReportedWarning>),
 }
 
 /// What a node did and used in the time since the point before.

@@ -224,6 +224,13 @@ fn messages_between_nodes_have_the_bytes_that_they_had() {
 }
 
 #[test]
+fn warnings_have_the_bytes_that_they_had() {
+    assert_eq!(hex(&seal_question(&PeerQuestion::Warnings)), "0b0101");
+    let warning = ReportedWarning { code: "c".into(), detail: "d".into(), nodes: vec![tenure().instance.node] };
+    assert_eq!(hex(&seal_reply(&PeerReply::Warnings(vec![warning]))), "09010163016401026e310201");
+}
+
+#[test]
 fn what_was_sealed_opens_as_what_it_was_and_as_nothing_else() {
     for question in questions() {
         let bytes = seal_question(&question);

@@ -372,6 +372,7 @@ impl Homes {
             },
             PeerQuestion::Report
             | PeerQuestion::Recent
+            | PeerQuestion::Warnings
             | PeerQuestion::RemoveFromRoom { .. }
             | PeerQuestion::RefreshRoomDevices(_) => PeerReply::Done,
         }

@@ -1,0 +1,181 @@
+//! Conditions that need an operator's attention but do not make the cluster unhealthy.
+//!
+//! Each node keeps its own warnings in memory. The cluster status merges those of all nodes, and `/metrics` counts those of one node.
+
+use parking_lot::Mutex;
+use rollcall_presence::NodeName;
+use serde::Serialize;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// The kind of a warning. `docs/operations.md` says what to do about each.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WarningCode {
+    /// Nodes have different values for a setting that affects results.
+    SettingsDiffer,
+    /// Nodes have different keys.
+    KeysDiffer,
+    /// A certificate expires soon.
+    CertificateExpiring,
+    /// A certificate in use is outside its validity period.
+    CertificateExpired,
+    /// No key grants the scope `admin` or `service`.
+    NoPrivilegedKey,
+    /// A setting was changed that takes effect only after a restart.
+    RestartRequired,
+    /// The receiver of a webhook responded with 410.
+    WebhookGone,
+    /// A node lacks a webhook that other nodes have.
+    WebhookMissing,
+    /// The receiver of a webhook rejects the changes of some users.
+    WebhookRejectsUsers,
+    /// The disk of the data directory is nearly full.
+    DiskNearlyFull,
+}
+
+impl WarningCode {
+    /// Every code.
+    pub const ALL: &[Self] = &[
+        Self::SettingsDiffer,
+        Self::KeysDiffer,
+        Self::CertificateExpiring,
+        Self::CertificateExpired,
+        Self::NoPrivilegedKey,
+        Self::RestartRequired,
+        Self::WebhookGone,
+        Self::WebhookMissing,
+        Self::WebhookRejectsUsers,
+        Self::DiskNearlyFull,
+    ];
+
+    /// The code as the API and the metrics spell it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::SettingsDiffer => "settings_differ",
+            Self::KeysDiffer => "keys_differ",
+            Self::CertificateExpiring => "certificate_expiring",
+            Self::CertificateExpired => "certificate_expired",
+            Self::NoPrivilegedKey => "no_privileged_key",
+            Self::RestartRequired => "restart_required",
+            Self::WebhookGone => "webhook_gone",
+            Self::WebhookMissing => "webhook_missing",
+            Self::WebhookRejectsUsers => "webhook_rejects_users",
+            Self::DiskNearlyFull => "disk_nearly_full",
+        }
+    }
+}
+
+/// An entry of `warnings` in the cluster status.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Warning {
+    /// The name of a [`WarningCode`]. It is a string because newer nodes may report codes that this one does not know.
+    pub code: String,
+    /// What is wrong and what to do.
+    pub detail: String,
+    /// The affected nodes, sorted.
+    pub nodes: Vec<NodeName>,
+}
+
+impl Warning {
+    /// Merges warnings with the same code and detail into one that names all their nodes. The result is sorted.
+    pub fn merge(warnings: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        let mut merged: BTreeMap<(String, String), BTreeSet<NodeName>> = BTreeMap::new();
+        for Self { code, detail, nodes } in warnings {
+            merged.entry((code, detail)).or_default().extend(nodes);
+        }
+        let warning = |((code, detail), nodes): (_, BTreeSet<_>)| Self { code, detail, nodes: Vec::from_iter(nodes) };
+        merged.into_iter().map(warning).collect()
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Raised {
+    detail: String,
+    /// Empty if the warning is about this node.
+    nodes: Vec<NodeName>,
+}
+
+/// The current warnings of one node. Clones share them.
+///
+/// A warning is identified by its code and a subject, such as the name of a setting or a webhook. Subjects come from the configuration,
+/// never from clients, which limits their number.
+#[derive(Debug, Clone, Default)]
+pub struct Warnings(Arc<Mutex<BTreeMap<(WarningCode, String), Raised>>>);
+
+impl Warnings {
+    /// Raises or updates a warning about this node. It is logged unless it is unchanged.
+    pub fn raise(&self, code: WarningCode, subject: &str, detail: impl Into<String>) {
+        self.raise_about(code, subject, detail, Vec::new());
+    }
+
+    /// Raises or updates a warning about `nodes`.
+    pub fn raise_about(&self, code: WarningCode, subject: &str, detail: impl Into<String>, nodes: Vec<NodeName>) {
+        let detail = detail.into();
+        let previous = self.0.lock().insert((code, subject.to_owned()), Raised { detail: detail.clone(), nodes });
+        if previous.is_none_or(|previous| previous.detail != detail) {
+            tracing::warn!(code = code.name(), "{detail}");
+        }
+    }
+
+    /// Clears a warning, if it is raised.
+    pub fn clear(&self, code: WarningCode, subject: &str) {
+        self.retain(code, |raised| raised != subject);
+    }
+
+    /// Clears the warnings with this code whose subject `keep` rejects. `keep` must not use these warnings.
+    pub fn retain(&self, code: WarningCode, mut keep: impl FnMut(&str) -> bool) {
+        self.0.lock().retain(|(raised, subject), _| {
+            let stays = *raised != code || keep(subject);
+            if !stays {
+                tracing::info!(code = code.name(), subject, "warning cleared");
+            }
+            stays
+        });
+    }
+
+    /// The current warnings of the node named `this`.
+    #[must_use]
+    pub fn list(&self, this: &NodeName) -> Vec<Warning> {
+        let raised = self.0.lock();
+        let warnings = raised.iter().map(|((code, _), Raised { detail, nodes })| Warning {
+            code: code.name().to_owned(),
+            detail: detail.clone(),
+            nodes: if nodes.is_empty() { vec![this.clone()] } else { nodes.clone() },
+        });
+        warnings.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn name(name: &str) -> NodeName {
+        NodeName::new(name).unwrap()
+    }
+
+    #[test]
+    fn a_warning_is_replaced_and_cleared_by_code_and_subject() {
+        let warnings = Warnings::default();
+        warnings.raise(WarningCode::WebhookGone, "crm", "first");
+        warnings.raise(WarningCode::WebhookGone, "crm", "second");
+        warnings.raise(WarningCode::WebhookGone, "push", "other subject");
+        warnings.raise(WarningCode::WebhookRejectsUsers, "push", "other code");
+        warnings.clear(WarningCode::WebhookGone, "push");
+        let details: Vec<String> = warnings.list(&name("n1")).into_iter().map(|warning| warning.detail).collect();
+        assert_eq!(details, ["second", "other code"]);
+    }
+
+    #[test]
+    fn equal_warnings_of_several_nodes_are_merged() {
+        let warnings = Warnings::default();
+        warnings.raise(WarningCode::DiskNearlyFull, "data", "full");
+        warnings.raise_about(WarningCode::SettingsDiffer, "limits.rooms", "differs", vec![name("n3")]);
+        let merged = Warning::merge(["n2", "n1"].into_iter().flat_map(|node| warnings.list(&name(node))));
+        let nodes: Vec<_> = merged.iter().map(|warning| (warning.code.as_str(), warning.nodes.clone())).collect();
+        assert_eq!(nodes, [("disk_nearly_full", vec![name("n1"), name("n2")]), ("settings_differ", vec![name("n3")])]);
+    }
+}
