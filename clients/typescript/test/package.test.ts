@@ -16,6 +16,11 @@ beforeAll(async () => {
   const packed = (await readdir(project)).find((file) => file.endsWith('.tgz')) ?? '';
   await writeFile(join(project, 'package.json'), '{ "type": "module" }');
   await run('npm', ['install', '--offline', '--no-audit', '--no-fund', `./${packed}`], { cwd: project });
+  for (const name of ['react', 'react-dom', '@types/react', '@types/react-dom', 'ws', '@types/ws', '@types/node']) {
+    const link = join(project, 'node_modules', name);
+    await mkdir(join(link, '..'), { recursive: true });
+    await symlink(resolve('node_modules', name), link);
+  }
 });
 afterAll(() => rm(project, { recursive: true, force: true }));
 
@@ -27,12 +32,44 @@ test('it can be imported, and brings its licences', async () => {
   expect(files).toEqual(expect.arrayContaining(['LICENSE-APACHE', 'LICENSE-MIT', 'README.md']));
 });
 
+/** Runs the TypeScript compiler in a folder, and returns its errors. */
+async function compile(folder: string, config: object): Promise<string> {
+  await writeFile(join(folder, 'tsconfig.json'), JSON.stringify(config));
+  const { stdout } = await run(resolve('node_modules/.bin/tsc'), ['--project', folder]).catch((error: unknown) => {
+    return error as { stdout: string };
+  });
+  return stdout;
+}
+
+/** Runs Node.js without `require()` of ES modules, which Jest and Node.js before 20.19 lack. */
+async function runCommonJs(...args: string[]): Promise<string> {
+  const flags = process.features.require_module ? ['--no-experimental-require-module'] : [];
+  return (await run('node', [...flags, ...args], { cwd: project })).stdout.trim();
+}
+
+test('require() loads both entry points', async () => {
+  const script = "console.log(require('rollcall-client').connect.name, require('rollcall-client/react').useRoom.name)";
+  expect(await runCommonJs('--input-type=commonjs', '--eval', script)).toBe('connect useRoom');
+});
+
+test.each([
+  { module: 'commonjs', moduleResolution: 'node10', ignoreDeprecations: '6.0' },
+  { module: 'node16', moduleResolution: 'node16' },
+])('TypeScript with module $module compiles and runs both entry points as CommonJS', async (options) => {
+  const folder = join(project, options.module);
+  await mkdir(folder);
+  await writeFile(join(folder, 'package.json'), '{ "type": "commonjs" }');
+  const app = `
+    import { Rollcall, type Room } from 'rollcall-client';
+    import { useRoom } from 'rollcall-client/react';
+    const room: Room = new Rollcall({ getToken: () => 'token' }).room('chat');
+    console.log(room.id, useRoom.name);`;
+  await writeFile(join(folder, 'app.ts'), app);
+  expect(await compile(folder, { compilerOptions: { ...options, target: 'es2022', strict: true } })).toBe('');
+  expect(await runCommonJs(join(folder, 'app.js'))).toBe('chat useRoom');
+});
+
 test('the code in the pages is right', async () => {
-  for (const name of ['react', 'react-dom', '@types/react', '@types/react-dom', 'ws', '@types/ws', '@types/node']) {
-    const link = join(project, 'node_modules', name);
-    await mkdir(join(link, '..'), { recursive: true });
-    await symlink(resolve('node_modules', name), link);
-  }
   let examples = 0;
   for (const page of PAGES) {
     for (const [, kind, code] of (await readFile(page, 'utf8')).matchAll(/^```(tsx?)\n(.*?)^```$/gms)) {
@@ -49,9 +86,5 @@ test('the code in the pages is right', async () => {
     skipLibCheck: true,
     noEmit: true,
   };
-  await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-  const { stdout } = await run(resolve('node_modules/.bin/tsc'), ['--project', project]).catch((error: unknown) => {
-    return error as { stdout: string };
-  });
-  expect(stdout).toBe('');
+  expect(await compile(project, { compilerOptions, include: ['*'] })).toBe('');
 });
