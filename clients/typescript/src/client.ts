@@ -1,11 +1,13 @@
 import { Connection, type ConnectionOptions, type ConnectionState } from './connection.js';
-import { RollcallError } from './errors.js';
+import { closed, RollcallError } from './errors.js';
 import { add, call, type Listener } from './listeners.js';
-import { followPage } from './page.js';
+import { followPage, type PageEvents } from './page.js';
 import { isNewer, toMyStatus, toPresence, type MyStatus, type Presence, type SettableStatus } from './presence.js';
 import type { Refusal, ServerFrame, Welcome, WirePresence } from './protocol.js';
-import { storeResume, takeResume } from './resume.js';
-import { Room, type RoomOptions } from './room.js';
+import { bind, publish } from './reactivity.js';
+import { storeResume, takeNewerResume, takeResume } from './resume.js';
+import type { Room, RoomOptions } from './room.js';
+import { Rooms } from './rooms.js';
 
 /** The most users that the server accepts in a frame. */
 const FRAME_MAX_USERS = 500;
@@ -53,13 +55,23 @@ export function connect(options: Options): Rollcall {
 
 /** The presences that one user can see. The client reconnects and keeps them up to date. */
 export class Rollcall {
+  declare readonly connectionState: ConnectionState;
+
   readonly #connection: Connection;
   #state: ConnectionState = 'connecting';
   readonly #idleAfter: number;
   readonly #listeners = new Map<keyof Events, Set<Listener<never>>>();
   #page: AbortController | undefined;
+  /** Moves the client's `pagehide` listener behind those of the app. */
+  #listenLast: (() => void) | undefined;
+  /** Counts the events, for a proxy around this object. */
+  #revision = 0;
+  readonly #notifyProxy: () => void;
 
+  /** The presences as the server sent them. */
   readonly #presences = new Map<string, Presence>();
+  /** Stale copies, shown instead of the presences that the server has not confirmed since the connection was lost. */
+  readonly #staleCopies = new Map<string, Presence>();
   readonly #friends = new Set<string>();
   /** Friends that the current snapshot has not contained yet. Older servers do not send the users that were removed. */
   #unconfirmed = new Set<string>();
@@ -68,6 +80,8 @@ export class Rollcall {
   /** The sorted ids of the friends. */
   #order: string[] | undefined;
   #list: readonly Presence[] = [];
+  /** The list before the connection was lost. It is used again if nothing has changed. */
+  #listBeforeLoss = this.#list;
   #listIsOutdated = true;
 
   /** The users that the app watches, and the listeners for each. */
@@ -76,10 +90,12 @@ export class Rollcall {
   readonly #sent = new Map<string, number>();
   #syncing = false;
 
-  readonly #rooms = new Map<string, Room<unknown>>();
+  readonly #rooms: Rooms;
   #myStatus: MyStatus | null = null;
   #pendingStatus: PendingStatus | undefined;
   #activity: 'active' | 'idle' = 'active';
+  /** Whether the browser has frozen the page. The user is idle meanwhile. */
+  #frozen = false;
   /** The activity that the server knows. */
   #sentActivity = '';
   #activityAnswered = true;
@@ -88,17 +104,30 @@ export class Rollcall {
   constructor(options: Options) {
     this.#idleAfter = options.idleAfter ?? 5 * 60_000;
     this.#connection = new Connection(options, {
-      welcome: (frame) => this.#welcome(frame),
+      rooms: () => this.#rooms.ids(),
+      welcome: (frame, hasNewToken) => this.#welcome(frame, hasNewToken),
       frame: (frame) => this.#receive(frame),
       state: (state) => {
         if (state === 'disconnected') this.#onDisconnected();
-        // The client is connected once it has all friends. Until the first time, it stays in `connecting`.
-        if (state !== 'connected' && !(state === 'reconnecting' && this.#state === 'connecting')) this.#change(state);
+        // The client is connected once it has all friends.
+        if (state === 'connected') return;
+        if (state !== 'connecting') {
+          this.#rooms.onDisconnected(state === 'disconnected');
+          this.#markStale();
+        }
+        // A listener has called `close()` or `connect()`.
+        if (state !== this.#connection.state) return;
+        // Until it is connected for the first time, it stays in `connecting`.
+        if (state !== 'reconnecting' || this.#state !== 'connecting') this.#change(state);
       },
       error: (error) => {
         if (!this.#emit('error', error)) console.warn(String(error));
       },
     });
+    this.#rooms = new Rooms(this.#connection);
+    this.#notifyProxy = publish(this, () => ({ connectionState: this.#state, revision: this.#revision }));
+    bind<Rollcall>(this, ['friends', 'presence', 'myStatus'], 'revision');
+    bind<Rollcall>(this, ['connect', 'close', 'refreshToken', 'on', 'watch', 'room', 'setStatus', 'setActivity']);
   }
 
   /** Connects, and reconnects until `close()` is called. */
@@ -106,17 +135,8 @@ export class Rollcall {
     if (this.#page) return;
     this.#page = new AbortController();
     this.#connection.resume ??= takeResume();
+    this.#listenLast = followPage(this.#idleAfter, this.#pageEvents, this.#page.signal);
     this.#connection.open();
-    const events = {
-      activity: (state: 'active' | 'idle') => this.setActivity(state),
-      wake: () => {
-        // A page that is restored from the browser's history has stored its token.
-        takeResume();
-        this.#connection.wake();
-      },
-      leave: () => storeResume(this.#connection.resume),
-    };
-    followPage(this.#idleAfter, events, this.#page.signal);
   }
 
   /** Ends the session. Friends see it at once, unless the user has another session. */
@@ -124,13 +144,17 @@ export class Rollcall {
     this.#connection.close();
   }
 
+  /**
+   * Calls `getToken` and sends the new token, for example after the user's permissions have changed. Resolves once the server
+   * has accepted it. Without a connection, it waits for the next one.
+   */
+  refreshToken(): Promise<void> {
+    return this.#state === 'disconnected' ? Promise.reject(closed()) : this.#connection.tokens.refresh();
+  }
+
   /** Adds a listener. Returns a function that removes it. */
   on<E extends keyof Events>(event: E, listener: Listener<Events[E]>): () => void {
     return add(this.#listeners, event, listener);
-  }
-
-  get connectionState(): ConnectionState {
-    return this.#state;
   }
 
   /** The user's contacts, sorted by id. Returns the same array until one of them changes. */
@@ -138,14 +162,16 @@ export class Rollcall {
     if (this.#listIsOutdated && this.#complete) {
       this.#listIsOutdated = false;
       this.#order ??= [...this.#friends].sort();
-      this.#list = this.#order.map((user) => this.#presences.get(user)).filter((presence) => !!presence);
+      const list = this.#order.map((user) => this.#shown(user)).filter((presence) => !!presence);
+      const before = this.#listBeforeLoss;
+      this.#list = list.length === before.length && list.every((friend, i) => friend === before[i]) ? before : list;
     }
     return this.#list;
   }
 
   /** The presence of a friend or watched user. Returns the same object until it changes. */
   presence(user: string): Presence | undefined {
-    return this.#presences.get(user);
+    return this.#shown(user);
   }
 
   /**
@@ -162,16 +188,12 @@ export class Rollcall {
   }
 
   /**
-   * Joins a room with a state of one's own, such as `{ typing: false }`, or returns the room if the client is in it already.
-   * The token's claim `rooms` has to name the room.
+   * Joins a room with a state of one's own, such as `{ typing: false }`. The token's claim `rooms` has to name the room.
+   * Each call returns its own handle, and the client stays until `leave()` was called on all of them. If the client is in the
+   * room already, `state` and `options` are ignored.
    */
   room<S = Record<string, unknown>>(id: string, state?: S, options?: RoomOptions): Room<S> {
-    const known = this.#rooms.get(id) as Room<S> | undefined;
-    if (known) return known;
-    const room = new Room<S>(id, this.#roomOwner, state, options);
-    this.#rooms.set(id, room);
-    this.#join(room);
-    return room;
+    return this.#rooms.acquire(id, state, options);
   }
 
   /** The status that the user has set on any device, or `null` until it is known. */
@@ -198,6 +220,11 @@ export class Rollcall {
   /** Sets the activity where there is no page whose input shows it, for example in React Native. */
   setActivity(state: 'active' | 'idle'): void {
     this.#activity = state;
+    this.#sendActivity();
+  }
+
+  #sendActivity(): void {
+    const state = this.#frozen ? 'idle' : this.#activity;
     if (state === this.#sentActivity || !this.#isOpen()) return;
     this.#sentActivity = state;
     this.#activityAnswered = false;
@@ -205,54 +232,31 @@ export class Rollcall {
       this.#activityAnswered = true;
       if (answer.type !== 'error') return;
       this.#sentActivity = '';
-      this.#retry(answer, () => this.setActivity(this.#activity));
+      this.#retry(answer, () => this.#sendActivity());
     });
   }
 
-  readonly #roomOwner = {
-    join: (room: Room<unknown>) => this.#join(room),
-    tell: (room: Room<unknown>, before: unknown) => {
-      const { id, state } = room;
-      if (!this.#isIn(room)) return;
-      const again = () => this.#roomOwner.tell(room, before);
-      this.#askRoom(room, { type: 'state', room: id, state }, again, () => {
-        if (room.state === state) room.state = before;
-      });
+  readonly #pageEvents: PageEvents = {
+    activity: (state) => this.setActivity(state),
+    freeze: (isFrozen) => {
+      this.#frozen = isFrozen;
+      this.#sendActivity();
     },
-    leave: (room: Room<unknown>) => {
-      if (!this.#isIn(room)) return;
-      this.#drop(room);
-      if (this.#isOpen()) this.#connection.ask({ type: 'leave', room: room.id }, () => {});
+    wake: () => this.#connection.wake(),
+    hide: (isCached) => {
+      this.#rooms.flush();
+      storeResume(this.#connection.resume);
+      if (!isCached) return;
+      // The next page of the site may resume the session and change its activity.
+      this.#sentActivity = '';
+      this.#connection.suspend();
+    },
+    show: () => {
+      const newer = takeNewerResume();
+      if (newer && !this.#isOpen()) this.#connection.resume = newer;
+      this.#connection.restore();
     },
   };
-
-  #isIn(room: Room<unknown>): boolean {
-    return this.#rooms.get(room.id) === room;
-  }
-
-  #join(room: Room<unknown>): void {
-    const { id, state, listed } = room;
-    if (!this.#isIn(room)) return;
-    const again = () => this.#join(room);
-    this.#askRoom(room, { type: 'join', room: id, state, listed }, again, () => this.#drop(room));
-  }
-
-  #drop(room: Room<unknown>): void {
-    this.#rooms.delete(room.id);
-    room.clear();
-  }
-
-  /** Sends a frame about a room. Calls `again` after a refusal that may pass, and `refused` after another one. */
-  #askRoom(room: Room<unknown>, frame: object, again: () => void, refused: () => void): void {
-    // `#welcome` joins all rooms.
-    if (!this.#isOpen()) return;
-    this.#connection.ask(frame, (answer) => {
-      if (answer.type === 'members' && this.#isIn(room)) room.receive(answer);
-      if (answer.type !== 'error') return;
-      if (answer.after_ms === null) refused();
-      this.#retry(answer, again);
-    });
-  }
 
   #isOpen(): boolean {
     return this.#connection.state === 'connected';
@@ -271,17 +275,20 @@ export class Rollcall {
   }
 
   #emit<E extends keyof Events>(event: E, value: Events[E]): boolean {
+    this.#revision++;
+    this.#notifyProxy();
     return call(this.#listeners.get(event) as Set<Listener<Events[E]>> | undefined, value);
   }
 
   /** Sends the activity, the pending status and the known contacts on a new connection. */
-  #welcome({ resumed }: Welcome): void {
+  #welcome({ resumed }: Welcome, hasNewToken: boolean): void {
+    this.#listenLast?.();
     if (!resumed) this.#sentActivity = 'active';
     // The server may have missed it. Each such frame is a write, so only then is it repeated.
     else if (!this.#activityAnswered) this.#sentActivity = '';
-    this.setActivity(this.#activity);
+    this.#sendActivity();
     this.#sendStatus();
-    for (const room of this.#rooms.values()) this.#join(room);
+    this.#rooms.onConnected(hasNewToken);
     const earlier = [...this.#sent.keys()];
     this.#sent.clear();
     earlier.forEach((user) => this.#dropUnused(user));
@@ -316,9 +323,11 @@ export class Rollcall {
         if (frame.more) return this.#merge(frame.presences);
         this.#complete = true;
         this.#removeFriends(this.#unconfirmed);
-        this.#merge(frame.presences);
+        this.#merge(frame.presences, this.#friends);
         this.#scheduleSync();
-        return this.#change('connected');
+        // A listener may have closed the client.
+        if (this.#isOpen()) this.#change('connected');
+        return;
       case 'presence':
         for (const { user } of frame.presences) if (!this.#sent.has(user)) this.#addFriend(user);
         return this.#merge(frame.presences);
@@ -331,13 +340,8 @@ export class Rollcall {
       case 'members':
       case 'room':
         return this.#rooms.get(frame.room)?.receive(frame);
-      case 'removed': {
-        const room = this.#rooms.get(frame.room);
-        if (room) this.#drop(room);
-        this.#connection.report(
-          new RollcallError('forbidden', `The user was removed from the room ${frame.room}, or the token lacks it.`),
-        );
-      }
+      case 'removed':
+        return this.#rooms.get(frame.room)?.onRemoved();
     }
   }
 
@@ -359,16 +363,40 @@ export class Rollcall {
   }
 
   #dropUnused(user: string): void {
-    if (!this.#friends.has(user) && !this.#watched.has(user)) this.#presences.delete(user);
+    if (this.#friends.has(user) || this.#watched.has(user)) return;
+    this.#presences.delete(user);
+    this.#staleCopies.delete(user);
   }
 
-  /** Stores newer presences, then calls the listeners. */
-  #merge(presences: WirePresence[]): void {
-    const news = presences.filter((wire) => isNewer(this.#presences.get(wire.user), wire)).map(toPresence);
-    for (const presence of news) {
-      this.#presences.set(presence.user, presence);
-      this.#listIsOutdated ||= this.#friends.has(presence.user);
+  #shown(user: string): Presence | undefined {
+    return this.#staleCopies.get(user) ?? this.#presences.get(user);
+  }
+
+  /** Shows all presences as stale. The originals are kept, so that the next connection requests only what has changed. */
+  #markStale(): void {
+    if (!this.#staleCopies.size) this.#listBeforeLoss = this.#list;
+    const fresh = [...this.#presences.values()].filter(({ user }) => !this.#shown(user)?.stale);
+    const copies = fresh.map((presence) => ({ ...presence, stale: true }));
+    for (const copy of copies) this.#staleCopies.set(copy.user, copy);
+    this.#announce(copies);
+  }
+
+  /** Stores newer presences, then calls the listeners. `confirmed` are users who are unchanged unless `presences` has them. */
+  #merge(presences: WirePresence[], confirmed: Iterable<string> = []): void {
+    const changed = new Set<string>();
+    for (const wire of presences) {
+      if (!isNewer(this.#presences.get(wire.user), wire)) continue;
+      this.#presences.set(wire.user, toPresence(wire));
+      changed.add(wire.user);
     }
+    for (const user of [...presences.map((wire) => wire.user), ...confirmed]) {
+      if (this.#staleCopies.delete(user)) changed.add(user);
+    }
+    this.#announce([...changed].flatMap((user) => this.#presences.get(user) ?? []));
+  }
+
+  #announce(news: Presence[]): void {
+    this.#listIsOutdated ||= news.some(({ user }) => this.#friends.has(user));
     const listChanged = this.#listIsOutdated && this.#complete;
     for (const presence of news) {
       call(this.#watched.get(presence.user), presence);
@@ -422,7 +450,7 @@ export class Rollcall {
   #watchNow(users: string[], areKnown: boolean): void {
     for (const user of users) this.#sent.set(user, 0);
     this.#connection.ask({ type: 'watch', users: areKnown ? this.#versions(users) : users }, (answer) => {
-      if (answer.type === 'snapshot') return this.#merge(answer.presences);
+      if (answer.type === 'snapshot') return this.#merge(answer.presences, answer.more ? [] : users);
       if (answer.type !== 'error') return;
       const isInvalid = answer.code === 'invalid_request';
       if (isInvalid && users[1] !== undefined) {
@@ -465,6 +493,7 @@ export class Rollcall {
   #onDisconnected(): void {
     this.#page?.abort();
     this.#page = undefined;
+    this.#frozen = false;
     this.#pendingStatus?.reject(closed());
     this.#pendingStatus = undefined;
   }
@@ -472,8 +501,6 @@ export class Rollcall {
 
 /** Stands for the id of an `unwatch` where the server refuses to let the user be watched. */
 const REFUSED = -1;
-
-const closed = () => new RollcallError('closed', 'The client is closed. Call connect() first.');
 
 function* chunks(users: string[]): Iterable<string[]> {
   for (let at = 0; at < users.length; at += FRAME_MAX_USERS) yield users.slice(at, at + FRAME_MAX_USERS);

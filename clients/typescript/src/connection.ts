@@ -1,17 +1,25 @@
+import { hostOf, socketUrl } from './address.js';
 import { RollcallError } from './errors.js';
 import type { Answer, Goodbye, Refusal, ServerFrame, Welcome } from './protocol.js';
+import { FETCH_MAX_MS, fetchTimeout, Tokens, type TokenRequest } from './tokens.js';
 
-/** The time limit for getting a token, the handshake and the first frame together. */
-const OPENING_MAX_MS = 20_000;
-/** The time limit for any frame after a ping. It allows for a large frame on a slow line. */
-const PONG_MAX_MS = 10_000;
+/**
+ * A ping is sent after this much silence, and the connection is lost if no frame follows in time. Together with the wait
+ * after a timeout that is about 10 s, which leaves time to resume on another node within the default grace period of 15 s.
+ */
+const SILENCE_MS = 5_000;
+const PONG_MAX_MS = 4_000;
+/** After a page was blocked or throttled, an overdue timer can fire before frames that have arrived. They get this long. */
+const PENDING_FRAMES_MS = 250;
+/** The time limit for the handshake and the first frame. A frozen node accepts the connection and never responds. */
+const HANDSHAKE_MAX_MS = 5_000;
+/** The time limit for a handshake or a large response after an earlier timeout: the network or the server may just be slow. */
+const SLOW_MAX_MS = 20_000;
+/** The longest first wait after a timeout. It is short because the timeout has already used much of the grace period. */
+const WAIT_AFTER_TIMEOUT_MS = 1_000;
 /** The first wait is random, up to this. It doubles with each failure, up to the maximum. The protocol asks for that. */
 const WAIT_MS = 5_000;
 const WAIT_MAX_MS = 60_000;
-/** A token is renewed this long before it expires, or after four fifths of its remaining time if that is later. */
-const RENEWAL_MS = 60_000;
-/** `setTimeout` fires at once if the delay is longer. */
-const TIMER_MAX_MS = 2 ** 31 - 1;
 /** Code 1000 ends the session. After any other code the session lasts for its grace, and the next connection resumes it. */
 const SIGN_OFF = 1000;
 const LOST = 3008;
@@ -39,8 +47,11 @@ export interface WebSocketLike {
 export interface ConnectionOptions {
   /** The server's URL. If there are several, the client tries the next when one fails. Default: the page's origin. */
   url?: string | readonly string[];
-  /** Gets a token for the user from your backend. The client calls it again before the token expires. */
-  getToken: () => string | Promise<string>;
+  /**
+   * Gets a token for the user from your backend. The client calls it again before the token expires, when a join is
+   * forbidden, and before it rejoins rooms after a reconnect.
+   */
+  getToken: (request: TokenRequest) => string | Promise<string>;
   /** The kind of device, such as `web` or `mobile`. Friends see it. Default: `web` in a page. */
   device?: string;
   /** The `WebSocket` class, for runtimes without one: on Node.js 20, the one of the package `ws`. */
@@ -49,7 +60,10 @@ export interface ConnectionOptions {
 
 /** The callbacks of a connection. */
 export interface ConnectionOwner {
-  welcome(frame: Welcome): void;
+  /** The rooms to request a token for. */
+  rooms(): string[];
+  /** `hasNewToken`: the token was fetched for this connection. */
+  welcome(frame: Welcome, hasNewToken: boolean): void;
   /** Receives every frame that does not answer a request. */
   frame(frame: ServerFrame): void;
   state(state: ConnectionState): void;
@@ -65,6 +79,7 @@ export class Connection {
   /** Whether the server refuses `setting=true` and `watch` with `contacts`, because it is an older version. */
   old = false;
   resume: string | null = null;
+  readonly tokens: Tokens;
 
   readonly #options: ConnectionOptions;
   readonly #owner: ConnectionOwner;
@@ -72,10 +87,18 @@ export class Connection {
   /** The position in the list of URLs. It starts at random, so that clients spread over the servers. */
   #url = Math.floor(Math.random() * 100);
   #open = false;
+  /** Whether the page is in the back/forward cache. */
+  #suspended = false;
   #failures = 0;
+  /** The handshakes that have timed out since the last complete connection. */
+  #slowHandshakes = 0;
+  /** Whether the last ping has timed out. */
+  #missedPong = false;
+  /** Whether no frame has arrived since the last ping. */
+  #pinged = false;
   /** The errors reported since the last complete connection. */
   readonly #reported = new Set<string>();
-  #token = '';
+  #hasNewToken = false;
   /** Identifies the current attempt. Results of earlier attempts are ignored. */
   #attempt: object | undefined;
   #socket: WebSocketLike | undefined;
@@ -84,7 +107,6 @@ export class Connection {
   readonly #requests = new Map<number, (answer: Answer) => void>();
   /** One timer for the next attempt, its time limit, the next ping, and the time limit for the answer to it. */
   #timer: ReturnType<typeof setTimeout> | undefined;
-  #renewal: ReturnType<typeof setTimeout> | undefined;
   /** Whether the current wait may be cut short. It may not if the server has set it. */
   #mayHurry = false;
 
@@ -92,29 +114,51 @@ export class Connection {
     this.#options = options;
     this.#owner = owner;
     this.#urls = [options.url ?? '/'].flat();
+    this.tokens = new Tokens({
+      getToken: (request) => options.getToken(request),
+      rooms: () => owner.rooms(),
+      request: (frame, done) => this.ask(frame, done),
+      report: (error) => this.report(error),
+    });
   }
 
   open(): void {
     if (this.#open) return;
     this.#open = true;
-    this.#change('connecting');
     // Deferred, because React's strict mode opens, closes and opens again at once.
     this.#connectIn(0);
+    this.#change('connecting');
   }
 
   /** Closes the connection and does not reconnect. The default code also ends the session. */
   close(code = SIGN_OFF): void {
-    this.#open = false;
+    this.#open = this.#suspended = false;
     // Without a socket the server is not told, so the session can still be resumed.
     if (this.#socket) this.resume = null;
     this.#disconnect(code);
+    this.tokens.onClosed();
     this.#change('disconnected');
+  }
+
+  /** Closes the socket until `restore()`. The session lasts for its grace period. */
+  suspend(): void {
+    this.#suspended = true;
+    this.#mayHurry = false;
+    this.#disconnect(LOST);
+    if (this.state === 'connected') this.#change('reconnecting');
+  }
+
+  restore(): void {
+    if (!this.#suspended) return this.wake();
+    this.#suspended = false;
+    this.#failures = 0;
+    this.#connectIn(0);
   }
 
   /** Checks the connection, or reconnects now. Called when the network changes or the page becomes visible. */
   wake(): void {
     if (this.state === 'connected') {
-      this.#ping();
+      if (!this.#pinged) this.#ping();
     } else if (this.#mayHurry && runtime.navigator?.onLine !== false) {
       this.#failures = 0;
       this.#connectIn(0);
@@ -160,16 +204,13 @@ export class Connection {
     const attempt = (this.#attempt = {});
     try {
       const address = this.#address();
-      const unreachable = () => {
-        const advice = "Check that the server runs there, and that its http.allowed_origins has this page's origin.";
-        this.#reconnect(new RollcallError('unreachable', `No connection to ${address.host}. ${advice}`));
-      };
-      this.#after(OPENING_MAX_MS, () => {
-        if (this.#socket) unreachable();
-        else this.#reconnect(new RollcallError('token_unavailable', 'getToken did not return in time.'));
-      });
-      if (!(msLeft(this.#token) > RENEWAL_MS / 2)) this.#token = await this.#newToken();
-      if (attempt !== this.#attempt) return;
+      this.#hasNewToken = !this.tokens.isReusable();
+      if (this.#hasNewToken) {
+        this.#after(FETCH_MAX_MS, () => this.#reconnect(fetchTimeout()));
+        const token = await this.tokens.fetch();
+        if (attempt !== this.#attempt) return;
+        this.tokens.current = token;
+      }
       const WebSocket = this.#options.WebSocket ?? runtime.WebSocket;
       if (!WebSocket) {
         throw new RollcallError(
@@ -177,18 +218,19 @@ export class Connection {
           'There is no WebSocket here. Pass a class as the option WebSocket, such as that of the package ws.',
         );
       }
-      const socket = new WebSocket(address.href, ['rollcall.v1', `bearer.${this.#token}`]);
+      const socket = new WebSocket(address, ['rollcall.v1', `bearer.${this.tokens.current}`]);
       this.#socket = socket;
+      this.#expectFrame(this.#slowHandshakes < this.#urls.length ? HANDSHAKE_MAX_MS : SLOW_MAX_MS, () => {
+        this.#slowHandshakes++;
+        this.#reconnect(unreachable(address), null, WAIT_AFTER_TIMEOUT_MS);
+      });
       socket.onmessage = ({ data }: { data: string }) => {
         if (socket === this.#socket) this.#receive(JSON.parse(data) as ServerFrame);
       };
-      socket.onclose = () => {
-        if (socket !== this.#socket) return;
-        if (this.state === 'connected') this.#reconnect();
-        else unreachable();
+      // On Node.js 22, a refused connection fires `error` and no `close`.
+      socket.onclose = socket.onerror = () => {
+        if (socket === this.#socket) this.#reconnect(this.state === 'connected' ? undefined : unreachable(address));
       };
-      // The package ws throws if there is no listener. A close event always follows.
-      socket.onerror = () => {};
     } catch (error) {
       if (attempt === this.#attempt) {
         this.#reconnect(
@@ -198,46 +240,34 @@ export class Connection {
     }
   }
 
-  #address(): URL {
-    if (!this.#options.url && !runtime.location) throw new RollcallError('unreachable', 'Pass the option url.');
-    const base = this.#urls[this.#url % this.#urls.length] ?? '';
-    const url = new URL(`${base.replace(/\/$/, '')}/v1/connect`, runtime.location?.href);
-    url.protocol = url.protocol.replace('http', 'ws');
-    url.searchParams.set('device', this.#options.device ?? (runtime.document ? 'web' : 'unknown'));
-    if (this.resume) url.searchParams.set('resume', this.resume);
-    if (!this.old) {
-      url.searchParams.set('watch', 'none');
-      url.searchParams.set('setting', 'true');
-    }
-    return url;
+  #address(): string {
+    return socketUrl(this.#urls[this.#url % this.#urls.length] ?? '', {
+      device: this.#options.device ?? (runtime.document ? 'web' : 'unknown'),
+      ...(this.resume && { resume: this.resume }),
+      ...(!this.old && { watch: 'none', setting: 'true' }),
+    });
   }
 
   #receive(frame: ServerFrame): void {
-    switch (frame.type) {
-      case 'welcome':
-        this.#pingMs = frame.ping_ms;
-        this.resume = frame.resume;
-        this.#renewInTime();
-        this.state = 'connected';
-        this.#owner.welcome(frame);
-        this.#owner.state('connected');
-        break;
-      case 'snapshot':
-        // The connection is complete only now: a server that refuses the contacts has sent a welcome, too.
-        if (frame.id === null) {
-          this.#failures = 0;
-          this.#reported.clear();
-        }
-        break;
-      case 'goodbye':
-        return this.#onGoodbye(frame);
-      case 'error':
-        if (frame.id === null) return this.#onRefusal(frame);
-        break;
-    }
+    if (frame.type === 'goodbye') return this.#onGoodbye(frame);
+    if (frame.type === 'error' && frame.id === null) return this.#onRefusal(frame);
+    if (frame.type === 'welcome') this.#pingMs = Math.min(frame.ping_ms, SILENCE_MS);
+    this.#pinged = false;
     this.#after(this.#pingMs, () => this.#ping());
-    if ('id' in frame && frame.id !== null) this.#answered(frame.id, frame);
-    else this.#owner.frame(frame);
+    if (frame.type === 'welcome') {
+      this.resume = frame.resume;
+      this.tokens.onConnected();
+      this.state = 'connected';
+      this.#owner.welcome(frame, this.#hasNewToken);
+      return this.#owner.state('connected');
+    }
+    if ('id' in frame && frame.id !== null) return this.#answered(frame.id, frame);
+    // The connection is complete only now: a server that refuses the contacts has sent a welcome, too.
+    if (frame.type === 'snapshot' && !frame.more) {
+      this.#failures = this.#slowHandshakes = 0;
+      this.#reported.clear();
+    }
+    this.#owner.frame(frame);
   }
 
   #answered(id: number, answer: Answer): void {
@@ -248,14 +278,25 @@ export class Connection {
   }
 
   #ping(): void {
+    // A pong waits behind earlier responses. Without a longer limit, one that is always slow would never arrive.
+    const isSlow = this.#missedPong && (this.#failures > 0 || this.#requests.size > 0);
+    this.#pinged = true;
     // The ping has an id, because an error without an id ends the connection.
-    this.ask({ type: 'ping' }, () => {});
-    this.#after(PONG_MAX_MS, () => this.#reconnect());
+    this.ask({ type: 'ping' }, () => (this.#missedPong = false));
+    this.#expectFrame(isSlow ? SLOW_MAX_MS : PONG_MAX_MS, () => {
+      this.#missedPong = true;
+      this.#reconnect(undefined, null, WAIT_AFTER_TIMEOUT_MS);
+    });
+  }
+
+  /** Calls `onTimeout` unless a frame arrives within `ms`. */
+  #expectFrame(ms: number, onTimeout: () => void): void {
+    this.#after(ms, () => this.#after(PENDING_FRAMES_MS, onTimeout));
   }
 
   /** Handles the end of a connection that the server announces. */
   #onGoodbye({ reason, reconnect, after_ms }: Goodbye): void {
-    if (reason === 'token_expired') this.#token = '';
+    if (reason === 'token_expired') this.tokens.current = '';
     if (reconnect) return this.#reconnect(undefined, after_ms);
     this.close(LOST);
     if (reason === 'revoked') {
@@ -272,17 +313,17 @@ export class Connection {
       this.#disconnect(LOST);
       return this.#connectIn(0);
     }
-    if (code === 'unauthenticated') this.#token = '';
+    if (code === 'unauthenticated' || code === 'forbidden') this.tokens.current = '';
     this.#reconnect(new RollcallError(code, detail), after_ms);
   }
 
   /** Closes what is left of the connection, and tries the next URL after a wait. */
-  #reconnect(error?: RollcallError, afterMs?: number | null): void {
+  #reconnect(error?: RollcallError, afterMs?: number | null, firstWaitMs = WAIT_MS): void {
     const round = Math.floor(this.#failures++ / this.#urls.length);
     this.#url++;
     this.#disconnect(LOST);
     this.#mayHurry = afterMs == null;
-    this.#connectIn(afterMs ?? Math.random() * Math.min(WAIT_MAX_MS, WAIT_MS * 2 ** round));
+    this.#connectIn(afterMs ?? backoff(round, firstWaitMs));
     if (this.state === 'connected') this.#change('reconnecting');
     if (error) this.report(error);
   }
@@ -292,53 +333,17 @@ export class Connection {
     this.#socket = this.#attempt = undefined;
     this.#requests.clear();
     clearTimeout(this.#timer);
-    clearTimeout(this.#renewal);
+    this.tokens.onLost();
     socket?.close(code);
-  }
-
-  async #newToken(): Promise<string> {
-    try {
-      const token = (await this.#options.getToken()).trim();
-      // Anything else would be refused by the browser, with a message that contains it.
-      if (/^[\w.-]+$/.test(token)) return token;
-    } catch (error) {
-      throw new RollcallError('token_unavailable', `getToken failed: ${String(error)}`, error);
-    }
-    throw new RollcallError('token_unavailable', 'getToken returned no token. Check what your backend answers.');
-  }
-
-  #renewInTime(): void {
-    const left = msLeft(this.#token);
-    // The server has accepted the token, so this clock is wrong. The server will announce when the token expires.
-    if (!(left > 0)) return;
-    const wait = Math.max(1_000, left - Math.min(RENEWAL_MS, left / 5));
-    this.#renewal = setTimeout(() => void this.#renew(), Math.min(wait, TIMER_MAX_MS));
-  }
-
-  async #renew(): Promise<void> {
-    const socket = this.#socket;
-    try {
-      const token = await this.#newToken();
-      if (socket !== this.#socket) return;
-      this.ask({ type: 'token', token }, (answer) => {
-        if (answer.type === 'error') this.report(new RollcallError(answer.code, answer.detail));
-        else this.#token = token;
-        this.#renewInTime();
-      });
-    } catch (error) {
-      if (socket !== this.#socket) return;
-      this.report(error as RollcallError);
-      this.#renewInTime();
-    }
   }
 }
 
-/** The remaining time of a token by the local clock, or NaN if the token does not contain it. */
-function msLeft(token: string): number {
-  try {
-    const claims = atob((token.split('.')[1] ?? '').replace(/-/g, '+').replace(/_/g, '/'));
-    return (JSON.parse(claims) as { exp: number }).exp * 1_000 - Date.now();
-  } catch {
-    return NaN;
-  }
+/** Returns a random wait in milliseconds, whose upper limit doubles with each failure. */
+export function backoff(failures: number, firstMs = WAIT_MS): number {
+  return Math.random() * Math.min(WAIT_MAX_MS, firstMs * 2 ** failures);
+}
+
+function unreachable(address: string): RollcallError {
+  const advice = "Check that the server runs there, and that its http.allowed_origins has this page's origin.";
+  return new RollcallError('unreachable', `No connection to ${hostOf(address)}. ${advice}`);
 }

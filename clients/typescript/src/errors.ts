@@ -34,3 +34,5 @@ export class RollcallError extends Error {
     super(message, { cause });
   }
 }
+
+export const closed = () => new RollcallError('closed', 'The client is closed. Call connect() first.');

@@ -4,14 +4,21 @@ export interface PageEvents {
   activity(state: 'active' | 'idle'): void;
   /** The network has changed, or the page has become visible. The connection may be lost without an event. */
   wake(): void;
-  /** The page is closed or reloaded. */
-  leave(): void;
+  /** The browser has frozen or resumed the page. A frozen page runs no timers, but its socket stays open. */
+  freeze(isFrozen: boolean): void;
+  /** The page is closed, reloaded or left. `isCached`: it enters the back/forward cache, where its socket would stay open. */
+  hide(isCached: boolean): void;
+  /** The page has loaded, or is restored from the back/forward cache. */
+  show(): void;
 }
 
 const INPUT = ['pointerdown', 'pointermove', 'keydown', 'wheel', 'touchstart'];
 
-/** Listens to the page until `signal` is aborted. Does nothing outside of a page. */
-export function followPage(idleAfter: number, events: PageEvents, signal: AbortSignal): void {
+/**
+ * Listens to the page until `signal` is aborted. Does nothing outside of a page. Returns a function that moves the `pagehide`
+ * listener behind all others, so that those of the app can still use the connection.
+ */
+export function followPage(idleAfter: number, events: PageEvents, signal: AbortSignal): (() => void) | undefined {
   if (typeof document === 'undefined') return;
   const on = (target: EventTarget, types: string[], listener: () => void) => {
     // Uses the capture phase, because apps can stop the propagation of events.
@@ -22,6 +29,7 @@ export function followPage(idleAfter: number, events: PageEvents, signal: AbortS
   let timer: ReturnType<typeof setTimeout> | undefined;
   // There can be a thousand input events a second, so each only stores the time. The timer compares it when it fires.
   const look = () => {
+    clearTimeout(timer);
     const left = lastInput + idleAfter - Date.now();
     timer = left > 0 ? setTimeout(look, Math.min(left, 2 ** 31 - 1)) : undefined;
     if (!timer) events.activity('idle');
@@ -44,6 +52,25 @@ export function followPage(idleAfter: number, events: PageEvents, signal: AbortS
     if (idleAfter > 0) input();
     events.wake();
   });
-  on(window, ['online', 'offline', 'pageshow'], () => events.wake());
-  on(window, ['pagehide'], () => events.leave());
+  on(window, ['online', 'offline'], () => events.wake());
+  on(document, ['freeze'], () => events.freeze(idleAfter > 0));
+  on(document, ['resume'], () => {
+    // The idle timer did not run while the page was frozen.
+    if (timer) look();
+    events.freeze(false);
+    events.wake();
+  });
+  on(window, ['pageshow'], () => {
+    if (idleAfter > 0) input();
+    events.freeze(false);
+    events.show();
+  });
+
+  const hide = ({ persisted = true }: Partial<PageTransitionEvent>) => events.hide(persisted);
+  const listenLast = () => {
+    window.removeEventListener('pagehide', hide);
+    window.addEventListener('pagehide', hide, { signal });
+  };
+  listenLast();
+  return listenLast;
 }

@@ -18,7 +18,7 @@ export interface Presence {
   readonly lastSeen: number | null;
   readonly devices: readonly string[];
   readonly version: number;
-  /** Whether the server cannot confirm this state at the moment. The user is not necessarily offline. */
+  /** Whether this state cannot be confirmed at the moment, by the server or for lack of a connection. The user is not necessarily offline. */
   readonly stale: boolean;
 }
 

@@ -15,13 +15,12 @@ import {
 import {
   Rollcall,
   type ConnectionState,
-  type Member,
   type MyStatus,
   type Options,
   type Presence,
-  type Room,
   type RoomOptions,
 } from './index.js';
+import { JOINING, type Room, type RoomSnapshot } from './room.js';
 
 const Context = createContext<Rollcall | null>(null);
 
@@ -37,7 +36,7 @@ export function RollcallProvider({ children, ...props }: RollcallProviderProps):
   const [own] = useState(() => {
     if ('client' in props) return null;
     // This has no effect before the client connects, so it is safe on a server and in strict mode.
-    return new Rollcall({ ...props, getToken: () => (latest.current as Options).getToken() });
+    return new Rollcall({ ...props, getToken: (request) => (latest.current as Options).getToken(request) });
   });
   useEffect(() => {
     latest.current = props;
@@ -108,34 +107,50 @@ export function useRoom<S = Record<string, unknown>>(id: string, state?: S, opti
   const rollcall = useRollcall();
   const latest = useRef({ state, options });
   latest.current = { state, options };
-  const [room, setRoom] = useState<Room<S> | null>(null);
-  useEffect(() => {
-    const joined = rollcall.room(id, latest.current.state, latest.current.options);
-    setRoom(joined);
-    uses.set(joined, (uses.get(joined) ?? 0) + 1);
-    return () => {
-      const left = (uses.get(joined) ?? 1) - 1;
-      uses.set(joined, left);
-      if (!left) joined.leave();
-    };
-  }, [rollcall, id]);
-  const subscribe = useCallback((changed: () => void) => room?.on('change', changed) ?? (() => {}), [room]);
-  const members = useSyncExternalStore(
-    subscribe,
-    () => room?.members ?? (NO_MEMBERS as readonly Member<S>[]),
-    () => NO_MEMBERS as readonly Member<S>[],
-  );
-  const total = useSyncExternalStore(
-    subscribe,
-    () => room?.total ?? 0,
-    () => 0,
-  );
-  const set = useCallback((own: S) => room?.set(own), [room]);
-  return { members, total, me: room?.me ?? null, set };
+  // Each room has its own store, so the first render after a switch already shows nothing of the previous room.
+  const { subscribe, read, set } = useMemo(() => roomStore(rollcall, id, latest), [rollcall, id]);
+  return { ...useSyncExternalStore(subscribe, read, () => JOINING), set };
 }
 
 /** A room as a component sees it. */
-export type RoomView<S> = Pick<Room<S>, 'members' | 'total' | 'me'> & { set: (state: S) => void };
+export type RoomView<S> = RoomSnapshot<S> & { set: (state: S) => void };
+
+/** Returns a store that is in the room while React is subscribed to it. */
+function roomStore<S>(
+  rollcall: Rollcall,
+  id: string,
+  initial: { current: { state: S | undefined; options: RoomOptions | undefined } },
+) {
+  let room: Room<S> | undefined;
+  let snapshot: RoomSnapshot<S> = JOINING;
+  // Effects can call `set` before React subscribes, and strict mode subscribes twice.
+  let lastSet: S | undefined;
+  return {
+    read: () => snapshot,
+    set: (state: S) => {
+      lastSet = state;
+      room?.set(state);
+    },
+    subscribe: (changed: () => void) => {
+      const joined = (room = rollcall.room(id, lastSet ?? initial.current.state, initial.current.options));
+      if (lastSet) joined.set(lastSet);
+      const update = () => {
+        const { members, total, me, status, error } = joined;
+        const next = { members, total, me, status, error };
+        if (isEqual(snapshot, next)) return;
+        snapshot = next;
+        changed();
+      };
+      const stop = joined.on('change', update);
+      update();
+      return () => {
+        stop();
+        joined.leave();
+        snapshot = JOINING;
+      };
+    },
+  };
+}
 
 /** Returns the state of the connection. */
 export function useConnection(): ConnectionState {
@@ -148,11 +163,7 @@ export function useConnection(): ConnectionState {
   );
 }
 
-/** How many components are in each room. The last one leaves it. */
-const uses = new WeakMap<object, number>();
-
 const NO_FRIENDS: readonly Presence[] = [];
-const NO_MEMBERS: readonly Member<unknown>[] = [];
 const itself = (value: unknown) => value;
 
 /** Like `useSyncExternalStore`, for a selected part of the store. An equal part keeps its identity, which avoids a render. */

@@ -3,6 +3,9 @@
 
 const KEY = 'rollcall.resume';
 
+/** The token that this page stored last. */
+let stored: string | null = null;
+
 /** Returns the stored token and removes it. */
 export function takeResume(): string | null {
   try {
@@ -15,9 +18,15 @@ export function takeResume(): string | null {
   }
 }
 
+/** Like `takeResume`, but returns only a token that another page stored while this one was in the back/forward cache. */
+export function takeNewerResume(): string | null {
+  const token = takeResume();
+  return token === stored ? null : token;
+}
+
 export function storeResume(token: string | null): void {
   try {
-    if (token) sessionStorage.setItem(KEY, token);
+    if (token) sessionStorage.setItem(KEY, (stored = token));
   } catch {
     // The next page opens a new session.
   }

@@ -1,5 +1,7 @@
+// The public API of a room. Each `Room` is one caller's handle on the client's membership in that room.
+import type { RollcallError } from './errors.js';
 import { add, call, type Listener } from './listeners.js';
-import type { RoomFrame, WireMember } from './protocol.js';
+import { bind, publish } from './reactivity.js';
 
 /** A session in a room. */
 export interface Member<S = Record<string, unknown>> {
@@ -18,94 +20,87 @@ export interface RoomOptions {
   listed?: boolean;
 }
 
-/** What a room asks of its client. */
-export interface RoomOwner {
-  tell(room: Room<unknown>, before: unknown): void;
-  leave(room: Room<unknown>): void;
+/**
+ * - `joining`: the members are not known yet.
+ * - `joined`: the members are up to date.
+ * - `reconnecting`: the members are the last known ones. The client rejoins by itself.
+ * - `rejected`: the server rejected the join. `error.code` is `forbidden`, or `limit_exceeded` if the room is full.
+ * - `removed`: a service removed the user, or a new token does not permit the room.
+ * - `left`: `leave()` was called.
+ *
+ * The last three are final. Call `room()` again for another attempt.
+ */
+export type RoomStatus = 'joining' | 'joined' | 'reconnecting' | 'rejected' | 'removed' | 'left';
+
+/** The properties of a room at one moment. */
+export type RoomSnapshot<S> = Pick<Room<S>, 'members' | 'total' | 'me' | 'status' | 'error'>;
+
+export const JOINING: RoomSnapshot<never> = { members: [], total: 0, me: null, status: 'joining', error: null };
+const LEFT: RoomSnapshot<never> = { ...JOINING, status: 'left' };
+
+/** What all handles on one room share. */
+export interface SharedRoom {
+  readonly snapshot: RoomSnapshot<unknown>;
+  readonly listeners: Set<Listener<undefined>>;
+  set(state: unknown): void;
+  release(): void;
 }
 
 /** Who is in a chat, a document or a match. The client joins again after every reconnect. */
 export class Room<S = Record<string, unknown>> {
   /** All listed members, in the order in which they joined. The same array until one of them changes. */
-  members: readonly Member<S>[] = [];
+  declare readonly members: readonly Member<S>[];
   /** How many sessions are here, those that are only counted included. Group `members` by `user` to count people. */
-  total = 0;
+  declare readonly total: number;
   /** The id of the own member, if it is listed. */
-  me: string | null = null;
-  /** @internal */
-  state: S | undefined;
-  /** @internal */
-  listed: boolean;
+  declare readonly me: string | null;
+  declare readonly status: RoomStatus;
+  /** Why the room is `rejected` or `removed`, or why the join is being retried. Otherwise `null`. */
+  declare readonly error: RollcallError | null;
 
-  readonly #owner: RoomOwner;
-  readonly #byId = new Map<string, Member<S>>();
+  #shared: SharedRoom | undefined;
   readonly #listeners = new Map<'change', Set<Listener<never>>>();
-  /** Whether another part of the list follows. */
-  #partial = false;
+  readonly #notifyProxy: () => void;
 
   /** @internal */
   constructor(
     readonly id: string,
-    owner: RoomOwner,
-    state?: S,
-    { listed = true }: RoomOptions = {},
+    shared: SharedRoom,
   ) {
-    this.#owner = owner;
-    this.state = state;
-    this.listed = listed;
+    this.#shared = shared;
+    const read = () => this.#shared?.snapshot ?? LEFT;
+    this.#notifyProxy = publish(this, read, () => this.#subscribe());
+    bind<Room<S>>(this, ['on', 'set', 'leave']);
   }
 
-  /** Calls `listener` after each change. Returns a function that removes it. */
+  /** Calls `listener` after each change, also of `status`. Returns a function that removes it. */
   on(_event: 'change', listener: (room: this) => void): () => void {
+    this.#subscribe();
     return add(this.#listeners, 'change', listener);
   }
 
-  /** Replaces the own state. */
+  /** Replaces the own state. It can be called at any rate: while one state is in flight, only the newest one waits. */
   set(state: S): void {
-    const before = this.state;
-    this.state = state;
-    this.#owner.tell(this, before);
+    this.#shared?.set(state);
   }
 
-  /** Leaves the room. It is empty then, and nothing of it is told any more. */
+  /** Releases this handle, which is empty afterwards. The client leaves the room when all its handles are released. */
   leave(): void {
-    this.#owner.leave(this);
+    const shared = this.#shared;
+    if (!shared) return;
+    this.#shared = undefined;
+    shared.listeners.delete(this.#notify);
+    shared.release();
+    this.#notify();
   }
 
-  /** @internal */
-  clear(): void {
-    this.#byId.clear();
-    this.#partial = false;
-    this.me = null;
-    this.#update(0);
+  /** A handle subscribes only once it is observed, so that one that was used for a single call can be garbage collected. */
+  #subscribe(): void {
+    this.#shared?.listeners.add(this.#notify);
   }
 
-  /** @internal */
-  receive(frame: RoomFrame): void {
-    if (frame.type === 'members') {
-      if (!this.#partial) this.#byId.clear();
-      this.#partial = frame.more;
-      this.me = frame.me;
-      this.#join(frame.members);
-      if (frame.more) return;
-    } else {
-      for (const id of frame.left) this.#byId.delete(id);
-      for (const { member, state } of frame.changed) {
-        const held = this.#byId.get(member);
-        if (held) this.#byId.set(member, { ...held, state: state as S });
-      }
-      this.#join(frame.joined);
-    }
-    this.#update(frame.total);
-  }
-
-  #update(total: number): void {
-    this.total = total;
-    this.members = [...this.#byId.values()].sort((a, b) => a.since - b.since || (a.id < b.id ? -1 : 1));
+  readonly #notify = () => {
+    this.#notifyProxy();
     call(this.#listeners.get('change'), this as never);
-  }
-
-  #join(members: WireMember[]): void {
-    for (const { member: id, state, ...other } of members) this.#byId.set(id, { id, ...other, state: state as S });
-  }
+  };
 }

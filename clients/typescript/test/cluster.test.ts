@@ -1,4 +1,4 @@
-// Tests the client with a cluster of three nodes, one of which is killed.
+// Tests the client with a cluster of three nodes, one of which is frozen or killed.
 import { readFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import WebSocket from 'ws';
@@ -24,7 +24,7 @@ afterAll(async () => {
 });
 
 const token = (user: string, scope = 'user') =>
-  mint(key, { sub: user, scope, exp: Math.floor(Date.now() / 1_000) + 600 });
+  mint(key, { sub: user, scope, rooms: ['*'], exp: Math.floor(Date.now() / 1_000) + 600 });
 
 /** The hosts that clients have connected to. */
 const hosts: string[] = [];
@@ -41,6 +41,58 @@ function client(user: string, url: string[]): Rollcall {
   open.push(rollcall);
   return rollcall;
 }
+
+test('a client whose node freezes shows stale presences, and resumes its session on another node', async () => {
+  const [first, ...others] = cluster.nodes;
+  const headers = { authorization: `Bearer ${token('app', 'service')}`, 'content-type': 'application/json' };
+  for (const [user, friend] of [
+    ['carol', 'dan'],
+    ['dan', 'carol'],
+  ] as const) {
+    const added = await fetch(`${first.url}/v1/users/${user}/contacts/${friend}`, { method: 'PUT', headers });
+    expect(added.status).toBe(204);
+  }
+  const carol = client('carol', [first.url]);
+  await until(() => carol.connectionState).toBe('connected');
+  const dan = client(
+    'dan',
+    others.map(({ url }) => url),
+  );
+  const room = dan.room('chat');
+  await until(() => [carol.presence('dan')?.status, dan.presence('carol')?.status, room.total]).toEqual([
+    'online',
+    'online',
+    1,
+  ]);
+  const seen = record(carol);
+  const sessions = async () => {
+    const response = await fetch(`${first.url}/v1/users/dan/sessions`, { headers });
+    return ((await response.json()) as { sessions?: { session: string }[] }).sessions?.map(({ session }) => session);
+  };
+  const before = await sessions();
+  expect(before).toHaveLength(1);
+  const staleWhileReconnecting: unknown[] = [];
+  dan.on(
+    'connection',
+    (state) => state === 'reconnecting' && staleWhileReconnecting.push(dan.presence('carol')?.stale),
+  );
+
+  const frozen = others.find(({ url }) => new URL(url).host === hosts.at(-1));
+  if (!frozen) throw new Error('dan is connected to neither node');
+  process.kill(frozen.process, 'SIGSTOP');
+  try {
+    await until(() => staleWhileReconnecting[0]).toBe(true);
+    await until(() => [dan.presence('carol')?.stale, room.status]).toEqual([false, 'joined']);
+  } finally {
+    process.kill(frozen.process, 'SIGCONT');
+  }
+  await until(sessions).toEqual(before);
+  await dan.setStatus('dnd');
+  await until(() => carol.presence('dan')?.status).toBe('dnd');
+  expect(seen.presence.map(({ status }) => status)).not.toContain('offline');
+  for (const rollcall of open.splice(0)) rollcall.close();
+  await until(async () => (await fetch(`${frozen.url}/readyz`)).status).toBe(200);
+});
 
 test('a client whose node is killed goes on at another one, and friends notice nothing', async () => {
   const [first, ...others] = cluster.nodes;

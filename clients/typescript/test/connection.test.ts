@@ -72,12 +72,13 @@ test('another server of the list is taken when one is down', async () => {
 test('a connection that is dead without a word is noticed and replaced', async () => {
   const { told } = await connected(server);
   server.silent = true;
-  await pass(20_000);
-  expect(server.session.sent('ping').length).toBe(1);
-  await pass(10_000);
+  const { session } = server;
+  await pass(5_000);
+  expect(session.sent('ping').length).toBe(1);
+  await pass(4_250);
   expect(told.connection).toEqual(['connected', 'reconnecting']);
   // Code 1000 would end the session.
-  expect(server.session.closed).not.toBe(1000);
+  expect(session.closed).toBe(3008);
   server.silent = false;
   await pass(5_000);
   expect(told.connection.at(-1)).toBe('connected');

@@ -149,3 +149,99 @@ test('an activity that the server cannot take now never overtakes a later one', 
   await pass(MINUTE + 1_000);
   expect(activities()).toEqual(['idle', 'active', 'idle', 'idle']);
 });
+
+const transition = (type: 'pagehide' | 'pageshow', persisted: boolean) =>
+  window.dispatchEvent(Object.assign(new Event(type), { persisted }));
+
+test('a page in the back/forward cache has no socket, and resumes its session when it is restored', async () => {
+  const { rollcall } = await page();
+  const room = rollcall.room('chat');
+  await soon();
+  const { resume, session } = server;
+  transition('pagehide', true);
+  document.dispatchEvent(new Event('freeze'));
+  window.dispatchEvent(new Event('online'));
+  await pass(MINUTE);
+  expect(server.sessions.length).toBe(1);
+  // Code 1000 or an idle activity would be a flicker for friends if the next page resumes the session.
+  expect([session.closed, activities()]).toEqual([3008, []]);
+  document.dispatchEvent(new Event('resume'));
+  transition('pageshow', true);
+  await soon();
+  expect(server.session.url.searchParams.get('resume')).toBe(resume);
+  expect([rollcall.connectionState, room.status]).toEqual(['connected', 'joined']);
+  // Another page may have made the session idle.
+  expect(activities()).toEqual(['active']);
+});
+
+test('a page that is cached while it connects stops connecting', async () => {
+  server.down.add('one.test');
+  await page();
+  transition('pagehide', true);
+  await pass(MINUTE);
+  expect(server.sessions.length).toBe(1);
+});
+
+test('a restored page resumes the session of the page that it replaces', async () => {
+  await page();
+  transition('pagehide', true);
+  sessionStorage.setItem('rollcall.resume', 'of-the-other-page');
+  transition('pageshow', true);
+  await soon();
+  expect(server.session.url.searchParams.get('resume')).toBe('of-the-other-page');
+});
+
+test('two clients of a restored page each resume their own session', async () => {
+  await page();
+  await page();
+  transition('pagehide', true);
+  transition('pageshow', true);
+  await soon();
+  expect(server.sessions.slice(2).map(({ url }) => url.searchParams.get('resume'))).toEqual(['resume-1', 'resume-2']);
+});
+
+test('the pagehide listeners of the app can still set a state and sign off', async () => {
+  const { rollcall } = await page();
+  const room = rollcall.room('chat', { n: 0 });
+  const setTwice = () => [1, 2].forEach((n) => room.set({ n }));
+  window.addEventListener('pagehide', setTwice, { once: true });
+  server.session.end();
+  await pass(5_000);
+  transition('pagehide', true);
+  expect(server.session.sent('state').at(-1)?.state).toEqual({ n: 2 });
+
+  window.addEventListener('pagehide', () => rollcall.close(), { once: true });
+  transition('pageshow', true);
+  await soon();
+  transition('pagehide', true);
+  expect(server.session.closed).toBe(1000);
+});
+
+test('a frozen page is idle, and active again only if its last input is recent', async () => {
+  await page();
+  document.dispatchEvent(new Event('freeze'));
+  expect(activities()).toEqual(['idle']);
+  document.dispatchEvent(new Event('resume'));
+  expect(activities()).toEqual(['idle', 'active']);
+  document.dispatchEvent(new Event('freeze'));
+  // The clock advances, and no timer runs.
+  vi.setSystemTime(Date.now() + 10 * MINUTE);
+  document.dispatchEvent(new Event('resume'));
+  expect(activities()).toEqual(['idle', 'active', 'idle']);
+});
+
+test('idleAfter 0 leaves a frozen page active', async () => {
+  await page({ idleAfter: 0 });
+  document.dispatchEvent(new Event('freeze'));
+  expect(activities()).toEqual([]);
+});
+
+test('events of the page do not postpone the detection of a dead connection', async () => {
+  const { rollcall } = await page();
+  server.silent = true;
+  for (let second = 0; second < 5; second++) {
+    show('visible');
+    await pass(1_000);
+  }
+  expect(rollcall.connectionState).toBe('reconnecting');
+});

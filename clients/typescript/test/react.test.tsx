@@ -1,11 +1,11 @@
 // @vitest-environment happy-dom
-import { act, StrictMode, useEffect, type ReactNode } from 'react';
+import { act, Fragment, StrictMode, useEffect, useRef, type ReactNode } from 'react';
 import { createRoot, hydrateRoot, type Root } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import type { Presence } from '../src/index.js';
+import type { Presence, TokenRequest } from '../src/index.js';
 import { RollcallProvider, useConnection, useFriends, useMyStatus, usePresence, useRoom } from '../src/react.js';
-import { pass, tokenFor } from './support/client.js';
+import { connected, pass, tokenFor } from './support/client.js';
 import { Mock, presence } from './support/mock.js';
 
 let server: Mock;
@@ -241,4 +241,89 @@ test('a room is left by the last component that is in it', async () => {
   expect(server.session.sent('leave')).toEqual([]);
   await rooms();
   expect(server.session.sent('leave').length).toBe(1);
+});
+
+test('useRoom never renders the members of the previous room', async () => {
+  const renders = new Set<string>();
+  function Chat({ id }: { id: string }) {
+    const { members, total, me, status } = useRoom(id);
+    renders.add([id, status, total, me, ...members.map((member) => member.id)].join(' ').trim());
+    return null;
+  }
+  for (const id of ['a', 'b'])
+    await show(
+      <App>
+        <Chat id={id} />
+      </App>,
+    );
+  expect([...renders]).toEqual([
+    'a joining 0',
+    'a joined 1 me-in-a me-in-a',
+    'b joining 0',
+    'b joined 1 me-in-b me-in-b',
+  ]);
+});
+
+test.each([
+  ['without', Fragment],
+  ['with', StrictMode],
+])('useRoom keeps a set from before the join and after a switch, %s strict mode', async (_, Mode) => {
+  function Cursor({ id, set }: { id: string; set: (state: { at: string }) => void }) {
+    const latest = useRef(set);
+    latest.current = set;
+    // The effects of a child run before those of its parent.
+    useEffect(() => latest.current({ at: id }), [id]);
+    return null;
+  }
+  const Document = ({ id }: { id: string }) => <Cursor id={id} set={useRoom(id, { at: 'nowhere' }).set} />;
+  for (const id of ['a', 'b']) {
+    await show(
+      <Mode>
+        <App>
+          <Document id={id} />
+        </App>
+      </Mode>,
+    );
+    expect([...server.session.rooms]).toEqual([[id, { at: id }]]);
+  }
+});
+
+test('an unmounted useRoom does not end the stay of other code in that room', async () => {
+  const { rollcall } = await connected(server);
+  const room = rollcall.room('chat');
+  const Total = () => useRoom('chat').total;
+  await show(
+    <RollcallProvider client={rollcall}>
+      <Total />
+    </RollcallProvider>,
+  );
+  expect(page.textContent).toBe('1');
+  await show(null);
+  expect(room.total).toBe(1);
+  rollcall.close();
+});
+
+test('the provider passes the rooms to getToken, and useRoom shows why a join is rejected', async () => {
+  const getToken = ({ rooms }: TokenRequest) =>
+    tokenFor(
+      3_600,
+      rooms.filter((room) => room !== 'secret'),
+    );
+  function Status({ id }: { id: string }) {
+    const { status, error } = useRoom(id);
+    return `${status} ${error?.code ?? ''}`.trim();
+  }
+  vi.spyOn(console, 'warn').mockImplementation(() => {});
+  for (const [id, shown] of [
+    ['a', 'joined'],
+    ['b', 'joined'],
+    ['secret', 'rejected forbidden'],
+  ] as const) {
+    await show(
+      <RollcallProvider url="http://one.test" getToken={getToken} WebSocket={server.WebSocket}>
+        <Status id={id} />
+      </RollcallProvider>,
+    );
+    expect(page.textContent).toBe(shown);
+  }
 });

@@ -1,5 +1,6 @@
 // Tests the client with the real server.
 import { afterAll, afterEach, expect, test, vi } from 'vitest';
+import { computed, isReactive, reactive, readonly, ref } from 'vue';
 import WebSocket from 'ws';
 import { connect, type Options, type Rollcall } from '../src/index.js';
 import { record } from './support/client.js';
@@ -176,4 +177,65 @@ test('a state that is refused changes nothing, and who is removed from a room se
   await until(() => room.members[0]?.state).toEqual({ typing: false });
   await server.call('DELETE', `/v1/rooms/chat-43/users/${user}`);
   await until(() => [room.members.length, room.total, room.me]).toEqual([0, 0, null]);
+});
+
+test('a room that is granted after connecting is joined, and one that is revoked is left', async () => {
+  const [user, id] = [someone('alice'), someone('chat')];
+  let granted: string[] = [];
+  const { rollcall } = client(user, {
+    getToken: ({ rooms }) => server.token(user, { rooms: rooms.filter((room) => granted.includes(room)) }),
+  });
+  await until(() => rollcall.connectionState).toBe('connected');
+  granted = [id];
+  const room = rollcall.room(id);
+  await until(() => room.total).toBe(1);
+  granted = [];
+  await rollcall.refreshToken();
+  await until(() => room.status).toBe('removed');
+});
+
+test('a room works in a Vue ref, and Vue sees its changes', async () => {
+  const user = someone('alice');
+  const { rollcall } = client(user, { getToken: () => server.token(user, { rooms: ['*'] }) });
+  const room = ref(rollcall.room(someone('chat'), { x: 0 }));
+  expect(isReactive(room.value)).toBe(true);
+  const view = readonly(room);
+  // Vue caches this value until it is notified of a change.
+  const shown = computed(() => [view.value.status, ...view.value.members.map(({ state }) => state.x)]);
+  expect(shown.value).toEqual(['joining']);
+  const listener = vi.fn();
+  room.value.on('change', listener);
+  const cursor = reactive({ x: 0 });
+  await until(() => shown.value).toEqual(['joined', 0]);
+  for (cursor.x = 1; cursor.x <= 3; cursor.x++) room.value.set(cursor);
+  await until(() => shown.value).toEqual(['joined', 3]);
+  room.value.leave();
+  expect(shown.value).toEqual(['left']);
+  expect(listener).toHaveBeenCalled();
+});
+
+test('a client works in a reactive Vue object, and Vue sees its changes', async () => {
+  const [alice, bob] = [someone('alice'), someone('bob')];
+  await server.befriend(alice, bob);
+  const { rollcall } = reactive({ rollcall: client(alice).rollcall });
+  expect(isReactive(rollcall)).toBe(true);
+  const shown = [
+    computed(() => rollcall.connectionState),
+    computed(() => rollcall.friends().length),
+    computed(() => rollcall.presence(bob)?.status),
+    computed(() => rollcall.myStatus()?.status),
+  ];
+  const values = () => shown.map(({ value }) => value);
+  expect(values()).toEqual(['connecting', 0, undefined, undefined]);
+  rollcall.on('friends', () => {})();
+  rollcall.watch(bob)();
+  rollcall.room('chat').leave();
+  rollcall.setActivity('active');
+  await rollcall.setStatus('dnd');
+  await rollcall.refreshToken();
+  await until(values).toEqual(['connected', 1, 'offline', 'dnd']);
+  rollcall.close();
+  expect(values()[0]).toBe('disconnected');
+  rollcall.connect();
+  expect(values()[0]).toBe('connecting');
 });

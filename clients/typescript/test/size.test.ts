@@ -2,9 +2,9 @@ import { build } from 'esbuild';
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
-const MAX_BYTES = 6_000;
+const MAX_BYTES = { index: 7_500, react: 8_500 };
 
-test.each(['index', 'react'])('%s is small in an app that is built for production', async (entry) => {
+test.each(['index', 'react'] as const)('%s is small in an app that is built for production', async (entry) => {
   const { outputFiles } = await build({
     entryPoints: [`src/${entry}.ts`],
     external: ['react'],
@@ -16,5 +16,5 @@ test.each(['index', 'react'])('%s is small in an app that is built for productio
   const bytes = gzipSync(outputFiles[0]?.contents ?? '', { level: 9 }).length;
   console.log(`${entry}: ${String(bytes)} bytes gzipped, with all that it imports but React`);
   expect(bytes).toBeGreaterThan(1_000);
-  expect(bytes).toBeLessThanOrEqual(MAX_BYTES);
+  expect(bytes).toBeLessThanOrEqual(MAX_BYTES[entry]);
 });

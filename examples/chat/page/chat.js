@@ -75,10 +75,8 @@ room.on('change', () => {
   const typing = new Set(room.members.filter(({ user, state }) => user !== me && state.typing).map(({ user }) => user));
   $('#typing').textContent = typing.size ? `${[...typing].join(', ')} is typing …` : '';
 });
-let isTyping = false;
-function setTyping(typing) {
-  if (typing !== isTyping) room.set({ typing: (isTyping = typing) });
-}
+// The client sends a state only if it has changed.
+const setTyping = (typing) => room.set({ typing });
 $('#write input').addEventListener('input', ({ target }) => setTyping(target.value !== ''));
 addEventListener('pagehide', () => setTyping(false));
 

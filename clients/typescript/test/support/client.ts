@@ -14,7 +14,8 @@ export function record(rollcall: Rollcall): RecordedEvents {
   return told;
 }
 
-export const tokenFor = (seconds: number) => mint('key', { sub: 'me', exp: Math.floor(Date.now() / 1_000) + seconds });
+export const tokenFor = (seconds: number, rooms = ['*']) =>
+  mint('key', { sub: 'me', rooms, exp: Math.floor(Date.now() / 1_000) + seconds });
 
 /** Creates a client that is connected to an imitated server. It needs a fake clock. */
 export async function connected(server: Mock, options: Partial<Options> = {}) {

@@ -19,7 +19,7 @@ export class Session implements WebSocketLike {
   onclose: unknown;
   onerror: unknown;
   readonly url: URL;
-  readonly token: string;
+  token: string;
   /** The frames that the client has sent. */
   readonly frames: Frame[] = [];
   closed: number | undefined;
@@ -28,6 +28,8 @@ export class Session implements WebSocketLike {
   /** The known versions of contacts, from all frames so far. */
   #known: Record<string, number> = {};
   followsContacts = false;
+  /** The own state in each joined room. */
+  readonly rooms = new Map<string, unknown>();
 
   constructor(
     readonly server: Mock,
@@ -42,7 +44,7 @@ export class Session implements WebSocketLike {
 
   /** Sends a frame to the client. */
   tell(frame: object): void {
-    if (this.closed !== undefined || this.server.silent) return;
+    if (this.closed !== undefined || this.server.silent || this.server.frozen.has(this.url.host)) return;
     (this.onmessage as (event: { data: string }) => void)({ data: JSON.stringify(frame) });
   }
 
@@ -56,7 +58,8 @@ export class Session implements WebSocketLike {
   send(text: string): void {
     const frame = JSON.parse(text) as Frame;
     this.frames.push(frame);
-    queueMicrotask(() => this.#answer(frame));
+    if (this.server.latency) setTimeout(() => this.#answer(frame), this.server.latency);
+    else queueMicrotask(() => this.#answer(frame));
   }
 
   close(code = 1005): void {
@@ -67,9 +70,33 @@ export class Session implements WebSocketLike {
     return this.frames.filter((frame) => frame.type === type);
   }
 
+  remove(room: string): void {
+    this.rooms.delete(room);
+    this.tell({ type: 'removed', room });
+  }
+
+  #mayJoin(room: string): boolean {
+    const claims = Buffer.from(this.token.split('.')[1] ?? '', 'base64url').toString();
+    const { rooms } = JSON.parse(claims) as { rooms: string[] };
+    return rooms.includes(room) || rooms.includes('*');
+  }
+
+  /** The client is the only member. Its id names the room. */
+  #join(id: number | null, room: string, state: unknown): void {
+    if (!this.#mayJoin(room)) {
+      return this.tell({ type: 'error', id, code: 'forbidden', detail: `${room} is not permitted`, after_ms: null });
+    }
+    this.rooms.set(room, state);
+    const me = `me-in-${room}`;
+    const members = [{ member: me, user: 'me', device: 'web', state, since: 1 }];
+    this.tell({ type: 'members', id, room, me, members, total: 1, more: false });
+  }
+
   #begin(): void {
     const { server, url } = this;
     if (server.down.has(url.host)) return this.end();
+    if (server.errorOnly.has(url.host)) return (this.onerror as () => void)();
+    if (server.frozen.has(url.host)) return;
     const asksForSetting = url.searchParams.has('setting');
     const refusal =
       server.old && asksForSetting ? { code: 'invalid_request', detail: 'setting is not known' } : server.refusal;
@@ -136,6 +163,19 @@ export class Session implements WebSocketLike {
       case 'unwatch':
         for (const user of frame.users as string[]) this.users.delete(user);
         break;
+      case 'join':
+        return this.#join(id, frame.room as string, frame.state);
+      case 'state':
+        this.rooms.set(frame.room as string, frame.state);
+        break;
+      case 'leave':
+        this.rooms.delete(frame.room as string);
+        break;
+      case 'token':
+        this.token = frame.token as string;
+        this.tell({ type: 'ok', id });
+        for (const room of this.rooms.keys()) if (!this.#mayJoin(room)) this.remove(room);
+        return;
       case 'status': {
         const { status, text = null, meta = {} } = frame as Partial<WireSetting>;
         server.setting = { status: status ?? '', text, meta, expires_at: null };
@@ -166,6 +206,12 @@ export class Mock {
   partSize = 500;
   /** The hosts that do not answer. */
   readonly down = new Set<string>();
+  /** The hosts that refuse connections with an `error` event and no `close` event, as on Node.js 22. */
+  readonly errorOnly = new Set<string>();
+  /** The hosts that accept connections and send nothing. */
+  readonly frozen = new Set<string>();
+  /** The time until a frame is answered, in milliseconds. */
+  latency = 0;
   /** Whether all frames to the client are lost. */
   silent = false;
   /** Whether the server refuses `setting=true`, like an older version. */

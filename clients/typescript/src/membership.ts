@@ -1,0 +1,203 @@
+// The client's membership in one room: the join and its retries, the own state, and the list of members.
+import type { Connection } from './connection.js';
+import { RollcallError } from './errors.js';
+import { call, type Listener } from './listeners.js';
+import type { Answer, Refusal, RoomFrame, WireMember } from './protocol.js';
+import { JOINING, Room, type Member, type RoomSnapshot, type SharedRoom } from './room.js';
+
+export interface MembershipOwner {
+  readonly connection: Connection;
+  /** Called before a join is sent. Returns a function that makes the connection use a token fetched after that moment. */
+  prepareRefresh(): () => Promise<void>;
+  /** The membership has ended. */
+  forget(room: string): void;
+}
+
+export class Membership implements SharedRoom {
+  snapshot: RoomSnapshot<unknown> = JOINING;
+  readonly listeners = new Set<Listener<undefined>>();
+
+  readonly #id: string;
+  readonly #listed: boolean;
+  readonly #owner: MembershipOwner;
+  #handles = 0;
+  #ended = false;
+  /** Identifies the current join. Responses to earlier ones are ignored. */
+  #attempt: object | undefined;
+  /** Whether the server has accepted the current join. Frames before that are about an earlier membership. */
+  #joined = false;
+  #retry: ReturnType<typeof setTimeout> | undefined;
+
+  /** The own state as JSON, because the app may change its object later: the newest, the last sent, and the last accepted. */
+  #state: string;
+  #sent = '';
+  #accepted: string;
+  #inFlight = 0;
+
+  readonly #members = new Map<string, Member<unknown>>();
+  /** Whether another part of the list follows. */
+  #partial = false;
+
+  constructor(id: string, state: unknown, listed: boolean, owner: MembershipOwner) {
+    this.#id = id;
+    this.#state = this.#accepted = JSON.stringify(state ?? {});
+    this.#listed = listed;
+    this.#owner = owner;
+  }
+
+  acquire<S>(): Room<S> {
+    this.#handles++;
+    return new Room<S>(this.#id, this);
+  }
+
+  release(): void {
+    if (--this.#handles || this.#ended) return;
+    const { connection } = this.#owner;
+    if (connection.state === 'connected') connection.ask({ type: 'leave', room: this.#id }, () => {});
+    this.#end('left', null);
+  }
+
+  /** Sends the join if there is a connection. After `forbidden` it is repeated once with a new token, if `mayRefresh`. */
+  join(mayRefresh = true): void {
+    const { connection } = this.#owner;
+    if (this.#ended || connection.state !== 'connected') return;
+    this.#reset();
+    const attempt = (this.#attempt = {});
+    const refresh = this.#owner.prepareRefresh();
+    this.#request({ type: 'join', listed: this.#listed }, (answer, state) => {
+      if (answer.type !== 'error') {
+        this.#joined = true;
+        this.#accepted = state;
+        if (answer.type === 'members') this.receive(answer);
+        return this.#sendState();
+      }
+      const error = toError(answer);
+      if (answer.after_ms !== null) {
+        this.#retry = setTimeout(() => this.join(mayRefresh), answer.after_ms);
+        this.#update({ error });
+      } else if (answer.code === 'forbidden' && mayRefresh) {
+        refresh().then(
+          () => attempt === this.#attempt && this.join(false),
+          (cause: unknown) => {
+            if (attempt !== this.#attempt) return;
+            this.#end('rejected', new RollcallError(answer.code, answer.detail, cause));
+            connection.report(cause as RollcallError);
+          },
+        );
+      } else if (answer.code === 'invalid_request' && (state !== this.#accepted || state !== this.#state)) {
+        // An invalid state that was set without a connection must not end the membership.
+        if (this.#state === state) this.#state = this.#accepted;
+        this.join(mayRefresh);
+        connection.report(error);
+      } else {
+        this.#end('rejected', error);
+      }
+    });
+  }
+
+  set(state: unknown): void {
+    this.#state = JSON.stringify(state ?? {});
+    this.#sendState();
+  }
+
+  /** Sends the waiting state without waiting for the one in flight. */
+  flush(): void {
+    if (!this.#joined || this.#state === this.#sent) return;
+    this.#inFlight++;
+    this.#request({ type: 'state' }, (answer, state) => {
+      const next = () => {
+        this.#inFlight--;
+        this.#sendState();
+      };
+      if (answer.type !== 'error') {
+        this.#accepted = state;
+        next();
+      } else if (answer.after_ms !== null) {
+        this.#sent = '';
+        this.#retry = setTimeout(next, answer.after_ms);
+      } else {
+        if (this.#sent === state) this.#sent = this.#accepted;
+        if (this.#state === state) this.#state = this.#accepted;
+        next();
+        this.#owner.connection.report(toError(answer));
+      }
+    });
+  }
+
+  receive(frame: RoomFrame): void {
+    if (!this.#joined) return;
+    if (frame.type === 'members') {
+      if (!this.#partial) this.#members.clear();
+      this.#partial = frame.more;
+      this.#add(frame.members);
+      if (frame.more) return;
+    } else {
+      for (const id of frame.left) this.#members.delete(id);
+      for (const { member, state } of frame.changed) {
+        const held = this.#members.get(member);
+        if (held) this.#members.set(member, { ...held, state });
+      }
+      this.#add(frame.joined);
+    }
+    const members = [...this.#members.values()].sort((a, b) => a.since - b.since || (a.id < b.id ? -1 : 1));
+    const me = frame.type === 'members' ? frame.me : this.snapshot.me;
+    this.#update({ members, total: frame.total, me, status: 'joined', error: null });
+  }
+
+  onRemoved(): void {
+    if (!this.#joined) return;
+    const message = `The user was removed from the room ${this.#id}, or the token lacks it.`;
+    this.#end('removed', new RollcallError('forbidden', message));
+  }
+
+  /** The connection is lost. The members stay until the next join replaces them. */
+  onLost(): void {
+    this.#reset();
+    if (this.snapshot.status === 'joined') this.#update({ status: 'reconnecting' });
+  }
+
+  /** The client is closed. It joins again after `connect()`. */
+  onClosed(): void {
+    this.#reset();
+    if (!this.#ended) this.#update(JOINING);
+  }
+
+  #sendState(): void {
+    if (!this.#inFlight) this.flush();
+  }
+
+  /** Sends a frame with the newest state. Calls `done` with that state, unless the join is outdated by then. */
+  #request(frame: object, done: (answer: Answer, state: string) => void): void {
+    const [attempt, state] = [this.#attempt, this.#state];
+    this.#sent = state;
+    this.#owner.connection.ask({ ...frame, room: this.#id, state: JSON.parse(state) as unknown }, (answer) => {
+      if (attempt === this.#attempt) done(answer, state);
+    });
+  }
+
+  #reset(): void {
+    clearTimeout(this.#retry);
+    this.#attempt = undefined;
+    this.#joined = this.#partial = false;
+    this.#inFlight = 0;
+  }
+
+  #end(status: 'rejected' | 'removed' | 'left', error: RollcallError | null): void {
+    this.#ended = true;
+    this.#reset();
+    this.#owner.forget(this.#id);
+    this.#update({ ...JOINING, status, error });
+    if (error) this.#owner.connection.report(error);
+  }
+
+  #add(members: WireMember[]): void {
+    for (const { member: id, ...other } of members) this.#members.set(id, { id, ...other });
+  }
+
+  #update(changes: Partial<RoomSnapshot<unknown>>): void {
+    this.snapshot = { ...this.snapshot, ...changes };
+    call(this.listeners, undefined);
+  }
+}
+
+const toError = ({ code, detail }: Refusal) => new RollcallError(code, detail);

@@ -1,0 +1,82 @@
+// All rooms of a client. It rejoins them after a reconnect, and lets them share the requests for a new token.
+import { backoff, type Connection } from './connection.js';
+import type { RollcallError } from './errors.js';
+import { Membership, type MembershipOwner } from './membership.js';
+import type { Room, RoomOptions } from './room.js';
+
+export class Rooms implements MembershipOwner {
+  readonly #memberships = new Map<string, Membership>();
+  /** The last token refresh that a room has started. */
+  #refresh: Promise<void> | undefined;
+  /** Identifies the current connection. */
+  #epoch = 0;
+  #retry: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(readonly connection: Connection) {}
+
+  ids(): string[] {
+    return [...this.#memberships.keys()];
+  }
+
+  get(id: string): Membership | undefined {
+    return this.#memberships.get(id);
+  }
+
+  /** Returns a new handle on a room, and joins it if it is the first. */
+  acquire<S>(id: string, state?: S, { listed = true }: RoomOptions = {}): Room<S> {
+    let membership = this.#memberships.get(id);
+    if (!membership) {
+      membership = new Membership(id, state, listed, this);
+      this.#memberships.set(id, membership);
+      membership.join();
+    }
+    return membership.acquire();
+  }
+
+  forget(id: string): void {
+    this.#memberships.delete(id);
+  }
+
+  prepareRefresh(): () => Promise<void> {
+    const earlier = this.#refresh;
+    return () => {
+      if (!this.#refresh || this.#refresh === earlier) this.#refresh = this.connection.tokens.refresh();
+      return this.#refresh;
+    };
+  }
+
+  flush(): void {
+    for (const membership of this.#memberships.values()) membership.flush();
+  }
+
+  /** Joins all rooms on a new connection. A rejoin needs a new token, because access may have been revoked meanwhile. */
+  onConnected(hasNewToken: boolean): void {
+    const waiting: Membership[] = [];
+    for (const membership of this.#memberships.values()) {
+      if (hasNewToken || membership.snapshot.status === 'joining') membership.join();
+      else waiting.push(membership);
+    }
+    if (waiting.length) void this.#rejoin(waiting, 0);
+  }
+
+  onDisconnected(isClosed: boolean): void {
+    this.#epoch++;
+    clearTimeout(this.#retry);
+    for (const membership of [...this.#memberships.values()]) {
+      if (isClosed) membership.onClosed();
+      else membership.onLost();
+    }
+  }
+
+  async #rejoin(memberships: Membership[], failures: number): Promise<void> {
+    const epoch = this.#epoch;
+    try {
+      await (this.#refresh = this.connection.tokens.refresh());
+      if (epoch === this.#epoch) for (const membership of memberships) membership.join();
+    } catch (error) {
+      if (epoch !== this.#epoch) return;
+      this.#retry = setTimeout(() => void this.#rejoin(memberships, failures + 1), backoff(failures));
+      this.connection.report(error as RollcallError);
+    }
+  }
+}

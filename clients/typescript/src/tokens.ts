@@ -1,0 +1,172 @@
+// Fetches tokens from the app, and replaces the token of an open connection: before it expires, and on request.
+import { closed, RollcallError } from './errors.js';
+import type { Answer } from './protocol.js';
+
+/** The time limit for `getToken`, so that a request that hangs does not block all later ones. */
+export const FETCH_MAX_MS = 20_000;
+/** How often in a row a token is fetched because rooms were added meanwhile. It ends the loop if that never stops. */
+const FETCHES_MAX = 3;
+/** A token is renewed this long before it expires, or after four fifths of its remaining time if that is later. */
+const RENEWAL_MS = 60_000;
+/** `setTimeout` fires at once if the delay is longer. */
+const TIMER_MAX_MS = 2 ** 31 - 1;
+
+/** The argument of `getToken`. */
+export interface TokenRequest {
+  /** The rooms that the client is in or wants to join. Your backend decides which of them the token permits. */
+  rooms: string[];
+}
+
+export interface TokenOwner {
+  getToken(request: TokenRequest): string | Promise<string>;
+  rooms(): string[];
+  request(frame: object, done: (answer: Answer) => void): void;
+  report(error: RollcallError): void;
+}
+
+/** A refresh, shared by all callers that requested it before it started. */
+class Refresh {
+  resolve!: (done: void | Promise<void>) => void;
+  reject!: (error: RollcallError) => void;
+  readonly done = new Promise<void>((resolve, reject) => {
+    this.resolve = resolve;
+    this.reject = reject;
+  });
+}
+
+export class Tokens {
+  /** The token of the current or the last connection. Empty if it must not be used again. */
+  current = '';
+
+  readonly #owner: TokenOwner;
+  #connected = false;
+  /** Refreshes run one at a time, so that an older token never replaces a newer one. */
+  #running: Refresh | undefined;
+  #waiting: Refresh | undefined;
+  /** One timer for the next renewal, the time limit of `getToken`, and the retry of a `token` frame. */
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(owner: TokenOwner) {
+    this.#owner = owner;
+  }
+
+  /** Whether the current token lasts long enough for a new connection. */
+  isReusable(): boolean {
+    return msLeft(this.current) > RENEWAL_MS / 2;
+  }
+
+  /** Calls `getToken`. Rejects with `token_unavailable`. */
+  async fetch(rooms = this.#owner.rooms()): Promise<string> {
+    try {
+      const token = (await this.#owner.getToken({ rooms: [...rooms] })).trim();
+      // Anything else would be refused by the browser, with a message that contains it.
+      if (/^[\w.-]+$/.test(token)) return token;
+    } catch (error) {
+      throw new RollcallError('token_unavailable', `getToken failed: ${String(error)}`, error);
+    }
+    throw new RollcallError('token_unavailable', 'getToken returned no token. Check what your backend answers.');
+  }
+
+  /** Resolves once the server has accepted a token that was fetched after this call. Waits for a connection. */
+  refresh(): Promise<void> {
+    this.#waiting ??= new Refresh();
+    queueMicrotask(() => void this.#run());
+    return this.#waiting.done;
+  }
+
+  onConnected(): void {
+    this.#connected = true;
+    this.#scheduleRenewal();
+    queueMicrotask(() => void this.#run());
+  }
+
+  /** Leaves an interrupted refresh to the next connection. */
+  onLost(): void {
+    this.#connected = false;
+    clearTimeout(this.#timer);
+    this.#running?.resolve((this.#waiting ??= new Refresh()).done);
+    this.#running = undefined;
+  }
+
+  /** Forgets the token, because the next connection may be another user's. */
+  onClosed(): void {
+    this.current = '';
+    this.#waiting?.reject(closed());
+    this.#waiting = undefined;
+  }
+
+  async #run(): Promise<void> {
+    const refresh = this.#waiting;
+    if (!refresh || this.#running || !this.#connected) return;
+    this.#running = refresh;
+    this.#waiting = undefined;
+    this.#after(FETCH_MAX_MS, () => this.#finish(refresh, fetchTimeout()));
+    try {
+      for (let fetches = 1; ; fetches++) {
+        const rooms = this.#owner.rooms();
+        const token = await this.fetch(rooms);
+        if (refresh !== this.#running) return;
+        // The server would remove the client from a room that was joined meanwhile, if this token lacks it.
+        const isComplete = this.#owner.rooms().every((room) => rooms.includes(room));
+        if (!isComplete && fetches < FETCHES_MAX) continue;
+        this.#send(refresh, token);
+        return;
+      }
+    } catch (error) {
+      this.#finish(refresh, error as RollcallError);
+    }
+  }
+
+  #send(refresh: Refresh, token: string): void {
+    clearTimeout(this.#timer);
+    this.#owner.request({ type: 'token', token }, (answer) => {
+      if (answer.type !== 'error') {
+        this.current = token;
+        this.#finish(refresh);
+      } else if (answer.after_ms === null) {
+        this.#finish(refresh, new RollcallError(answer.code, answer.detail));
+      } else {
+        this.#after(answer.after_ms, () => this.#send(refresh, token));
+      }
+    });
+  }
+
+  #finish(refresh: Refresh, error?: RollcallError): void {
+    if (refresh !== this.#running) return;
+    this.#running = undefined;
+    if (error) refresh.reject(error);
+    else refresh.resolve();
+    this.#scheduleRenewal();
+    void this.#run();
+  }
+
+  #scheduleRenewal(): void {
+    clearTimeout(this.#timer);
+    const left = msLeft(this.current);
+    // The server has accepted the token, so this clock is wrong. The server will announce when the token expires.
+    if (!(left > 0)) return;
+    const wait = Math.max(1_000, left - Math.min(RENEWAL_MS, left / 5));
+    this.#after(Math.min(wait, TIMER_MAX_MS), () => {
+      this.refresh().catch((error: unknown) => {
+        if (this.#connected) this.#owner.report(error as RollcallError);
+      });
+    });
+  }
+
+  #after(ms: number, then: () => void): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(then, ms);
+  }
+}
+
+export const fetchTimeout = () => new RollcallError('token_unavailable', 'getToken did not return in time.');
+
+/** The remaining time of a token by the local clock, or NaN if the token does not contain it. */
+function msLeft(token: string): number {
+  try {
+    const claims = atob((token.split('.')[1] ?? '').replace(/-/g, '+').replace(/_/g, '/'));
+    return (JSON.parse(claims) as { exp: number }).exp * 1_000 - Date.now();
+  } catch {
+    return NaN;
+  }
+}

@@ -1,0 +1,145 @@
+// Tests how the client detects a node that does not respond, and what it shows meanwhile.
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { connected, pass, soon } from './support/client.js';
+import { Mock, presence } from './support/mock.js';
+
+const GRACE_MS = 15_000;
+const url = ['http://one.test', 'http://two.test'];
+let server: Mock;
+
+beforeEach(() => {
+  vi.useFakeTimers();
+  // The longest waits, and one.test first.
+  vi.spyOn(Math, 'random').mockReturnValue(0.989);
+  server = new Mock();
+  server.contacts.set('bob', presence('bob', { status: 'online', version: 5 }));
+  server.people.set('dan', presence('dan', { status: 'online', version: 3 }));
+});
+afterEach(() => {
+  vi.useRealTimers();
+  vi.restoreAllMocks();
+  vi.unstubAllGlobals();
+});
+
+test('a client on a frozen node resumes on another within the grace period, also while it sends', async () => {
+  const { rollcall, told } = await connected(server, { url });
+  const room = rollcall.room('chat');
+  await soon();
+  const { resume } = server;
+  server.frozen.add('one.test');
+  // A third of the grace period is left for the server.
+  for (let ms = 0; ms < GRACE_MS * 0.7; ms += 100) {
+    room.set({ ms });
+    await pass(100);
+  }
+  expect(told.connection).toEqual(['connected', 'reconnecting', 'connected']);
+  expect([server.session.url.host, server.session.url.searchParams.get('resume')]).toEqual(['two.test', resume]);
+});
+
+test('presences are stale without a connection, until the server confirms each', async () => {
+  const { rollcall, told } = await connected(server);
+  const listener = vi.fn();
+  rollcall.watch('dan', listener);
+  await soon();
+  const stale = () => [rollcall.friends()[0]?.stale, rollcall.presence('dan')?.stale];
+  server.session.end();
+  expect(stale()).toEqual([true, true]);
+  expect(told.friends.at(-1)).toMatchObject([{ status: 'online', version: 5, stale: true }]);
+  server.latency = 1_000;
+  await pass(5_000);
+  expect(stale()).toEqual([true, true]);
+  await pass(1_000);
+  expect(stale()).toEqual([false, true]);
+  await pass(1_000);
+  expect(stale()).toEqual([false, false]);
+  expect(listener.mock.calls.flat()).toMatchObject([{ stale: false }, { stale: true }, { stale: false }]);
+  rollcall.close();
+  expect(stale()).toEqual([true, true]);
+});
+
+test('a listener may close the client when presences become stale', async () => {
+  const { rollcall, told } = await connected(server);
+  rollcall.on('friends', () => rollcall.close());
+  server.session.end();
+  expect(told.connection).toEqual(['connected', 'disconnected']);
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+test('a handshake with a frozen node is given up soon', async () => {
+  server.frozen.add('one.test');
+  const { rollcall } = await connected(server, { url });
+  await pass(6_500);
+  expect(rollcall.connectionState).toBe('connected');
+});
+
+test('a handshake gets more time once all URLs have timed out', async () => {
+  server.frozen.add('one.test');
+  await connected(server);
+  await pass(25_000);
+  expect(server.sessions.map(({ closed }) => closed)).toEqual([3008, undefined]);
+});
+
+test('a response that is always slow arrives on the second connection', async () => {
+  server.latency = 15_000;
+  const { rollcall } = await connected(server);
+  await pass(30_000);
+  expect([rollcall.connectionState, server.sessions.length]).toEqual(['connected', 2]);
+});
+
+test('a pong that is processed right after an overdue timer keeps the connection', async () => {
+  const { told } = await connected(server);
+  server.latency = 4_001;
+  await pass(60_000);
+  expect(told.connection).toEqual(['connected']);
+});
+
+test('a background tab whose timers fire once a minute keeps its connection', async () => {
+  const exact = setTimeout;
+  vi.stubGlobal('setTimeout', (then: () => void, ms: number) => exact(then, Math.ceil(ms / 60_000) * 60_000));
+  const { told } = await connected(server);
+  await pass(3_600_000);
+  vi.unstubAllGlobals();
+  expect(told.connection).toEqual(['connected']);
+});
+
+test('an idle connection sends 12 pings a minute, and one that receives frames sends none', async () => {
+  await connected(server);
+  await pass(60_000);
+  expect(server.session.sent('ping').length).toBe(12);
+  for (let version = 6; version < 66; version++) {
+    server.change('bob', { version });
+    await pass(1_000);
+  }
+  expect(server.session.sent('ping').length).toBe(12);
+});
+
+test('an error event without a close event fails over to the next URL', async () => {
+  server.errorOnly.add('one.test');
+  const { rollcall } = await connected(server, { url });
+  await pass(5_000);
+  expect(rollcall.connectionState).toBe('connected');
+});
+
+test('the client connects with the incomplete URL class of React Native', async () => {
+  const addresses: string[] = [];
+  class IncompleteUrl {
+    constructor(readonly href: string) {}
+    get protocol(): string {
+      throw new Error('URL.protocol is not implemented');
+    }
+  }
+  class Socket {
+    onmessage: unknown;
+    onclose: unknown;
+    onerror: unknown;
+    send = () => {};
+    close = () => {};
+    constructor(address: string) {
+      addresses.push(address);
+    }
+  }
+  vi.stubGlobal('URL', IncompleteUrl);
+  await connected(server, { url: 'HTTPS://one.test/http/', device: 'a&b', WebSocket: Socket });
+  vi.unstubAllGlobals();
+  expect(addresses).toEqual(['wss://one.test/http/v1/connect?device=a%26b&watch=none&setting=true']);
+});
