@@ -119,7 +119,7 @@ describe.runIf(executablePath)('in a browser', () => {
     await context.route('**/token', async (route) => {
       // The backend makes them friends.
       if (tokens++ === 0) await route.fetch();
-      await route.fulfill({ body: server.token(bob, { exp: Math.floor(Date.now() / 1_000) + 3 }) });
+      await route.fulfill({ body: server.token(bob, { rooms: ['chat'], exp: Math.floor(Date.now() / 1_000) + 3 }) });
     });
     const two = await context.newPage();
     await two.goto(`${chat.url}?${bob}`);

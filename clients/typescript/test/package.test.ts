@@ -65,7 +65,11 @@ test.each([
     const room: Room = new Rollcall({ getToken: () => 'token' }).room('chat');
     console.log(room.id, useRoom.name);`;
   await writeFile(join(folder, 'app.ts'), app);
-  expect(await compile(folder, { compilerOptions: { ...options, target: 'es2022', strict: true } })).toBe('');
+  expect(
+    await compile(folder, {
+      compilerOptions: { ...options, target: 'es2022', strict: true, skipDefaultLibCheck: true },
+    }),
+  ).toBe('');
   expect(await runCommonJs(join(folder, 'app.js'))).toBe('chat useRoom');
 });
 

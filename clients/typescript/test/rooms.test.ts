@@ -165,7 +165,7 @@ test('connect() after close() fetches a new token and joins again', async () => 
 });
 
 test('a token that arrives after close() is not used', async () => {
-  const getToken = vi.fn<(request: TokenRequest) => Promise<string>>(slowly);
+  const getToken = vi.fn(() => slowly({ rooms: [] }));
   const { rollcall } = await connected(server, { getToken });
   rollcall.close();
   await pass(1_000);
