@@ -179,8 +179,7 @@ fn write_and_cut(volume: &Volume, synced: bool, writes: usize, acknowledged: &mu
         note(acknowledged, &line);
     }
     child.wait().unwrap();
-    volume.unmount();
-    volume.mount().unwrap();
+    volume.remount().unwrap();
 }
 
 /// The number of acknowledged writes that are missing, or the reason why the node does not start.
@@ -268,8 +267,7 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
         let _ = child.kill();
         child.wait().unwrap();
         assert!(stands, "{step:?} was not reached");
-        volume.unmount();
-        volume.mount().unwrap();
+        volume.remount().unwrap();
         let cluster = bench.try_start(options.clone()).await.unwrap();
         bench.all_home(&cluster).await;
         assert_eq!(bench.everything(&cluster, USERS), everything, "{step:?}");
@@ -347,8 +345,7 @@ async fn starts_after_a_failed_write(volume: &Volume) -> bool {
         Err(error) => assert!(error.to_string().contains("mount it again"), "{error}"),
     }
     volume.cut_power();
-    volume.unmount();
-    volume.mount().unwrap();
+    volume.remount().unwrap();
     assert_eq!(missing(volume, &acknowledged).await.unwrap(), 0, "of {}", acknowledged.len());
     started.is_ok()
 }

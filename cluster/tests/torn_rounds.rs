@@ -99,8 +99,7 @@ fn a_power_cut_in_a_large_round_leaves_the_earlier_ones() {
         let _ = child.kill();
         let acknowledged = rounds.last().unwrap_or(acknowledged);
         child.wait().unwrap();
-        volume.unmount();
-        volume.mount().unwrap();
+        volume.remount().unwrap();
         let found = checked(directory.clone());
         assert!(found >= acknowledged, "cut {cut}: round {acknowledged} was acknowledged, and {found} is the last one");
     }

@@ -6,6 +6,9 @@ use std::{
     os::fd::AsRawFd,
     path::PathBuf,
     process::Command,
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
 };
 
 const BLOCK_BYTES: u64 = 4_096;
@@ -25,6 +28,17 @@ fn run(program: &str, arguments: &[&str]) -> Result<String, String> {
     output.status.success().then(|| text(&output.stdout)).ok_or_else(|| format!("{program}: {}", text(&output.stderr)))
 }
 
+/// Repeats `attempt` until it succeeds. Returns its last error after 30 s.
+fn retry(mut attempt: impl FnMut() -> Result<(), String>) -> Result<(), String> {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    loop {
+        match attempt() {
+            Err(_) if Instant::now() < deadline => thread::park_timeout(Duration::from_millis(10)),
+            result => return result,
+        }
+    }
+}
+
 impl Volume {
     pub(crate) fn new() -> Result<Self, String> {
         let dir = tempfile::tempdir().map_err(|e| e.to_string())?;
@@ -40,12 +54,25 @@ impl Volume {
         Ok(volume)
     }
 
-    pub(crate) fn mount(&self) -> Result<(), String> {
+    fn mount(&self) -> Result<(), String> {
         run("mount", &["-o", "loop", &self.image.to_string_lossy(), &self.point.to_string_lossy()]).map(drop)
     }
 
-    pub(crate) fn unmount(&self) {
-        let _ = run("umount", &[&self.point.to_string_lossy()]);
+    /// The loop device of the image; empty if none is attached.
+    fn device(&self) -> Result<String, String> {
+        run("losetup", &["-n", "-O", "NAME", "-j", &self.image.to_string_lossy()])
+    }
+
+    /// Unmounts the volume and mounts it again, which drops everything that has not reached the image.
+    pub(crate) fn remount(&self) -> Result<(), String> {
+        // A process that another test has just forked holds copies of this test's descriptors until it calls `exec`.
+        retry(|| run("umount", &[&self.point.to_string_lossy()]).map(drop))?;
+        // The kernel detaches the loop device after its last user has closed it. An earlier mount would fail, or reuse its cache.
+        retry(|| match self.device()? {
+            device if device.is_empty() => Ok(()),
+            device => Err(format!("{device} is still attached")),
+        })?;
+        self.mount()
     }
 
     /// Leaves the volume as a power cut does: what was not synced is lost, even the journal.
@@ -68,8 +95,7 @@ impl Volume {
 
     /// Makes the disk fail every write to the contents of files. `None` ends that.
     pub(crate) fn fail_writes(&self, first_of_files: Option<u64>) {
-        let device = run("losetup", &["-n", "-O", "NAME", "-j", &self.image.to_string_lossy()]).unwrap();
-        let device = File::open(device).unwrap();
+        let device = File::open(self.device().unwrap()).unwrap();
         let mut status = LoopStatus([0; LoopStatus::WORDS]);
         status.call(&device, LoopStatus::GET);
         // The device then ends where the contents of files begin.
@@ -100,7 +126,7 @@ impl LoopStatus {
 
 impl Drop for Volume {
     fn drop(&mut self) {
-        self.unmount();
+        let _ = run("umount", &["--lazy", &self.point.to_string_lossy()]);
     }
 }
 
@@ -108,4 +134,22 @@ impl Drop for Volume {
 pub(crate) fn not_run(test: &str, why: &dyn std::fmt::Display) {
     let mut terminal = io::stderr().lock();
     writeln!(terminal, "NOT RUN: {test}: no loop mount: {why}").unwrap();
+}
+
+#[test]
+fn a_remount_waits_until_the_volume_and_its_loop_device_are_released() {
+    let volume = match Volume::new() {
+        Ok(volume) => volume,
+        Err(why) => return not_run("a remount of a busy volume", &why),
+    };
+    let open = [File::open(&volume.point).unwrap(), File::open(volume.device().unwrap()).unwrap()];
+    let (done, remounted) = mpsc::channel();
+    thread::scope(|scope| {
+        scope.spawn(|| done.send(volume.remount()));
+        for file in open {
+            let early = remounted.recv_timeout(Duration::from_millis(300));
+            assert!(early.is_err(), "{early:?} while {file:?} is open");
+        }
+        remounted.recv().unwrap().unwrap();
+    });
 }

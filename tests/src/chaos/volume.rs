@@ -107,7 +107,9 @@ impl Volumes {
     /// # Errors
     /// If it cannot be unmounted or mounted, or the image is still in use.
     pub(super) fn remount(&self, at: usize) -> Result<(), String> {
-        run("umount", &[&self.point(at).to_string_lossy()])?;
+        // A process that another test has just forked holds copies of this test's descriptors until it calls `exec`.
+        let unmount = || run("umount", &[&self.point(at).to_string_lossy()]);
+        poll(|| unmount().ok()).map_or_else(unmount, Ok)?;
         // The kernel may release the loop device a moment later. Mounting before that would bring back the file system without power.
         let image = self.image(at);
         let is_free = || run("losetup", &["-j", &image.to_string_lossy()]).is_ok_and(|said| said.is_empty());
