@@ -1,4 +1,4 @@
-//! Data, backups and API of an earlier build still work with this one. `tests/compat/README.md` describes the files.
+//! Data, backups and API of earlier builds still work with this one. `tests/compat/README.md` describes the files.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
@@ -15,17 +15,23 @@ use std::{
     time::Duration,
 };
 
-/// The build that made the files.
-const BUILD: &str = "2d9438d";
+/// The released builds, oldest first. Each has a directory of files that it made.
+const BUILDS: [&str; 2] = ["2d9438d", "5433897"];
+/// The oldest build whose commands, settings and metrics were recorded.
+const BUILD_WITH_NAMES: &str = BUILDS[1];
 /// The environment variable with the program of an earlier build. It has no `ROLLCALL_` prefix, since nodes would take it for a setting.
 const PREVIOUS: &str = "PREVIOUS_PROGRAM";
 
-fn kept(file: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("compat").join(BUILD).join(file)
+fn kept(build: &str, file: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("compat").join(build).join(file)
 }
 
-fn read(file: &str) -> Value {
-    serde_json::from_slice(&fs::read(kept(file)).expect("a kept file")).expect("JSON")
+fn text(build: &str, file: &str) -> String {
+    fs::read_to_string(kept(build, file)).expect("a kept file")
+}
+
+fn read(build: &str, file: &str) -> Value {
+    serde_json::from_str(&text(build, file)).expect("JSON")
 }
 
 /// The settings of the earlier build, except that old history entries are kept.
@@ -59,8 +65,8 @@ fn versions(answer: &mut Value) -> Vec<u64> {
 }
 
 /// Checks that every user is unchanged. Only versions may be higher.
-async fn is_all_there(server: &Server) {
-    let expected: BTreeMap<String, Value> = serde_json::from_value(read("expected.json")).expect("users");
+async fn is_all_there(server: &Server, build: &str) {
+    let expected: BTreeMap<String, Value> = serde_json::from_value(read(build, "expected.json")).expect("users");
     assert!(!expected.is_empty());
     let service = server.service();
     for (user, mut was) in expected {
@@ -71,38 +77,50 @@ async fn is_all_there(server: &Server) {
             }
         }
         let (before, after) = (versions(&mut was), versions(&mut is));
-        assert_eq!(is, was, "{user}");
+        assert_eq!(is, was, "{user} of {build}");
         assert!(before.iter().zip(&after).all(|(before, after)| after >= before), "{user}: {after:?} after {before:?}");
     }
 }
 
 #[tokio::test]
 async fn the_data_directory_of_an_earlier_build_opens_whole() {
+    for build in BUILDS {
+        open_data_directory(build).await;
+    }
+}
+
+async fn open_data_directory(build: &str) {
     let tighten = |data: &Path| {
         for key in ["auth.key", "cluster.key"] {
             fs::set_permissions(data.join(key), fs::Permissions::from_mode(0o600)).expect("a key");
         }
     };
-    let mut server = launch().start_on_copy(&kept("data"), tighten).expect("the directory is taken");
-    is_all_there(&server).await;
+    let mut server = launch().start_on_copy(&kept(build, "data"), tighten).expect("the directory is taken");
+    is_all_there(&server, build).await;
     // What this build writes can be read again after a restart.
     let [new] = server.people(["new"]);
     new.set_status(json!({"status": "dnd", "text": "new"})).await;
     server.restart();
-    is_all_there(&server).await;
+    is_all_there(&server, build).await;
     let again = server.client(&new.id, "user").get("/v1/users/me/status").await.must(200);
     assert_eq!(again["setting"]["text"], "new");
 }
 
 #[tokio::test]
 async fn the_backup_of_an_earlier_build_is_restored_whole() {
+    for build in BUILDS {
+        restore_backup(build).await;
+    }
+}
+
+async fn restore_backup(build: &str) {
     let server = launch().start();
     let (url, key) = (format!("http://{}", server.address), server.data.join("auth.key").display().to_string());
-    let file = kept("users.backup").display().to_string();
+    let file = kept(build, "users.backup").display().to_string();
     let mut restoring = Piped::start(&server.directory, &["restore", &file, "--url", &url, "--auth-key", &key], &[]);
     let code = restoring.end().code();
     assert_eq!(code, Some(0), "{}", restoring.output);
-    is_all_there(&server).await;
+    is_all_there(&server, build).await;
 }
 
 /// The word of a pattern that matches nothing else.
@@ -219,8 +237,14 @@ fn demands(document: &Value) -> BTreeSet<String> {
 
 #[tokio::test]
 async fn nothing_that_an_earlier_build_offered_was_taken_away() {
+    for build in BUILDS {
+        compare_openapi(build).await;
+    }
+}
+
+async fn compare_openapi(build: &str) {
     let server = Server::launch().start();
-    let (old, new) = (read("openapi.json"), server.admin().get("/openapi.json").await.must(200));
+    let (old, new) = (read(build, "openapi.json"), server.admin().get("/openapi.json").await.must(200));
     let mut lacks = Vec::new();
     for part in ["paths", "components"] {
         missing(&written_out(&old[part], &old), &written_out(&new[part], &new), part, &mut lacks);
@@ -230,6 +254,39 @@ async fn nothing_that_an_earlier_build_offered_was_taken_away() {
     let calls = |demand: &String| old["paths"].get(demand.split([' ', ':']).nth(1).unwrap_or_default()).is_some();
     let more: Vec<String> = demands(&new).difference(&demands(&old)).filter(|demand| calls(demand)).cloned().collect();
     assert!(more.is_empty(), "clients would have to send more: {more:#?}");
+}
+
+/// The output of a command that succeeds.
+fn output_of(args: &[&str]) -> String {
+    let mut command = Piped::start(&env::temp_dir(), args, &[]);
+    assert_eq!(command.end().code(), Some(0), "{args:?}: {}", command.output);
+    command.output.to_string()
+}
+
+/// The options that a help text lists.
+fn options(help: &str) -> BTreeSet<&str> {
+    let listed = help.lines().map(str::trim_start).filter(|line| line.starts_with('-'));
+    let names = listed.flat_map(|line| line.split_whitespace().take_while(|word| word.starts_with('-')));
+    names.map(|name| name.trim_end_matches(',')).collect()
+}
+
+#[tokio::test]
+async fn the_commands_settings_and_metrics_of_an_earlier_build_still_exist() {
+    for section in text(BUILD_WITH_NAMES, "help.txt").split("=== ").skip(1) {
+        let (command, old) = section.split_once('\n').expect("a command and its help");
+        let new = output_of(&[command, "--help"]);
+        assert!(options(old).contains("--help") && options(old).is_subset(&options(&new)), "{old}\nis now\n{new}");
+    }
+    let settings = output_of(&["config"]);
+    for setting in text(BUILD_WITH_NAMES, "settings.txt").lines() {
+        assert!(settings.split_whitespace().any(|word| word == setting), "{setting} is not in:\n{settings}");
+    }
+    let server = Server::launch().start();
+    let metrics = reqwest::get(format!("http://{}/metrics", server.address)).await.expect("a response");
+    let metrics = metrics.text().await.expect("text");
+    for declaration in text(BUILD_WITH_NAMES, "metrics.txt").lines() {
+        assert!(metrics.lines().any(|line| line == declaration), "{declaration}");
+    }
 }
 
 /// Runs only with the program of an earlier build: `PREVIOUS_PROGRAM=PATH cargo test -p rollcall-tests --test promises compat::`.
@@ -257,6 +314,7 @@ async fn a_cluster_goes_over_from_an_earlier_build_node_by_node() {
     }
     cluster.get_ready();
     cluster.await_formed(FORMING_MAX).await;
+    let knew_version_4 = cluster.client(0, WIDE, "user").get("/v1/users/me/presence").await.status == 200;
     let plan = LoadPlan { users: 30, pace: Duration::from_millis(50), ..LoadPlan::default() };
     let load = Load::begin(Roll::of(&cluster), plan).await;
     for at in 0..cluster.len() {
@@ -265,7 +323,7 @@ async fn a_cluster_goes_over_from_an_earlier_build_node_by_node() {
         cluster.relaunch(at, by(None));
         cluster.restart(at);
         cluster.await_formed(FORMING_MAX).await;
-        if at + 1 < cluster.len() {
+        if at + 1 < cluster.len() && !knew_version_4 {
             let refused = cluster.client(at, WIDE, "user").get("/v1/users/me/presence").await;
             assert!(refused.problem(400, "invalid_request").contains("once every node"));
             let refused = cluster.client(at, "caller", "user").post("/v1/users/me/sessions", call.clone()).await;
