@@ -3,13 +3,17 @@
 groups:
   - name: rollcall
     rules:
+      # A pod that is deleted or cannot be scheduled leaves service discovery, and then has no `up` series at all. The second
+      # condition notices that the cluster has more members than the job has targets.
       - alert: RollcallNodeDown
-        expr: up{job="rollcall"} == 0
+        expr: >-
+          up{job="rollcall"} == 0
+          or max by (job) (rollcall_peers{job="rollcall"}) + 1 > count by (job) (up{job="rollcall"})
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ if $labels.instance }}{{ $labels.instance }} does not answer{{ else }}A member of the cluster is missing from service discovery{{ end }}"
           action: >-
             Read the end of its log, and start it again. Until it is back, the loss of another node may stop writes. One that was removed
             from the cluster has to leave this job, too.
@@ -17,15 +21,16 @@ groups:
       # One node of two or more; a node by itself is RollcallNodeDown.
       - alert: RollcallHalfDown
         expr: >-
-          count by (job) (up{job="rollcall"} == 0) / count by (job) (up{job="rollcall"}) >= 0.5
-          and count by (job) (up{job="rollcall"}) > 1
+          (count by (job) (up{job="rollcall"} == 0) / count by (job) (up{job="rollcall"}) >= 0.5
+          and count by (job) (up{job="rollcall"}) > 1)
+          or 1 - count by (job) (up{job="rollcall"} == 1) / (max by (job) (rollcall_peers{job="rollcall"}) + 1) >= 0.5
         for: 30s
         labels:
           severity: critical
         annotations:
           summary: "{{ $value | humanizePercentage }} of the nodes do not answer"
           action: >-
-            Bring back any of them: nothing is lost, and writes go on by themselves. `rollcall recover` is only for nodes that are
+            Bring back any of them: nothing is lost, and writes go on by themselves. `rollcall repair` is only for nodes that are
             gone for good.
 
       - alert: RollcallNotScraped
@@ -50,16 +55,14 @@ groups:
             It is drained, or does not reach a majority of the nodes; `rollcall status` says which. A restart ends a drain. Else check the
             network between the nodes, on the port for peers.
 
-      # The number of partitions never changes: it is what has been led most of the time.
+      # A node that is cut off reports every partition as leaderless, so the node with the best view counts.
       - alert: RollcallPartitionsWithoutLeader
-        expr: >-
-          sum by (job) (rollcall_partitions_led{job="rollcall"})
-          < quantile_over_time(0.5, sum by (job) (rollcall_partitions_led{job="rollcall"})[6h:1m])
+        expr: min by (job) (rollcall_partitions_leaderless{job="rollcall"}) > 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "Only {{ $value }} partitions have a leader; users of the others cannot write"
+          summary: "{{ $value }} partitions have no leader; their users cannot write"
           action: "`rollcall status` names them. Start the nodes that are down; the log of the others has the reason if none is."
 
       # Requests and frames; /readyz is asked by balancers, not by users.
@@ -91,6 +94,34 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has opened {{ $value | humanizePercentage }} of the files that it may"
           action: "Raise LimitNOFILE of its unit, or ulimit -n, and restart it: a client that finds no file left is refused."
+
+      - alert: RollcallDiskNearlyFull
+        expr: rollcall_warnings{job="rollcall", code="disk_nearly_full"} > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Less than 10 % of the data disk of {{ $labels.instance }} is free"
+          action: "Free up space or grow the disk. A node exits when its disk is full."
+
+      - alert: RollcallCertificateExpiring
+        expr: rollcall_certificate_expiry_timestamp_seconds{job="rollcall"} - time() < 14 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} has expired or expires within 14 days"
+          action: "Replace the certificate files. The node reloads them without a restart."
+
+      # All warnings without an alert of their own. The delay leaves time for a rolling change of a setting or key.
+      - alert: RollcallWarning
+        expr: >-
+          max by (job, code) (rollcall_warnings{job="rollcall", code!~"disk_nearly_full|certificate_expiring"}) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster reports the warning {{ $labels.code }}"
+          action: "`rollcall status` names the affected nodes and says what to do."
 
       - alert: RollcallInternalErrors
         expr: sum by (job, instance) (increase(rollcall_refusals_total{job="rollcall", code="internal"}[10m])) > 0

@@ -20,12 +20,16 @@ tests:
         values: "1x400"
       - series: 'rollcall_build_info{job="rollcall", instance="n2", version="0.1.0"}'
         values: "1x200 _ _ 1x198"
-      - series: 'rollcall_partitions_led{job="rollcall", instance="n1"}'
-        values: "11x199 16x10 11x191"
-      - series: 'rollcall_partitions_led{job="rollcall", instance="n2"}'
-        values: "11x199 0 _ _ 0x7 11x190"
-      - series: 'rollcall_partitions_led{job="rollcall", instance="n3"}'
-        values: "10x199 16x10 10x191"
+      - series: 'rollcall_peers{job="rollcall", instance="n1"}'
+        values: "2x400"
+      - series: 'rollcall_partitions_leaderless{job="rollcall", instance="n1"}'
+        values: "0x199 11 0x199"
+      - series: 'rollcall_partitions_leaderless{job="rollcall", instance="n2"}'
+        values: "0x199 32 _ _ 32 0x196"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="settings_differ"}'
+        values: "0x199 1x20 0x179"
+      - series: 'rollcall_certificate_expiry_timestamp_seconds{job="rollcall", instance="n1", certificate="http"}'
+        values: "2592000x400"
       # A balancer hears 503 while the node stops and starts.
       - series: 'rollcall_http_requests_total{job="rollcall", instance="n2", route="/readyz", class="5xx"}'
         values: "0x199 4 _ _ 3x198"
@@ -69,7 +73,7 @@ tests:
         eval_time: 7m
         exp_alerts: []
 
-  - name: two of three nodes are gone, and the third still counts what it led
+  - name: two of three nodes are gone
     interval: 15s
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
@@ -78,12 +82,8 @@ tests:
         values: "1x39 0x20"
       - series: 'up{job="rollcall", instance="n3"}'
         values: "1x39 0x20"
-      - series: 'rollcall_partitions_led{job="rollcall", instance="n1"}'
-        values: "11x60"
-      - series: 'rollcall_partitions_led{job="rollcall", instance="n2"}'
-        values: "11x39 stale"
-      - series: 'rollcall_partitions_led{job="rollcall", instance="n3"}'
-        values: "10x39 stale"
+      - series: 'rollcall_partitions_leaderless{job="rollcall", instance="n1"}'
+        values: "0x39 32x20"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unavailable"}'
         values: "0x39 0+60x20"
       - series: 'rollcall_http_requests_total{job="rollcall", instance="n1", route="/readyz", class="5xx"}'
@@ -110,7 +110,7 @@ tests:
             exp_annotations:
               summary: "66.67% of the nodes do not answer"
               action: >-
-                Bring back any of them: nothing is lost, and writes go on by themselves. `rollcall recover` is only for nodes that are
+                Bring back any of them: nothing is lost, and writes go on by themselves. `rollcall repair` is only for nodes that are
                 gone for good.
 
   - name: a cluster that is not scraped
@@ -196,4 +196,84 @@ tests:
           - labels: '{alertname="RollcallOpenFiles", instance="n1"}'
             value: 1
           - labels: '{alertname="RollcallReplicasMissing"}'
+            value: 1
+
+  - name: pods vanish from service discovery, one after the other
+    interval: 1m
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x480"
+      - series: 'up{job="rollcall", instance="n2"}'
+        values: "1x460 stale"
+      - series: 'up{job="rollcall", instance="n3"}'
+        values: "1x10 stale"
+      - series: 'rollcall_peers{job="rollcall", instance="n1"}'
+        values: "2x480"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples:
+          - labels: '{alertname="RollcallNodeDown"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7h
+        exp_samples:
+          - labels: '{alertname="RollcallNodeDown"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 470m
+        exp_samples:
+          - labels: '{alertname="RollcallHalfDown"}'
+            value: 1
+          - labels: '{alertname="RollcallNodeDown"}'
+            value: 1
+
+  - name: a node is cut off, and later 11 partitions are down for seven hours
+    interval: 1m
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x480"
+      - series: 'up{job="rollcall", instance="n2"}'
+        values: "1x480"
+      - series: 'rollcall_partitions_leaderless{job="rollcall", instance="n1"}'
+        values: "0x30 11x449"
+      - series: 'rollcall_partitions_leaderless{job="rollcall", instance="n2"}'
+        values: "32x480"
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 29m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 33m
+        exp_samples:
+          - labels: '{alertname="RollcallPartitionsWithoutLeader"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8h
+        exp_samples:
+          - labels: '{alertname="RollcallPartitionsWithoutLeader"}'
+            value: 1
+
+  - name: a nearly full disk, a certificate that expires in 13 days, and settings that differ
+    interval: 1m
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="disk_nearly_full"}'
+        values: "1x20"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="certificate_expiring"}'
+        values: "1x20"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="settings_differ"}'
+        values: "1x20"
+      - series: 'rollcall_certificate_expiry_timestamp_seconds{job="rollcall", instance="n1", certificate="peer"}'
+        values: "1123200x20"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="RollcallCertificateExpiring"}'
+            value: 1
+          - labels: '{alertname="RollcallDiskNearlyFull"}'
+            value: 1
+          - labels: '{alertname="RollcallWarning"}'
             value: 1

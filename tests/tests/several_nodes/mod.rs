@@ -9,6 +9,7 @@ mod drain;
 mod failover;
 mod forming;
 mod joining;
+mod monitoring;
 mod replaying;
 mod request_ids;
 mod rolling_restart;
