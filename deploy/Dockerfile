@@ -25,7 +25,8 @@ USER 10001
 WORKDIR /var/lib/rollcall
 VOLUME /var/lib/rollcall
 EXPOSE 7700 7701
-# The image has no program that speaks HTTP. With http.certificate or http.ops_listen the container needs a check of its own.
+# The image has no program that speaks HTTP. If /healthz is served over TLS, or its port is set in a file, the container needs a check
+# of its own.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10s CMD ["bash", "-c", \
-    "exec 3<>/dev/tcp/127.0.0.1/7700 && printf 'GET /healthz HTTP/1.0\\r\\n\\r\\n' >&3 && read -r line <&3 && [[ $line == *' 200 '* ]]"]
+    "at=${ROLLCALL_HTTP__OPS_LISTEN:-$ROLLCALL_HTTP__LISTEN} && exec 3<>/dev/tcp/127.0.0.1/${at##*:} && printf 'GET /healthz HTTP/1.0\\r\\n\\r\\n' >&3 && read -r line <&3 && [[ $line == *' 200 '* ]]"]
 ENTRYPOINT ["rollcall"]

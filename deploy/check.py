@@ -13,6 +13,7 @@ import sys
 import tempfile
 import threading
 import time
+import tomllib
 from pathlib import Path
 
 import yaml
@@ -202,6 +203,7 @@ def settings():
         make_keys(keys)
         for nodes in (compose_nodes(), pods("kubernetes")):
             for values in nodes.values():
+                assert "ROLLCALL_HTTP__OPS_LISTEN" in values, "clients would reach /metrics"
                 here = {name: value.replace("/etc/rollcall", str(keys)) for name, value in values.items()}
                 run(ROLLCALL, "config", "--check", env=here)
         run(ROLLCALL, "config", "--check", "--config", HERE / "rollcall.toml")
@@ -213,7 +215,11 @@ def settings():
 
 
 def kubernetes():
-    """The schemas of Kubernetes."""
+    """The schemas of Kubernetes, and one pod per machine."""
+    pod = yaml.safe_load((HERE / "kubernetes/statefulset.yaml").read_text())["spec"]["template"]
+    rules = pod["spec"].get("affinity", {}).get("podAntiAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution", [])
+    alone = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": pod["metadata"]["labels"]}}
+    assert alone in rules, "two pods may share a machine"
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as made:
         made.write(run(tool("kubectl", "kubernetes-client"), "kustomize", HERE / "kubernetes"))
         made.flush()
@@ -221,7 +227,9 @@ def kubernetes():
 
 
 def systemd():
-    """systemd-analyze, with the program where it is on this machine."""
+    """systemd-analyze, with the program where it is on this machine. The Debian package must not start the unit."""
+    units = tomllib.loads((HERE / "../cli/Cargo.toml").read_text())["package"]["metadata"]["deb"]["systemd-units"]
+    assert units.get("enable") is False and units.get("start") is False, "installing the package would create a cluster of one"
     analyze = tool("systemd-analyze", "systemd")
     with tempfile.TemporaryDirectory() as place:
         unit = Path(place) / "rollcall.service"
@@ -264,11 +272,12 @@ def nodes():
         cluster = Cluster(place, {"n1": "n1", "n2": "n2", "n3": "n3"})
         try:
             cluster.start(compose_nodes())
-            cluster.wait_ready()
+            cluster.wait_ready(7790)
             cluster.wait_healthy(3)
             check = json.loads(re.search(r"CMD (\[.*?\])$", (HERE / "Dockerfile").read_text().replace("\\\n", ""), re.M)[1])
-            run(*check[:2], check[2].replace("/127.0.0.1/7700", f"/127.0.0.1/{cluster.ports['n1', 7700]}"))
-            run(*check[:2], check[2].replace("/healthz", "/nothing").replace("/7700", f"/{cluster.ports['n1', 7700]}"), status=1)
+            env = {name: cluster.here("n1", value) for name, value in compose_nodes()["n1"].items()}
+            run(*check, env=env)
+            run(*check[:2], check[2].replace("/healthz", "/nothing"), env=env, status=1)
             behind_haproxy(cluster, haproxy)
             cluster.stop("n1")
             cluster.start({"n1": compose_nodes()["n1"]})
@@ -302,6 +311,7 @@ def behind_haproxy(cluster, haproxy):
         at = f"127.0.0.1:{free.getsockname()[1]}"
         free.close()
         env = {name.upper(): cluster.address(name) for name in cluster.running}
+        env |= {f"{name.upper()}_OPS_PORT": str(cluster.ports[name, 7790]) for name in cluster.running}
         env |= {"BIND": at, "MAXCONN": "500", "NAMESERVER": f"127.0.0.1:{name_server.getsockname()[1]}"}
         run(haproxy, "-c", "-f", HERE / "haproxy.cfg", env=env)
         with open(cluster.place / "haproxy.log", "wb") as log:
@@ -313,7 +323,8 @@ def behind_haproxy(cluster, haproxy):
                 return get(at, "/v1/users/me/status", "PUT", token, '{"status":"away"}')
 
             until(lambda: write() == 200, lambda: (cluster.place / "haproxy.log").read_text())
-            assert get(at, "/metrics") == 404, "clients reach /metrics"
+            for path in ("/metrics", "/%6detrics", "/readyz"):
+                assert get(at, path) == 404, f"clients reach {path}"
             answers, done = [], threading.Event()
             tokens = [cluster.token(f"writer-{number}") for number in range(8)]
             writers = [threading.Thread(target=write_until, args=(done, at, token, answers)) for token in tokens]

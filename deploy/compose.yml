@@ -23,6 +23,8 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
 
 x-settings: &settings
+  # Health checks and metrics, on a port that HAProxy does not forward clients to.
+  ROLLCALL_HTTP__OPS_LISTEN: 0.0.0.0:7790
   ROLLCALL_PEER__LISTEN: 0.0.0.0:7701
   # The same on every node: n1 founds the cluster once all three wait for one.
   ROLLCALL_CLUSTER__JOIN: n1:7701,n2:7701,n3:7701
