@@ -19,6 +19,7 @@ use crate::{
         partition::Partition,
         proposer::{Group, ProposeError},
         role::Role,
+        vote_promise,
     },
     store::{
         disk::{Disk, SledDisk},
@@ -34,8 +35,8 @@ use crate::{
 use futures::future::BoxFuture;
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
 use rollcall_presence::{
-    Command, Intent, ManualStatus, Meta, Newcomer, NodeName, Outcome, PartitionId, PlacementCommand, RULES_VERSION,
-    UserId,
+    Command, Intent, ManualStatus, Meta, Newcomer, NodeName, Outcome, PartitionId, Placement, PlacementCommand,
+    RULES_VERSION, UserId,
 };
 use std::{
     collections::BTreeMap,
@@ -45,6 +46,7 @@ use std::{
 };
 use tokio::sync::watch;
 
+mod leases;
 mod rebuilding;
 mod returning;
 mod spreading;
@@ -160,6 +162,7 @@ impl GroupNode {
             present: Arc::default(),
             health: healthy.subscribe(),
         };
+        vote_promise::raise(&*disk, &writer, &context.config).await.unwrap();
         let hosting = Hosting::new(context, partitions, found);
         let _ = side.set(AdmitsAll { hosting: Arc::clone(&hosting), lane: Arc::new(NoPresence) });
         link.know("c", (1..=9).map(|n| PeerAt { name: name(n), address: format!("n{n}:1") }).collect());
@@ -172,6 +175,11 @@ impl GroupNode {
         self.hosting.stop().await;
         self.writer.stop();
         self.disk.close();
+    }
+
+    /// Makes this node send promises, as it does once it knows that its leaders can decode them.
+    fn send_promises(&self) {
+        self.hosting.show_placement(Placement { epoch: 1, rules: RULES_VERSION, ..Placement::default() });
     }
 
     fn partition(&self) -> &Arc<Partition> {

@@ -142,7 +142,7 @@ pub(crate) const CLOCK_OFF_MAX_MS: u64 = 2_000;
 /// Heartbeats in a row that must agree before a clock counts as wrong, or as right again. A single heartbeat may have been delayed.
 pub(crate) const CLOCK_OFF_LEASES: u8 = 3;
 /// If a clock gains or loses more than this against the monotonic clock between two checks, ms, it has leapt. Clocks drift far less than
-/// this, and other nodes wait longer than this beyond a lease.
+/// this, and at the default timeouts voters wait longer than this beyond a lease.
 pub(crate) const CLOCK_LEAP_MS: u64 = 100;
 /// Fewest clocks with a meaningful middle one: of two clocks either may be the wrong one.
 pub(crate) const CLOCKS_MIN: usize = 3;
@@ -157,6 +157,8 @@ pub(crate) const REACH_LOST_MS: u64 = 1_000;
 /// A leader without a quorum stops its heartbeats for this many of the longest election timeouts: one for the lease of a voter that still
 /// heard it, one until that voter stands for election, and one for an election without a winner.
 pub(crate) const QUIET_ELECTIONS: u64 = 3;
+/// A leader's lease in percent of the smallest promise of its voters. The rest covers clocks that run at different rates.
+pub(crate) const LEASE_PERCENT: u64 = 90;
 /// Time without an answer after which a node asks the known addresses, ms. The leader may be a node that it does not know.
 pub(crate) const LOST_MS: u64 = 10_000;
 /// The placement leader plans at most once in this time, ms. Changes within it are planned for together.

@@ -13,14 +13,23 @@ pub enum PlantedClusterFault {
     LeaseReadsWhilePaused,
     /// Each term counts revisions, and so versions, from the beginning.
     VersionResetAtTakeover,
+    /// A leader times its lease by its own election timeout, whatever the voters promised.
+    LeaseByOwnTimeout,
+    /// A leader counts a voter that sent no promise.
+    PromiseAssumed,
+    /// A restarted voter ignores what it promised before the restart.
+    PromiseForgottenAtRestart,
 }
 
 /// All faults, by name.
-pub const ALL: [(&str, PlantedClusterFault); 4] = [
+pub const ALL: [(&str, PlantedClusterFault); 7] = [
     ("no-sync-data", PlantedClusterFault::NoSyncData),
     ("no-term-fence", PlantedClusterFault::NoTermFence),
     ("lease-reads-while-paused", PlantedClusterFault::LeaseReadsWhilePaused),
     ("version-reset-at-takeover", PlantedClusterFault::VersionResetAtTakeover),
+    ("lease-by-own-timeout", PlantedClusterFault::LeaseByOwnTimeout),
+    ("promise-assumed", PlantedClusterFault::PromiseAssumed),
+    ("promise-forgotten-at-restart", PlantedClusterFault::PromiseForgottenAtRestart),
 ];
 
 #[cfg(debug_assertions)]

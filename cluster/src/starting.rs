@@ -22,6 +22,7 @@ use crate::{
         leaps::{Leaps, since_boot},
         on_disk::Found,
         pacing::pace_groups,
+        vote_promise,
     },
     store::{
         compaction::Compaction,
@@ -96,6 +97,7 @@ pub(crate) async fn start(
         close(&store).await;
         return Err(error);
     }
+    let lowering = store_vote_promise(&store, &config, &options).await?;
     let Store { writer, disk, failed_read, lock, found, identity } = store;
     let (health_says, healthy) = watch::channel(true);
     let (wall_clock, clocks) = clocks(surroundings.wall_clock);
@@ -120,7 +122,8 @@ pub(crate) async fn start(
     links.side.answer_from(&hosting);
     open_groups(&hosting, identity.founder).await?;
     let watched = (Arc::clone(&writer), failed_read);
-    let tasks = look_after(watched, &hosting, health_says, &on_fatal, &options, surroundings.snapshot_entries);
+    let mut tasks = look_after(watched, &hosting, health_says, &on_fatal, &options, surroundings.snapshot_entries);
+    tasks.push(spawn_vital("lowering the vote promise", &on_fatal, lowering));
     let control = Control::start(Foundation {
         about,
         data_dir: options.data_dir.clone(),
@@ -146,6 +149,17 @@ pub(crate) async fn start(
     let identity = NodeIdentity { cluster_id, node, generation };
     let (link, peer_addr) = (links.link, links.addr);
     Ok(Started { identity, hosting, control, link, peer_addr, writer, disk, healthy, tasks, lock })
+}
+
+/// Stores this start's vote promise. Returns the task that lowers a longer one of an earlier start after it has expired.
+async fn store_vote_promise(
+    store: &Store,
+    config: &Arc<openraft::Config>,
+    options: &Options,
+) -> Result<impl Future<Output = ()> + use<>, StartError> {
+    let stored = vote_promise::raise(&*store.disk, &store.writer, config).await;
+    stored.map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
+    Ok(vote_promise::lower(Arc::clone(&store.disk), Arc::clone(&store.writer), Arc::clone(config)))
 }
 
 /// Opens the replicas on disk, and those that a new node begins with.

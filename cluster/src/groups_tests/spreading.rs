@@ -1,7 +1,7 @@
 //! Tests of a group on three nodes: it loses its home, gets another one, and survives restarts.
 
 use super::*;
-use crate::raft::{link::GroupLinks, types::Vote};
+use crate::raft::{leadership::Leadership, link::GroupLinks, types::Vote};
 use openraft::{
     RaftNetworkFactory,
     errors::RPCError,
@@ -57,6 +57,7 @@ async fn a_home_counts_on_its_lease_until_it_begins_to_hand_over() {
     let three = Three::start_electing_after(60_000).await.spread_over_all(P).await;
     let first = &three.nodes[&1];
     home(first).await;
+    three.nodes.values().for_each(GroupNode::send_promises);
     until("the others have confirmed the home", || first.partition().confirmed().is_some()).await;
     // Nobody hears that the other shall take over. So this node goes on leading.
     three.board.isolate(&name(1));
@@ -145,7 +146,8 @@ async fn a_home_that_reaches_one_of_three_other_voters_gives_way_to_them() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_came_back_as_another_under_its_name_is_not_taken_for_the_member() {
     let three = Three::spread(P).await;
-    let mut links = GroupLinks::new(P, Arc::clone(&three.nodes[&1].link), Arc::default());
+    let leadership = Arc::new(Leadership::new(1, ELECTION_MS, Leaps::new(Vec::new(), None)));
+    let mut links = GroupLinks::new(P, Arc::clone(&three.nodes[&1].link), leadership);
     let ask = || VoteRequest::new(Vote::new(1, 1), None);
     let option = || RPCOption::new(DEADLINE);
     let mut member = links.new_client(2, &GroupMember { name: name(2) }).await;

@@ -140,6 +140,7 @@ enum ResponseForm {
     TakingOver,
     VoteChanged { expected: StoredVote, actual: StoredVote },
     LogNotFlushed { expected: Option<StoredLogId>, actual: Option<StoredLogId> },
+    Promised { withheld_ms: u32 },
 }
 
 /// Encodes an answer on the Raft lane.
@@ -157,6 +158,7 @@ pub(crate) fn encode_told(told: RaftResponse) -> Vec<u8> {
             granted: response.vote_granted,
             last: response.last_log_id.map(Into::into),
         },
+        RaftResponse::Promised { withheld_ms } => ResponseForm::Promised { withheld_ms },
         RaftResponse::TransferLeader(Ok(())) => ResponseForm::TakingOver,
         RaftResponse::TransferLeader(Err(TransferLeaderError::VoteChanged { expected, actual })) => {
             ResponseForm::VoteChanged { expected: expected.into(), actual: actual.into() }
@@ -184,6 +186,7 @@ pub(crate) fn decode_told(bytes: &[u8]) -> Result<RaftResponse, CodecError> {
             vote_granted: granted,
             last_log_id: last.map(Into::into),
         }),
+        ResponseForm::Promised { withheld_ms } => RaftResponse::Promised { withheld_ms },
         ResponseForm::TakingOver => RaftResponse::TransferLeader(Ok(())),
         ResponseForm::VoteChanged { expected, actual } => {
             RaftResponse::TransferLeader(Err(TransferLeaderError::VoteChanged {
@@ -320,6 +323,7 @@ mod tests {
             (RaftResponse::TransferLeader(Ok(())), &[5]),
             (RaftResponse::TransferLeader(Err(changed)), &[6, 2, 7, 1, 3, 8, 0]),
             (RaftResponse::TransferLeader(Err(unflushed)), &[7, 1, 2, 4, 0]),
+            (RaftResponse::Promised { withheld_ms: 1_200 }, &[8, 251, 176, 4]),
         ] {
             assert_eq!(encode_told(told), bytes);
             assert_eq!(encode_told(decode_told(bytes).unwrap()), bytes, "reading loses nothing");

@@ -1,23 +1,173 @@
-//! Whether a leader may still count on its lease. It may not any more once it has begun to hand over, because the others do not wait for the
-//! lease then.
+//! The leader's side of the read lease: what the voters have promised, and whether a leadership transfer has voided it.
+//!
+//! A voter that accepts an append promises to withhold its vote for some time. No other leader can be elected while the promises of a
+//! quorum hold, so the leader may read without a round trip. Each promise is timed from when the append was sent.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use crate::{
+    limits::LEASE_PERCENT,
+    planted::{self, PlantedClusterFault},
+    replicas::leaps::{ClockReading, Leaps},
+};
+use parking_lot::RwLock;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
-/// The terms in which this node has led a group and handed it over.
-#[derive(Debug, Default)]
+/// A voter's promise to withhold its vote.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Promise {
+    /// The term of the append that it accepted.
+    pub(crate) term: u64,
+    /// When the append was sent.
+    pub(crate) sent: ClockReading,
+    /// How long the vote is withheld, ms.
+    pub(crate) withheld_ms: u64,
+}
+
+/// This node's lease in one group.
 pub(crate) struct Leadership {
-    /// The last term in which this node began to hand over.
+    raft_id: u64,
+    /// How long this node withholds its own vote, ms.
+    own_promise_ms: u64,
+    leaps: Arc<Leaps>,
+    /// The last term in which this node began a leadership transfer.
     handed_over: AtomicU64,
+    /// The latest promise of each member, by Raft id. Expired ones are dropped when a member is added.
+    promises: RwLock<BTreeMap<u64, Promise>>,
 }
 
 impl Leadership {
-    /// Notes that this node hands over the leadership of `term`. It must be noted before another node is asked to take over.
+    /// The lease of the node `raft_id`, without any promises yet.
+    pub(crate) fn new(raft_id: u64, own_promise_ms: u64, leaps: Arc<Leaps>) -> Self {
+        Self { raft_id, own_promise_ms, leaps, handed_over: AtomicU64::new(0), promises: RwLock::default() }
+    }
+
+    /// Records a leadership transfer in `term`. Call this before notifying another node: a transfer releases voters from their promises.
     pub(crate) fn hands_over(&self, term: u64) {
         self.handed_over.fetch_max(term, Ordering::SeqCst);
     }
 
-    /// Whether this node has never begun to hand over the leadership of `term`.
-    pub(crate) fn is_kept(&self, term: u64) -> bool {
-        self.handed_over.load(Ordering::SeqCst) < term
+    /// Records a promise of `voter`. Responses may arrive out of order.
+    pub(crate) fn record(&self, voter: u64, promise: Promise) {
+        let mut promises = self.promises.write();
+        match promises.get_mut(&voter) {
+            Some(known) if (known.term, known.sent) > (promise.term, promise.sent) => {}
+            Some(known) => *known = promise,
+            None => {
+                promises.retain(|_, known| promise.sent.is_within(known.sent, known.withheld_ms));
+                promises.insert(voter, promise);
+            }
+        }
+    }
+
+    /// The clock that times promises.
+    pub(crate) fn now(&self) -> ClockReading {
+        self.leaps.now()
+    }
+
+    /// How long this node withholds its own vote, ms.
+    pub(crate) fn own_promise_ms(&self) -> u64 {
+        self.own_promise_ms
+    }
+
+    /// Whether the lease of `term` is valid. `voter_sets` has two sets during a membership change, and each needs a quorum.
+    ///
+    /// The leader must vote in every set, because a single voter elects itself without waiting. The caller checks that this node has not
+    /// voted in a later term.
+    pub(crate) fn has_lease(&self, term: u64, voter_sets: &[BTreeSet<u64>]) -> bool {
+        let (promises, now) = (self.promises.read(), self.now());
+        let has_quorum = |voters: &BTreeSet<u64>| {
+            let given = || voters.iter().filter_map(|voter| promises.get(voter)).filter(|given| given.term == term);
+            let smallest_ms = match planted::is(PlantedClusterFault::LeaseByOwnTimeout) {
+                true => self.own_promise_ms,
+                false => given().map(|given| given.withheld_ms).fold(self.own_promise_ms, u64::min),
+            };
+            let lease_ms = smallest_ms * LEASE_PERCENT / 100;
+            let bound = 1 + given().filter(|given| now.is_within(given.sent, lease_ms)).count();
+            voters.contains(&self.raft_id) && bound * 2 > voters.len()
+        };
+        !voter_sets.is_empty() && voter_sets.iter().all(has_quorum) && self.handed_over.load(Ordering::SeqCst) < term
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+    use tokio::time::{Instant, advance};
+
+    const TERM: u64 = 4;
+
+    /// Node 1, which promises 6 s itself.
+    fn leader() -> Leadership {
+        Leadership::new(1, 6_000, Leaps::new(Vec::new(), None))
+    }
+
+    fn promise(leader: &Leadership, voter: u64, withheld_ms: u64) {
+        leader.record(voter, Promise { term: TERM, sent: leader.now(), withheld_ms });
+    }
+
+    fn has_lease(leader: &Leadership, sets: &[&[u64]]) -> bool {
+        let sets: Vec<BTreeSet<u64>> = sets.iter().map(|voters| voters.iter().copied().collect()).collect();
+        leader.has_lease(TERM, &sets)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_lease_is_90_percent_of_the_smallest_promise() {
+        for (promised_ms, lease_ms) in [([1_200, 6_000], 1_080), ([9_000, 9_000], 5_400)] {
+            let leader = leader();
+            promise(&leader, 2, promised_ms[0]);
+            promise(&leader, 3, promised_ms[1]);
+            advance(Duration::from_millis(lease_ms - 1)).await;
+            assert!(has_lease(&leader, &[&[1, 2, 3]]));
+            advance(Duration::from_millis(1)).await;
+            assert!(!has_lease(&leader, &[&[1, 2, 3]]));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn every_voter_set_needs_a_quorum_that_includes_the_leader() {
+        let leader = leader();
+        assert!(has_lease(&leader, &[&[1]]));
+        assert!(!has_lease(&leader, &[&[1, 2, 3]]) && !has_lease(&leader, &[]));
+        promise(&leader, 2, 1_200);
+        promise(&leader, 9, 1_200);
+        assert!(has_lease(&leader, &[&[1, 2, 3]]));
+        assert!(!has_lease(&leader, &[&[1, 2, 3, 4]]), "half is no quorum, and 9 is a learner");
+        assert!(!has_lease(&leader, &[&[1, 2, 3], &[1, 3, 4]]));
+        assert!(!has_lease(&leader, &[&[1, 2, 3], &[2]]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_promise_counts_only_in_its_term_and_until_a_transfer() {
+        let leader = leader();
+        let earlier = Promise { term: TERM - 1, sent: leader.now(), withheld_ms: 1_200 };
+        leader.record(2, earlier);
+        assert!(!has_lease(&leader, &[&[1, 2, 3]]));
+        promise(&leader, 2, 1_200);
+        leader.record(2, earlier);
+        assert!(has_lease(&leader, &[&[1, 2, 3]]), "a late response replaces no newer one");
+        leader.hands_over(TERM);
+        promise(&leader, 2, 1_200);
+        assert!(!has_lease(&leader, &[&[1, 2, 3]]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_clock_jump_voids_the_promises_of_earlier_appends() {
+        let (jump_ms, started) = (Arc::new(AtomicU64::new(0)), Instant::now());
+        let jumped_ms = Arc::clone(&jump_ms);
+        let wall_clock = move || started.elapsed().as_secs() * 1_000 + jumped_ms.load(Ordering::SeqCst);
+        let leader = Leadership::new(1, 6_000, Leaps::new(vec![Arc::new(wall_clock)], None));
+        promise(&leader, 2, 1_200);
+        let in_flight = Promise { term: TERM, sent: leader.now(), withheld_ms: 1_200 };
+        jump_ms.store(60_000, Ordering::SeqCst);
+        leader.record(3, in_flight);
+        assert!(!has_lease(&leader, &[&[1, 2, 3]]));
+        promise(&leader, 3, 1_200);
+        assert!(has_lease(&leader, &[&[1, 2, 3]]));
     }
 }

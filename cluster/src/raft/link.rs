@@ -5,10 +5,15 @@
 
 use super::{
     append_stream::append_stream,
-    leadership::Leadership,
+    leadership::{Leadership, Promise},
     types::{GroupMember, TypeConfig, Vote},
 };
-use crate::{group_ids::PLACEMENT, links::interface::PeerLink, state::stream::SnapshotStream};
+use crate::{
+    group_ids::PLACEMENT,
+    links::interface::PeerLink,
+    planted::{self, PlantedClusterFault},
+    state::stream::SnapshotStream,
+};
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
     AnyError, OptionalSend, RaftNetworkFactory,
@@ -49,6 +54,11 @@ pub enum RaftResponse {
     Vote(VoteResponse<TypeConfig>),
     /// To a transfer.
     TransferLeader(TransferLeaderResponse<TypeConfig>),
+    /// To an append that succeeded. The sender promises to vote for no other leader for some time, even if it restarts.
+    Promised {
+        /// How long it withholds its vote, ms.
+        withheld_ms: u32,
+    },
 }
 
 /// The results of a stream of appends.
@@ -62,7 +72,7 @@ pub(crate) struct GroupLinks {
 }
 
 impl GroupLinks {
-    /// The links of the group of `partition`, over `link`. A hand-over is noted in `leadership` before it is sent.
+    /// The links of the group of `partition`, over `link`. Promises and leadership transfers are recorded in `leadership`.
     #[must_use]
     pub(crate) fn new(partition: PartitionId, link: Arc<dyn PeerLink>, leadership: Arc<Leadership>) -> Self {
         Self { partition, link, leadership }
@@ -129,10 +139,19 @@ impl RaftNetworkV2<TypeConfig> for MemberLink {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(RaftRequest::Append(rpc), option.hard_ttl() * APPEND_HEARTBEATS).await? {
-            RaftResponse::Append(told) => Ok(told),
-            _ => Err(self.confused()),
-        }
+        let (term, sent) = (rpc.vote.leader_id.term, self.leadership.now());
+        let withheld_ms = match self.ask(RaftRequest::Append(rpc), option.hard_ttl() * APPEND_HEARTBEATS).await? {
+            RaftResponse::Promised { withheld_ms } => u64::from(withheld_ms),
+            RaftResponse::Append(AppendEntriesResponse::Success)
+                if planted::is(PlantedClusterFault::PromiseAssumed) =>
+            {
+                self.leadership.own_promise_ms()
+            }
+            RaftResponse::Append(response) => return Ok(response),
+            _ => return Err(self.confused()),
+        };
+        self.leadership.record(self.raft_id, Promise { term, sent, withheld_ms });
+        Ok(AppendEntriesResponse::Success)
     }
 
     fn stream_append<'s, S>(

@@ -4,7 +4,9 @@
 //! sending to it. It keeps one replica of a group at a time. A dropped replica leaves only its last vote, even after a crash, and nothing
 //! goes through a replica that is being dropped.
 
-use super::{leaps::Leaps, on_disk::Found, partition::Partition, proposer::Group, replica::Replica, role::Role};
+use super::{
+    leaps::Leaps, on_disk::Found, partition::Partition, proposer::Group, replica::Replica, role::Role, vote_promise,
+};
 use crate::{
     cluster_time::ClusterTime,
     group_ids::{PLACEMENT, name_of},
@@ -17,7 +19,7 @@ use crate::{
         incoming_snapshot::{land, sweep},
         link::{RaftRequest, RaftResponse},
         machine::ApplyReceiver,
-        types::GroupMember,
+        types::{GroupMember, TypeConfig},
     },
     store::{
         disk::Disk,
@@ -28,7 +30,7 @@ use crate::{
     },
 };
 use futures::future::{join_all, try_join_all};
-use openraft::{Config, SnapshotPolicy};
+use openraft::{Config, SnapshotPolicy, raft::AppendEntriesResponse};
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId, Placement, Policy};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -328,7 +330,7 @@ impl Hosting {
             return None;
         }
         match ask {
-            RaftRequest::Append(rpc) => replica.append(rpc).await.map(RaftResponse::Append),
+            RaftRequest::Append(rpc) => replica.append(rpc).await.map(|response| self.with_promise(from, response)),
             _ if !replica.takes_part() => None,
             RaftRequest::TransferLeader(rpc) => {
                 group.handle_transfer_leader(rpc).await.ok().map(RaftResponse::TransferLeader)
@@ -345,6 +347,22 @@ impl Hosting {
                 Some(RaftResponse::Vote(answer))
             }
         }
+    }
+
+    /// Adds this node's promise to the response to a successful append, if `leader` can decode it.
+    fn with_promise(&self, leader: &Peer, response: AppendEntriesResponse<TypeConfig>) -> RaftResponse {
+        let is_success = matches!(response, AppendEntriesResponse::Success);
+        if !is_success || !vote_promise::is_understood_by(leader, &self.placement().borrow()) {
+            return RaftResponse::Append(response);
+        }
+        let withheld_ms = u32::try_from(vote_promise::promised_ms(&self.context.config)).unwrap_or(u32::MAX);
+        RaftResponse::Promised { withheld_ms }
+    }
+
+    /// Sets the placement, for tests that run no placement group.
+    #[cfg(test)]
+    pub(crate) fn show_placement(&self, placement: Placement) {
+        self.placement.show(Arc::new(placement));
     }
 
     /// Installs a snapshot from a peer; `None` if the group does not run here, cannot take it or takes another one, or if the vote names

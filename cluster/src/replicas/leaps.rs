@@ -14,6 +14,20 @@ use std::{
 };
 use tokio::time::Instant;
 
+/// A reading of the monotonic clock. Two readings are comparable only if no clock jumped between them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ClockReading {
+    leaps: u64,
+    monotonic_ms: i64,
+}
+
+impl ClockReading {
+    /// Whether it is certain that less than `limit_ms` has passed since `earlier`.
+    pub(crate) fn is_within(self, earlier: Self, limit_ms: u64) -> bool {
+        self.leaps == earlier.leaps && self.monotonic_ms < earlier.monotonic_ms.saturating_add_unsigned(limit_ms)
+    }
+}
+
 /// Counts the leaps of a machine's clocks.
 pub(crate) struct Leaps {
     /// The other clocks, ms since any time, each with how far it was ahead of the monotonic one at the last check.
@@ -28,7 +42,7 @@ impl Leaps {
     pub(crate) fn new(clocks: Vec<WallClock>, machine: Option<&'static MachineClock>) -> Arc<Self> {
         let clocks = clocks.into_iter().map(|clock| (clock, AtomicI64::new(0))).collect();
         let leaps = Self { clocks, started: Instant::now(), machine, count: AtomicU64::new(0) };
-        leaps.look();
+        leaps.now();
         Arc::new(leaps)
     }
 
@@ -42,8 +56,8 @@ impl Leaps {
         i64::try_from(self.started.elapsed().saturating_sub(behind).as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// The number of leaps so far. A little drift between two checks is no leap. A false leap only costs a question to a quorum.
-    pub(crate) fn look(&self) -> u64 {
+    /// Reads the monotonic clock and checks the others for a jump. A little drift is no jump. A false one only costs a round trip.
+    pub(crate) fn now(&self) -> ClockReading {
         let now_ms = self.monotonic_ms();
         for (clock, ahead_ms) in &self.clocks {
             let ahead_now = i64::try_from(clock()).unwrap_or(i64::MAX).saturating_sub(now_ms);
@@ -54,7 +68,7 @@ impl Leaps {
             }
             ahead_ms.store(ahead_now, Ordering::SeqCst);
         }
-        self.count.load(Ordering::SeqCst)
+        ClockReading { leaps: self.count.load(Ordering::SeqCst), monotonic_ms: now_ms }
     }
 }
 
@@ -88,14 +102,14 @@ mod tests {
         };
         let leaps = Leaps::new(times.iter().map(clock).collect(), Some(machine));
         for time in &times {
-            let before = leaps.look();
+            let before = leaps.now().leaps;
             time.fetch_add(CLOCK_LEAP_MS / 2, Ordering::SeqCst);
-            assert_eq!(leaps.look(), before, "it is a little fast");
+            assert_eq!(leaps.now().leaps, before, "it is a little fast");
             time.fetch_add(CLOCK_LEAP_MS + 1, Ordering::SeqCst);
-            assert_eq!((leaps.look(), leaps.look()), (before + 1, before + 1), "one leap is one");
+            assert_eq!((leaps.now().leaps, leaps.now().leaps), (before + 1, before + 1), "one leap is one");
         }
-        let before = leaps.look();
+        let before = leaps.now().leaps;
         times[0].fetch_sub(3_600_000, Ordering::SeqCst);
-        assert!(leaps.look() > before, "that it was set back may hide one");
+        assert!(leaps.now().leaps > before, "that it was set back may hide one");
     }
 }

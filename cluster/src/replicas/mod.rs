@@ -12,3 +12,4 @@ pub(crate) mod proposer;
 pub(crate) mod replica;
 pub(crate) mod role;
 mod succession;
+pub(crate) mod vote_promise;

@@ -203,8 +203,8 @@ impl Partition {
         (self.proposed.load(Ordering::Relaxed), self.committed.load(Ordering::Relaxed))
     }
 
-    /// Confirms that this node is still the home, and returns the term. Reads from now on see every acknowledged write. This is cheap:
-    /// the leader's lease answers it, without a question to a peer.
+    /// Confirms that this node is still the home, and returns the term. Reads from now on see every acknowledged write. This is cheap
+    /// while the leader's lease is valid. Without one it takes a round trip to a quorum.
     ///
     /// # Errors
     /// [`NotLeader`] if it is not the home, or cannot tell.

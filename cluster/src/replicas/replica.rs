@@ -5,11 +5,11 @@
 use super::{
     held_commits::HeldCommits,
     hosting::ReplicaContext,
-    leaps::Leaps,
     pacing::LastAppend,
     partition_time::PartitionTime,
     probation::Probation,
     proposer::{Group, Proposer, Terms},
+    vote_promise,
 };
 use crate::{
     group_ids::PLACEMENT,
@@ -33,18 +33,18 @@ use crate::{
 };
 use openraft::{
     Config, Raft, ReadPolicy, ServerState,
-    async_runtime::{Instant as _, watch::WatchReceiver},
+    async_runtime::watch::WatchReceiver,
     metrics::RaftMetrics,
     raft::{AppendEntriesRequest, AppendEntriesResponse},
 };
 use rollcall_presence::{PartitionId, Placement};
 use siphasher::sip::SipHasher13;
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     hash::{Hash, Hasher},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -78,13 +78,8 @@ pub(crate) struct Replica {
     held_commits: HeldCommits,
     /// The replica votes for no other node before this time.
     bound_until: Option<Instant>,
-    leaps: Arc<Leaps>,
-    /// The number of leaps of this machine's clocks when a quorum last confirmed that this replica leads.
-    confirmed_after: AtomicU64,
     last_append: LastAppend,
     leadership: Arc<Leadership>,
-    /// How long the other members wait for a leader that they have confirmed.
-    lease: Duration,
 }
 
 /// The right to install a snapshot in a replica. The replica does not end while this exists.
@@ -111,15 +106,16 @@ impl Replica {
         let probation = Arc::new(probation);
         // Before the restart this node may have confirmed a leader, which reads under its lease without asking again. Until that lease has
         // run out, this replica must not vote for another leader.
-        let lease = Duration::from_millis(context.config.election_timeout_max);
-        let mut bound_until = log.vote.map(|_| Instant::now() + lease);
+        let withheld = vote_promise::withheld_at_start(&*context.disk, &context.config).map_err(|e| e.to_string())?;
+        let mut bound_until = log.vote.map(|_| Instant::now() + withheld);
         let state = StateCell::new(id, Arc::clone(&context.disk), state, context.cache_bytes);
         let log = LogCell::new(id, Arc::clone(&context.disk), &log, log_extent);
         let (guard, writers) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&context.writer), guard.clone());
         let machine = Machine::new(Arc::clone(&state), Arc::clone(&log), Arc::clone(&context.writer), audience, guard)
             .map_err(|e| e.to_string())?;
-        let leadership = Arc::new(Leadership::default());
+        let promised_ms = vote_promise::promised_ms(&context.config);
+        let leadership = Arc::new(Leadership::new(context.raft_id, promised_ms, Arc::clone(&context.leaps)));
         let links = GroupLinks::new(id, Arc::clone(&context.link), Arc::clone(&leadership));
         // Set before the group starts, so that it holds from the first tick on.
         let enable_elect = probation.is_over() && bound_until.is_none();
@@ -154,8 +150,6 @@ impl Replica {
         let lands = Arc::new(Semaphore::new(1));
         let (ending, closed) = (watch::Sender::new(false), AtomicBool::new(false));
         let writer = Arc::clone(&context.writer);
-        let leaps = Arc::clone(&context.leaps);
-        let confirmed_after = AtomicU64::new(leaps.look());
         let replica = Self {
             id,
             group,
@@ -169,12 +163,9 @@ impl Replica {
             closed,
             probation,
             bound_until,
-            leaps,
-            confirmed_after,
             held_commits: HeldCommits::default(),
             last_append: LastAppend::none(),
             leadership,
-            lease,
         };
         if log_extent.on_probation {
             replica.note_probation();
@@ -279,42 +270,25 @@ impl Replica {
 
     /// Whether this replica surely still leads in `term`, judged without asking its group. `false` only means that it has to be asked.
     ///
-    /// Another leader is elected only after the lease that most members gave, unless this one hands over. This node's own vote is looked at
-    /// because the reports of the group may be behind it.
+    /// No other leader is elected while the promises of a quorum hold. This node's own vote is read from the log, because the group's
+    /// metrics may lag behind it.
     pub(crate) fn holds_lease(&self, term: u64) -> bool {
-        let is_confirmed = || {
-            let data = self.group.data_metrics();
-            let data = data.borrow_watched();
-            data.last_quorum_acked.as_ref().is_some_and(|acked| acked.elapsed() < self.lease)
-        };
-        let is_counted_on = self.voters_led().is_some_and(|voters| voters == 1 || is_confirmed());
-        let holds = is_counted_on && self.leadership.is_kept(term) && self.log.last_voted_in(term);
-        // After the rest: the lease may have run out while the machine stood still.
-        holds && self.confirmed_after.load(Ordering::SeqCst) == self.leaps.look()
-    }
-
-    /// How many voters this replica leads, if it is one of them; the larger number while they change. A leader without a vote cannot count on
-    /// its lease: a single voter elects itself without waiting for that.
-    fn voters_led(&self) -> Option<usize> {
         let server = self.group.server_metrics();
         let server = server.borrow_watched();
-        let sets = server.membership_config.membership().get_joint_config();
-        let votes = server.state == ServerState::Leader && sets.iter().all(|voters| voters.contains(&server.id));
-        sets.iter().map(BTreeSet::len).max().filter(|_| votes)
+        server.state == ServerState::Leader
+            && self.leadership.has_lease(term, server.membership_config.membership().get_joint_config())
+            && self.log.last_voted_in(term)
     }
 
-    /// Whether this replica still leads, so that reads from now on see every acknowledged write. Its lease answers that without a question
-    /// to a peer. After a leap of a clock a quorum has to confirm it first, since the lease may have run out while the machine stood still.
+    /// Whether this replica still leads, so that reads from now on see every acknowledged write. Without a valid lease, a round trip to a
+    /// quorum confirms it.
     pub(crate) async fn leads_still(&self) -> bool {
-        let leaps = self.leaps.look();
-        let has_leapt = self.confirmed_after.load(Ordering::SeqCst) != leaps;
-        let must_ask = has_leapt || self.voters_led().is_none();
-        let policy = if must_ask { ReadPolicy::ReadIndex } else { ReadPolicy::LeaseRead };
-        let leads = self.group.ensure_linearizable(policy).await.is_ok();
-        if leads && has_leapt {
-            self.confirmed_after.fetch_max(leaps, Ordering::SeqCst);
-        }
-        leads
+        let term = self.group.server_metrics().borrow_watched().vote.leader_id.term;
+        let holds_lease = self.holds_lease(term);
+        // openraft's lease assumes this node's timeout for all voters, so it proves nothing. This call waits until committed entries
+        // are applied, and fails fast on a leader that has lost its quorum.
+        self.group.ensure_linearizable(ReadPolicy::LeaseRead).await.is_ok()
+            && (holds_lease || self.group.ensure_linearizable(ReadPolicy::ReadIndex).await.is_ok())
     }
 
     /// When this replica last accepted an append of its leader.

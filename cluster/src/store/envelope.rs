@@ -48,6 +48,8 @@ pub(crate) enum ContentKind {
     LastVote = 13,
     /// The changes of one round, in the journal.
     JournalRecord = 14,
+    /// How long the node has promised to withhold its vote.
+    VotePromise = 15,
 }
 
 /// Why bytes are not the expected envelope.

@@ -17,6 +17,9 @@ pub(crate) const IDENTITY: &[u8] = &[TAG_META, b'i'];
 /// The last round.
 pub(crate) const ROUND: &[u8] = &[TAG_META, b'r'];
 
+/// The longest promise of this node to withhold its vote that may still be in force.
+pub(crate) const VOTE_PROMISE: &[u8] = &[TAG_META, b'w'];
+
 /// The ledger of a group's log.
 #[must_use]
 pub(crate) fn log_ledger(partition: PartitionId) -> Vec<u8> {

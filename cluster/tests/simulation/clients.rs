@@ -171,6 +171,34 @@ impl Client {
 
     async fn read(&mut self, user: &UserId) {
         let Some(home) = self.home(user).await else { return };
+        self.read_at(&home, user).await;
+    }
+
+    /// If several nodes consider themselves the home, writes at the newest and then reads at the others. Does so only for a term after
+    /// `tried_term`, and returns the last term that was tried.
+    pub(crate) async fn read_from_replaced_leaders(&mut self, user: &UserId, tried_term: u64) -> u64 {
+        let id = partition_of(user, self.world.partitions);
+        let homes = self.world.running().into_iter().filter_map(|(node, life, cluster)| {
+            let Role::Leader { term } = *cluster.partition(id).role().borrow() else { return None };
+            Some(Home { node, life, cluster, id, term })
+        });
+        let mut homes: Vec<Home> = homes.collect();
+        homes.sort_by_key(|home| home.term);
+        let Some(newest) = homes.pop().filter(|newest| newest.term > tried_term && !homes.is_empty()) else {
+            return tried_term;
+        };
+        newest.life.awake().await;
+        let (text, began) = (self.text(), self.world.now());
+        let fate = self.propose(&newest, user, None, put_status(&text)).await;
+        self.wrote(user, &text, began, fate);
+        for replaced in &homes {
+            replaced.life.awake().await;
+            self.read_at(replaced, user).await;
+        }
+        newest.term
+    }
+
+    async fn read_at(&self, home: &Home, user: &UserId) {
         let began = self.world.now();
         let partition = home.cluster.partition(home.id);
         let confirmed = timeout(CONFIRM, partition.confirm()).await.ok().and_then(Result::ok);

@@ -179,7 +179,7 @@ fn others(all: &[u64], but: u64) -> Vec<u64> {
 }
 
 /// Harms both directions between `victim` and each other node.
-fn around(world: &Arc<World>, number: u64, all: &[u64], victim: u64, ill: Ill) {
+pub(crate) fn around(world: &Arc<World>, number: u64, all: &[u64], victim: u64, ill: Ill) {
     for other in others(all, victim) {
         world.net.harm(number, (name(victim), name(other)), ill);
         world.net.harm(number, (name(other), name(victim)), ill);
@@ -187,7 +187,7 @@ fn around(world: &Arc<World>, number: u64, all: &[u64], victim: u64, ill: Ill) {
 }
 
 /// A node that considers itself the home of a random partition.
-fn home(world: &Arc<World>) -> Option<u64> {
+pub(crate) fn home(world: &Arc<World>) -> Option<u64> {
     let id = PartitionId(u16::try_from(world.chance.within(0..u64::from(world.partitions))).ok()?);
     let is_home =
         |cluster: &rollcall_cluster::Cluster| matches!(&*cluster.partition(id).role().borrow(), Role::Leader { .. });

@@ -26,6 +26,7 @@ mod program;
 #[allow(dead_code, unreachable_pub, reason = "the runs of real processes are judged by it, too")]
 mod reach;
 mod run;
+mod timeouts;
 mod world;
 
 use batch::{batch, folder, kept, run_apart, seed_base, usage};

@@ -8,13 +8,14 @@
 
 use super::{chance::Chance, held, plug::Plug};
 use futures::future::BoxFuture;
+use openraft::raft::AppendEntriesResponse;
 use rollcall_cluster::{
     GroupSnapshot, JoinFailure, LeaderVote, LinkError, Peer, PeerAt, PeerLink, PeerSide, RaftRequest, RaftResponse,
     SnapshotAnswer,
 };
 use rollcall_presence::{NodeName, PartitionId};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::Future,
     sync::{Arc, Mutex},
     time::Duration,
@@ -47,13 +48,20 @@ type Way = (NodeName, NodeName);
 pub(crate) struct Net {
     plugs: Mutex<BTreeMap<NodeName, Arc<Plug>>>,
     ill: Mutex<BTreeMap<Way, Vec<(u64, Ill)>>>,
+    without_promises: Mutex<BTreeSet<NodeName>>,
     chance: Arc<Chance>,
     began: Instant,
 }
 
 impl Net {
     pub(crate) fn new(chance: Arc<Chance>) -> Arc<Self> {
-        Arc::new(Self { plugs: Mutex::default(), ill: Mutex::default(), chance, began: Instant::now() })
+        Arc::new(Self {
+            plugs: Mutex::default(),
+            ill: Mutex::default(),
+            without_promises: Mutex::default(),
+            chance,
+            began: Instant::now(),
+        })
     }
 
     /// Connects a node.
@@ -66,6 +74,11 @@ impl Net {
     /// Disconnects a node. Messages on their way to it or from it are lost.
     pub(crate) fn unplug(&self, name: &NodeName) {
         held(&self.plugs).remove(name);
+    }
+
+    /// Removes the promises from the responses of a node, as if it ran protocol version 4.
+    pub(crate) fn strip_promises(&self, name: NodeName) {
+        held(&self.without_promises).insert(name);
     }
 
     /// Applies `ill` to this direction until [`heal`](Self::heal) is called with the same number.
@@ -169,7 +182,13 @@ impl PeerLink for Cord {
         id: PartitionId,
         ask: RaftRequest,
     ) -> BoxFuture<'a, Result<RaftResponse, LinkError>> {
-        Box::pin(self.ask_of(peer, ANSWER, move |other, from| async move { other.side.raft(&from, id, ask).await }))
+        let strips = held(&self.net.without_promises).contains(peer);
+        Box::pin(self.ask_of(peer, ANSWER, move |other, from| async move {
+            match other.side.raft(&from, id, ask).await? {
+                RaftResponse::Promised { .. } if strips => Some(RaftResponse::Append(AppendEntriesResponse::Success)),
+                response => Some(response),
+            }
+        }))
     }
 
     fn send_snapshot<'a>(

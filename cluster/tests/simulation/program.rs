@@ -87,11 +87,14 @@ fn one(asked: &Asked, seed: u64) -> Result<bool, String> {
 }
 
 /// Each planted fault, the checks that may catch it, and the number of seeds within which one of them must.
-const PLANTED: [(&str, &[&str], u64); 4] = [
+const PLANTED: [(&str, &[&str], u64); 7] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"], 100),
     ("no-term-fence", &["one-home"], 100),
     ("lease-reads-while-paused", &["linearizable"], 100),
     ("version-reset-at-takeover", &["versions-rise"], 100),
+    ("lease-by-own-timeout", &["linearizable"], 100),
+    ("promise-assumed", &["linearizable"], 100),
+    ("promise-forgotten-at-restart", &["linearizable"], 100),
 ];
 
 /// The test program. It runs the kept seeds and `fresh` new ones, runs one seed twice, and checks the planted faults if they are built in.

@@ -6,6 +6,7 @@ use super::{
     cuts, faults, held,
     history::{self, Fate},
     judge::Seen,
+    timeouts,
     world::{World, name},
 };
 use rollcall_cluster::{Cluster, Role};
@@ -76,12 +77,14 @@ async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
         if !Client::new(&world, 0, users.clone()).settle().await {
             world.blame("forms", "nothing had gone wrong, and a write was not acknowledged".into());
         }
+        let readers = timeouts::test_leases(&world, &users).await;
         let working: Vec<_> =
             (1..=CLIENTS).map(|n| tokio::spawn(Client::new(&world, n, users.clone()).work(OPERATIONS))).collect();
         faults = if world.cuts_links { cuts::wreak(&world).await } else { faults::wreak(&world).await };
         let ended = Instant::now();
         heal(&world).await;
         healed_ms = ended.elapsed().as_millis();
+        readers.finish().await;
         for client in working {
             // If the client panicked, the panic hook has already recorded it.
             let _ = client.await;

@@ -8,6 +8,7 @@ use super::{
     judge::{Seen, Witness},
     life::{Life, Moment},
     net::Net,
+    timeouts::Timeouts,
 };
 use rollcall_cluster::{Cluster, NoPresence, Options, StartError, Surroundings};
 use rollcall_presence::NodeName;
@@ -50,6 +51,8 @@ pub(crate) struct World {
     pub(crate) cuts_links: bool,
     /// Whether the faults of this run include suspended machines.
     pub(crate) suspends: bool,
+    /// The election timeouts, if they differ between nodes and starts.
+    pub(crate) timeouts: Option<Timeouts>,
     snapshot_entries: u64,
     began: Instant,
     root: PathBuf,
@@ -92,6 +95,7 @@ impl World {
             nodes_at_first,
             cuts_links,
             suspends: seed.is_multiple_of(8),
+            timeouts: Timeouts::of(seed),
             snapshot_entries,
             began: Instant::now(),
             root: root.to_owned(),
@@ -236,6 +240,13 @@ impl World {
         options.partitions = self.partitions;
         options.join = if n == 1 { Vec::new() } else { vec![address(1), address(2)] };
         options.peer_advertise = Some(address(n));
+        if let Some(timeouts) = &self.timeouts {
+            options.election_ms = timeouts.election_ms(dir == self.dir(n, 0));
+            self.note(format_args!("n{n} has an election timeout of {} ms", options.election_ms));
+            if !timeouts.sends_promises(n) {
+                self.net.strip_promises(name(n));
+            }
+        }
         options
     }
 

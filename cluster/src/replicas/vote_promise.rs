@@ -1,0 +1,130 @@
+//! The voter's side of the read lease: the promise to withhold its vote after each append.
+//!
+//! While the node runs, openraft keeps the promise: it rejects votes for the longest election timeout. A restart may come with a shorter
+//! timeout, so the promise is stored before it is first sent. The stored value is lowered only after the longer promise has expired.
+
+use crate::{
+    links::interface::Peer,
+    planted::{self, PlantedClusterFault},
+    store::{
+        disk::Disk,
+        envelope::ContentKind,
+        key,
+        ledger::Described,
+        work::{LogWork, promise},
+        writer::Writer,
+    },
+};
+use bincode::{Decode, Encode};
+use openraft::Config;
+use rollcall_presence::Placement;
+use std::{io, sync::Arc, time::Duration};
+
+/// The first protocol version whose leaders can decode a promise.
+const RULES_WITH_VOTE_PROMISES: u16 = 5;
+
+/// The longest promise that may still be in force. Earlier releases ignore this row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+struct PromiseRow {
+    withheld_ms: u64,
+}
+
+impl Described for PromiseRow {
+    const KIND: ContentKind = ContentKind::VotePromise;
+}
+
+/// How long a node with this configuration withholds its vote after an append, ms.
+pub(crate) fn promised_ms(config: &Config) -> u64 {
+    config.election_timeout_max
+}
+
+/// Whether `leader` can decode a promise. A member may be rolled back until all are upgraded, so its version counts only for the
+/// generation that reported it.
+pub(crate) fn is_understood_by(leader: &Peer, placement: &Placement) -> bool {
+    placement.rules >= RULES_WITH_VOTE_PROMISES
+        || placement.members.get(&leader.name).is_some_and(|member| {
+            (member.raft_id, member.generation) == (leader.raft_id, leader.generation)
+                && member.rules >= RULES_WITH_VOTE_PROMISES
+        })
+}
+
+/// How long a replica that starts now must withhold its vote.
+///
+/// # Errors
+/// When the stored promise cannot be read.
+pub(crate) fn withheld_at_start(disk: &dyn Disk, config: &Config) -> io::Result<Duration> {
+    let earlier_ms = if planted::is(PlantedClusterFault::PromiseForgottenAtRestart) { 0 } else { stored_ms(disk)? };
+    Ok(Duration::from_millis(earlier_ms.max(promised_ms(config))))
+}
+
+/// Stores the promise of this start if it is longer than the stored one. It is durable when this returns.
+///
+/// # Errors
+/// When the disk fails.
+pub(crate) async fn raise(disk: &dyn Disk, writer: &Writer, config: &Config) -> io::Result<()> {
+    if stored_ms(disk)? < promised_ms(config) { store(writer, promised_ms(config)).await } else { Ok(()) }
+}
+
+/// Waits until a longer promise of an earlier start has expired, then stores the current one, so that later restarts wait less.
+pub(crate) async fn lower(disk: Arc<dyn Disk>, writer: Arc<Writer>, config: Arc<Config>) {
+    // A failed disk ends the process, and a promise that stays too long is safe.
+    let Ok(earlier_ms) = stored_ms(&*disk) else { return };
+    if earlier_ms > promised_ms(&config) {
+        tracing::info!(
+            earlier_ms,
+            "cluster.election_ms was lowered: this node withholds its vote for its earlier promise"
+        );
+        tokio::time::sleep(Duration::from_millis(earlier_ms)).await;
+        let _ = store(&writer, promised_ms(&config)).await;
+    }
+}
+
+fn stored_ms(disk: &dyn Disk) -> io::Result<u64> {
+    let Some(sealed) = disk.get(key::VOTE_PROMISE)? else { return Ok(0) };
+    PromiseRow::opened(&sealed).map(|row| row.withheld_ms).map_err(io::Error::other)
+}
+
+async fn store(writer: &Writer, withheld_ms: u64) -> io::Result<()> {
+    let (done, durable) = promise();
+    writer.queue().log(LogWork::Describe(key::VOTE_PROMISE.to_vec(), PromiseRow { withheld_ms }.sealed(), done));
+    durable.await.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the disk failed"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::envelope::HEADER_BYTES;
+    use rollcall_presence::{Newcomer, NodeName, PlacementCommand, apply_placement};
+
+    #[test]
+    fn the_stored_row_is_pinned() {
+        let sealed = PromiseRow { withheld_ms: 1_200 }.sealed();
+        assert_eq!((key::VOTE_PROMISE, sealed[2]), (&b"\0w"[..], 15));
+        assert_eq!(sealed[HEADER_BYTES..], [251, 176, 4]);
+    }
+
+    #[test]
+    fn only_a_leader_that_is_known_to_decode_promises_gets_them() {
+        let name = |n: u64| NodeName::new(&format!("n{n}")).unwrap();
+        let node = |n, generation, rules| Newcomer {
+            name: name(n),
+            raft_id: n,
+            generation,
+            http: "h:1".into(),
+            peer: "p:1".into(),
+            version: "0".into(),
+            rules,
+        };
+        let leader = |n, generation| Peer { name: name(n), raft_id: n, generation };
+        let mut placement = Placement::default();
+        let first = node(1, 1, 4);
+        let found = PlacementCommand::Found { cluster_id: "c".into(), partitions: 1, replication: 3, first };
+        apply_placement(&mut placement, &found).unwrap();
+        apply_placement(&mut placement, &PlacementCommand::Admit(node(2, 1, 5))).unwrap();
+        assert!(!is_understood_by(&leader(1, 1), &placement));
+        assert!(is_understood_by(&leader(2, 1), &placement));
+        assert!(!is_understood_by(&leader(2, 2), &placement), "it may have been rolled back");
+        apply_placement(&mut placement, &PlacementCommand::Admit(node(1, 2, 5))).unwrap();
+        assert!(is_understood_by(&leader(2, 2), &placement));
+    }
+}
