@@ -181,6 +181,9 @@ pub(crate) const ASK_AGAIN_MS: u64 = 100;
 /// How long a node that belongs to a cluster waits, before its groups run, to hear whether the addresses in `cluster.join` belong to
 /// another cluster, ms. Nodes that run answer in that time, and a failover hardly gets longer.
 pub(crate) const GREET_MS: u64 = 1_500;
+/// How often a node that is out of contact with its cluster searches for a duplicate of itself, ms: several heartbeats, so that a healthy
+/// node never searches, and soon enough that a duplicate exits within seconds.
+pub(crate) const DUPLICATE_CHECK_MS: u64 = 2_000;
 /// First and longest pause between rounds of join requests, ms.
 pub(crate) const JOIN_PAUSE_MS: (u64, u64) = (100, 2_000);
 /// How often a node that is not let in logs the reason if it has changed, ms: soon enough for an operator who watches the start.

@@ -12,7 +12,7 @@ use crate::{
         Peers, PeersOptions,
         interface::{Peer, PeerAt, PeerLink, PeerSide, PresenceLane},
     },
-    membership::{Asked, Control, Foundation, Joined, WaitingNode, greet, join},
+    membership::{Asked, Control, DuplicateSearch, Foundation, Joined, WaitingNode, greet, join},
     observer::Observer,
     options::{Options, Surroundings, WallClock, unix_ms},
     peer_side::NodeSide,
@@ -24,6 +24,7 @@ use crate::{
         pacing::pace_groups,
         vote_promise,
     },
+    state::{apply_placement::placement, cell::StateCell},
     store::{
         compaction::Compaction,
         disk::{Disk, OpenDisk},
@@ -37,6 +38,7 @@ use crate::{
     },
     upkeep::{self, spawn_vital},
 };
+use futures::future::try_join;
 use rollcall_presence::{Newcomer, RULES_VERSION, UnixMs};
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
@@ -179,9 +181,32 @@ async fn belong(
     links: &StartedLinks,
     about: &Newcomer,
 ) -> Result<(), StartError> {
-    match knows_nothing(store) {
-        true => be_let_in(options, store, links, about).await,
-        false => be_taken_back(options, store, links, about).await,
+    let unique = reject_duplicate(options, store, links, about);
+    if knows_nothing(store) {
+        unique.await?;
+        return be_let_in(options, store, links, about).await;
+    }
+    try_join(unique, be_taken_back(options, store, links, about)).await.map(drop)
+}
+
+/// Fails if another process runs with this node's identity. This process does not identify itself yet, so any response is from another.
+async fn reject_duplicate(
+    options: &Options,
+    store: &Store,
+    links: &StartedLinks,
+    me: &Newcomer,
+) -> Result<(), StartError> {
+    let (cluster_id, path) = (&store.identity.cluster_id, options.data_dir.clone());
+    if cluster_id.is_empty() {
+        return Ok(());
+    }
+    let header = store.found.states.get(&PLACEMENT).cloned().unwrap_or_default();
+    let known = StateCell::new(PLACEMENT, Arc::clone(&store.disk), header, 0).with_rows(placement);
+    let known = known.map_err(|error| StartError::Damaged { path: path.clone(), why: error.to_string() })?;
+    let search = DuplicateSearch { link: &*links.link, cluster_id, me, placement: &known, join: &options.join };
+    match search.find(|_, _| true).await {
+        Some(address) => Err(StartError::Duplicate { name: me.name.clone(), address, path }),
+        None => Ok(()),
     }
 }
 
@@ -453,7 +478,7 @@ pub(crate) fn draw_cluster_id() -> String {
 }
 
 /// A random number, so that no other node has the same.
-fn draw() -> u64 {
+pub(crate) fn draw() -> u64 {
     let mut bytes = [0; 8];
     if getrandom::fill(&mut bytes).is_err() {
         // Some machines have no randomness at boot. Time and process id still tell nodes apart.
@@ -465,9 +490,12 @@ fn draw() -> u64 {
 
 /// The identity of this start. A node without a cluster founds one, unless it has addresses to join. Then it has no cluster
 /// until it is let in.
+///
+/// No setting is binding before admission. Only the Raft id carries over, so that a join whose response was lost yields one member.
 fn next_identity(found: Option<StoredIdentity>, options: &Options, now_ms: UnixMs) -> StoredIdentity {
-    let mut identity = match found {
-        Some(found) => StoredIdentity { generation: found.generation + 1, ..found },
+    // An identity with a cluster has passed the check against both settings.
+    let mut identity = match found.filter(|found| found.node == options.node) {
+        Some(found) => StoredIdentity { generation: found.generation + 1, partitions: options.partitions, ..found },
         None => StoredIdentity {
             cluster_id: String::new(),
             node: options.node.clone(),

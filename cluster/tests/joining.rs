@@ -49,6 +49,41 @@ async fn who_is_not_let_in_is_told_why_and_what_to_do() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_node_is_not_bound_to_the_settings_that_were_rejected() {
+    let several = Several::new(4);
+    several.start(1).await;
+    several.settled(1, 1, 0).await;
+    let error = refused(&several, 2, |options| options.partitions = 8, b"key").await;
+    assert!(matches!(error, StartError::Partitions { founded: 4, asked: 8 }), "{error}");
+    several.start(2).await;
+    let error = refused(&several, 3, |options| options.node = node(4), b"another").await;
+    assert!(matches!(error, StartError::WrongKey { .. }), "{error}");
+    several.start(3).await;
+    several.settled(3, 3, 0).await;
+    several.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_never_learned_of_its_admission_joins_as_the_same_member() {
+    let several = Several::new(4);
+    several.start(1).await;
+    several.settled(1, 1, 0).await;
+    refused(&several, 2, |options| options.partitions = 8, b"key").await;
+    // The directory as it is while a join waits for its response.
+    let (directory, waiting) = (several.dir.path().join("n2"), several.dir.path().join("waiting"));
+    assert!(std::process::Command::new("cp").arg("-a").arg(&directory).arg(&waiting).status().unwrap().success());
+    several.start(2).await;
+    let admitted = several.placement().members[&node(2)].raft_id;
+    several.kill(2).await;
+    std::fs::remove_dir_all(&directory).unwrap();
+    std::fs::rename(&waiting, &directory).unwrap();
+    several.start(2).await;
+    let placement = several.placement();
+    assert_eq!((placement.members.len(), placement.members[&node(2)].raft_id), (2, admitted));
+    several.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
     let several = Several::new(4);
     // The node listens on every address, and was not told at which address others can reach it.

@@ -8,6 +8,7 @@ mod bench;
 mod compaction;
 mod damage;
 mod disk_failure;
+mod duplicates;
 mod erasing;
 mod failing_over;
 mod forming;

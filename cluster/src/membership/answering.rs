@@ -45,6 +45,9 @@ impl Control {
     /// Answers a node that has the cluster key but may not be a member. `from_elsewhere` says that it runs on another machine.
     pub(crate) async fn answer_stranger(&self, question: Vec<u8>, from_elsewhere: bool) -> Option<Vec<u8>> {
         let question = MembershipQuestion::opened(&question)?;
+        if question == MembershipQuestion::Identify {
+            return Some(MembershipAnswer::Identity(self.process_identity()).sealed());
+        }
         if let MembershipQuestion::Greet { cluster_id } = &question {
             let ours = self.base.cluster_id.clone();
             let answer = if *cluster_id == ours {
@@ -121,7 +124,7 @@ impl Control {
             MembershipQuestion::Relayed { name, raft_id, heartbeat } => {
                 self.renew(&Peer { name, raft_id, generation: heartbeat.generation }, &heartbeat).await
             }
-            MembershipQuestion::Greet { .. } | MembershipQuestion::Waits => {
+            MembershipQuestion::Greet { .. } | MembershipQuestion::Identify | MembershipQuestion::Waits => {
                 MembershipAnswer::NotLeader { leader: None }
             }
         }

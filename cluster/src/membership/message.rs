@@ -80,6 +80,23 @@ pub(crate) enum MembershipQuestion {
     },
     /// Asks a node whether it waits to be let into a cluster. Only a node that does answers.
     Waits,
+    /// Requests the identity of a running process. Sent only on the join lane, where nodes before protocol version 5 ignore it.
+    Identify,
+}
+
+/// A running process. Processes that started from copies of one data directory have the same cluster and Raft id.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ProcessIdentity {
+    /// Its cluster.
+    pub cluster_id: String,
+    /// Its Raft id.
+    pub raft_id: u64,
+    /// The number of starts of its data directory.
+    pub generation: u64,
+    /// Random, and different in each process.
+    pub nonce: u64,
+    /// Whether its placement names this generation with its addresses.
+    pub is_admitted: bool,
 }
 
 /// A node that waits to be let into a cluster, as it tells others.
@@ -179,6 +196,8 @@ pub(crate) enum MembershipAnswer {
     Busy,
     /// To [`MembershipQuestion::Waits`].
     Waits(WaitingNode),
+    /// To [`MembershipQuestion::Identify`].
+    Identity(ProcessIdentity),
 }
 
 impl MembershipQuestion {
@@ -303,6 +322,10 @@ mod tests {
         assert_eq!(MembershipAnswer::NotWelcome(unadvertised).sealed()[envelope::HEADER_BYTES..], wanted);
         assert_eq!(MembershipAnswer::Busy.sealed()[envelope::HEADER_BYTES..], [6]);
         assert_eq!(MembershipQuestion::Waits.sealed()[envelope::HEADER_BYTES..], [6]);
+        assert_eq!(MembershipQuestion::Identify.sealed()[envelope::HEADER_BYTES..], [7]);
+        let process =
+            ProcessIdentity { cluster_id: "c".into(), raft_id: 7, generation: 2, nonce: 9, is_admitted: true };
+        assert_eq!(MembershipAnswer::Identity(process).sealed()[envelope::HEADER_BYTES..], [8, 1, b'c', 7, 2, 9, 1]);
         let waits = MembershipAnswer::Waits(WaitingNode { raft_id: 7, join: vec!["p:2".into()] });
         assert_eq!(waits.sealed()[envelope::HEADER_BYTES..], [&[7, 7, 1][..], b"\x03p:2"].concat());
     }

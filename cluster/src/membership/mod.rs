@@ -9,6 +9,7 @@ mod admin;
 mod answering;
 mod asking;
 mod clock;
+mod duplicates;
 mod fence;
 mod founding;
 pub(crate) mod heartbeat;
@@ -27,6 +28,7 @@ pub(crate) mod reconciler;
 pub(crate) mod registration;
 
 pub use admin::AdminError;
+pub(crate) use duplicates::DuplicateSearch;
 pub(crate) use founding::answer_while_waiting;
 pub(crate) use joining::{Asked, Joined, greet, join};
 pub(crate) use message::{Introduced, WaitingNode};
@@ -39,6 +41,7 @@ use crate::{
     options::{HandingOver, WallClock},
     peer_side::NodeSide,
     replicas::{hosting::Hosting, role::Role},
+    starting::draw,
     store::{opening, writer::OnFatal},
     upkeep::spawn_vital,
 };
@@ -92,6 +95,8 @@ pub(crate) struct Foundation {
 pub(crate) struct Control {
     base: Foundation,
     started: Instant,
+    /// Distinguishes this process from one that runs a copy of the same data directory.
+    nonce: u64,
     leases: Mutex<LeaseTable>,
     /// Wakes the placement leader: a node is heard again, or has started or stopped leading partitions.
     lease_news: Notify,
@@ -114,6 +119,7 @@ impl Control {
         let control = Arc::new(Self {
             base,
             started: Instant::now(),
+            nonce: draw(),
             leases: Mutex::default(),
             lease_news: Notify::new(),
             heartbeat_now: Notify::new(),
@@ -131,6 +137,7 @@ impl Control {
             spawn_vital("keeping replicas", on_fatal, Arc::clone(&control).keep_replicas()),
             spawn_vital("heartbeats", on_fatal, Arc::clone(&control).send_heartbeats()),
             spawn_vital("looking for the others", on_fatal, Arc::clone(&control).watch_reach()),
+            spawn_vital("watching for duplicates", on_fatal, Arc::clone(&control).watch_for_duplicates()),
             spawn_vital("registration", on_fatal, Arc::clone(&control).register()),
             spawn_vital("leading the placement", on_fatal, Arc::clone(&control).lead()),
             spawn_vital("carrying out the placement", on_fatal, Arc::clone(&control).carry_out()),

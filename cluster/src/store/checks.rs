@@ -55,11 +55,14 @@ pub(crate) fn described(what: &str, error: &LedgerError) -> StoreRefusal {
     }
 }
 
-/// Checks that the directory belongs to the expected node.
+/// Checks that the directory belongs to the expected node. Until a cluster has admitted the node, any name and partition count will do.
 ///
 /// # Errors
 /// When it does not, naming both values.
 pub(crate) fn identity(found: &StoredIdentity, expected: &Expected) -> Result<(), StoreRefusal> {
+    if found.cluster_id.is_empty() {
+        return Ok(());
+    }
     if found.node != expected.node {
         return Err(StoreRefusal::Other(StartError::Name {
             founded: found.node.clone(),

@@ -120,13 +120,27 @@ pub enum StartError {
     /// Another node has the name. It may be this machine before its data was wiped.
     #[error(
         "the name {name} belongs to another node of the cluster at {address}, also if this is the same machine with its data \
-         wiped; remove the old member first (`rollcall remove {name}`), or choose another name (node.name) and empty the data directory again"
+         wiped; remove the old member first (`rollcall remove {name}`), or choose another name (node.name)"
     )]
     NameInUse {
         /// The address of the node that was asked.
         address: String,
         /// The name.
         name: NodeName,
+    },
+    /// Another process runs with this node's identity.
+    #[error(
+        "node {name} is already running at {address} with the same identity: one of the two data directories is a copy of the other. \
+         This duplicate exits; do not start it from {} again. To add a node, use an empty data directory and another node.name",
+        path.display()
+    )]
+    Duplicate {
+        /// The name of both.
+        name: NodeName,
+        /// The peer address of the other process.
+        address: String,
+        /// The data directory of this process.
+        path: PathBuf,
     },
     /// The program is too old or too new for the cluster.
     #[error(

@@ -1,0 +1,153 @@
+//! Detects a second process with this node's identity, as when a copy of a data directory runs beside its original.
+//!
+//! A node exits only if the other process itself responds, so a restart or a new address is never mistaken for a duplicate. A starting
+//! node checks before its groups run, and yields to any duplicate. If both got past that check, because they started together or could
+//! not reach each other, the one that the cluster has admitted stays.
+
+use super::{
+    Control,
+    message::{MembershipAnswer, MembershipQuestion, ProcessIdentity},
+};
+use crate::{
+    group_ids::PLACEMENT,
+    limits::{DUPLICATE_CHECK_MS, GREET_MS},
+    links::interface::PeerLink,
+    store::opening::StartError,
+};
+use futures::{StreamExt, stream::FuturesUnordered};
+use rollcall_presence::{Member, Newcomer, Placement};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+/// A search for other processes with the identity of `me`.
+pub(crate) struct DuplicateSearch<'a> {
+    pub(crate) link: &'a dyn PeerLink,
+    pub(crate) cluster_id: &'a str,
+    pub(crate) me: &'a Newcomer,
+    /// The latest placement that this node knows.
+    pub(crate) placement: &'a Placement,
+    /// The addresses in `cluster.join`.
+    pub(crate) join: &'a [String],
+}
+
+impl DuplicateSearch<'_> {
+    /// Returns the address of a duplicate for which `wins` holds. Probes this node's own addresses, and those that the members have for
+    /// it. Takes at most [`GREET_MS`]: addresses that stay silent prove nothing.
+    pub(crate) async fn find(&self, wins: impl Fn(&str, &ProcessIdentity) -> bool) -> Option<String> {
+        let request = |address: String, request: &MembershipQuestion| {
+            let sealed = request.sealed();
+            async move {
+                let response = self.link.join(&address, sealed).await.ok()?;
+                Some((address, MembershipAnswer::opened(&response)?))
+            }
+        };
+        let members = self.placement.members.values();
+        let (own, others): (Vec<_>, Vec<_>) = members.partition(|member| member.raft_id == self.me.raft_id);
+        let mut probed: BTreeSet<String> =
+            own.iter().map(|member| &member.peer).chain([&self.me.peer]).cloned().collect();
+        let others: BTreeSet<&String> = others.iter().map(|member| &member.peer).chain(self.join).collect();
+        let greeting = MembershipQuestion::Greet { cluster_id: self.cluster_id.to_owned() };
+        let probes = probed.iter().map(|address| request(address.clone(), &MembershipQuestion::Identify));
+        let greetings = others.into_iter().map(|address| request(address.clone(), &greeting));
+        let mut responses: FuturesUnordered<_> = probes.chain(greetings).collect();
+        let search = async {
+            while let Some(response) = responses.next().await {
+                match response {
+                    Some((_, MembershipAnswer::Welcome(welcome))) => {
+                        let known = welcome.members.into_iter().find(|member| member.raft_id == self.me.raft_id);
+                        if let Some(known) = known.filter(|known| probed.insert(known.peer.clone())) {
+                            responses.push(request(known.peer, &MembershipQuestion::Identify));
+                        }
+                    }
+                    Some((address, MembershipAnswer::Identity(other)))
+                        if other.cluster_id == self.cluster_id
+                            && other.raft_id == self.me.raft_id
+                            && wins(&address, &other) =>
+                    {
+                        return Some(address);
+                    }
+                    _ => {}
+                }
+            }
+            None
+        };
+        timeout(Duration::from_millis(GREET_MS), search).await.ok().flatten()
+    }
+}
+
+/// Whether the running process `me` must exit in favor of `other`. The cluster admits one process for each generation, and never an
+/// earlier generation again. It cannot distinguish two that advertise the same address, so the one that is reached there stays.
+fn must_yield(me: &ProcessIdentity, other: &ProcessIdentity, is_at_my_address: bool) -> bool {
+    let wins_tie = other.generation == me.generation && (!me.is_admitted || is_at_my_address);
+    other.nonce != me.nonce && other.is_admitted && (other.generation > me.generation || wins_tie)
+}
+
+impl Control {
+    /// This process, as it identifies itself.
+    pub(super) fn process_identity(&self) -> ProcessIdentity {
+        let (me, placement) = (&self.base.about, self.placement_now());
+        let has_my_addresses = |member: &Member| member.peer == me.peer && member.http == me.http;
+        ProcessIdentity {
+            cluster_id: self.base.cluster_id.clone(),
+            raft_id: me.raft_id,
+            generation: me.generation,
+            nonce: self.nonce,
+            is_admitted: self.is_settled(&placement) && placement.members.get(&me.name).is_some_and(has_my_addresses),
+        }
+    }
+
+    /// Ends the process if the cluster has admitted a duplicate instead. Sends nothing while the cluster is in contact with this node.
+    pub(super) async fn watch_for_duplicates(self: Arc<Self>) {
+        let interval = Duration::from_millis(DUPLICATE_CHECK_MS);
+        while !self.is_removed() {
+            sleep(interval).await;
+            if self.process_identity().is_admitted && self.is_in_placement_group(interval) {
+                continue;
+            }
+            let (base, placement) = (&self.base, self.placement_now());
+            let search = DuplicateSearch {
+                link: &*base.link,
+                cluster_id: &base.cluster_id,
+                me: &base.about,
+                placement: &placement,
+                join: &base.join,
+            };
+            let wins = |address: &str, other: &ProcessIdentity| {
+                must_yield(&self.process_identity(), other, address == base.about.peer)
+            };
+            if let Some(address) = search.find(wins).await {
+                let error = StartError::Duplicate { name: self.me().clone(), address, path: base.data_dir.clone() };
+                return (base.on_fatal)(&error.to_string());
+            }
+        }
+    }
+
+    /// Whether this node leads the placement group with a quorum, or has heard from its leader within `recently`.
+    fn is_in_placement_group(&self, recently: Duration) -> bool {
+        match self.leads_placement() {
+            true => self.quorum_contact.borrow().confirmed,
+            false => self.base.hosting.replica(PLACEMENT).is_some_and(|it| it.last_append().is_within(recently)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn process(nonce: u64, generation: u64, is_admitted: bool) -> ProcessIdentity {
+        ProcessIdentity { cluster_id: "c".into(), raft_id: 7, generation, nonce, is_admitted }
+    }
+
+    #[test]
+    fn only_the_process_that_the_cluster_does_not_use_exits() {
+        let exits = |one, other| (must_yield(&one, &other, false), must_yield(&other, &one, false));
+        assert_eq!(exits(process(1, 5, true), process(2, 5, false)), (false, true));
+        assert_eq!(exits(process(1, 5, true), process(2, 4, false)), (false, true));
+        assert_eq!(exits(process(1, 5, true), process(2, 4, true)), (false, true), "its placement is outdated");
+        assert_eq!(exits(process(1, 5, false), process(2, 5, false)), (false, false), "the cluster has not decided");
+        assert_eq!(exits(process(1, 5, true), process(2, 6, false)), (false, false), "the cluster has not decided");
+        assert!(must_yield(&process(1, 5, true), &process(2, 5, true), true), "peers reach the other one");
+        assert!(!must_yield(&process(1, 5, true), &process(1, 5, true), true), "it has reached itself");
+    }
+}

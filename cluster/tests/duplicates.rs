@@ -1,0 +1,99 @@
+//! A copy of a data directory runs beside its original. One of them exits, and the cluster goes on.
+
+use crate::bench::{
+    self,
+    several::{Several, node},
+};
+use rollcall_cluster::{Cluster, NoObserver, NoPresence, Options, StartError, Surroundings};
+use std::{
+    process::Command,
+    sync::{Arc, Mutex},
+};
+
+/// The number under which the copy of node 3 runs. `Several::moved` gives it that port.
+const COPY: u64 = 7;
+
+/// A cluster of three, of which node 3 is stopped, and the options of a copy of node 3 at another address.
+async fn with_copy() -> (Several, Options) {
+    let several = Several::over_sockets(2);
+    tokio::join!(several.start(1), several.start(2), several.start(3));
+    several.settled(3, 3, 0).await;
+    several.stop(3).await;
+    let copy = Options { data_dir: several.dir.path().join("copy"), ..several.moved(3, &[]) };
+    let original = several.options(3, &[]).data_dir;
+    assert!(Command::new("cp").arg("-a").arg(original).arg(&copy.data_dir).status().unwrap().success());
+    (several, copy)
+}
+
+async fn is_admitted(several: &Several, cluster: &Cluster) {
+    bench::until("the cluster has admitted this process", || {
+        let member = cluster.placement().borrow().members[&node(3)].clone();
+        (member.generation, member.peer) == (cluster.identity().generation, cluster.peer_addr().to_string())
+    })
+    .await;
+    several.settled(3, 3, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_one_that_starts_second_exits_whatever_its_generation() {
+    let (several, copy) = with_copy().await;
+    let original = several.options(3, &[]);
+    // First the copy is a node that has moved. The original then knows neither its address nor any in `cluster.join`.
+    for ((first, running), (second, newcomer)) in [((COPY, &copy), (3, &original)), ((3, &original), (COPY, &copy))] {
+        let running = several.try_start(first, running.clone(), b"key").await.unwrap();
+        is_admitted(&several, &running).await;
+        let member = several.placement().members[&node(3)].clone();
+        // Each attempt raises the generation: the original tries an equal and a later one, the copy an earlier and an equal one.
+        for _ in 0..2 {
+            let error = several.try_start(second, newcomer.clone(), b"key").await.err().expect("it must not start");
+            assert!(matches!(&error, StartError::Duplicate { address, .. } if *address == member.peer), "{error}");
+        }
+        let now = several.placement().members[&node(3)].clone();
+        assert_eq!((now.generation, now.peer), (member.generation, member.peer));
+        several.write(first).await;
+        several.stop(first).await;
+    }
+    several.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_a_single_node_does_not_start_beside_it() {
+    let several = Several::over_sockets(1);
+    several.start(1).await;
+    several.stop(1).await;
+    let copy = Options { data_dir: several.dir.path().join("copy"), ..several.moved(1, &[]) };
+    let original = several.options(1, &[]).data_dir;
+    assert!(Command::new("cp").arg("-a").arg(original).arg(&copy.data_dir).status().unwrap().success());
+    several.start(1).await;
+    let error = several.try_start(COPY, copy, b"key").await.err();
+    assert!(matches!(error, Some(StartError::Duplicate { .. })), "{error:?}");
+    several.stop_all().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn of_two_that_both_got_to_run_the_one_that_the_cluster_did_not_admit_exits() {
+    let (several, copy) = with_copy().await;
+    // Without members to report its address, the original cannot find the copy when it starts.
+    several.stop_all().await;
+    let reasons = Arc::new(Mutex::new(Vec::new()));
+    let mut both = Vec::new();
+    for (index, options) in [copy, several.options(3, &[])].into_iter().enumerate() {
+        let reasons = Arc::clone(&reasons);
+        let on_fatal = Arc::new(move |reason: &str| reasons.lock().unwrap().push((index, reason.to_owned())));
+        let surroundings = Surroundings { on_fatal: Some(on_fatal), ..Surroundings::default() };
+        let options = Options { cluster_keys: vec![b"key".to_vec()], ..options };
+        both.push(
+            Cluster::start_within(options, Arc::new(NoObserver), Arc::new(NoPresence), surroundings).await.unwrap(),
+        );
+    }
+    tokio::join!(several.start(1), several.start(2));
+    bench::until("one of them exits", || !reasons.lock().unwrap().is_empty()).await;
+    let (index, reason) = reasons.lock().unwrap()[0].clone();
+    assert!(reason.contains("node n3 is already running at"), "{reason}");
+    both.remove(index).stop().await;
+    several.nodes.lock().unwrap().insert(3, Arc::clone(&both[0]));
+    is_admitted(&several, &both[0]).await;
+    several.write(1).await;
+    assert_eq!(reasons.lock().unwrap().len(), 1);
+    several.stop_all().await;
+}
