@@ -29,6 +29,7 @@ pub use api::{Api, ApiOptions, Connections};
 pub use auth::permitted_rooms::are_room_patterns;
 pub use auth::{
     keys::{self, Keys},
+    loaded_keys::LoadedKey,
     token::{MintError, mint},
 };
 pub use clock::TokenClock;

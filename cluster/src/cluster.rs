@@ -22,6 +22,8 @@ pub struct NodeIdentity {
     pub cluster_id: String,
     /// The node's name.
     pub node: NodeName,
+    /// Its id in every Raft group. A later node with the same name has another one.
+    pub raft_id: u64,
     /// Counts the starts of the node. Each start is a new node instance to the others.
     pub generation: u64,
 }

@@ -156,7 +156,7 @@ impl GroupNode {
             link: Arc::clone(&link),
             observer: Arc::new(NoObserver),
             config: hosting::config(&options).unwrap(),
-            policy: options.policy,
+            policy: options.policy.clone(),
             cache_bytes: 1 << 20,
             writes_in_flight: 64,
             present: Arc::default(),

@@ -16,6 +16,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use tokio::sync::watch;
 
 /// The settings that a node's cluster layer starts with.
 #[derive(Debug, Clone)]
@@ -30,8 +31,8 @@ pub struct Options {
     pub heartbeat_ms: u64,
     /// Raft's shortest election timeout, ms; the longest is twice that.
     pub election_ms: u64,
-    /// The capacities that are proposed with each entry.
-    pub policy: Policy,
+    /// The limits that are proposed with each entry. They may change while the node runs.
+    pub policy: watch::Receiver<Policy>,
     /// Writes in flight in each partition; more are refused as busy.
     pub writes_in_flight: usize,
     /// The size of the database's cache, bytes. The partitions' caches of users share as much again.
@@ -76,7 +77,7 @@ impl Options {
             partitions: 32,
             heartbeat_ms: 200,
             election_ms: 600,
-            policy: Policy::default(),
+            policy: watch::channel(Policy::default()).1,
             writes_in_flight: 4_096,
             cache_bytes: 32 * 1_024 * 1_024,
             join: Vec::new(),

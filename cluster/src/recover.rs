@@ -244,7 +244,7 @@ async fn settle(data_dir: &Path, opened: OpenedDir, remains: &Remains) -> Result
         link: Arc::new(NoPeers),
         observer: Arc::new(NoObserver),
         config: hosting::config(&options)?,
-        policy: options.policy,
+        policy: options.policy.clone(),
         cache_bytes: 0,
         writes_in_flight: options.writes_in_flight,
         present: Arc::default(),

@@ -114,7 +114,7 @@ pub(crate) async fn start(
         link: Arc::clone(&links.link),
         observer,
         config,
-        policy: options.policy,
+        policy: options.policy.clone(),
         cache_bytes: options.cache_bytes / u64::from(identity.partitions.max(1)),
         writes_in_flight: options.writes_in_flight,
         present: Arc::clone(&present),
@@ -147,8 +147,8 @@ pub(crate) async fn start(
     if identity.founder {
         remember_founding(&control, &writer, &identity, &options).await?;
     }
-    let StoredIdentity { cluster_id, node, generation, .. } = identity;
-    let identity = NodeIdentity { cluster_id, node, generation };
+    let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
+    let identity = NodeIdentity { cluster_id, node, raft_id, generation };
     let (link, peer_addr) = (links.link, links.addr);
     Ok(Started { identity, hosting, control, link, peer_addr, writer, disk, healthy, tasks, lock })
 }

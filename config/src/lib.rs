@@ -3,6 +3,7 @@
 //! Options of the program win over environment variables (`ROLLCALL_PRESENCE__GRACE_MS=15000`), these over the TOML
 //! file, and the file over the defaults.
 
+pub mod compared;
 mod injected;
 mod lenient_values;
 pub mod load;

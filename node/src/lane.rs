@@ -1,6 +1,7 @@
 //! Answers what other nodes send on the presence lane. It exists before the node does, and answers once the node has started.
 
 use crate::{
+    cluster_settings::ClusterSettings,
     home_sync::HomeSync,
     messages::peer::{self, PeerMessage, PeerQuestion, PeerReply},
     node::Node,
@@ -12,7 +13,7 @@ use futures::future::BoxFuture;
 use rollcall_cluster::{HandingOver, Peer, PresenceLane};
 use rollcall_presence::{NodeName, PartitionId};
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, Weak},
     time::{Duration, Instant},
 };
 
@@ -30,12 +31,17 @@ pub struct LaneParts {
 
 /// The presence lane of this node.
 #[derive(Default)]
-pub struct LaneServer(OnceLock<LaneParts>);
+pub struct LaneServer(OnceLock<LaneParts>, OnceLock<Weak<ClusterSettings>>);
 
 impl LaneServer {
     /// Starts to answer.
     pub fn begin(&self, served: LaneParts) {
         let _ = self.0.set(served);
+    }
+
+    /// Starts to answer exchanges of settings.
+    pub(crate) fn begin_settings(&self, settings: &Arc<ClusterSettings>) {
+        let _ = self.1.set(Arc::downgrade(settings));
     }
 
     /// The function that the cluster calls before a planned transfer of a partition.
@@ -80,6 +86,9 @@ impl PresenceLane for LaneServer {
                 PeerQuestion::Report => PeerReply::Report(report::of(&served.node, served.started).await),
                 PeerQuestion::Recent => PeerReply::Recent(served.node.recent.all()),
                 PeerQuestion::Warnings => PeerReply::Warnings(report::warnings(&served.node)),
+                PeerQuestion::Settings(exchange) => {
+                    PeerReply::Settings(self.1.get()?.upgrade()?.respond(exchange).await)
+                }
                 PeerQuestion::RemoveFromRoom { room, user } => {
                     served.node.remove_from_room(&room, &user).await;
                     PeerReply::Done

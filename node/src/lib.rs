@@ -5,6 +5,7 @@ pub mod admin;
 mod backups;
 pub mod bounds;
 pub mod clock;
+mod cluster_settings;
 mod disk_space;
 pub mod home;
 mod home_sync;

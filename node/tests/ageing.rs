@@ -13,7 +13,7 @@ const AGE_MS: u64 = 100_000;
 
 fn rules() -> HomeRules {
     HomeRules {
-        visibility: Visibility::Everyone,
+        visibility: Some(Visibility::Everyone),
         session_ttl_ms: 86_400_000,
         grace_ms: 1_000,
         history_age_ms: AGE_MS,

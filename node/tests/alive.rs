@@ -28,7 +28,7 @@ fn alice() -> UserId {
 /// A home with one user online, who does not have to be heard for a day.
 async fn online() -> SingleHome {
     let rules = HomeRules {
-        visibility: Visibility::Everyone,
+        visibility: Some(Visibility::Everyone),
         session_ttl_ms: DAY_MS,
         grace_ms: 1_000,
         history_age_ms: HISTORY_AGE_NEVER,

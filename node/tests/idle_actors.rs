@@ -12,7 +12,7 @@ use rollcall_presence::{
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_actor_stops_once_a_new_connection_has_its_contacts() {
     let rules = HomeRules {
-        visibility: Visibility::Contacts,
+        visibility: Some(Visibility::Contacts),
         session_ttl_ms: 1_000,
         grace_ms: 1_000,
         history_age_ms: HISTORY_AGE_NEVER,

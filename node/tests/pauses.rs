@@ -13,7 +13,7 @@ const PAUSE_MS: u64 = 60_000;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_status_expires_at_its_time_although_the_process_stood_still_and_no_session_does() {
     let rules = HomeRules {
-        visibility: Visibility::Everyone,
+        visibility: Some(Visibility::Everyone),
         session_ttl_ms: PAUSE_MS / 2,
         grace_ms: 1_000,
         history_age_ms: HISTORY_AGE_NEVER,

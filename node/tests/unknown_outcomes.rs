@@ -13,6 +13,7 @@ use rollcall_cluster::{
 use rollcall_config::Settings;
 use rollcall_node::{
     clock::{Clock, SystemClock},
+    home::effective_settings::EffectiveSettings,
     home::{fanout::Fanout, group::RaftGroup},
     lifecycle::assembly::{AssembledNode, NodeParts},
     service::NodeService,
@@ -137,6 +138,10 @@ impl Stage {
             lane: Arc::default(),
             links: Arc::new(NoLinks::default()),
             clock,
+            effective: EffectiveSettings {
+                visibility: Some(settings.presence.visibility),
+                history_age_ms: settings.limits.history_age_s * 1_000,
+            },
             presence: settings.presence,
             limits: settings.limits,
             remembered: Vec::new(),

@@ -147,10 +147,12 @@ pub(crate) struct Key {
 /// The keys of one load.
 #[derive(Default)]
 pub(crate) struct KeySet {
-    by_kid: HashMap<String, Arc<Key>>,
+    pub(super) by_kid: HashMap<String, Arc<Key>>,
     default: Option<Arc<Key>>,
     /// The claims that the settings require.
     pub(crate) rules: Rules,
+    /// The settings that the set was loaded from.
+    pub(super) auth: Auth,
     verified: Verified,
     /// Set once the warning about unchecked audiences was logged.
     audience_told: OnceLock<()>,
@@ -173,7 +175,7 @@ impl KeySet {
     }
 
     fn load(auth: &Auth, local: Option<&[u8]>) -> Result<Self, KeysError> {
-        let mut keys = Self { rules: Rules::new(auth), ..Self::default() };
+        let mut keys = Self { rules: Rules::new(auth), auth: auth.clone(), ..Self::default() };
         let mut default: Option<Arc<Key>> = None;
         for key in &auth.keys {
             let content = read(&key.kid, &key.file)?;
@@ -287,7 +289,7 @@ fn decoding(kid: &str, algorithm: Algorithm, file: &Path, content: &[u8]) -> Res
 
 /// The keys that are in use now.
 pub struct Keys {
-    set: RwLock<Arc<KeySet>>,
+    pub(super) set: RwLock<Arc<KeySet>>,
     changes: Arc<KeyChanges>,
     clock: TokenClock,
     refusals: RefusalLog,

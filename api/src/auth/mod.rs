@@ -4,6 +4,7 @@
 pub(crate) mod claims;
 pub(crate) mod key_changes;
 pub mod keys;
+pub(crate) mod loaded_keys;
 pub(crate) mod permitted_rooms;
 pub(crate) mod refusal_log;
 pub(crate) mod token;

@@ -48,7 +48,7 @@ pub(crate) struct ReplicaContext {
     pub(crate) link: Arc<dyn PeerLink>,
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) config: Arc<Config>,
-    pub(crate) policy: Policy,
+    pub(crate) policy: watch::Receiver<Policy>,
     /// The size of each replica's cache of users.
     pub(crate) cache_bytes: u64,
     pub(crate) writes_in_flight: usize,

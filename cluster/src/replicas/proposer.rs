@@ -52,7 +52,7 @@ struct Pending {
 
 /// What entries are proposed with, besides their commands.
 pub(crate) struct Terms {
-    pub(crate) policy: Policy,
+    pub(crate) policy: watch::Receiver<Policy>,
     pub(crate) placement: watch::Receiver<Arc<Placement>>,
 }
 
@@ -201,7 +201,8 @@ async fn submit(
     if commands.is_empty() && correction == Correction::None {
         return;
     }
-    let entry = Entry { rules, policy: terms.policy.under(rules), correction, commands };
+    let policy = terms.policy.borrow().under(rules);
+    let entry = Entry { rules, policy, correction, commands };
     let (responder, written) = ProgressResponder::complete_only();
     let sent = group.client_write_ff(Proposal::Presence(Arc::new(entry)), Some(responder)).await;
     tokio::spawn(async move {
@@ -243,7 +244,7 @@ mod tests {
     #[test]
     fn entries_carry_the_rules_that_all_members_know() {
         let (placement, seen) = watch::channel(Arc::new(Placement::default()));
-        let terms = Terms { policy: Policy::default(), placement: seen };
+        let terms = Terms { policy: watch::channel(Policy::default()).1, placement: seen };
         assert_eq!(terms.rules(), 1, "there were never older ones");
         let at = |rules| placement.send_replace(Arc::new(Placement { rules, ..Placement::default() }));
         at(RULES_VERSION);

@@ -144,7 +144,7 @@ impl Replica {
                 }
             });
         }
-        let terms = Terms { policy: context.policy, placement };
+        let terms = Terms { policy: context.policy.clone(), placement };
         let time = PartitionTime::new(Arc::clone(&context.present), Arc::clone(&state));
         let proposer = Proposer::start(group.clone(), terms, time, context.writes_in_flight);
         let lands = Arc::new(Semaphore::new(1));

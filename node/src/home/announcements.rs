@@ -76,6 +76,9 @@ impl HomePartition {
     }
 
     fn page(&self, instance: &NodeInstance, page: AnnouncementPage, stale: bool) -> Option<PeerReply> {
+        if !self.knows_visibility() && page.subjects.iter().any(|entry| !entry.viewers.is_empty()) {
+            return None;
+        }
         let mut connections = Vec::new();
         for entry in page.connections {
             self.watching.name(instance, entry.number);

@@ -23,12 +23,14 @@ struct ExpiryPass {
     found_ahead: bool,
     /// Steps skipped in a row because no other node confirmed the time.
     left_out: u32,
+    /// The maximum age of history with which this pass began, ms.
+    age_ms: u64,
 }
 
 impl ExpiryPass {
     /// Starts over with the first user, at once.
     fn begin(&mut self, ahead_until: UnixMs) {
-        *self = Self { ahead_until, left_out: self.left_out, ..Self::default() };
+        *self = Self { ahead_until, left_out: self.left_out, age_ms: self.age_ms, ..Self::default() };
     }
 
     /// Whether to trust the clock, since deleted data cannot be restored. If no other node confirms the time for too long, this node's
@@ -57,7 +59,7 @@ pub async fn drop_expired(partitions: Vec<Arc<HomePartition>>) {
 impl HomePartition {
     /// The time between two passes, ms. It is shorter when history is kept only briefly.
     fn pass_ms(&self) -> u64 {
-        (self.rules.history_age_ms / 8).clamp(EXPIRED_LOOK_MS, EXPIRED_PASS_MS)
+        (self.history_age_ms() / 8).clamp(EXPIRED_LOOK_MS, EXPIRED_PASS_MS)
     }
 
     /// Updates the user's timers and its actor, if the outcome has changed times that they use.
@@ -79,10 +81,14 @@ impl HomePartition {
         if ahead_until > 0 && ahead_until != pass.ahead_until {
             pass.begin(ahead_until); // the time was corrected: start over, so that no user keeps a time in the future
         }
+        let age_ms = self.history_age_ms();
+        if std::mem::replace(&mut pass.age_ms, age_ms) > age_ms {
+            pass.begin(ahead_until); // the maximum age was lowered, so entries that this pass kept may have expired
+        }
         if pass.next_ms.is_some_and(|next| now_ms < next) {
             return;
         }
-        let (now, age_ms) = (self.clock.unix_ms(), self.rules.history_age_ms);
+        let now = self.clock.unix_ms();
         if !pass.believes(self.clock.is_confirmed()) {
             return;
         }

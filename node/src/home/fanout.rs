@@ -108,7 +108,7 @@ impl HomePartition {
         let (subject, revision) = (&outcome.user, outcome.revision);
         let mut updates = Vec::new();
         if outcome.deleted {
-            let allowed = self.rules.visibility == Visibility::Everyone;
+            let allowed = self.visibility() == Visibility::Everyone;
             updates.push(Update::SubjectForgotten { subject: subject.clone(), allowed, revision });
         }
         let viewers = self.decisions(outcome);
@@ -140,7 +140,7 @@ impl HomePartition {
                     let listed = on(ListKind::Contacts, other).is_ok_and(|a| a.is_some());
                     let blocked = on(ListKind::Blocks, other).map_or(true, |a| a.is_some());
                     let viewer = Viewer { user: other.clone(), service: false };
-                    let allowed = subject_allows(self.rules.visibility, &outcome.user, &viewer, listed, blocked);
+                    let allowed = subject_allows(self.visibility(), &outcome.user, &viewer, listed, blocked);
                     Permission { user: other.clone(), allowed }
                 })
                 .collect()

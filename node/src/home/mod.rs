@@ -7,6 +7,7 @@ pub mod backup_sections;
 pub(crate) mod commit_times;
 pub mod connections;
 mod current_tenure;
+pub mod effective_settings;
 mod everybody;
 pub mod expiring;
 pub mod fanout;

@@ -9,6 +9,7 @@ use super::{
     },
     connections::UserConnections,
     current_tenure::CurrentTenure,
+    effective_settings::EffectiveSettings,
     everybody::RecentChanges,
     group::RaftGroup,
     last_heard::LastHeardTable,
@@ -25,7 +26,7 @@ use crate::{
         tenure::Tenure,
     },
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use ractor::ActorRef;
 use rollcall_cluster::Role;
 use rollcall_presence::{NodeInstance, PartitionId, UserId, Visibility, deadline::Deadlines};
@@ -42,13 +43,13 @@ use tokio::{sync::watch, task::JoinSet};
 /// The operator's settings for a home.
 #[derive(Debug, Clone, Copy)]
 pub struct HomeRules {
-    /// Which users may see a presence.
-    pub visibility: Visibility,
+    /// The initial [`EffectiveSettings::visibility`].
+    pub visibility: Option<Visibility>,
     /// How long an HTTP session lasts without a heartbeat, ms.
     pub session_ttl_ms: u64,
     /// How long a WebSocket session lasts after its connection is lost, ms.
     pub grace_ms: u64,
-    /// How long history entries are kept, ms.
+    /// The initial [`EffectiveSettings::history_age_ms`].
     pub history_age_ms: u64,
     /// The most listed members of a room.
     pub room_members: u32,
@@ -86,6 +87,7 @@ pub(super) struct UserEntry {
 pub struct HomePartition {
     pub(super) group: Arc<dyn RaftGroup>,
     pub(super) rules: HomeRules,
+    pub(super) effective: RwLock<EffectiveSettings>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) nodes: Arc<dyn Nodes>,
     pub(super) watching: WatchTable,
@@ -120,6 +122,10 @@ impl HomePartition {
             role: group.role(),
             group,
             rules,
+            effective: RwLock::new(EffectiveSettings {
+                visibility: rules.visibility,
+                history_age_ms: rules.history_age_ms,
+            }),
             clock,
             nodes,
             watching: WatchTable::default(),
@@ -199,7 +205,7 @@ impl HomePartition {
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `Unknown`.
     pub async fn serve(self: &Arc<Self>, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        if self.is_given_up() {
+        if self.is_given_up() || self.lacks_visibility_for(&request) {
             return Err(HomeError::NoHome);
         }
         match request {

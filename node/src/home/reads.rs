@@ -27,7 +27,7 @@ impl HomePartition {
     /// Answers a read at once, if this is surely the home. `None` for other requests, and where the group has to be asked first.
     #[must_use]
     pub fn read_now(&self, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
-        if !is_read(request) || self.is_given_up() || !self.group.is_confirmed() {
+        if !is_read(request) || self.is_given_up() || self.lacks_visibility_for(request) || !self.group.is_confirmed() {
             return None;
         }
         Some(match request {
@@ -53,7 +53,7 @@ impl HomePartition {
     /// # Errors
     /// `NoHome` for reads that must not be stale, and where there is no replica.
     pub fn read_stale(&self, request: &HomeRequest) -> Result<HomeReply, HomeError> {
-        if !may_be_stale(request) {
+        if !may_be_stale(request) || self.lacks_visibility_for(request) {
             return Err(HomeError::NoHome);
         }
         self.read_as(request, true)
@@ -80,7 +80,7 @@ impl HomePartition {
             }
             HomeRequest::History { user, from, to, before, limit } => {
                 // Entries that are too old are not shown, even if they are still on the disk.
-                let too_old_before = self.clock.unix_ms().saturating_add(1).saturating_sub(self.rules.history_age_ms);
+                let too_old_before = self.clock.unix_ms().saturating_add(1).saturating_sub(self.history_age_ms());
                 let from = (*from).max(too_old_before);
                 let read = |view: &View<'_>| view.history(user, from, *to, *before, *limit as usize);
                 Ok(HomeReply::History(self.group.read(read)??))
@@ -139,7 +139,7 @@ impl HomePartition {
         record: Option<&UserRecord>,
     ) -> Result<bool, ReadError> {
         let is_on = |list| Ok::<_, ReadError>(view.added_at(subject, list, &viewer.user)?.is_some());
-        let visibility = self.rules.visibility;
+        let visibility = self.visibility();
         if subject_allows(visibility, subject, viewer, false, true) {
             return Ok(true); // no list binds this viewer
         }
@@ -159,7 +159,7 @@ impl HomePartition {
         subject: &UserId,
         record: Option<&UserRecord>,
     ) -> Result<bool, ReadError> {
-        let contacts_decide = self.rules.visibility == Visibility::Contacts && !viewer.service;
+        let contacts_decide = self.visibility() == Visibility::Contacts && !viewer.service;
         let without_blocks = record.filter(|record| contacts_decide && record.blocks == 0);
         if view.is_cached_contact(subject, &viewer.user) && without_blocks.is_some() {
             return Ok(true);

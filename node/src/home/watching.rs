@@ -103,6 +103,12 @@ impl WatchTable {
         table.nodes.iter().enumerate().filter(|(i, _)| bits & (1 << i) != 0).map(|(_, n)| n.instance.clone()).collect()
     }
 
+    /// All nodes in the table.
+    #[must_use]
+    pub fn all_nodes(&self) -> Vec<NodeInstance> {
+        self.0.lock().nodes.iter().map(|node| node.instance.clone()).collect()
+    }
+
     /// Calls `send` with the number of the next batch for `instance`. Batches are sent in the order of their numbers.
     pub fn send_in_order(&self, instance: &NodeInstance, send: impl FnOnce(u64)) {
         let sent = {

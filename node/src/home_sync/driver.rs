@@ -139,6 +139,11 @@ impl HomeSync {
         self.on(partition, SyncEvent::TakenUp(tenure));
     }
 
+    /// Has this node's own home of `partition` check all watches here again.
+    pub fn visibility_changed(self: &Arc<Self>, partition: PartitionId) {
+        self.on(partition, SyncEvent::VisibilityChanged);
+    }
+
     /// The link to a node was established or lost.
     pub fn linked(self: &Arc<Self>, peer: &NodeName, is: bool) {
         let peer = peer.clone();

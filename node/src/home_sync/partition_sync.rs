@@ -64,6 +64,8 @@ pub(crate) enum SyncEvent {
     NotCompared,
     /// A presence was stored that no home has confirmed: it came through another node, from a replica, or from a home without a lease.
     Doubted,
+    /// This node is the home, and its effective visibility has changed: its earlier decisions may be wrong.
+    VisibilityChanged,
     /// There is a reason to compare earlier than planned.
     CompareSoon,
     /// Time has passed.
@@ -204,6 +206,7 @@ impl PartitionSync {
                 self.lose(now);
                 self.wants_at = self.wants_at.or(Some(now + SYNC_RETRY_MS));
             }
+            SyncEvent::VisibilityChanged => (self.tenure, self.wants_at) = (None, Some(now)),
             SyncEvent::CompareSoon => self.compare_at = now,
             SyncEvent::Tick { in_use } => return self.tick(in_use, now),
         }

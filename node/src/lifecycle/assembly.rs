@@ -8,6 +8,7 @@ use crate::{
     clock::Clock,
     home::{
         actors::{messages::SupervisorMsg, supervisor::Supervisor},
+        effective_settings::EffectiveSettings,
         expiring,
         fanout::Fanout,
         group::RaftGroup,
@@ -55,6 +56,8 @@ pub struct NodeParts {
     pub presence: rollcall_config::Presence,
     /// The operator's limits.
     pub limits: rollcall_config::Limits,
+    /// The visibility and history age that the homes start with.
+    pub effective: EffectiveSettings,
     /// When sessions were last heard, as this node knew it when it stopped.
     pub remembered: RememberedSessions,
     /// Called with the reason when something fails that all partitions need.
@@ -96,10 +99,10 @@ impl AssembledNode {
     pub async fn new(parts: NodeParts) -> Result<Self, ractor::SpawnErr> {
         let NodeParts { instance, groups, fanout, lane, links, clock, presence, limits, on_fatal, .. } = parts;
         let rules = HomeRules {
-            visibility: presence.visibility,
+            visibility: parts.effective.visibility,
             session_ttl_ms: presence.session_ttl_ms,
             grace_ms: presence.grace_ms,
-            history_age_ms: limits.history_age_s.saturating_mul(1_000),
+            history_age_ms: parts.effective.history_age_ms,
             room_members: limits.room_members,
         };
         let count = u16::try_from(groups.len()).unwrap_or(u16::MAX);

@@ -22,8 +22,17 @@ const EVERYBODY: u32 = 0o007;
 const SHARED: u32 = 0o1000;
 
 /// The files and folders in a node's data directory.
-const OF_A_NODE: [&str; 8] =
-    ["alive-until", "auth.key", "cluster.key", "last-heard", "lock", "store", "unrecovered", "watermark"];
+const OF_A_NODE: [&str; 9] = [
+    "alive-until",
+    "auth.key",
+    "cluster.key",
+    "last-heard",
+    "lock",
+    "member-settings",
+    "store",
+    "unrecovered",
+    "watermark",
+];
 /// The extension of a file while it is being written. It replaces the extension that the file has later.
 const UNFINISHED: &str = ".new";
 /// A folder that file systems create at their root.

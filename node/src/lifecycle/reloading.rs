@@ -8,6 +8,7 @@ use super::{
     link_guard::{self, ClusterSecrets},
     secret_files::{certificate_files, local_key, warn_of_open_ones},
 };
+use crate::cluster_settings::ClusterSettings;
 use rollcall_api::{Certificates, Keys};
 use rollcall_cluster::Cluster;
 use rollcall_config::{LoadError, Settings};
@@ -78,6 +79,8 @@ pub(crate) struct Reloader {
     pub(crate) certificates: Option<Arc<Certificates>>,
     /// The node's cluster.
     pub(crate) cluster: Arc<Cluster>,
+    /// Compares keys with those of the other nodes.
+    pub(crate) cluster_settings: Arc<ClusterSettings>,
     /// The cluster keys that are in use.
     pub(crate) cluster_keys: ClusterSecrets,
     /// The settings as they were last read.
@@ -179,6 +182,7 @@ impl Reloader {
                 .into());
         }
         self.cluster.take_keys(&now.all());
+        self.cluster_settings.set_cluster_keys(now.all());
         self.cluster_keys = now;
         Ok(true)
     }

@@ -17,8 +17,9 @@ use super::{
 };
 use crate::{
     clock::{Clock, ClusterClock},
+    cluster_settings::{self, ClusterSettings, ClusterSettingsParts, LocalSettings},
     disk_space,
-    home::{fanout::Fanout, group::RaftGroup},
+    home::{effective_settings::EffectiveSettings, fanout::Fanout, group::RaftGroup},
     lane::LaneServer,
     node::Node,
     peers::cluster_links::ClusterLinks,
@@ -29,7 +30,7 @@ use crate::{
 use rollcall_api::{Api, ApiOptions, Certificates, CertificatesError, Connections, Keys, TokenClock, keys::KeysError};
 use rollcall_cluster::{Cluster, Options, Role, StartError, Surroundings, end_process, spawn_restarted, spawn_vital};
 use rollcall_config::Settings;
-use rollcall_presence::{InvalidId, NodeInstance, NodeName, PartitionId, Policy, ZoneName};
+use rollcall_presence::{InvalidId, NodeInstance, NodeName, PartitionId, ZoneName};
 use std::{convert::Infallible, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
 
@@ -229,14 +230,12 @@ async fn start_from(
         tracing::warn!("{weakness}");
     }
     let starting = answer_meanwhile(&listener, ops.as_ref(), certificates.as_ref(), &settings.http.allowed_origins);
-    let (cluster, assembled) = tokio::select! {
-        assembled = assemble(&settings, options, surroundings) => assembled?,
+    let (cluster, assembled, keys, cluster_settings) = tokio::select! {
+        assembled = assemble(&settings, options, keys, surroundings) => assembled?,
         never = starting => match never {},
     };
     let node = assembled.node.clone();
     node.admission.set_notice_ms(settings.http.shutdown_delay_ms);
-    let present = cluster.clone();
-    let keys = Arc::new(keys.judged_by(TokenClock::new(move || present.even_unix_ms())));
     let peer = settings.peer.advertise.clone().unwrap_or_else(|| cluster.peer_addr().to_string());
     let view = ClusterView::new(cluster.identity().cluster_id.clone(), advertised, peer).of_data(data_dir.clone());
     let api = Api::new(ApiOptions {
@@ -263,12 +262,14 @@ async fn start_from(
         keys,
         certificates,
         cluster: cluster.clone(),
+        cluster_settings: cluster_settings.clone(),
         cluster_keys,
         settings: settings.clone(),
         seen,
     };
     let mut tending = vec![spawn_restarted("reading keys anew", move || reloading.clone().run())];
-    if !settled(&node, &cluster).await {
+    tending.push(cluster_settings.spawn());
+    if !settled(&node, &cluster, &cluster_settings).await {
         tending.iter().for_each(JoinHandle::abort);
         assembled.stop();
         cluster.stop().await;
@@ -317,8 +318,12 @@ async fn answer_meanwhile(
 async fn assemble(
     settings: &Settings,
     options: Options,
+    keys: Keys,
     surroundings: Surroundings,
-) -> Result<(Arc<Cluster>, AssembledNode), ServeError> {
+) -> Result<(Arc<Cluster>, AssembledNode, Arc<Keys>, Arc<ClusterSettings>), ServeError> {
+    let policy = watch::Sender::new(cluster_settings::initial_policy(&settings.limits));
+    let cluster_keys = options.cluster_keys.clone();
+    let options = Options { policy: policy.subscribe(), ..options };
     let (fanout, lane) = (Arc::new(Fanout::default()), Arc::new(LaneServer::default()));
     let on_fatal = surroundings.on_fatal.clone().unwrap_or_else(end_process);
     let (handing_over, fatal) = (Some(lane.handing_over()), Some(on_fatal.clone()));
@@ -331,17 +336,24 @@ async fn assemble(
         instance: NodeInstance { node: identity.node.clone(), generation: identity.generation },
         groups: groups.collect(),
         fanout,
-        lane,
+        lane: lane.clone(),
         links: ClusterLinks::new(cluster.clone()),
         clock,
         presence: settings.presence.clone(),
         limits: settings.limits.clone(),
+        effective: EffectiveSettings::initial(settings.presence.visibility),
         remembered: remembered::read(&settings.node.data_dir.join(remembered::FILE)),
         on_fatal,
         alive_until: alive::read(&settings.node.data_dir.join(alive::FILE)),
     };
     let assembled = AssembledNode::new(parts).await?;
-    Ok((cluster, assembled))
+    let present = cluster.clone();
+    let keys = Arc::new(keys.judged_by(TokenClock::new(move || present.even_unix_ms())));
+    let local = LocalSettings::new(settings.clone(), identity.clone(), keys.clone(), cluster_keys);
+    let (node, home_sync) = (assembled.node.clone(), assembled.home_sync.clone());
+    let cluster_settings = ClusterSettings::new(ClusterSettingsParts { local, node, home_sync, policy });
+    lane.begin_settings(&cluster_settings);
+    Ok((cluster, assembled, keys, cluster_settings))
 }
 
 impl RunningNode {
@@ -395,13 +407,6 @@ async fn options(
         partitions: settings.cluster.partitions,
         heartbeat_ms: settings.cluster.heartbeat_ms,
         election_ms: settings.cluster.election_ms,
-        policy: Policy {
-            contacts_max: settings.limits.contacts,
-            blocks_max: settings.limits.blocks,
-            sessions_max: settings.limits.sessions,
-            history_max: settings.limits.history_entries,
-            history_age_ms: settings.limits.history_age_s.saturating_mul(1_000),
-        },
         writes_in_flight: settings.limits.writes_in_flight as usize,
         cache_bytes: settings.limits.store_cache_bytes,
         join: settings.cluster.join.clone(),
@@ -424,7 +429,7 @@ async fn options(
 /// Waits until every partition has a home and the placement has a leader, so that the commands in the welcome text work and the first
 /// status is correct. The wait is limited: a node that waits for others still reports where it listens. Answers `false` if the cluster
 /// says that this node was removed.
-async fn settled(node: &Node, cluster: &Cluster) -> bool {
+async fn settled(node: &Node, cluster: &Cluster, cluster_settings: &ClusterSettings) -> bool {
     let mut removal = cluster.removal();
     let found = async {
         for partition in node.homes.partitions() {
@@ -433,6 +438,7 @@ async fn settled(node: &Node, cluster: &Cluster) -> bool {
             let _ = partition.group().role().wait_for(known).await;
         }
         let _ = cluster.quorum_contact().wait_for(|quorum_contact| quorum_contact.confirmed).await;
+        cluster_settings.exchanged().await;
     };
     tokio::select! {
         _ = removal.wait_for(|removed| *removed) => return false,

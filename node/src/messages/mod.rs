@@ -5,4 +5,5 @@ pub mod everybody;
 pub mod peer;
 pub mod request;
 pub mod room;
+pub mod settings;
 pub mod tenure;

@@ -6,6 +6,7 @@
 use super::{
     announcement::{AnnouncementDigest, AnnouncementPage, Corrections},
     request::{HomeError, HomeReply, HomeRequest, Update},
+    settings::SettingsExchange,
     tenure::Tenure,
 };
 use bincode::{Decode, Encode};
@@ -100,6 +101,8 @@ pub enum PeerQuestion {
     RefreshRoomDevices(UserId),
     /// The node's current warnings. Known since [`RULES_WITH_WARNINGS`].
     Warnings,
+    /// Exchanges reports of settings. Known since [`RULES_WITH_SETTINGS_REPORTS`](super::settings::RULES_WITH_SETTINGS_REPORTS).
+    Settings(SettingsExchange),
 }
 
 /// The first protocol version whose nodes report warnings.
@@ -202,6 +205,8 @@ pub enum PeerReply {
     Recent(Vec<RecentPoint>),
     /// To `Warnings`.
     Warnings(Vec<ReportedWarning>),
+    /// To `Settings`.
+    Settings(SettingsExchange),
 }
 
 /// What a node did and used in the time since the point before.

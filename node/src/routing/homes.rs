@@ -373,6 +373,7 @@ impl Homes {
             PeerQuestion::Report
             | PeerQuestion::Recent
             | PeerQuestion::Warnings
+            | PeerQuestion::Settings(_)
             | PeerQuestion::RemoveFromRoom { .. }
             | PeerQuestion::RefreshRoomDevices(_) => PeerReply::Done,
         }

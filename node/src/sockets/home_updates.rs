@@ -126,7 +126,7 @@ impl Sockets {
                 subject.doubt(); // a viewer that is allowed only now must not see the previous presence
             }
             // Apply the decisions before the presence, even if none has changed: this makes older ones that come later ineffective.
-            subject.decide(revision, !corrections.stale, |outbox| {
+            subject.correct(revision, !corrections.stale, |outbox| {
                 if outbox.viewer().service { None } else { viewers.get(&outbox.viewer().user).copied() }
             });
             match presence {

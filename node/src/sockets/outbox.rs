@@ -115,8 +115,16 @@ impl Outbox {
 
     /// Takes a decision of the subject's home about the viewer.
     pub(super) fn subject_decides(&self, slot: u32, decision: Decision, confirmed: bool) {
+        self.apply_subject_decision(slot, decision, confirmed, false);
+    }
+
+    /// The same. With `replaces`, the decision also replaces a different one of the same revision.
+    pub(super) fn apply_subject_decision(&self, slot: u32, decision: Decision, confirmed: bool, replaces: bool) {
         let mut inner = self.inner.lock();
         let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { return };
+        if replaces && held.subject_decided == decision.revision + 1 && held.is(SUBJECT_ALLOWS) != decision.allowed {
+            held.subject_decided = decision.revision;
+        }
         // While decisions may be missing, a decision that changes nothing still matters: it may allow a newer presence.
         let changes = held.is(SUBJECT_ALLOWS) != decision.allowed || held.subject.is_ahead();
         let newer = held.subject_decides(decision);

@@ -161,6 +161,21 @@ impl Subject {
             }
         }
     }
+
+    /// Like [`decide`](Self::decide), for the response to an announcement. A confirmed one also replaces a decision of the same revision,
+    /// because the effective visibility changes without a new revision.
+    pub(super) fn correct(&self, revision: u64, confirmed: bool, allowed: impl Fn(&Outbox) -> Option<bool>) {
+        for watcher in self.watchers.lock().iter() {
+            if let Some(allowed) = allowed(&watcher.outbox) {
+                watcher.outbox.apply_subject_decision(
+                    watcher.slot,
+                    Decision { allowed, revision },
+                    confirmed,
+                    confirmed,
+                );
+            }
+        }
+    }
 }
 
 /// The watched users of this node.

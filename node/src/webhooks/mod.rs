@@ -83,6 +83,11 @@ pub struct Webhooks {
     receivers: Vec<Arc<Receiver>>,
 }
 
+/// The current secrets of a webhook, for comparison with other nodes. `None` if the file cannot be used.
+pub(crate) fn secrets_of(webhook: &Webhook) -> Option<Vec<Vec<u8>>> {
+    Secrets::read(&webhook.secret_file).ok().map(Secrets::into_sorted)
+}
+
 /// Checks that the secrets of all webhooks can be read.
 ///
 /// # Errors

@@ -60,6 +60,12 @@ impl Secrets {
         secrets.filter(|secrets| (1..=SECRETS_MAX).contains(&secrets.len())).map(Self)
     }
 
+    /// The secrets in an order that does not depend on the order of the lines.
+    pub(super) fn into_sorted(mut self) -> Vec<Vec<u8>> {
+        self.0.sort_unstable();
+        self.0
+    }
+
     /// The header `webhook-signature` for a request.
     pub(super) fn sign(&self, id: &str, timestamp_s: u64, body: &str) -> String {
         let signed = self.0.iter().filter_map(|secret| {

@@ -9,6 +9,7 @@ use rollcall_cluster::{Cluster, Options, Role, Surroundings};
 use rollcall_config::Settings;
 use rollcall_node::{
     clock::SystemClock,
+    home::effective_settings::EffectiveSettings,
     home::{fanout::Fanout, group::RaftGroup},
     lane::LaneServer,
     lifecycle::assembly::{AssembledNode, NodeParts},
@@ -81,6 +82,10 @@ impl Real {
             lane,
             links: ClusterLinks::new(cluster.clone()),
             clock: Arc::new(SystemClock::default()),
+            effective: EffectiveSettings {
+                visibility: Some(self.settings.presence.visibility),
+                history_age_ms: self.settings.limits.history_age_s * 1_000,
+            },
             presence: self.settings.presence.clone(),
             limits: self.settings.limits.clone(),
             remembered: Vec::new(),

@@ -10,6 +10,7 @@ use rollcall_cluster::{
 use rollcall_config::Settings;
 use rollcall_node::{
     clock::{Clock, SystemClock},
+    home::effective_settings::EffectiveSettings,
     home::{fanout::Fanout, group::RaftGroup, partition::HomePartition},
     lane::LaneServer,
     lifecycle::assembly::{AssembledNode, NodeParts},
@@ -330,6 +331,10 @@ async fn node(index: usize, fanout: Arc<Fanout>, cluster: &Cluster, net: &Arc<Ne
         lane: lane.clone(),
         links: links.clone(),
         clock: clock.clone(),
+        effective: EffectiveSettings {
+            visibility: Some(settings.presence.visibility),
+            history_age_ms: settings.limits.history_age_s * 1_000,
+        },
         presence: settings.presence.clone(),
         limits: settings.limits.clone(),
         remembered: Vec::new(),

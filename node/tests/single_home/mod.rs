@@ -125,7 +125,8 @@ impl SingleHome {
         let folder = tempfile::tempdir().unwrap();
         let mut options = Options::new(folder.path().join("data"), NodeName::new("n1").unwrap());
         options.partitions = 1;
-        options.policy.history_age_ms = rules.history_age_ms;
+        let policy = rollcall_presence::Policy { history_age_ms: rules.history_age_ms, ..Default::default() };
+        options.policy = tokio::sync::watch::channel(policy).1;
         let observer = Arc::new(Fanout::default());
         let cluster = Cluster::start_within(options, observer, Arc::new(NoPresence), surroundings).await.unwrap();
         let group = cluster.partition(PartitionId(0)).clone();

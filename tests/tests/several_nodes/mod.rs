@@ -5,6 +5,7 @@
 mod alone;
 mod cluster_status;
 mod dev;
+mod differing_settings;
 mod drain;
 mod failover;
 mod forming;

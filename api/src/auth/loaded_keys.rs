@@ -1,0 +1,38 @@
+//! Describes the keys that are in use, so that a node can compare them with those of other nodes.
+
+use super::keys::Keys;
+use jsonwebtoken::DecodingKeyKind;
+use rollcall_config::{Algorithm, Auth, Scope};
+
+/// A key that is in use. It has no `Debug`, because `material` may be a secret.
+pub struct LoadedKey {
+    /// Its `kid`.
+    pub kid: String,
+    /// Its algorithm.
+    pub algorithm: Algorithm,
+    /// The scopes that it may grant.
+    pub scopes: Vec<Scope>,
+    /// Whether it verifies tokens without a `kid`.
+    pub is_default: bool,
+    /// The secret or the public key. It does not depend on how the file was saved.
+    pub material: Vec<u8>,
+}
+
+impl Keys {
+    /// The keys in use, and the settings that they were last loaded from.
+    #[must_use]
+    pub fn loaded(&self) -> (Auth, Vec<LoadedKey>) {
+        let set = self.set.read().clone();
+        let keys = set.by_kid.iter().map(|(kid, key)| LoadedKey {
+            kid: kid.clone(),
+            algorithm: key.algorithm,
+            scopes: key.grants.clone(),
+            is_default: set.find(None).is_some_and(|default| default.mark.kid == *kid),
+            material: match key.trimmed.as_ref().unwrap_or(&key.decoding).kind() {
+                DecodingKeyKind::SecretOrDer(bytes) => bytes.clone(),
+                DecodingKeyKind::RsaModulusExponent { n, e } => [&n[..], &e[..]].concat(),
+            },
+        });
+        (set.auth.clone(), keys.collect())
+    }
+}

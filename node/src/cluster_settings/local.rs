@@ -1,0 +1,100 @@
+//! Builds this node's report from the settings that it started with and the keys that it uses now.
+
+use crate::{
+    messages::settings::{Fingerprint, ReportVersion, SettingsReport},
+    webhooks,
+};
+use hmac::{Hmac, Mac};
+use parking_lot::Mutex;
+use rollcall_api::{Keys, LoadedKey, keys::LOCAL_KID};
+use rollcall_cluster::NodeIdentity;
+use rollcall_config::{Settings, Webhook};
+use rollcall_presence::codec;
+use sha2::{Digest, Sha256};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// The longest value in a report, bytes: a warning must stay readable. A longer one is cut, and ends in a hash of the whole.
+const VALUE_MAX_BYTES: usize = 160;
+/// The name under which the key with the `kid` `local` is compared.
+pub(super) const LOCAL_KEY: &str = "auth.key_file";
+
+/// The sources of this node's report.
+pub(crate) struct LocalSettings {
+    pub(super) settings: Settings,
+    identity: NodeIdentity,
+    keys: Arc<Keys>,
+    pub(super) cluster_keys: Mutex<Vec<Vec<u8>>>,
+}
+
+impl LocalSettings {
+    pub(crate) fn new(settings: Settings, identity: NodeIdentity, keys: Arc<Keys>, cluster_keys: Vec<Vec<u8>>) -> Self {
+        Self { settings, identity, keys, cluster_keys: Mutex::new(cluster_keys) }
+    }
+
+    /// The current report, with sequence number 0. Reads the secret files of the webhooks.
+    pub(super) fn report(&self) -> SettingsReport {
+        let (auth, keys) = self.keys.loaded();
+        let settings = Settings { auth, ..self.settings.clone() };
+        let mut values = settings.compared();
+        let (mut entries, mut secrets) = (BTreeSet::new(), BTreeMap::new());
+        // Both loops name every field, so that a new field does not compile until it is compared.
+        for LoadedKey { kid, algorithm, scopes, is_default, material } in keys {
+            let name = if kid == LOCAL_KID { LOCAL_KEY.to_owned() } else { format!("auth.keys[{kid}]") };
+            let scopes: BTreeSet<String> = scopes.iter().map(|scope| format!("{scope:?}").to_lowercase()).collect();
+            values.insert(format!("{name} (algorithm)"), format!("{algorithm:?}"));
+            values.insert(format!("{name} (scopes)"), format!("{:?}", Vec::from_iter(scopes)));
+            values.insert(format!("{name} (default)"), is_default.to_string());
+            secrets.insert(name.clone(), material);
+            entries.insert(name);
+        }
+        for webhook in &settings.webhooks {
+            let Webhook { name, url, users, secret_file: _ } = webhook;
+            let name = format!("webhooks[{name}]");
+            values.insert(format!("{name}.users"), users.as_ref().map_or("none".into(), |users| format!("{users:?}")));
+            // Any part of a URL may be a credential.
+            secrets.insert(format!("{name}.url"), url.clone().into_bytes());
+            secrets.insert(format!("{name}.secret_file"), codec::encode(&webhooks::secrets_of(webhook)));
+            entries.insert(name);
+        }
+        let under = |key: &Vec<u8>| {
+            let all = secrets.iter().map(|(name, secret)| (name.clone(), fingerprint(key, name, secret)));
+            (fingerprint(key, "", &[]), all.collect())
+        };
+        let fingerprints = self.cluster_keys.lock().iter().map(under).collect();
+        let generates_key = settings.auth.keys.is_empty() && settings.auth.key_file.is_none();
+        SettingsReport {
+            node: self.identity.node.clone(),
+            raft_id: self.identity.raft_id,
+            version: ReportVersion { generation: self.identity.generation, sequence: 0 },
+            visibility: settings.presence.visibility,
+            history_entries: settings.limits.history_entries,
+            history_age_s: settings.limits.history_age_s,
+            joins_with_generated_key: generates_key && !settings.cluster.join.is_empty(),
+            entries,
+            values: values.into_iter().map(|(name, value)| (name, shortened(value))).collect(),
+            fingerprints,
+        }
+    }
+}
+
+fn fingerprint(cluster_key: &[u8], name: &str, secret: &[u8]) -> Fingerprint {
+    let mut truncated = [0; 16];
+    // HMAC accepts a key of any length.
+    if let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(cluster_key) {
+        mac.update(&codec::encode(&("rollcall settings fingerprint", name, secret)));
+        truncated.copy_from_slice(&mac.finalize().into_bytes()[..16]);
+    }
+    Fingerprint(truncated)
+}
+
+fn shortened(value: String) -> String {
+    if value.len() <= VALUE_MAX_BYTES {
+        return value;
+    }
+    let hash: String = Sha256::digest(&value)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+    let end = (0..=VALUE_MAX_BYTES).rev().find(|end| value.is_char_boundary(*end)).unwrap_or(0);
+    format!("{}… (hash {hash})", &value[..end])
+}
