@@ -83,10 +83,34 @@ pub struct MemberPage {
     pub members: Vec<Arc<EncodedMember>>,
     /// The last member of this page, after which the next one starts; `None` on the last page.
     pub next: Option<MemberId>,
+    /// Whether members may be missing.
+    pub stale: bool,
+}
+
+/// A room and its size, as a backend reads it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct RoomSummary {
+    /// The room.
+    pub room: RoomId,
+    /// The number of members, including those that are not listed.
+    pub total: u64,
+    /// Whether members may be missing.
+    pub stale: bool,
+}
+
+/// A page of all occupied rooms.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RoomPage {
+    /// The rooms, the largest first.
+    pub rooms: Vec<RoomSummary>,
+    /// The last room of this page, after which the next one starts; `None` on the last page.
+    pub next: Option<RoomTotal>,
+    /// Whether rooms, or members of any room, may be missing.
+    pub stale: bool,
 }
 
 /// The number of members in a room. Larger rooms compare as greater.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RoomTotal {
     /// The number of members, including those that are not listed.
     pub total: u64,

@@ -6,12 +6,12 @@
 use crate::{
     everybody::{EverybodyNews, FollowFrom},
     figures::Figures,
-    rooms::{MemberPage, RoomChanges, RoomEntry, RoomList, RoomTotal},
+    rooms::{MemberPage, RoomChanges, RoomEntry, RoomList, RoomPage, RoomSummary, RoomTotal},
     wire::{ClusterFigures, ClusterStatus, EncodedPresence, Located},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::stream::BoxStream;
+use futures::{future::BoxFuture, stream::BoxStream};
 use rollcall_presence::{
     Activity, Answer, Carried, Device, HistoryEntry, Intent, ListKind, MemberId, Meta, NodeName, PartitionId, Privacy,
     Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind, Setting, Status, UnixMs, UserId, Viewer,
@@ -338,11 +338,11 @@ pub trait Connection: Send + 'static {
     /// `LimitExceeded` or `Unavailable`; nothing changed.
     async fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError>;
 
-    /// Replaces the state of the connection's member.
+    /// Replaces the state of the connection's member. The caller runs the future in a task of its own, and one at a time for each room.
     ///
     /// # Errors
     /// `NotInRoom`, or `Unavailable`; nothing changed.
-    async fn set_room_state(&mut self, room: &RoomId, state: Meta) -> Result<(), ServiceError>;
+    fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>>;
 
     /// Leaves a room. Nothing of it is delivered any more.
     async fn leave_room(&mut self, room: &RoomId);
@@ -448,13 +448,13 @@ pub trait PresenceService: Send + Sync + 'static {
     ///
     /// # Errors
     /// `Unavailable`.
-    async fn rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<Page<RoomTotal, RoomTotal>, ServiceError>;
+    async fn rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<RoomPage, ServiceError>;
 
     /// The number of members in each of these rooms.
     ///
     /// # Errors
     /// `Unavailable`.
-    async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<u64>, ServiceError>;
+    async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError>;
 
     /// Removes all connections of a user from a room.
     ///

@@ -156,12 +156,18 @@ pub const ROOM_LIVELY_MAX: usize = 200;
 pub const ROOM_NODE_SILENT_MS: u64 = 10_000;
 /// How much longer than its session a member stays, ms, so that a client that comes back at the last moment can join again.
 pub const ROOM_JOIN_AGAIN_MS: u64 = 1_000;
-/// How often a node looks after its rooms, ms: sessions that ended, members that were only counted, rooms that are empty.
+/// How often a node looks after its rooms, ms: grace periods that ended, members that were only counted, rooms that are empty.
 pub const ROOMS_LOOK_MS: u64 = 1_000;
 /// How long a node keeps a room that nobody on it is in, ms. Who leaves a room often comes back.
 pub const ROOM_EMPTY_MS: u64 = 10_000;
-/// Lost connections of which a node asks at each look whether their sessions have ended. The others' members leave with their grace.
-pub const ROOM_SESSIONS_ASKED: usize = 500;
+/// How often the users of members in their grace period are read, ms. Rooms must follow a change within a second.
+pub const GRACE_CHECK_MS: u64 = 500;
+/// Users in one such request: about a millisecond of reading, and a response of at most 3 KiB each by default.
+pub const GRACE_USERS_PER_REQUEST: usize = 200;
+/// Users per partition and check while a node runs protocol version 4, where each user costs three requests.
+pub const GRACE_USERS_UNBATCHED: usize = 16;
+/// How long a stopping node waits for the homes of its rooms to discard its counted members, ms. Its clients wait as long.
+pub const ROOM_STOPPING_MS: u64 = 1_000;
 /// Changes of a room that may arrive before one that they build on. More of them are given up, and the room is asked for anew.
 pub const ROOM_UPDATES_AHEAD: usize = 64;
 /// Members that left, and that a node remembers for slow clients. A client that is further behind is sent the list anew.

@@ -121,6 +121,7 @@ impl PresenceLane for LaneServer {
                     home.was_heard(heard, false);
                 }
             }
+            Some(PeerMessage::SessionMoved { room, session }) => served.node.release_moved_session(&room, &session),
             Some(PeerMessage::Failed { partition, request_id, code }) => {
                 // The other node writes no more than 30 of these lines in ten seconds, and sends no more.
                 let is_home = served.homes.partition(partition).is_some_and(|home| home.tenure().is_some());

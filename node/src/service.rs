@@ -28,7 +28,7 @@ use rollcall_api::{
     apart,
     everybody::{EverybodyNews, FollowFrom},
     figures::Figures,
-    rooms::{MemberPage, RoomTotal},
+    rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
         ByStatus, ConnectRequest, Connection, Ending, HistoryQuery, LiveSession, NewSession, Page, PresenceService,
         RestoreCounts, Seen, ServiceError, UserPlace, Welcome,
@@ -282,12 +282,12 @@ impl PresenceService for NodeService {
         self.node.room_members(room, after, limit).await
     }
 
-    async fn rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<Page<RoomTotal, RoomTotal>, ServiceError> {
+    async fn rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<RoomPage, ServiceError> {
         self.node.admission.ask()?;
         self.node.largest_rooms(after, limit).await
     }
 
-    async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<u64>, ServiceError> {
+    async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError> {
         self.node.admission.ask()?;
         self.node.room_totals(rooms).await
     }

@@ -120,6 +120,16 @@ async fn members_of_a_room_see_each_other_and_are_removed_by_a_service() {
     assert_eq!((room.members.len(), room.me.as_deref()), (1, None));
     assert!(!audience.set_room_state("match-1", typing(true)).await, "it is no listed member");
 
+    let backend = Client::new(server(), token()).expect("a client");
+    let totals = rollcall_tests::eventually("the room is fresh", async || {
+        backend.room_totals(&["match-1", "empty"]).await.ok().filter(|totals| !totals[0].stale)
+    })
+    .await;
+    assert_eq!((totals[0].total, totals[1].total), (2, 0));
+    let page = backend.room_members("match-1", None).await.expect("a page");
+    assert_eq!((page.total, page.members.len(), page.stale), (2, 1, false));
+    assert!(backend.rooms(None).await.expect("a page").rooms.contains(&totals[0]));
+
     let _ = service.delete("/v1/rooms/match-1/users/backend").await.must(204);
     while next(&mut fay).await != Event::Removed("match-1".into()) {}
     assert!(fay.room("match-1").is_none() && !fay.leave_room("match-1").await);

@@ -56,16 +56,35 @@ fn of_members() -> Vec<(&'static str, Shape)> {
 
 fn for_backends() -> Vec<(&'static str, Shape)> {
     let total = || count("How many sessions are in the room. Group by user to count people.");
+    let stale = || {
+        boolean(
+            "True while members may be missing, such as during the grace period after a node was lost or restarted. \
+             If false, no user within their grace period is missing.",
+        )
+    };
+    let any_stale = boolean("True while rooms, or members of any room, may be missing.");
     vec![
         (
             "MemberPage",
             answer(
                 "A page of the members that are listed.",
-                [("room", named("RoomId")), ("total", total()), ("members", list(named("Member"))), ("next", next())],
+                [
+                    ("room", named("RoomId")),
+                    ("total", total()),
+                    ("members", list(named("Member"))),
+                    ("next", next()),
+                    ("stale", stale()),
+                ],
             ),
         ),
-        ("RoomTotal", answer("A room and its size.", [("room", named("RoomId")), ("total", total())])),
-        ("RoomPage", answer("A page of rooms.", [("rooms", list(named("RoomTotal"))), ("next", next())])),
+        (
+            "RoomTotal",
+            answer("A room and its size.", [("room", named("RoomId")), ("total", total()), ("stale", stale())]),
+        ),
+        (
+            "RoomPage",
+            answer("A page of rooms.", [("rooms", list(named("RoomTotal"))), ("next", next()), ("stale", any_stale)]),
+        ),
         (
             "RoomQuery",
             request(

@@ -8,8 +8,7 @@ use crate::{
         request::{Answered, Call, Need, json, no_content},
     },
     problem::Problem,
-    rooms::{MemberPage, RoomTotal},
-    service::Page,
+    rooms::{MemberPage, RoomPage, RoomSummary},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
@@ -23,23 +22,19 @@ struct Members<'a> {
     total: u64,
     members: Vec<&'a RawValue>,
     next: Option<String>,
-}
-
-#[derive(Serialize)]
-struct Sizes {
-    room: RoomId,
-    total: u64,
+    stale: bool,
 }
 
 #[derive(Serialize)]
 struct Rooms {
-    rooms: Vec<Sizes>,
+    rooms: Vec<RoomSummary>,
     next: Option<String>,
+    stale: bool,
 }
 
 #[derive(Serialize)]
 struct Totals {
-    rooms: Vec<Sizes>,
+    rooms: Vec<RoomSummary>,
 }
 
 /// `GET /v1/rooms/{room}`
@@ -50,9 +45,9 @@ pub(crate) async fn members(State(api): State<Api>, request: Request) -> Answere
     let after: Option<MemberId> = query.get("cursor").map(cursor::to_member).transpose()?;
     let limit = query.limit()?;
     call.charge(0)?;
-    let MemberPage { total, members, next } = call.service().room_members(&room, after, limit).await?;
+    let MemberPage { total, members, next, stale } = call.service().room_members(&room, after, limit).await?;
     let members = members.iter().map(|member| crate::wire::raw(&member.json)).collect();
-    json(StatusCode::OK, &Members { room: &room, total, members, next: next.as_ref().map(cursor::after_member) })
+    json(StatusCode::OK, &Members { room: &room, total, members, next: next.as_ref().map(cursor::after_member), stale })
 }
 
 /// `GET /v1/rooms`
@@ -62,9 +57,8 @@ pub(crate) async fn list(State(api): State<Api>, request: Request) -> Answered {
     let after = query.get("cursor").map(cursor::to_room).transpose()?;
     let limit = query.limit()?;
     call.charge(0)?;
-    let Page { items, next } = call.service().rooms(after, limit).await?;
-    let rooms = items.into_iter().map(|RoomTotal { total, room }| Sizes { room, total }).collect();
-    json(StatusCode::OK, &Rooms { rooms, next: next.as_ref().map(cursor::after_room) })
+    let RoomPage { rooms, next, stale } = call.service().rooms(after, limit).await?;
+    json(StatusCode::OK, &Rooms { rooms, next: next.as_ref().map(cursor::after_room), stale })
 }
 
 /// `POST /v1/rooms/query`
@@ -75,8 +69,7 @@ pub(crate) async fn query(State(api): State<Api>, request: Request) -> Answered 
     body.finish()?;
     bounded("rooms", rooms.len(), limits::QUERY_MAX_IDS)?;
     call.charge(rooms.len())?;
-    let totals = call.service().room_totals(&rooms).await?;
-    let rooms = rooms.into_iter().zip(totals).map(|(room, total)| Sizes { room, total }).collect();
+    let rooms = call.service().room_totals(&rooms).await?;
     json(StatusCode::OK, &Totals { rooms })
 }
 

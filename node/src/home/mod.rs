@@ -11,6 +11,7 @@ pub mod effective_settings;
 mod everybody;
 pub mod expiring;
 pub mod fanout;
+mod grace;
 pub mod group;
 mod heard_sessions;
 mod last_heard;
@@ -24,4 +25,5 @@ mod users_by_status;
 pub mod watching;
 mod webhook_progress;
 
+pub(crate) use rooms::Orphan;
 pub use rooms::RoomCounts;

@@ -11,6 +11,7 @@ use super::{
     current_tenure::CurrentTenure,
     effective_settings::EffectiveSettings,
     everybody::RecentChanges,
+    grace::LostSessions,
     group::RaftGroup,
     last_heard::LastHeardTable,
     rooms::PartitionRooms,
@@ -64,6 +65,8 @@ pub trait Nodes: Send + Sync + 'static {
     /// The live nodes of the cluster that this node has heard lately. A node that has just died is not among them, although it is not
     /// declared dead yet.
     fn reachable(&self) -> Vec<NodeInstance>;
+    /// The nodes that have not been declared dead, including this one.
+    fn live(&self) -> Vec<NodeInstance>;
     /// Whether `instance` is a live node of the cluster.
     fn is_live(&self, instance: &NodeInstance) -> bool;
     /// Whether `instance` is a member of the cluster, even if it is down. An earlier start of a member's node does not count.
@@ -98,6 +101,7 @@ pub struct HomePartition {
     pub(super) webhook_resets: WebhookResets,
     /// The rooms whose home this is.
     pub(super) rooms: Mutex<PartitionRooms>,
+    pub(super) lost_sessions: Mutex<LostSessions>,
     pub(super) deadlines: Mutex<Deadlines<(UserId, UserTimer)>>,
     /// Whether the home could not confirm its lease at the last check. Deadlines stand still while this is set.
     pub(super) lacks_quorum: AtomicBool,
@@ -135,6 +139,7 @@ impl HomePartition {
             changes: RecentChanges::default(),
             webhook_resets: WebhookResets::default(),
             rooms: Mutex::default(),
+            lost_sessions: Mutex::default(),
             deadlines,
             lacks_quorum: AtomicBool::new(false),
             expiries: Mutex::new(unmoved()),
@@ -242,6 +247,7 @@ impl HomePartition {
                 self.follow_settings(&instance, &connections).await
             }
             HomeRequest::Room(request) => self.serve_room(*request).await,
+            HomeRequest::Grace(request) => self.serve_grace(*request).await,
             HomeRequest::Changes(request) => {
                 let (home, mut reading) = (self.clone(), JoinSet::new()); // as above
                 reading.spawn(async move { home.serve_changes(request).await });
@@ -296,6 +302,7 @@ impl HomePartition {
         self.connections.clear();
         self.last_heard.lock().lay_down();
         *self.rooms.lock() = PartitionRooms::default();
+        *self.lost_sessions.lock() = LostSessions::default();
         self.changes.end();
         self.current_tenure.lock().lay_down();
     }

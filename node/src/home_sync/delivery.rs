@@ -78,6 +78,10 @@ impl Nodes for AllNodes {
         self.peers.live().into_iter().filter(is_heard).collect()
     }
 
+    fn live(&self) -> Vec<NodeInstance> {
+        self.peers.live()
+    }
+
     fn is_live(&self, instance: &NodeInstance) -> bool {
         self.peers.is_live(instance)
     }

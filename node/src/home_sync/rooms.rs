@@ -3,6 +3,7 @@
 use super::driver::{HomeLost, HomeSync};
 use crate::{
     messages::{
+        grace::RULES_WITH_GRACE_CHECKS,
         peer::{PeerQuestion, PeerReply},
         request::{HomeReply, HomeRequest},
         room::{RoomAnnouncement, RoomReply, RoomRequest},
@@ -20,6 +21,9 @@ impl HomeSync {
         }
         let (rooms, instance) = (self.sockets.rooms(), self.sockets.instance());
         let _announcing = rooms.announcing(partition).await;
+        if rooms.is_stopping() && self.homes.peers().rules() >= RULES_WITH_GRACE_CHECKS {
+            self.send_to_rooms(partition, RoomRequest::Stopping(instance.clone())).await?;
+        }
         let pages = rooms.announcement(partition, instance, tenure);
         let last = pages.len() - 1;
         for (number, rooms) in pages.into_iter().enumerate() {
@@ -30,12 +34,16 @@ impl HomeSync {
                 is_last: number == last,
                 rooms: if planted::is(PlantedFault::RoomsNotAnnounced) { Vec::new() } else { rooms },
             };
-            let request = HomeRequest::Room(Box::new(RoomRequest::Announce(page)));
-            match self.ask(partition, PeerQuestion::Home { partition, request }).await? {
-                PeerReply::Home(Ok(HomeReply::Room(reply))) if *reply == RoomReply::Done => {}
-                _ => return Err(HomeLost),
-            }
+            self.send_to_rooms(partition, RoomRequest::Announce(page)).await?;
         }
         Ok(())
+    }
+
+    async fn send_to_rooms(&self, partition: PartitionId, request: RoomRequest) -> Result<(), HomeLost> {
+        let request = HomeRequest::Room(Box::new(request));
+        match self.ask(partition, PeerQuestion::Home { partition, request }).await? {
+            PeerReply::Home(Ok(HomeReply::Room(reply))) if *reply == RoomReply::Done => Ok(()),
+            _ => Err(HomeLost),
+        }
     }
 }

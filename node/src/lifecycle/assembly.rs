@@ -143,10 +143,13 @@ impl AssembledNode {
         };
         let of_rooms = node.clone();
         let looking_after_rooms = move || look_after_rooms(of_rooms.clone());
+        let (for_grace, for_losses) = (node.clone(), node.clone());
         let tasks = vec![
             spawn_vital("supervising partitions", &on_fatal, supervising),
             spawn_vital("letting time pass", &on_fatal, tick(node.clone(), home_sync.clone())),
             spawn_restarted("looking after rooms", looking_after_rooms),
+            spawn_restarted("polling members in their grace period", move || for_grace.clone().poll_grace_members()),
+            spawn_restarted("tracking lost nodes", move || for_losses.clone().track_node_losses()),
             spawn_vital("taking figures", &on_fatal, recent_figures::keep(node.clone())),
             spawn_vital("confirming homes", &on_fatal, look_for_quorums(node.clone())),
             spawn_vital("following the placement", &on_fatal, follow_placement(node.clone(), peers.clone())),

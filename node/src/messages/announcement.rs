@@ -13,6 +13,14 @@ pub struct HeldSession {
     pub attachment: u32,
 }
 
+impl HeldSession {
+    /// Whether another connection held the session before.
+    #[must_use]
+    pub fn is_resumed(&self) -> bool {
+        self.attachment > 1
+    }
+}
+
 /// A connection of one of the partition's users.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ConnectionEntry {

@@ -2,6 +2,7 @@
 
 pub mod announcement;
 pub mod everybody;
+pub mod grace;
 pub mod peer;
 pub mod request;
 pub mod room;

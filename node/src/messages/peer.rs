@@ -4,7 +4,7 @@
 //! completely and within the limits are rejected.
 
 use super::{
-    announcement::{AnnouncementDigest, AnnouncementPage, Corrections},
+    announcement::{AnnouncementDigest, AnnouncementPage, Corrections, HeldSession},
     request::{HomeError, HomeReply, HomeRequest, Update},
     settings::SettingsExchange,
     tenure::Tenure,
@@ -307,6 +307,14 @@ pub enum PeerMessage {
         request_id: String,
         /// The code of the problem that the client got.
         code: String,
+    },
+    /// A resumed session has joined or left a room on the sender, so the member of an older connection is obsolete. Known since
+    /// [`RULES_WITH_GRACE_CHECKS`](super::grace::RULES_WITH_GRACE_CHECKS).
+    SessionMoved {
+        /// The room.
+        room: RoomId,
+        /// The session, with the attachment that the sender holds.
+        session: HeldSession,
     },
 }
 

@@ -4,6 +4,7 @@
 
 use super::{
     everybody::{ChangesReply, ChangesRequest},
+    grace::{GraceReply, GraceRequest},
     room::{RoomReply, RoomRequest, RoomUpdate},
 };
 use bincode::{Decode, Encode};
@@ -222,6 +223,8 @@ pub enum HomeRequest {
     Room(Box<RoomRequest>),
     /// Who has changed. Known since [`RULES_WITH_DELETIONS`](rollcall_presence::RULES_WITH_DELETIONS).
     Changes(ChangesRequest),
+    /// About sessions in their grace period. Known since [`RULES_WITH_GRACE_CHECKS`](super::grace::RULES_WITH_GRACE_CHECKS).
+    Grace(Box<GraceRequest>),
 }
 
 /// What a subject's home answers about one subject.
@@ -316,6 +319,8 @@ pub enum HomeReply {
     Room(Box<RoomReply>),
     /// To `Changes`.
     Changes(Box<ChangesReply>),
+    /// To `Grace`.
+    Grace(Box<GraceReply>),
 }
 
 /// Why a home did not carry out a request.

@@ -277,6 +277,9 @@ pub enum RoomRequest {
         /// The user.
         user: UserId,
     },
+    /// The node is stopping. Its counted members are about to be counted on other nodes. Known since
+    /// [`RULES_WITH_GRACE_CHECKS`](super::grace::RULES_WITH_GRACE_CHECKS).
+    Stopping(NodeInstance),
 }
 
 /// The answer of a home.

@@ -10,6 +10,7 @@ use crate::{
     home::{backup_sections::BackupSections, partition::HomePartition, reads::may_be_stale},
     messages::{
         everybody::{ChangesReply, ChangesRequest},
+        grace::{GraceReply, GraceRequest},
         peer::{PeerMessage, PeerQuestion, PeerReply},
         request::{HomeError, HomeReply, HomeRequest},
         room::{RoomReply, RoomRequest},
@@ -146,6 +147,18 @@ impl Homes {
         let home = self.partition(partition).ok_or(HomeError::NoHome)?;
         match self.ask_home(home, HomeRequest::Room(Box::new(request))).await? {
             HomeReply::Room(reply) => Ok(*reply),
+            _ => Err(HomeError::Unknown),
+        }
+    }
+
+    /// Sends a request about sessions in their grace period to the home of a partition.
+    ///
+    /// # Errors
+    /// [`HomeError`].
+    pub async fn ask_grace(&self, partition: PartitionId, request: GraceRequest) -> Result<GraceReply, HomeError> {
+        let home = self.partition(partition).ok_or(HomeError::NoHome)?;
+        match self.ask_home(home, HomeRequest::Grace(Box::new(request))).await? {
+            HomeReply::Grace(reply) => Ok(*reply),
             _ => Err(HomeError::Unknown),
         }
     }

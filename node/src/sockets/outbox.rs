@@ -80,8 +80,6 @@ impl RoomQueue {
 pub struct Outbox {
     viewer: Viewer,
     pub(super) inner: Mutex<OutboxState>,
-    /// Held while the connection's place in a room changes, which waits for the room's home.
-    changing_rooms: tokio::sync::Mutex<()>,
 }
 
 /// The result of a poll.
@@ -99,7 +97,7 @@ impl Outbox {
     /// An empty outbox for a connection of `viewer`.
     #[must_use]
     pub fn new(viewer: Viewer) -> Arc<Self> {
-        Arc::new(Self { viewer, inner: Mutex::default(), changing_rooms: tokio::sync::Mutex::default() })
+        Arc::new(Self { viewer, inner: Mutex::default() })
     }
 
     /// The user of the connection.
@@ -189,12 +187,6 @@ impl Outbox {
         let mut inner = self.inner.lock();
         inner.rooms.get_or_insert_default().marked.push_back(room);
         inner.wake();
-    }
-
-    /// Waits until no other change of the connection's rooms is under way, and keeps others waiting. Two changes at once would each write
-    /// back what the other has replaced.
-    pub(crate) async fn change_rooms(&self) -> tokio::sync::MutexGuard<'_, ()> {
-        self.changing_rooms.lock().await
     }
 
     /// Tells the client that it was removed from a room.

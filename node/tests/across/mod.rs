@@ -12,6 +12,7 @@ mod operating;
 #[path = "../../../cluster/tests/bench/plug.rs"]
 mod plug;
 mod real;
+mod room_grace;
 mod rooms;
 mod settings;
 mod stage;

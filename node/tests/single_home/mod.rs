@@ -72,6 +72,10 @@ impl Nodes for Nobody {
         Vec::new()
     }
 
+    fn live(&self) -> Vec<NodeInstance> {
+        Vec::new()
+    }
+
     fn is_live(&self, _: &NodeInstance) -> bool {
         false
     }

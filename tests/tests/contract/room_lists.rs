@@ -1,7 +1,7 @@
 //! Rooms as backends read them over HTTP.
 
 use super::usual as server;
-use rollcall_tests::{Claims, Client, Socket};
+use rollcall_tests::{Claims, Client, Socket, eventually};
 use serde_json::{Value, json};
 
 /// Sockets of new users in a room of their own, and the room.
@@ -17,6 +17,19 @@ async fn room_with(count: usize) -> (String, Vec<Socket>) {
         sockets.push(socket);
     }
     (room, sockets)
+}
+
+/// Waits until reads are fresh on every node.
+async fn until_fresh(service: &Client) {
+    eventually("rooms are fresh", async || {
+        for _ in 0..super::NODES {
+            if service.get("/v1/rooms").await.must(200)["stale"] != false {
+                return None;
+            }
+        }
+        Some(())
+    })
+    .await;
 }
 
 async fn pages(service: &Client, path: &str, list: &str) -> Vec<Value> {
@@ -35,8 +48,9 @@ async fn pages(service: &Client, path: &str, list: &str) -> Vec<Value> {
 async fn a_service_reads_the_members_page_by_page_on_any_node() {
     let (room, sockets) = room_with(5).await;
     let service = server().service();
+    until_fresh(&service).await;
     let page = service.get(&format!("/v1/rooms/{room}")).await.must(200);
-    assert_eq!(page.as_object().map(serde_json::Map::len), Some(4), "{page}");
+    assert_eq!(page.as_object().map(serde_json::Map::len), Some(5), "{page}");
     assert_eq!((&page["room"], &page["total"], &page["next"]), (&json!(room), &json!(5), &Value::Null));
     for _ in 0..super::NODES {
         let found = pages(&service, &format!("/v1/rooms/{room}?limit=2"), "members").await;
@@ -44,7 +58,7 @@ async fn a_service_reads_the_members_page_by_page_on_any_node() {
         assert_eq!(found, held);
     }
     let empty = service.get("/v1/rooms/nobody-was-ever-here").await.must(200);
-    assert_eq!(empty, json!({"room": "nobody-was-ever-here", "total": 0, "members": [], "next": null}));
+    assert_eq!(empty, json!({"room": "nobody-was-ever-here", "total": 0, "members": [], "next": null, "stale": false}));
 }
 
 #[tokio::test]
@@ -52,15 +66,16 @@ async fn rooms_are_listed_by_size_and_asked_for_by_name() {
     let (large, _many) = room_with(4).await;
     let (small, _one) = room_with(1).await;
     let service = server().service();
+    until_fresh(&service).await;
     let all = pages(&service, "/v1/rooms?limit=1", "rooms").await;
     let at = |room: &str| all.iter().position(|found| found["room"] == room).unwrap_or_else(|| panic!("no {room}"));
     assert!(at(&large) < at(&small), "{all:?}");
-    assert_eq!(all[at(&large)], json!({"room": large, "total": 4}));
+    assert_eq!(all[at(&large)], json!({"room": large, "total": 4, "stale": false}));
     let asked = json!({"rooms": [small, "nobody-was-ever-here", large, small]});
     let found = service.post("/v1/rooms/query", asked).await.must(200);
     let expected = json!({"rooms": [
-        {"room": small, "total": 1}, {"room": "nobody-was-ever-here", "total": 0},
-        {"room": large, "total": 4}, {"room": small, "total": 1},
+        {"room": small, "total": 1, "stale": false}, {"room": "nobody-was-ever-here", "total": 0, "stale": false},
+        {"room": large, "total": 4, "stale": false}, {"room": small, "total": 1, "stale": false},
     ]});
     assert_eq!(found, expected);
 }

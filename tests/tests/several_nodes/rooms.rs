@@ -1,6 +1,6 @@
 //! Rooms while nodes die: nobody who lives leaves and returns, and the dead are gone once.
 
-use rollcall_tests::{Claims, Client, ProcessCluster, Socket};
+use rollcall_tests::{Claims, Client, ProcessCluster, Socket, eventually};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -65,4 +65,59 @@ async fn a_node_that_dies_takes_its_own_members_with_it_once_and_nobody_else() {
         assert_eq!(watcher.room(&room(number)).users(), ["here", "returns", "there"]);
         assert_eq!(back.room(&room(number)).me, returning.room(&room(number)).me, "the same member");
     }
+}
+
+/// The first room, as `GET /v1/rooms/{room}` returns it, once `wanted` accepts it.
+async fn until_read(service: &Client, what: &str, wanted: impl Fn(&Value) -> bool) -> Value {
+    eventually(what, async || {
+        let reply = service.get(&format!("/v1/rooms/{}", room(0))).await;
+        (reply.status == 200).then(|| reply.json()).filter(&wanted)
+    })
+    .await
+}
+
+#[tokio::test]
+async fn rooms_are_stale_after_a_restart_for_as_long_as_a_member_can_resume() {
+    let mut cluster = ProcessCluster::plan(1).set("presence.grace_ms", GRACE_MS).start().await;
+    let (service, alice) = (cluster.service(0), member(&cluster, 0, "alice"));
+    let _socket = in_all_rooms(&alice, "").await;
+    until_read(&service, "a new cluster is fresh", |page| page["stale"] == false && page["total"] == 1).await;
+    cluster.restart(0);
+    eventually("all reads are fresh", async || {
+        let reads = [
+            (service.get("/v1/rooms/room-0").await, "/stale"),
+            (service.get("/v1/rooms").await, "/stale"),
+            (service.post("/v1/rooms/query", json!({"rooms": ["room-0"]})).await, "/rooms/0/stale"),
+        ];
+        let fresh = reads.iter().filter(|(reply, at)| reply.json().pointer(at) == Some(&json!(false))).count();
+        if fresh > 0 {
+            assert_eq!(alice.get("/v1/users/me/sessions").await.must(200)["sessions"], json!([]));
+        }
+        (fresh == reads.len()).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_orderly_stop_inflates_no_count_and_its_members_can_still_be_removed() {
+    let mut cluster = ProcessCluster::plan(3).set("presence.grace_ms", 600_000).start().await;
+    let service = cluster.service(0);
+    let join = |listed: bool| json!({"type": "join", "room": room(0), "listed": listed});
+    let mut sockets = Vec::new();
+    for (at, id, listed) in [(2, "ann", false), (2, "ben", false), (2, "listed", true), (0, "stays", false)] {
+        let mut socket = member(&cluster, at, id).connect("watch=none").await;
+        while socket.ask(join(listed)).await["code"] == "unavailable" {}
+        sockets.push(socket);
+    }
+    until_read(&service, "a new cluster is fresh", |page| page["stale"] == false && page["total"] == 4).await;
+    assert!(cluster.terminate(2).success());
+    for (at, id) in ["ann", "ben"].into_iter().enumerate() {
+        let mut socket = member(&cluster, at, id).connect(&format!("watch=none&resume={}", sockets[at].resume())).await;
+        while socket.ask(join(false)).await["code"] == "unavailable" {}
+        sockets.push(socket);
+    }
+    let page = until_read(&service, "the room is served", |_| true).await;
+    assert_eq!((&page["total"], &page["stale"]), (&json!(4), &json!(true)), "{page}");
+    let _ = service.delete("/v1/rooms/room-0/users/listed").await.must(204);
+    until_read(&service, "the member is removed", |page| page["total"] == 3).await;
 }

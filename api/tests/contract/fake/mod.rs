@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use rollcall_api::{
     everybody::{EverybodyNews, FollowFrom},
     figures::Figures,
-    rooms::{MemberPage, RoomTotal},
+    rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
         ByStatus, ConnectRequest, Connection, Ending, GoodbyeReason, HistoryQuery, LiveSession, Page, PresenceService,
         RestoreCounts, Seen, ServiceError, UserPlace, Welcome,
@@ -59,6 +59,8 @@ pub(crate) struct Fake {
     pub(crate) rules: Mutex<u16>,
     /// The number of calls that reached the service.
     pub(crate) calls: AtomicU64,
+    /// The states and leaves that reached the service, in order. States of the room `slow` wait like writes.
+    pub(crate) room_log: Mutex<Vec<String>>,
     /// Locked while writes must wait.
     gate: Arc<tokio::sync::Mutex<()>>,
 }
@@ -76,6 +78,7 @@ impl Fake {
             stale: Mutex::default(),
             rules: Mutex::new(RULES_VERSION),
             calls: AtomicU64::new(0),
+            room_log: Mutex::default(),
             gate: Arc::default(),
         })
     }
@@ -242,15 +245,16 @@ impl PresenceService for Fake {
     }
 
     async fn room_members(&self, _: &RoomId, _: Option<MemberId>, _: usize) -> Result<MemberPage, ServiceError> {
-        self.allowed().map(|()| MemberPage { total: 0, members: Vec::new(), next: None })
+        self.allowed().map(|()| MemberPage { total: 0, members: Vec::new(), next: None, stale: false })
     }
 
-    async fn rooms(&self, _: Option<RoomTotal>, _: usize) -> Result<Page<RoomTotal, RoomTotal>, ServiceError> {
-        self.allowed().map(|()| Page { items: Vec::new(), next: None })
+    async fn rooms(&self, _: Option<RoomTotal>, _: usize) -> Result<RoomPage, ServiceError> {
+        self.allowed().map(|()| RoomPage { rooms: Vec::new(), next: None, stale: false })
     }
 
-    async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<u64>, ServiceError> {
-        self.allowed().map(|()| vec![0; rooms.len()])
+    async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError> {
+        self.allowed()
+            .map(|()| rooms.iter().map(|room| RoomSummary { room: room.clone(), total: 0, stale: false }).collect())
     }
 
     async fn remove_from_room(&self, _: &RoomId, _: &UserId) -> Result<(), ServiceError> {

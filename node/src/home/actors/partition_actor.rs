@@ -119,6 +119,9 @@ impl HomePartition {
         let matters = self.term().is_some() && !self.deadlines.lock().is_empty();
         let lacks_quorum = matters && self.confirm_lease().await.is_err();
         self.lacks_quorum.store(lacks_quorum, Ordering::Relaxed);
+        if lacks_quorum {
+            self.extend_lost_node_grace();
+        }
     }
 
     /// Passes expired timers on to the users' actors.
@@ -141,8 +144,10 @@ impl HomePartition {
 
     /// Calls `each` for every user with live sessions, with its record from the store.
     async fn visit(&self, each: fn(&Self, &UserId, &UserRecord)) {
-        if let Err(error) = self.visit_all(each).await {
-            tracing::error!(partition = %self.id(), %error, "live sessions could not be read");
+        let live = self.nodes.live();
+        match self.visit_all(each).await {
+            Ok(()) => self.lost_sessions.lock().checked_against = live,
+            Err(error) => tracing::error!(partition = %self.id(), %error, "live sessions could not be read"),
         }
     }
 
@@ -194,10 +199,18 @@ impl HomePartition {
         for session in record.sessions.iter().filter(|s| s.kind == SessionKind::WebSocket) {
             let key = (user.clone(), UserTimer::Session(session.id.clone()));
             let timed = self.deadlines.lock().contains(&key);
-            if !timed && self.gone(user, session).is_some() {
-                self.deadlines.lock().set(key, self.clock.monotonic_ms() + self.rules.grace_ms);
+            if !timed && let Some(grace_ms) = self.start_grace(user, session) {
+                self.deadlines.lock().set(key, self.clock.monotonic_ms() + grace_ms);
             }
         }
+    }
+
+    /// Returns the grace period of a WebSocket session that no node will end, and records it if the session's node was lost.
+    fn start_grace(&self, user: &UserId, session: &Session) -> Option<u64> {
+        if self.gone(user, session)? == EndCause::NodeLost {
+            self.start_lost_node_grace();
+        }
+        Some(self.rules.grace_ms)
     }
 
     /// Why no node will end a WebSocket session: its node is dead, or has announced its connections without this one. `None` while a live
@@ -220,7 +233,7 @@ impl HomePartition {
     fn time_session_since(&self, user: &UserId, session: &Session, ago_ms: u64) {
         let in_ms = match session.kind {
             SessionKind::Http => Some(self.rules.session_ttl_ms.saturating_sub(ago_ms)),
-            SessionKind::WebSocket => self.gone(user, session).map(|_| self.rules.grace_ms),
+            SessionKind::WebSocket => self.start_grace(user, session),
         };
         let key = (user.clone(), UserTimer::Session(session.id.clone()));
         match in_ms {

@@ -13,6 +13,7 @@ use super::partition::HomePartition;
 use crate::{
     bounds::ROOM_JOIN_AGAIN_MS,
     messages::{
+        grace::UserSnapshot,
         request::{HomeError, HomeReply, Update},
         room::{RoomReply, RoomRequest, RoomUpdate},
     },
@@ -21,6 +22,7 @@ pub(super) use partition_rooms::PartitionRooms;
 pub use partition_rooms::RoomCounts;
 use partition_rooms::{Moment, RoomUpdates};
 use rollcall_presence::NodeInstance;
+pub(crate) use room::Orphan;
 
 impl HomePartition {
     fn moment(&self) -> Moment {
@@ -30,19 +32,46 @@ impl HomePartition {
     /// Answers a request about rooms. A home that is cut off knows nothing for certain, and answers nothing.
     pub(super) async fn serve_room(&self, request: RoomRequest) -> Result<HomeReply, HomeError> {
         self.confirm_lease().await?;
+        let (reply, _) = self.serve_room_for(request, &[])?;
+        Ok(HomeReply::Room(Box::new(reply)))
+    }
+
+    /// Serves a request after the lease was confirmed. Also returns whether the rooms have the members of exactly the nodes in `live`.
+    pub(super) fn serve_room_for(
+        &self,
+        request: RoomRequest,
+        live: &[NodeInstance],
+    ) -> Result<(RoomReply, bool), HomeError> {
         let tenure = self.tenure().ok_or(HomeError::NoHome)?;
         let mut rooms = self.rooms.lock();
         if !rooms.is_of(&tenure) {
             return Err(HomeError::NoHome); // the home is changing
         }
-        let is_gone = |instance: &NodeInstance| !self.nodes.is_live(instance);
+        let is_gone = |instance: &NodeInstance| !self.nodes.reachable().contains(instance);
         let mut updates = RoomUpdates::new();
         let reply = rooms.serve(request, self.moment(), self.rules.room_members, is_gone, &mut updates);
         self.send_room_updates(updates);
         if matches!(reply, RoomReply::NotReady) {
             self.look_at_room_nodes(&mut rooms); // it may have heard the last one just now
         }
-        Ok(HomeReply::Room(Box::new(reply)))
+        let is_complete = !live.is_empty()
+            && rooms.has_members_of(live)
+            && self.nodes.live().len() == live.len()
+            && live.iter().all(|node| self.nodes.is_live(node));
+        Ok((reply, is_complete))
+    }
+
+    /// The listed members whose node is dead or unreachable. Only this home can apply changes of their users.
+    pub(crate) fn room_orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
+        self.rooms.lock().orphans(reachable)
+    }
+
+    /// Hides, shows or removes an orphan according to the current state of its user.
+    pub(crate) fn update_room_orphan(&self, orphan: &Orphan, user: &UserSnapshot) {
+        let mut rooms = self.rooms.lock();
+        let mut updates = RoomUpdates::new();
+        rooms.update_orphan(orphan, user, self.moment(), self.rules.room_members, &mut updates);
+        self.send_room_updates(updates);
     }
 
     /// Sends updates while the caller holds the rooms' lock, so that each node gets them in their order. The way leads to sockets, which

@@ -1,9 +1,10 @@
 //! All rooms of one partition in one tenure of their home. It is pure.
 
-use super::room::{HomeRoom, RefusedEntry, ReportOrigin};
+use super::room::{HomeRoom, Orphan, RefusedEntry, ReportOrigin};
 use crate::{
     bounds::{ROOM_NODE_SILENT_MS, ROOM_TOTAL_EVERY_MS, ROOMS_PER_MESSAGE_BYTES},
     messages::{
+        grace::UserSnapshot,
         room::{
             KnownRoom, MemberChange, RoomAnnouncement, RoomNews, RoomReply, RoomReport, RoomRequest, RoomSize,
             RoomUpdate, RoomVersion,
@@ -43,6 +44,10 @@ struct KnownNode {
     announcement: u64,
     /// Whether it has announced everything.
     has_announced: bool,
+    /// Whether the last page of an announcement has arrived. A single report is no proof that the home has all its members.
+    is_complete: bool,
+    /// Whether it is stopping. Its counted members are ignored from then on.
+    is_stopping: bool,
     /// Whether the cluster has declared it dead.
     is_dead: bool,
     /// When its members are dropped, because it is dead or does not announce them.
@@ -81,6 +86,34 @@ impl PartitionRooms {
         let totals = self.rooms.values().map(HomeRoom::total).filter(|total| *total > 0);
         totals
             .fold(RoomCounts::default(), |sum, total| RoomCounts { rooms: sum.rooms + 1, members: sum.members + total })
+    }
+
+    /// Whether the rooms have all members of these nodes.
+    pub(super) fn has_members_of(&self, nodes: &[NodeInstance]) -> bool {
+        nodes.iter().all(|node| self.nodes.get(node).is_some_and(|node| node.is_complete && !node.is_stopping))
+    }
+
+    /// The listed members of all nodes that are not in `reachable`.
+    pub(super) fn orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
+        if self.nodes.keys().all(|node| reachable.contains(node)) || planted::is(PlantedFault::DeadStayInRooms) {
+            return Vec::new();
+        }
+        self.rooms.values().flat_map(|room| room.orphans(reachable)).collect()
+    }
+
+    /// Applies the current state of an orphan's user.
+    pub(super) fn update_orphan(
+        &mut self,
+        orphan: &Orphan,
+        user: &UserSnapshot,
+        now: Moment,
+        max: u32,
+        updates: &mut RoomUpdates,
+    ) {
+        if let Some(room) = self.rooms.get_mut(&orphan.room) {
+            room.update_orphan(orphan, user, now.unix_ms, max);
+            self.publish_changes(&orphan.room, now, updates);
+        }
     }
 
     /// The version of the latest change.
@@ -132,6 +165,12 @@ impl PartitionRooms {
     ) -> RoomReply {
         match request {
             RoomRequest::Announce(announcement) => self.announced(announcement, now, updates),
+            RoomRequest::Stopping(instance) => {
+                self.rooms.values_mut().for_each(|room| room.exclude_counted(&instance, true));
+                self.nodes.entry(instance).or_default().is_stopping = true;
+                self.publish_all(now, updates);
+                RoomReply::Done
+            }
             _ if !self.has_heard_all => RoomReply::NotReady,
             RoomRequest::Report(report) => self.report(report, now, max, updates),
             RoomRequest::CatchUp { instance, rooms } => self.missed(&instance, rooms),
@@ -173,6 +212,7 @@ impl PartitionRooms {
     fn report(&mut self, report: RoomReport, now: Moment, max: u32, updates: &mut RoomUpdates) -> RoomReply {
         let RoomReport { instance, room: id, order, change, counted, known } = report;
         let announcement = self.record_contact(&instance);
+        let counted = if self.nodes.get(&instance).is_some_and(|node| node.is_stopping) { 0 } else { counted };
         let from = ReportOrigin { instance: &instance, order, announcement };
         let room = self.room(&id);
         let (before, on_node) = (room.counted(), room.counted_on(&instance));
@@ -213,8 +253,11 @@ impl PartitionRooms {
         let node = self.nodes.entry(instance.clone()).or_default();
         node.announcement += u64::from(is_first);
         node.dropped_at = None;
-        let announcement = node.announcement;
-        for announced in rooms {
+        let (announcement, is_stopping) = (node.announcement, node.is_stopping);
+        for mut announced in rooms {
+            if is_stopping {
+                announced.counted = 0;
+            }
             let id = announced.room.clone();
             let from = ReportOrigin { instance: &instance, order: announced.order, announcement };
             for other in &announced.others {
@@ -232,7 +275,8 @@ impl PartitionRooms {
         }
         if is_last {
             self.rooms.values_mut().for_each(|room| room.drop_unannounced(&instance, announcement));
-            self.nodes.entry(instance).or_default().has_announced = true;
+            let node = self.nodes.entry(instance).or_default();
+            (node.has_announced, node.is_complete) = (true, true);
             self.publish_all(now, updates);
         }
         RoomReply::Done
@@ -288,8 +332,15 @@ impl PartitionRooms {
             let is_complete = reachable().iter().all(has_announced);
             self.has_heard_all = is_complete || now.monotonic_ms >= self.waits_until;
         }
+        let mut has_changed = false;
         for (instance, node) in &mut self.nodes {
             let was_dead = std::mem::replace(&mut node.is_dead, !is_live(instance));
+            if was_dead != node.is_dead {
+                self.rooms
+                    .values_mut()
+                    .for_each(|room| room.exclude_counted(instance, node.is_dead || node.is_stopping));
+                has_changed = true;
+            }
             let after = |ms: u64| Some(now.monotonic_ms.saturating_add(ms));
             node.dropped_at = match node.is_dead {
                 // The grace of its sessions begins now, too.
@@ -303,7 +354,7 @@ impl PartitionRooms {
         let is_over = |node: &KnownNode| node.dropped_at.is_some_and(|at| at <= now.monotonic_ms);
         let is_over = |node: &KnownNode| is_over(node) && !planted::is(PlantedFault::DeadStayInRooms);
         let dead: Vec<NodeInstance> = self.nodes.extract_if(|_, node| is_over(node)).map(|(node, _)| node).collect();
-        if !dead.is_empty() {
+        if has_changed || !dead.is_empty() {
             self.rooms.values_mut().for_each(|room| dead.iter().for_each(|node| room.drop_node(node)));
             self.publish_all(now, updates);
         }

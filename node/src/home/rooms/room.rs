@@ -1,6 +1,8 @@
 //! One room at its home: its members, which nodes hold them, and the latest changes. It is pure: reports and the time go in, updates
 //! come out.
 
+mod orphans;
+
 use crate::{
     bounds::{ROOM_LEFT_KEPT, ROOM_TOTAL_EVERY_MS, ROOM_UPDATES_KEPT},
     messages::{
@@ -11,6 +13,7 @@ use crate::{
         },
     },
 };
+pub(crate) use orphans::Orphan;
 use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId, ledger::is_ahead};
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -35,6 +38,8 @@ struct HeldMember {
 struct RoomNode {
     instance: NodeInstance,
     counted: u32,
+    /// Whether `counted` is left out of the total.
+    is_excluded: bool,
     order: u64,
     announcement: u64,
 }
@@ -42,7 +47,7 @@ struct RoomNode {
 /// A session that left, for reports that come late.
 #[derive(Debug)]
 struct LeftSession {
-    session: SessionId,
+    session: HeldSession,
     instance: NodeInstance,
     order: u64,
 }
@@ -73,6 +78,8 @@ pub(super) struct HomeRoom {
     room: RoomId,
     members: BTreeMap<MemberId, HeldMember>,
     by_session: HashMap<SessionId, MemberId>,
+    /// Orphans whose user is invisible. They are in no list and no total.
+    hidden: Vec<HeldMember>,
     nodes: Vec<RoomNode>,
     left: VecDeque<LeftSession>,
     version: RoomVersion,
@@ -97,6 +104,25 @@ fn member_id(session: &SessionId, room: &RoomId, since: UnixMs) -> MemberId {
     MemberId::from_hash(id)
 }
 
+/// The start of a stay that replaces one that started at `before`. It must differ, or both would have the same id.
+fn next_since(before: UnixMs, now: UnixMs) -> UnixMs {
+    if is_ahead(before, now) { now } else { now.max(before + 1) }
+}
+
+impl HeldMember {
+    /// Whether this is the member of `session`. Works even if only other nodes have reported the member.
+    fn belongs_to(&self, session: &SessionId, room: &RoomId) -> bool {
+        member_id(session, room, self.shown.since) == self.shown.member
+    }
+}
+
+impl RoomNode {
+    /// What the node's counted members add to the total.
+    fn included(&self) -> u64 {
+        if self.is_excluded { 0 } else { u64::from(self.counted) }
+    }
+}
+
 impl HomeRoom {
     /// An empty room at this version.
     pub(super) fn new(room: RoomId, version: RoomVersion) -> Self {
@@ -104,6 +130,7 @@ impl HomeRoom {
             room,
             members: BTreeMap::new(),
             by_session: HashMap::new(),
+            hidden: Vec::new(),
             nodes: Vec::new(),
             left: VecDeque::new(),
             version,
@@ -123,17 +150,25 @@ impl HomeRoom {
 
     /// How many members of a node are only counted.
     pub(super) fn counted_on(&self, instance: &NodeInstance) -> u64 {
-        self.nodes.iter().find(|node| node.instance == *instance).map_or(0, |node| u64::from(node.counted))
+        self.nodes.iter().find(|node| node.instance == *instance).map_or(0, RoomNode::included)
     }
 
     /// How many are only counted.
     pub(super) fn counted(&self) -> u64 {
-        self.nodes.iter().map(|node| u64::from(node.counted)).sum()
+        self.nodes.iter().map(RoomNode::included).sum()
+    }
+
+    /// Excludes the counted members of a node from the total, or includes them again. The clients of a stopped or dead node resume on
+    /// other nodes, and a count does not say which of them have.
+    pub(super) fn exclude_counted(&mut self, instance: &NodeInstance, is_excluded: bool) {
+        if let Some(node) = self.nodes.iter_mut().find(|node| node.instance == *instance) {
+            node.is_excluded = is_excluded;
+        }
     }
 
     /// Whether nobody is here, and no node has to be told of anybody.
     pub(super) fn is_empty(&self) -> bool {
-        self.members.is_empty() && self.nodes.is_empty()
+        self.members.is_empty() && self.hidden.is_empty() && self.nodes.is_empty()
     }
 
     /// The nodes with clients in the room.
@@ -151,7 +186,13 @@ impl HomeRoom {
                 }
                 node.announcement = node.announcement.max(announcement);
             }
-            None => self.nodes.push(RoomNode { instance: instance.clone(), counted, order, announcement }),
+            None => self.nodes.push(RoomNode {
+                instance: instance.clone(),
+                counted,
+                is_excluded: false,
+                order,
+                announcement,
+            }),
         }
     }
 
@@ -165,11 +206,13 @@ impl HomeRoom {
     ) -> Result<Stay, RefusedEntry> {
         let EnteringSession { session, user, device, state, not_before } = entering;
         let has_left = |left: &LeftSession| {
-            left.session == session.id && left.instance == *from.instance && left.order > from.order
+            let is_later = left.instance == *from.instance && left.order > from.order;
+            left.session.id == session.id && (is_later || left.session.attachment > session.attachment)
         };
         if self.left.iter().any(has_left) {
             return Err(RefusedEntry::Outdated);
         }
+        self.forget_hidden(&session.id);
         if let Some(member) = self.known_member(&session.id, &user) {
             let Some(held) = self.members.get_mut(&member) else { return Err(RefusedEntry::Outdated) };
             let is_newer = held.session.as_ref().is_none_or(|known| {
@@ -181,8 +224,7 @@ impl HomeRoom {
             }
             if held.shown.device != device {
                 // Others cannot be told of another device. The user may have hidden it, so the old one must not stay.
-                let before = held.shown.since;
-                let since = if is_ahead(before, now) { now } else { now.max(before + 1) };
+                let since = next_since(held.shown.since, now);
                 self.remove(&member);
                 return Ok(self.admit(from, EnteringSession { session, user, device, state, not_before }, since));
             }
@@ -220,12 +262,8 @@ impl HomeRoom {
     /// The member that a session is already. After a takeover only its id may be known.
     fn known_member(&self, session: &SessionId, user: &UserId) -> Option<MemberId> {
         let is_unclaimed = |held: &&HeldMember| held.session.is_none() && held.shown.user == *user;
-        let unclaimed = || self.members.values().filter(is_unclaimed).map(|held| &held.shown);
-        self.by_session.get(session).cloned().or_else(|| {
-            unclaimed()
-                .find(|shown| member_id(session, &self.room, shown.since) == shown.member)
-                .map(|shown| shown.member.clone())
-        })
+        let unclaimed = || self.members.values().filter(is_unclaimed).find(|held| held.belongs_to(session, &self.room));
+        self.by_session.get(session).or_else(|| unclaimed().map(|held| &held.shown.member)).cloned()
     }
 
     fn insert(&mut self, shown: RoomMember, session: Option<HeldSession>, order: u64, announcement: u64) {
@@ -237,33 +275,40 @@ impl HomeRoom {
         self.members.insert(member, HeldMember { shown, session, order, announcement });
     }
 
-    fn remove(&mut self, member: &MemberId) {
-        let Some(held) = self.members.remove(member) else { return };
-        if let Some(session) = held.session
+    fn remove(&mut self, member: &MemberId) -> Option<HeldMember> {
+        let held = self.members.remove(member)?;
+        if let Some(session) = &held.session
             && self.by_session.get(&session.id) == Some(member)
         {
             self.by_session.remove(&session.id);
         }
         self.gone.push(member.clone());
+        Some(held)
     }
 
     fn remove_all(&mut self, mut which: impl FnMut(&HeldMember) -> bool) {
         let gone: Vec<MemberId> =
             self.members.iter().filter(|(_, held)| which(held)).map(|(member, _)| member.clone()).collect();
-        gone.iter().for_each(|member| self.remove(member));
+        for member in &gone {
+            self.remove(member);
+        }
+        self.hidden.retain(|held| !which(held));
     }
 
     /// A session is no listed member any more, unless a newer connection has entered it since.
     pub(super) fn leave(&mut self, from: ReportOrigin<'_>, session: &HeldSession) {
         self.left.push_back(LeftSession {
-            session: session.id.clone(),
+            session: session.clone(),
             instance: from.instance.clone(),
             order: from.order,
         });
         if self.left.len() > ROOM_LEFT_KEPT {
             self.left.pop_front();
         }
-        let Some(member) = self.by_session.get(&session.id).cloned() else { return };
+        self.forget_hidden(&session.id);
+        let is_unclaimed = |held: &&HeldMember| held.session.is_none() && held.belongs_to(&session.id, &self.room);
+        let unclaimed = || self.members.values().find(is_unclaimed).map(|held| &held.shown.member);
+        let Some(member) = self.by_session.get(&session.id).or_else(unclaimed).cloned() else { return };
         let is_held = self.members.get(&member).and_then(|held| Some((held, held.session.as_ref()?)));
         let stays = is_held.is_some_and(|(held, known)| {
             known.attachment > session.attachment
@@ -285,6 +330,7 @@ impl HomeRoom {
     ) {
         self.count(from, announced.counted);
         for AnnouncedMember { session, shown } in announced.own {
+            self.forget_hidden(&session.id);
             let known = self.by_session.get(&session.id).and_then(|member| self.members.get(member));
             if known.is_some_and(|held| held.session.as_ref().is_some_and(|s| s.attachment > session.attachment)) {
                 continue; // the session has moved on to another node

@@ -55,6 +55,7 @@ impl RunningNode {
         // If there are other nodes, clients can go there at once. Otherwise they must wait until this node is back.
         let is_alone = self.cluster.placement().borrow().members.len() <= 1;
         let reason = if is_alone { GoodbyeReason::Shutdown } else { GoodbyeReason::Drain };
+        self.node.withdraw_counted_members().await;
         self.node.sockets.goodbye_all(reason, token::jitter(RETURN_SPREAD_MS));
         let left = async {
             while !self.node.sockets.have_all_ended() {

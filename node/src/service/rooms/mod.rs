@@ -1,6 +1,9 @@
 //! Takes connections into rooms and out of them.
 
+mod grace;
+mod handover;
 mod queries;
+mod staleness;
 mod upkeep;
 
 use crate::{
@@ -8,11 +11,13 @@ use crate::{
     home_sync::settings::follow_settings,
     messages::{
         announcement::HeldSession,
+        grace::HIDDEN_DEVICE,
         peer::{PeerQuestion, PeerReply},
         request::{HomeError, HomeReply, HomeRequest},
         room::{RoomReply, RoomRequest, Stay},
     },
     node::Node,
+    peers::PeerError,
     sockets::{
         outbox::Outbox,
         registry::ConnectionOutbox,
@@ -24,12 +29,9 @@ use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     service::ServiceError,
 };
-use rollcall_presence::{Audience, Device, Meta, RULES_WITH_ROOMS, RoomId, UserId};
+use rollcall_presence::{Audience, Device, MemberState, Meta, NodeName, RULES_WITH_ROOMS, RoomId, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::RwLockReadGuard, time::Instant};
-
-/// The device of users who hide theirs.
-const HIDDEN_DEVICE: &str = "unknown";
 
 /// A connection that enters rooms.
 #[derive(Debug, Clone, Copy)]
@@ -72,12 +74,15 @@ impl Node {
         entry: Option<RoomEntry>,
     ) -> Result<RoomList, ServiceError> {
         self.knows_rooms()?;
-        let _changing = of.outbox.change_rooms().await;
+        let known = self.sockets.rooms().get(&id).and_then(|room| room.local(of.number));
+        let changing = known.map(|local| local.changing).unwrap_or_default();
+        let _changing = changing.lock().await;
         let max = self.limits.rooms;
         if self.sockets.rooms().count_without(of.number, &id) >= max as usize {
             return Err(ServiceError::LimitExceeded { what: "rooms of a connection", max: u64::from(max) });
         }
         let mut wanted = LocalMember::new(of.outbox.clone(), of.session.cloned(), of.device.clone());
+        wanted.changing = changing.clone();
         if entry.is_some() {
             wanted.device = self.shown_device(of).await?;
             wanted.is_hidden = of.outbox.is_invisible();
@@ -90,6 +95,7 @@ impl Node {
         self.sockets.rooms().enter(of.number, room);
         // The user may have turned invisible while the home was asked.
         self.sockets.rooms().visibility_changed(of.number);
+        self.announce_moved_session(&id, of.session);
         Ok(list)
     }
 
@@ -116,11 +122,11 @@ impl Node {
     /// Shows or hides the devices of a user's members on this node, as the privacy setting is now.
     pub(crate) async fn refresh_devices(self: &Arc<Self>, user: &UserId) {
         for number in self.sockets.rooms().connections() {
-            let Some(outbox) = self.sockets.outbox(number).filter(|outbox| outbox.viewer().user == *user) else {
+            if self.sockets.outbox(number).is_none_or(|outbox| outbox.viewer().user != *user) {
                 continue;
-            };
+            }
             for room in self.sockets.rooms().of_connection(number) {
-                let _changing = outbox.change_rooms().await;
+                let _changing = room.lock_member(number).await;
                 let Some(local) = room.local(number).filter(|local| local.entry.is_some()) else { continue };
                 let Ok(device) = self.permitted_device(user, &local.own_device).await else { continue };
                 if device != local.device {
@@ -165,9 +171,9 @@ impl Node {
         id: &RoomId,
         state: Meta,
     ) -> Result<(), ServiceError> {
-        let outbox = self.sockets.outbox(number).ok_or(ServiceError::NotInRoom)?;
-        let _changing = outbox.change_rooms().await;
-        let local = self.sockets.rooms().get(id).and_then(|room| room.local(number));
+        let room = self.sockets.rooms().get(id).ok_or(ServiceError::NotInRoom)?;
+        let _changing = room.lock_member(number).await.ok_or(ServiceError::NotInRoom)?;
+        let local = room.local(number);
         let Some((mut wanted, entry)) = local.and_then(|local| local.entry.clone().map(|entry| (local, entry))) else {
             return Err(ServiceError::NotInRoom);
         };
@@ -188,8 +194,8 @@ impl Node {
     ) {
         let rooms = self.sockets.rooms();
         let outbox = self.sockets.outbox(number);
-        let _changing = match &outbox {
-            Some(outbox) => Some(outbox.change_rooms().await),
+        let _changing = match rooms.get(id) {
+            Some(room) => room.lock_member(number).await,
             None => None,
         };
         rooms.leave(number, id);
@@ -205,6 +211,7 @@ impl Node {
                 let room = rooms.open(id);
                 room.take_out_session(&session.id);
                 self.tell_left(&room, session.clone()).await;
+                self.announce_moved_session(id, Some(session));
             }
             _ => {}
         }
@@ -220,6 +227,7 @@ impl Node {
     /// Takes a connection out of a room. The home is told at once if it was a listed member. The next check of the room reports a changed
     /// count.
     async fn take_out(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
+        let _changing = room.lock_member(number).await;
         if let Departure::Listed(session) = room.take_out(number) {
             self.tell_left(room, session).await;
         }
@@ -307,11 +315,8 @@ impl Node {
     pub(crate) async fn remove_from_room(self: &Arc<Self>, id: &RoomId, user: &UserId) {
         let Some(room) = self.sockets.rooms().get(id) else { return };
         for number in room.numbers_of(user) {
+            let _changing = room.lock_member(number).await;
             let outbox = room.local(number).and_then(|local| local.outbox);
-            let _changing = match &outbox {
-                Some(outbox) => Some(outbox.change_rooms().await),
-                None => None,
-            };
             self.sockets.rooms().leave(number, id);
             let departure = room.take_out(number);
             // Only now, so that the client is told nothing of the room afterwards.
@@ -338,13 +343,23 @@ impl Node {
         let others = self.homes.peers().live().into_iter().skip(1);
         let asked = others.map(|other| {
             let question = &question;
-            async move { self.homes.peers().ask(&other.node, question, Duration::from_millis(HOME_WAIT_MS)).await }
+            async move {
+                match self.homes.peers().ask(&other.node, question, Duration::from_millis(HOME_WAIT_MS)).await {
+                    Ok(reply) => reply == PeerReply::Done,
+                    Err(error) => error == PeerError::Unreachable && self.is_drained(&other.node),
+                }
+            }
         });
-        if !join_all(asked).await.iter().all(|reply| matches!(reply, Ok(PeerReply::Done))) {
-            return Err(HomeError::Unknown.into());
-        }
-        // Members whose node has died are at the home alone.
+        let is_confirmed = join_all(asked).await.into_iter().all(|is_done| is_done);
+        // Members whose node has stopped or died exist only at the home. Remove them even if a node did not respond.
         let request = RoomRequest::Remove { room: id.clone(), user: user.clone() };
-        self.read_rooms(self.sockets.rooms().partition_of(id), request).await.map(drop)
+        self.read_rooms(self.sockets.rooms().partition_of(id), request, None).await?;
+        if is_confirmed { Ok(()) } else { Err(HomeError::Unknown.into()) }
+    }
+
+    /// Whether a node sends its clients away, as it does before an orderly stop.
+    fn is_drained(&self, node: &NodeName) -> bool {
+        let state = self.homes.peers().placement().members.get(node).map(|member| member.state);
+        matches!(state, Some(MemberState::Draining | MemberState::Drained))
     }
 }

@@ -3,32 +3,47 @@
 use super::{unavailable, unexpected};
 use crate::{
     bounds::{HOME_LOOK_MS, HOME_WAIT_MS},
-    messages::room::{RoomReply, RoomRequest, RoomSize},
+    messages::{
+        grace::{GraceReply, GraceRequest},
+        room::{RoomReply, RoomRequest, RoomSize},
+    },
     node::Node,
 };
 use rollcall_api::{
-    rooms::{EncodedMember, MemberPage, RoomTotal},
-    service::{Page, ServiceError},
+    rooms::{EncodedMember, MemberPage, RoomPage, RoomSummary, RoomTotal},
+    service::ServiceError,
 };
-use rollcall_presence::{MemberId, PartitionId, RoomId};
+use rollcall_presence::{MemberId, NodeInstance, PartitionId, RoomId};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 impl Node {
-    /// Asks a home, and waits while it does not know all members yet.
+    /// Sends a request to a home, and waits while it does not know all members yet. Also returns whether the response is stale: it is
+    /// fresh only if the home has the members of all nodes in `live`.
     pub(super) async fn read_rooms(
         &self,
         partition: PartitionId,
         request: RoomRequest,
-    ) -> Result<RoomReply, ServiceError> {
+        live: Option<&[NodeInstance]>,
+    ) -> Result<(RoomReply, bool), ServiceError> {
         let began = Instant::now();
         loop {
-            match self.homes.ask_room(partition, request.clone()).await? {
+            let request = request.clone();
+            let (reply, stale) = match live {
+                None => (self.homes.ask_room(partition, request).await?, true),
+                Some(live) => {
+                    match self.homes.ask_grace(partition, GraceRequest::Read { request, live: live.to_vec() }).await? {
+                        GraceReply::Read { reply, is_complete } => (reply, !is_complete),
+                        _ => return Err(ServiceError::Internal),
+                    }
+                }
+            };
+            match reply {
                 RoomReply::NotReady if began.elapsed() < Duration::from_millis(HOME_WAIT_MS) => {
                     tokio::time::sleep(Duration::from_millis(HOME_LOOK_MS)).await;
                 }
                 RoomReply::NotReady => return Err(unavailable("the room's new home does not know yet who is there")),
-                reply => return Ok(reply),
+                reply => return Ok((reply, stale)),
             }
         }
     }
@@ -43,14 +58,16 @@ impl Node {
         self.knows_rooms()?;
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
         let request = RoomRequest::Members { room: id.clone(), after, limit: one_more };
-        match self.read_rooms(self.sockets.rooms().partition_of(id), request).await? {
+        let live = self.nodes_for_fresh_read();
+        let (reply, stale) = self.read_rooms(self.sockets.rooms().partition_of(id), request, live.as_deref()).await?;
+        match reply {
             RoomReply::Members { total, mut members } => {
                 let more = members.len() > limit;
                 members.truncate(limit);
                 let next = members.last().filter(|_| more).map(|last| last.member.clone());
                 let encoded =
                     members.iter().map(|m| EncodedMember::new(&m.member, &m.user, &m.device, &m.state, m.since));
-                Ok(MemberPage { total, members: encoded.map(Arc::new).collect(), next })
+                Ok(MemberPage { total, members: encoded.map(Arc::new).collect(), next, stale })
             }
             other => Err(unexpected(&other)),
         }
@@ -61,38 +78,46 @@ impl Node {
         &self,
         after: Option<RoomTotal>,
         limit: usize,
-    ) -> Result<Page<RoomTotal, RoomTotal>, ServiceError> {
+    ) -> Result<RoomPage, ServiceError> {
         self.knows_rooms()?;
         let after = after.map(|RoomTotal { total, room }| RoomSize { total, room });
         let request = RoomRequest::Largest { after, limit: u32::try_from(limit + 1).unwrap_or(u32::MAX) };
-        let asked = self.homes.partitions().iter().map(|home| self.read_rooms(home.id(), request.clone()));
-        let mut items = Vec::new();
-        for reply in futures::future::try_join_all(asked).await? {
+        let live = self.nodes_for_fresh_read();
+        let asked =
+            self.homes.partitions().iter().map(|home| self.read_rooms(home.id(), request.clone(), live.as_deref()));
+        let (mut rooms, mut is_any_stale) = (Vec::new(), false);
+        for (reply, stale) in futures::future::try_join_all(asked).await? {
             let RoomReply::Sizes(sizes) = reply else { return Err(unexpected(&reply)) };
-            items.extend(sizes.into_iter().map(|RoomSize { total, room }| RoomTotal { total, room }));
+            rooms.extend(sizes.into_iter().map(|RoomSize { total, room }| RoomSummary { room, total, stale }));
+            is_any_stale |= stale;
         }
-        items.sort_unstable_by(|a, b| b.cmp(a));
-        let more = items.len() > limit;
-        items.truncate(limit);
-        let next = items.last().filter(|_| more).cloned();
-        Ok(Page { items, next })
+        rooms.sort_unstable_by(|a, b| (b.total, &b.room).cmp(&(a.total, &a.room)));
+        let more = rooms.len() > limit;
+        rooms.truncate(limit);
+        let next = rooms.last().filter(|_| more).map(|last| RoomTotal { total: last.total, room: last.room.clone() });
+        Ok(RoomPage { rooms, next, stale: is_any_stale })
     }
 
     /// How many are in each of these rooms.
-    pub(in crate::service) async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<u64>, ServiceError> {
+    pub(in crate::service) async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError> {
         self.knows_rooms()?;
+        let live = self.nodes_for_fresh_read();
+        let live = live.as_deref();
         let mut by_partition: BTreeMap<PartitionId, Vec<usize>> = BTreeMap::new();
         for (index, id) in rooms.iter().enumerate() {
             by_partition.entry(self.sockets.rooms().partition_of(id)).or_default().push(index);
         }
         let asked = by_partition.iter().map(|(partition, of)| async move {
             let request = RoomRequest::Totals(of.iter().map(|index| rooms[*index].clone()).collect());
-            Ok::<_, ServiceError>((of, self.read_rooms(*partition, request).await?))
+            Ok::<_, ServiceError>((of, self.read_rooms(*partition, request, live).await?))
         });
-        let mut totals = vec![0; rooms.len()];
-        for (of, reply) in futures::future::try_join_all(asked).await? {
+        let mut totals: Vec<RoomSummary> =
+            rooms.iter().map(|room| RoomSummary { room: room.clone(), total: 0, stale: true }).collect();
+        for (of, (reply, stale)) in futures::future::try_join_all(asked).await? {
             let RoomReply::Totals(found) = reply else { return Err(unexpected(&reply)) };
-            of.iter().zip(found).for_each(|(index, total)| totals[*index] = total);
+            of.iter()
+                .zip(found)
+                .for_each(|(index, total)| (totals[*index].total, totals[*index].stale) = (total, stale));
         }
         Ok(totals)
     }

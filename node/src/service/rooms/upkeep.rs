@@ -1,20 +1,13 @@
 //! Looks after the rooms of this node: changes that were missed, members of lost connections, and users who turned invisible.
 
 use crate::{
-    bounds::ROOM_SESSIONS_ASKED,
-    messages::{
-        request::{HomeReply, HomeRequest},
-        room::{KnownRoom, RoomReply, RoomRequest},
-    },
+    messages::room::{KnownRoom, RoomReply, RoomRequest},
     node::Node,
-    sockets::rooms::room::{LocalMember, LocalRoom, LostMember},
+    sockets::rooms::room::LocalMember,
 };
 use futures::future::join_all;
-use rollcall_presence::{PartitionId, SessionId};
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-};
+use rollcall_presence::PartitionId;
+use std::{collections::BTreeSet, sync::Arc};
 
 impl Node {
     /// Shows or hides the members of connections whose users have turned visible or invisible. Call it often.
@@ -23,15 +16,17 @@ impl Node {
             let Some(outbox) = self.sockets.outbox(number) else { continue };
             let node = self.clone();
             tokio::spawn(async move {
-                let _changing = outbox.change_rooms().await;
-                let is_hidden = outbox.is_invisible();
-                let differs = |local: &LocalMember| local.entry.is_some() && local.is_hidden != is_hidden;
-                let rooms = node.sockets.rooms().of_connection(number);
-                let showing = rooms.iter().filter_map(|room| {
+                let (node, outbox, rooms) = (&node, &outbox, node.sockets.rooms().of_connection(number));
+                let showing = rooms.iter().map(|room| async move {
+                    let _changing = room.lock_member(number).await;
+                    let is_hidden = outbox.is_invisible();
+                    let differs = |local: &LocalMember| {
+                        local.outbox.is_some() && local.entry.is_some() && local.is_hidden != is_hidden
+                    };
                     let wanted = room.local(number).filter(differs)?.hidden(is_hidden);
-                    Some(node.show_again(&room.id, number, wanted))
+                    Some(node.show_again(&room.id, number, wanted).await)
                 });
-                if !join_all(showing).await.is_empty() {
+                if join_all(showing).await.iter().any(Option::is_some) {
                     // One of them may have failed, and the user may have turned again meanwhile.
                     node.sockets.rooms().visibility_changed(number);
                 }
@@ -43,7 +38,6 @@ impl Node {
     pub(crate) fn look_after_rooms(self: &Arc<Self>) {
         let mut behind: BTreeSet<PartitionId> = BTreeSet::new();
         let mut empty: BTreeSet<PartitionId> = BTreeSet::new();
-        let mut lost: HashMap<SessionId, (LostMember, Vec<Arc<LocalRoom>>)> = HashMap::new();
         for (room, work) in self.sockets.rooms().check() {
             if work.is_behind {
                 behind.insert(room.partition);
@@ -56,8 +50,9 @@ impl Node {
                 // Connection 0 does not exist: only the count is reported. If that fails, the next check repeats it.
                 tokio::spawn(async move { drop(node.report_until_heard(&id, 0, None).await) });
             }
-            for member in work.lost {
-                lost.entry(member.session.clone()).or_insert_with(|| (member, Vec::new())).1.push(room.clone());
+            for number in work.expired {
+                let (node, room) = (self.clone(), room.clone());
+                tokio::spawn(async move { node.take_out(&room, number).await });
             }
         }
         for partition in behind {
@@ -73,36 +68,10 @@ impl Node {
             let node = self.clone();
             tokio::spawn(async move { node.forget_empty_rooms(partition).await });
         }
-        self.look_after_lost(lost);
         for id in self.sockets.rooms().take_unknown() {
             let (instance, partition) = (self.sockets.instance().clone(), self.sockets.rooms().partition_of(&id));
             let (node, request) = (self.clone(), RoomRequest::Forget { instance, rooms: vec![id] });
             tokio::spawn(async move { drop(node.homes.ask_room(partition, request).await) });
-        }
-    }
-
-    /// Takes out the members of lost connections whose grace period is over, or whose session has ended.
-    fn look_after_lost(self: &Arc<Self>, lost: HashMap<SessionId, (LostMember, Vec<Arc<LocalRoom>>)>) {
-        let mut asked = 0;
-        for (member, rooms) in lost.into_values() {
-            let asks = !member.is_over && asked < ROOM_SESSIONS_ASKED;
-            if !member.is_over && !asks {
-                continue;
-            }
-            asked += usize::from(asks);
-            let node = self.clone();
-            tokio::spawn(async move {
-                if asks {
-                    let sessions = node.homes.ask(&member.user, HomeRequest::Sessions(member.user.clone())).await;
-                    let Ok(HomeReply::Sessions(live)) = sessions else { return };
-                    if live.iter().any(|live| live.session.id == member.session) {
-                        return;
-                    }
-                }
-                for room in rooms {
-                    node.take_out(&room, member.number).await;
-                }
-            });
         }
     }
 

@@ -4,6 +4,7 @@
 //! A report and an announcement never overlap, so that an announcement is complete.
 
 mod mirror;
+pub(crate) mod node_losses;
 pub(crate) mod room;
 
 use crate::{
@@ -13,9 +14,10 @@ use crate::{
         tenure::Tenure,
     },
 };
+use node_losses::NodeLosses;
 use parking_lot::Mutex;
 use rollcall_presence::{NodeInstance, PartitionId, RoomId, partition_of_room};
-use room::{LocalRoom, RoomWork};
+use room::{LocalRoom, LostMember, RoomWork};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     sync::{
@@ -42,6 +44,9 @@ pub(crate) struct LocalRooms {
     visibility_changes: Mutex<BTreeSet<u64>>,
     /// Rooms that a home told of although nobody here is in them.
     unknown: Mutex<HashSet<RoomId>>,
+    /// Whether members of lost nodes may be missing from rooms.
+    pub(crate) node_losses: Mutex<NodeLosses>,
+    is_stopping: AtomicBool,
 }
 
 impl LocalRooms {
@@ -56,7 +61,25 @@ impl LocalRooms {
             order: AtomicU64::new(1),
             visibility_changes: Mutex::default(),
             unknown: Mutex::default(),
+            node_losses: Mutex::default(),
+            is_stopping: AtomicBool::new(false),
         }
+    }
+
+    /// Records that this node is stopping.
+    pub(crate) fn set_stopping(&self) {
+        self.is_stopping.store(true, Ordering::Release);
+    }
+
+    /// Whether this node is stopping.
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::Acquire)
+    }
+
+    /// The members of lost connections in all rooms.
+    pub(crate) fn lost_members(&self) -> Vec<(Arc<LocalRoom>, LostMember)> {
+        let all = self.rooms.iter().flat_map(|of| of.lock().values().cloned().collect::<Vec<_>>());
+        all.flat_map(|room| room.lost_members().into_iter().map(move |member| (room.clone(), member))).collect()
     }
 
     /// The number of the next report.
@@ -194,7 +217,7 @@ impl LocalRooms {
         let all = self.rooms.iter().flat_map(|of| of.lock().values().cloned().collect::<Vec<_>>());
         let worked = all.map(|room| (room.check(empty_for), room));
         let has_work =
-            |work: &RoomWork| work.is_behind || work.has_unsent_count || work.is_empty || !work.lost.is_empty();
+            |work: &RoomWork| work.is_behind || work.has_unsent_count || work.is_empty || !work.expired.is_empty();
         worked.filter(|(work, _)| has_work(work)).map(|(work, room)| (room, work)).collect()
     }
 

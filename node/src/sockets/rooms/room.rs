@@ -24,6 +24,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
+use tokio::sync::OwnedMutexGuard;
 
 /// Ended stays that a room remembers.
 const PAST_STAYS_MAX: usize = 256;
@@ -46,6 +47,8 @@ pub(crate) struct LocalMember {
     pub(crate) outbox: Option<Arc<Outbox>>,
     /// When a lost member leaves.
     pub(crate) leaves_at: Option<Instant>,
+    /// Held while the member changes, which waits for the room's home. Two concurrent changes would overwrite each other.
+    pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     /// The stay of a listed member.
     stay: Option<Stay>,
     /// The revision of the list up to which the client was told everything.
@@ -67,6 +70,7 @@ impl LocalMember {
             is_hidden: false,
             outbox: Some(outbox),
             leaves_at: None,
+            changing: Arc::default(),
             stay: None,
             told: 0,
             is_marked: false,
@@ -154,8 +158,8 @@ pub(crate) struct RoomWork {
     pub(crate) has_unsent_count: bool,
     /// Nobody has been here for a while.
     pub(crate) is_empty: bool,
-    /// The members of lost connections, by the number of the connection.
-    pub(crate) lost: Vec<LostMember>,
+    /// The numbers of lost connections whose grace period is over.
+    pub(crate) expired: Vec<u64>,
 }
 
 /// The member of a lost connection.
@@ -163,9 +167,6 @@ pub(crate) struct RoomWork {
 pub(crate) struct LostMember {
     pub(crate) number: u64,
     pub(crate) user: UserId,
-    pub(crate) session: SessionId,
-    /// Whether its grace period is over.
-    pub(crate) is_over: bool,
 }
 
 impl LocalRoom {
@@ -188,6 +189,26 @@ impl LocalRoom {
     /// The connection as it is here now.
     pub(crate) fn local(&self, number: u64) -> Option<LocalMember> {
         self.state.lock().locals.get(&number).cloned()
+    }
+
+    /// Waits until no other change of a member is in progress, and blocks others. `None` if the connection is not in the room.
+    pub(crate) async fn lock_member(&self, number: u64) -> Option<OwnedMutexGuard<()>> {
+        let changing = self.state.lock().locals.get(&number)?.changing.clone();
+        Some(changing.lock_owned().await)
+    }
+
+    /// The members of lost connections.
+    pub(super) fn lost_members(&self) -> Vec<LostMember> {
+        let state = self.state.lock();
+        let lost = state.locals.iter().filter(|(_, local)| local.leaves_at.is_some());
+        lost.map(|(number, local)| LostMember { number: *number, user: local.user.clone() }).collect()
+    }
+
+    /// The number of a connection here that held `session` before it was resumed.
+    pub(crate) fn predecessor(&self, session: &HeldSession) -> Option<u64> {
+        let state = self.state.lock();
+        let number = *state.by_session.get(&session.id)?;
+        (state.locals.get(&number)?.session.as_ref()?.attachment < session.attachment).then_some(number)
     }
 
     /// The numbers of all connections of a user here, lost ones included.
@@ -218,7 +239,10 @@ impl LocalRoom {
                 state: wanted.entry.as_ref().map_or_else(rollcall_presence::Meta::empty, |entry| entry.state.clone()),
                 not_before: state.past_stays.get(&session.id).map_or(0, |since| since + 1),
             }),
-            (Some(session), _) if held.is_some_and(LocalMember::is_shown) => MemberChange::Leaves(session.clone()),
+            // A resumed session may still be listed through the node that held it before.
+            (Some(session), _) if held.map_or(session.is_resumed(), LocalMember::is_shown) => {
+                MemberChange::Leaves(session.clone())
+            }
             _ => MemberChange::Nothing,
         };
         let counted = state.counted - u32::from(held.is_some_and(LocalMember::is_counted))
@@ -320,7 +344,7 @@ impl LocalRoom {
     pub(crate) fn lose(&self, number: u64, leaves_at: Instant) {
         let mut state = self.state.lock();
         match state.locals.get_mut(&number) {
-            Some(local) if local.is_present() && local.entry.is_some() => {
+            Some(local) if local.entry.is_some() => {
                 (local.outbox, local.leaves_at, local.is_marked) = (None, Some(leaves_at), false);
             }
             _ => drop(state.take_out(number)),
@@ -403,16 +427,12 @@ impl LocalRoom {
         if std::mem::take(&mut state.is_due) {
             state.mark_all(self, now);
         }
-        let lost = state.locals.iter().filter_map(|(number, local)| {
-            let (leaves_at, session) = (local.leaves_at?, local.session.as_ref()?);
-            let (user, session) = (local.user.clone(), session.id.clone());
-            Some(LostMember { number: *number, user, session, is_over: leaves_at <= now })
-        });
+        let expired = state.locals.iter().filter(|(_, local)| local.leaves_at.is_some_and(|at| at <= now));
         RoomWork {
             is_behind: state.is_behind || state.mirror.has_gap(),
             has_unsent_count: state.counted != state.reported_count.counted,
             is_empty: state.empty_since.is_some_and(|since| now.duration_since(since) >= empty_for),
-            lost: if state.has_lost() { lost.collect() } else { Vec::new() },
+            expired: expired.map(|(number, _)| *number).collect(),
         }
     }
 }
@@ -428,10 +448,6 @@ impl LocalMember {
 }
 
 impl RoomState {
-    fn has_lost(&self) -> bool {
-        self.locals.values().any(|local| local.leaves_at.is_some())
-    }
-
     fn place(&mut self, number: u64, wanted: LocalMember, stay: Option<Stay>) {
         let before = self.take_out(number);
         let is_marked = before.as_ref().is_some_and(|before| before.is_marked);

@@ -1,0 +1,132 @@
+//! Applies changes of users to members in their grace period: invisibility, device privacy, ended sessions and deletion.
+//!
+//! Such a member has no connection that the user's home could notify. Whoever holds it polls the home instead: the node of the lost
+//! connection, or the room's home if that node is gone. A poll reads the current state, so a failed one is simply repeated.
+
+use crate::{
+    bounds::{GRACE_CHECK_MS, GRACE_USERS_PER_REQUEST, GRACE_USERS_UNBATCHED},
+    home::{Orphan, partition::Nodes},
+    messages::{
+        grace::{GraceReply, GraceRequest, RULES_WITH_GRACE_CHECKS, UserSnapshot},
+        request::{HomeReply, HomeRequest},
+    },
+    node::Node,
+    sockets::rooms::room::LocalRoom,
+};
+use futures::future::{join_all, try_join3};
+use rollcall_api::service::ServiceError;
+use rollcall_presence::{PartitionId, UserId};
+use std::{collections::HashMap, sync::Arc, time::Duration};
+use tokio::task::JoinHandle;
+
+/// A member in its grace period.
+enum GraceMember {
+    /// Its connection to this node, which had this number, was lost.
+    Lost(Arc<LocalRoom>, u64),
+    /// Its node is gone, and this node is the home of its room.
+    Orphan(Orphan),
+}
+
+type MembersByUser = HashMap<UserId, Vec<GraceMember>>;
+
+impl Node {
+    /// Keeps the members in their grace period up to date. Never returns.
+    pub(crate) async fn poll_grace_members(self: Arc<Self>) {
+        // One poll per partition at a time, so that an unavailable home delays only its own users.
+        let mut polls: HashMap<PartitionId, JoinHandle<()>> = HashMap::new();
+        loop {
+            tokio::time::sleep(Duration::from_millis(GRACE_CHECK_MS)).await;
+            polls.retain(|_, poll| !poll.is_finished());
+            for (partition, members) in self.grace_members() {
+                polls.entry(partition).or_insert_with(|| tokio::spawn(self.clone().poll_users(partition, members)));
+            }
+        }
+    }
+
+    /// All members in their grace period that this node holds, by the partition of their user.
+    fn grace_members(&self) -> HashMap<PartitionId, MembersByUser> {
+        let mut all: HashMap<PartitionId, MembersByUser> = HashMap::new();
+        let mut add = |user: UserId, member: GraceMember| {
+            all.entry(self.homes.partition_of(&user)).or_default().entry(user).or_default().push(member);
+        };
+        for (room, member) in self.sockets.rooms().lost_members() {
+            add(member.user, GraceMember::Lost(room, member.number));
+        }
+        let reachable = self.nodes.reachable();
+        for orphan in self.homes.partitions().iter().flat_map(|home| home.room_orphans(&reachable)) {
+            add(orphan.user.clone(), GraceMember::Orphan(orphan));
+        }
+        all
+    }
+
+    async fn poll_users(self: Arc<Self>, partition: PartitionId, members: MembersByUser) {
+        let users: Vec<UserId> = members.keys().cloned().collect();
+        if self.homes.peers().rules() < RULES_WITH_GRACE_CHECKS {
+            // The order of the map is random, so successive polls cover different users.
+            let snapshots = join_all(users.iter().take(GRACE_USERS_UNBATCHED).map(|user| self.read_user(user))).await;
+            for (user, snapshot) in users.iter().zip(snapshots) {
+                if let Some(snapshot) = snapshot {
+                    self.update_members(&members[user], &snapshot);
+                }
+            }
+            return;
+        }
+        for users in users.chunks(GRACE_USERS_PER_REQUEST) {
+            let reply = self.homes.ask_grace(partition, GraceRequest::Users(users.to_vec())).await;
+            let Ok(GraceReply::Users(snapshots)) = reply else { return };
+            for (user, snapshot) in users.iter().zip(snapshots) {
+                self.update_members(&members[user], &snapshot);
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Reads a user with the requests of protocol version 4.
+    async fn read_user(&self, user: &UserId) -> Option<UserSnapshot> {
+        let read = |request: fn(UserId) -> HomeRequest| self.homes.ask(user, request(user.clone()));
+        match try_join3(read(HomeRequest::Status), read(HomeRequest::Privacy), read(HomeRequest::Sessions)).await {
+            Ok((
+                HomeReply::Status { setting, stale: false, .. },
+                HomeReply::Privacy(privacy),
+                HomeReply::Sessions(live),
+            )) => Some(UserSnapshot::new(&setting, privacy, live.iter().map(|live| &live.session))),
+            _ => None,
+        }
+    }
+
+    fn update_members(self: &Arc<Self>, members: &[GraceMember], user: &UserSnapshot) {
+        for member in members {
+            match member {
+                GraceMember::Lost(room, number) => self.update_lost_member(room, *number, user),
+                GraceMember::Orphan(orphan) => {
+                    if let Some(home) = self.homes.partition(self.homes.partition_of_room(&orphan.room)) {
+                        home.update_room_orphan(orphan, user);
+                    }
+                }
+            }
+        }
+    }
+
+    fn update_lost_member(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64, user: &UserSnapshot) {
+        // While another change is in progress, leave the member to the next poll.
+        let Some(changing) = room.local(number).and_then(|local| local.changing.try_lock_owned().ok()) else { return };
+        let Some(local) = room.local(number) else { return };
+        let session = user.sessions.iter().find(|live| local.session.as_ref().is_some_and(|held| held.id == live.id));
+        if session.is_some_and(|session| session.device == local.device) && user.is_invisible == local.is_hidden {
+            return;
+        }
+        let wanted = session.map(|session| local.hidden(user.is_invisible).shown_with(session.device.clone()));
+        let (node, room) = (self.clone(), room.clone());
+        tokio::spawn(async move {
+            let is_obsolete = match wanted {
+                // The home rejects the member if a newer connection of the session has joined or left the room.
+                Some(wanted) => node.show_again(&room.id, number, wanted).await == Err(ServiceError::UnknownSession),
+                None => true,
+            };
+            drop(changing);
+            if is_obsolete {
+                node.discard_member(&room, number).await;
+            }
+        });
+    }
+}
