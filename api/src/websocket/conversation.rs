@@ -2,9 +2,10 @@
 //!
 //! While the client says nothing, a [courier](super::courier) sends it changed presences. Everything else is done by the
 //! connection's own task. Nothing queues up here. A frame is built when the socket can take it, and the client's next frame
-//! is read after the last one is answered. A status write runs alongside the deliveries; all other requests hold them up
-//! until they are answered.
+//! is read after the last one is answered. A status write runs alongside the deliveries; other requests hold them up
+//! until they are answered. Only [room states](super::room_states) hold up neither the deliveries nor the next frame.
 
+mod activity;
 mod at_once;
 mod contacts;
 mod parting;
@@ -17,6 +18,7 @@ use super::{
     outbound::{self, Frame},
     pace::{ConnectionTimers, Due},
     room_frames,
+    room_states::{CompletedState, RoomStates},
     socket::ServedSocket,
 };
 use crate::{
@@ -28,6 +30,7 @@ use crate::{
     service::{ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
     wire::EncodedPresence,
 };
+use activity::Backlog;
 use futures::future::BoxFuture;
 use rollcall_presence::{Answer, Intent, UnixMs, UserId};
 use std::{
@@ -57,6 +60,7 @@ pub(super) enum ConversationEvent {
     Delivery(Delivery),
     Message(Option<Result<Message, Error>>),
     Written(Option<i64>, Result<Answer, ServiceError>),
+    StateCompleted(CompletedState),
 }
 
 /// What a courier has begun, and the conversation has to finish.
@@ -91,6 +95,9 @@ pub(crate) struct Conversation {
     /// Whether the client is polled before the service.
     clients_turn: bool,
     writing: Option<(Option<i64>, Writing)>,
+    states: RoomStates,
+    /// Set while frames that queued up behind an `activity` frame are read.
+    backlog: Option<Box<Backlog>>,
     /// The end of the current pause in reading, if the client sends too much.
     rest: Option<Rest>,
 }
@@ -124,6 +131,8 @@ impl Conversation {
             malformed: 0,
             clients_turn: false,
             writing: None,
+            states: RoomStates::default(),
+            backlog: None,
             rest: None,
             api,
         }
@@ -164,6 +173,7 @@ impl Conversation {
                 ConversationEvent::Delivery(delivery) => self.deliver(delivery).await,
                 ConversationEvent::Message(message) => Box::pin(self.hear(message)).await,
                 ConversationEvent::Written(id, result) => self.answer(id, result.map(|_| ())).await,
+                ConversationEvent::StateCompleted(completed) => Box::pin(self.answer_state(completed)).await,
             };
             if let Err(end) = done {
                 return Some((self, end));
@@ -187,6 +197,9 @@ impl Conversation {
             self.writing = None;
             return Poll::Ready(ConversationEvent::Written(id, result));
         }
+        if let Poll::Ready(Some(completed)) = self.poll_state(cx, None) {
+            return Poll::Ready(ConversationEvent::StateCompleted(completed));
+        }
         // Client and service take turns at being polled first, so that neither starves the other.
         self.clients_turn = !self.clients_turn;
         if self.clients_turn {
@@ -197,11 +210,14 @@ impl Conversation {
     }
 
     fn poll_client(&mut self, cx: &mut Context<'_>) -> Poll<ConversationEvent> {
-        if self.writing.is_some() || self.rest.as_mut().is_some_and(|rest| rest.as_mut().poll(cx).is_pending()) {
+        if self.writing.is_some()
+            || self.states.is_full()
+            || self.rest.as_mut().is_some_and(|rest| rest.as_mut().poll(cx).is_pending())
+        {
             return Poll::Pending;
         }
         self.rest = None;
-        self.socket.poll_message(cx).map(ConversationEvent::Message)
+        self.poll_message(cx).map(ConversationEvent::Message)
     }
 
     fn poll_service(&mut self) -> Poll<ConversationEvent> {
@@ -371,8 +387,7 @@ impl Conversation {
                 self.answer(id, done).await
             }
             ClientRequest::Activity(activity, carried) if self.has_session => {
-                let done = connection.activity(activity, carried).await;
-                self.answer(id, done).await
+                Box::pin(self.set_activity(id, activity, carried)).await
             }
             ClientRequest::Activity(..) => self.error(id, &no_session()).await,
             ClientRequest::Write(intent) => {
@@ -388,11 +403,11 @@ impl Conversation {
             },
             ClientRequest::Join(room, wanted) => Box::pin(self.join_room(id, room, wanted)).await,
             ClientRequest::State(room, state) => {
-                let done = connection.set_room_state(&room, state).await;
-                self.answer(id, done).await
+                self.states.push(&**connection, id, room, state);
+                Ok(())
             }
             ClientRequest::Leave(room) => {
-                connection.leave_room(&room).await;
+                Box::pin(self.leave_room(&room)).await?;
                 self.answer(id, Ok(())).await
             }
         }

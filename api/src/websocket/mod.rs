@@ -13,6 +13,7 @@ mod line;
 mod outbound;
 mod pace;
 mod room_frames;
+mod room_states;
 mod socket;
 
 use crate::{

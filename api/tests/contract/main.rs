@@ -9,4 +9,5 @@ mod connections;
 mod errors;
 mod metrics;
 mod older_nodes;
+mod repeated_frames;
 mod starting;

@@ -276,8 +276,9 @@ impl Connection for LiveConnection {
         self.node.join_room(EnteringConnection { number, outbox, session, device: &device }, room, entry).await
     }
 
-    async fn set_room_state(&mut self, room: &RoomId, state: Meta) -> Result<(), ServiceError> {
-        self.node.set_room_state(self.at.number, room, state).await
+    fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
+        let (node, number, room) = (self.node.clone(), self.at.number, room.clone());
+        Box::pin(async move { node.set_room_state(number, &room, state).await })
     }
 
     async fn leave_room(&mut self, room: &RoomId) {

@@ -3,9 +3,9 @@
 use super::Conversation;
 use crate::{
     service::{Ending, GoodbyeReason},
-    websocket::{ending::End, outbound},
+    websocket::{ending::End, outbound, room_states::CompletedState},
 };
-use std::time::Duration;
+use std::{future::poll_fn, time::Duration};
 use tokio::time::timeout;
 
 /// How long a slow client may take to read the reason for the closing, once it reads again.
@@ -24,6 +24,7 @@ impl Conversation {
         let ending = if closed { Ending::Closed } else { Ending::Lost { heard_at: self.heard_at } };
         self.writing = None;
         self.count_conflated();
+        let states = if matches!(end, End::Closed) { Vec::new() } else { self.complete_states().await };
         let connection = self.connection.take();
         let session_ends = async {
             if let Some(connection) = connection {
@@ -34,12 +35,31 @@ impl Conversation {
             session_ends.await;
             self.socket.acknowledge().await;
         } else {
-            futures::join!(session_ends, self.part(end));
+            futures::join!(session_ends, self.part(end, states));
         }
     }
 
+    /// Completes the pending state updates. The member stays for the grace period, and must show the last state that its client sent.
+    async fn complete_states(&mut self) -> Vec<CompletedState> {
+        let mut states = Vec::new();
+        let completing = async {
+            while let Some(completed) = poll_fn(|cx| self.poll_state(cx, None)).await {
+                states.push(completed);
+            }
+        };
+        let _ = timeout(CLOSING_MAX, completing).await;
+        states
+    }
+
     /// Closes the socket in the way that `end` requires.
-    async fn part(&mut self, end: End) {
+    async fn part(&mut self, end: End, states: Vec<CompletedState>) {
+        if matches!(end, End::Goodbye(..) | End::Refused(..)) {
+            for completed in states {
+                if self.answer_state(completed).await.is_err() {
+                    return;
+                }
+            }
+        }
         match end {
             End::Closed | End::Gone => {}
             End::Goodbye(reason, after_ms) => self.farewell(reason, after_ms).await,

@@ -8,12 +8,18 @@ use crate::{
         ending::End,
         inbound::WantedEntry,
         room_frames::{self, Sent},
+        room_states::CompletedState,
     },
 };
 use rollcall_presence::{Meta, RoomId};
+use std::{
+    future::poll_fn,
+    task::{Context, Poll},
+};
 
 impl Conversation {
     pub(super) async fn join_room(&mut self, id: Option<i64>, room: RoomId, wanted: WantedEntry) -> Result<(), End> {
+        self.flush_states(&room).await?;
         if !self.identity.may_join(&room) {
             // The session may still be there from an earlier connection, whose token had the room.
             if let Some(connection) = self.connection.as_mut().filter(|_| self.has_session) {
@@ -48,10 +54,41 @@ impl Conversation {
         let forbidden: Vec<RoomId> =
             connection.rooms().into_iter().filter(|room| !self.identity.may_join(room)).collect();
         for room in forbidden {
-            if let Some(connection) = &mut self.connection {
-                connection.leave_room(&room).await;
-            }
+            self.leave_room(&room).await?;
             self.send(room_frames::removed(&room)).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn leave_room(&mut self, room: &RoomId) -> Result<(), End> {
+        self.flush_states(room).await?;
+        if let Some(connection) = &mut self.connection {
+            connection.leave_room(room).await;
+        }
+        Ok(())
+    }
+
+    /// Returns the next completed state update of `room`, or of any room. `None` if none is in flight.
+    pub(super) fn poll_state(&mut self, cx: &mut Context<'_>, room: Option<&RoomId>) -> Poll<Option<CompletedState>> {
+        let Some(connection) = &self.connection else { return Poll::Ready(None) };
+        self.states.poll_completed(cx, &**connection, room)
+    }
+
+    /// Completes the state updates of a room, so that none of them takes effect after a later `join` or `leave`.
+    async fn flush_states(&mut self, room: &RoomId) -> Result<(), End> {
+        while let Some(completed) = poll_fn(|cx| self.poll_state(cx, Some(room))).await {
+            self.answer_state(completed).await?;
+        }
+        Ok(())
+    }
+
+    /// Responds to each frame of an update. If none has an id, an error is still sent once.
+    pub(super) async fn answer_state(&mut self, CompletedState { ids, result }: CompletedState) -> Result<(), End> {
+        if ids.is_empty() {
+            return self.answer(None, result).await;
+        }
+        for id in ids {
+            self.answer(Some(id), result.clone()).await?;
         }
         Ok(())
     }

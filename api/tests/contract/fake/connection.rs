@@ -2,6 +2,7 @@
 
 use super::{Fake, NOT_ASKED, now, users::Users};
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     service::{Connection, Delivery, Ending, FollowedContacts, GoodbyeReason, ServiceError},
@@ -130,6 +131,7 @@ impl Connection for FakeConnection {
     }
 
     async fn activity(&mut self, activity: Option<Activity>, carried: Option<Carried>) -> Result<(), ServiceError> {
+        drop(self.fake.gate.lock().await);
         let (user, session) = self.with(|outbox| (outbox.user.clone(), outbox.session.clone()));
         let intent = Intent::of_session(session.ok_or(ServiceError::UnknownSession)?, activity, carried);
         intent.map_or(Ok(()), |intent| self.fake.write_now(&user, intent, None).map(drop))
@@ -139,11 +141,20 @@ impl Connection for FakeConnection {
         unreachable!("{NOT_ASKED}")
     }
 
-    async fn set_room_state(&mut self, _: &RoomId, _: Meta) -> Result<(), ServiceError> {
-        unreachable!("{NOT_ASKED}")
+    fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
+        let (fake, room) = (self.fake.clone(), room.clone());
+        Box::pin(async move {
+            if &*room == "slow" {
+                drop(fake.gate.lock().await);
+            }
+            fake.room_log.lock().push(format!("{room} {}", state.as_json()));
+            fake.allowed()
+        })
     }
 
-    async fn leave_room(&mut self, _: &RoomId) {}
+    async fn leave_room(&mut self, room: &RoomId) {
+        self.fake.room_log.lock().push(format!("{room} leave"));
+    }
 
     fn rooms(&self) -> Vec<RoomId> {
         Vec::new()

@@ -1,0 +1,58 @@
+//! Executes `activity` frames. A client that sends one with each input event outpaces the commits, so identical frames that have queued
+//! up behind a commit are acknowledged by that commit. Frames that differ are never merged: the history records each change.
+
+use super::Conversation;
+use crate::websocket::ending::End;
+use rollcall_presence::{Activity, Carried};
+use std::{
+    future::poll_fn,
+    task::{Context, Poll},
+};
+use tokio_tungstenite::tungstenite::{Error, Message};
+
+type Received = Option<Result<Message, Error>>;
+
+/// The last committed activity, kept only until the socket has no more frames to read.
+pub(super) struct Backlog {
+    committed: (Option<Activity>, Option<Carried>),
+    /// A frame that was read ahead to detect the backlog.
+    peeked: Option<Received>,
+}
+
+impl Conversation {
+    pub(super) async fn set_activity(
+        &mut self,
+        id: Option<i64>,
+        activity: Option<Activity>,
+        carried: Option<Carried>,
+    ) -> Result<(), End> {
+        let Some(connection) = &mut self.connection else { return Err(End::Gone) };
+        let wanted = (activity, carried);
+        let is_repeated = self.backlog.take().is_some_and(|backlog| backlog.committed == wanted);
+        let result = if is_repeated { Ok(()) } else { connection.activity(activity, wanted.1.clone()).await };
+        // Peek before the response is sent. A client that waits for each response then never has a backlog.
+        if result.is_ok()
+            && let Poll::Ready(next) = poll_fn(|cx| Poll::Ready(self.socket.poll_message(cx))).await
+        {
+            // Nothing may be sent after the reply to a close frame, which the socket has queued by now.
+            let is_closing = matches!(next, Some(Ok(Message::Close(_))));
+            self.backlog = Some(Box::new(Backlog { committed: wanted, peeked: Some(next) }));
+            if is_closing {
+                return Ok(());
+            }
+        }
+        self.answer(id, result).await
+    }
+
+    /// Returns the client's next message.
+    pub(super) fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Received> {
+        if let Some(peeked) = self.backlog.as_mut().and_then(|backlog| backlog.peeked.take()) {
+            return Poll::Ready(peeked);
+        }
+        let message = self.socket.poll_message(cx);
+        if message.is_pending() {
+            self.backlog = None;
+        }
+        message
+    }
+}
