@@ -15,6 +15,7 @@ mod http;
 mod metrics;
 mod openapi;
 mod problem;
+pub mod repair;
 pub mod rooms;
 mod router;
 mod routes;

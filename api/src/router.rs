@@ -88,6 +88,7 @@ pub(crate) fn table() -> Vec<Route> {
         get("/v1/cluster/locate/{user}", cluster::locate, descriptions::locate),
         post("/v1/cluster/nodes/{name}/drain", cluster::drain, descriptions::drain),
         delete("/v1/cluster/nodes/{name}", cluster::remove, descriptions::remove),
+        post("/v1/cluster/repair", cluster::repair, descriptions::repair),
         get("/v1/cluster/backup", cluster::backup, descriptions::backup),
         post("/v1/cluster/restore", cluster::restore, descriptions::restore),
         get("/healthz", health::lives, descriptions::lives).moving(),

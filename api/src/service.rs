@@ -6,6 +6,7 @@
 use crate::{
     everybody::{EverybodyNews, FollowFrom},
     figures::Figures,
+    repair::RepairStatus,
     rooms::{MemberPage, RoomChanges, RoomEntry, RoomList, RoomPage, RoomSummary, RoomTotal},
     wire::{ClusterFigures, ClusterStatus, EncodedPresence, Located},
 };
@@ -480,6 +481,9 @@ pub trait PresenceService: Send + Sync + 'static {
 
     /// Starts to rebuild a node's replicas on other nodes, and removes the node from the cluster afterwards.
     async fn remove(&self, node: &NodeName) -> Result<(), ServiceError>;
+
+    /// Returns what a repair without the nodes `lost` still has to do. Unless `dry_run`, it also takes the next step.
+    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, ServiceError>;
 
     /// Streams a backup of all users of the cluster. The backup is produced while it is read, and dropping the stream ends it. The
     /// last bytes of an incomplete backup say that it is incomplete.

@@ -47,6 +47,8 @@ pub(crate) enum Command {
     Bench(BenchOptions),
     /// Run a cluster of several nodes on this machine, to try things out
     Dev(DevOptions),
+    /// Restore the quorum after nodes were lost for good, keeping the data of all survivors; asks first
+    Repair(RepairOptions),
     /// Force a cluster that lost its quorum for good back to work, from what one node has left; asks first
     Recover(RecoverOptions),
     /// Write all users of a running cluster to a file
@@ -182,6 +184,22 @@ pub(crate) struct NodeOptions {
     /// Do not wait until it is done
     #[arg(long)]
     pub(crate) no_wait: bool,
+    #[command(flatten)]
+    pub(crate) client: ClientOptions,
+}
+
+#[derive(Debug, Args)]
+#[command(
+    after_help = "Run it against any survivor while all survivors are running. It prints what may be lost and asks before it changes \
+    anything. It is safe to run again after an interruption.\n\nExamples:\n  rollcall repair --lost n4,n5"
+)]
+pub(crate) struct RepairOptions {
+    /// The nodes that are lost for good, separated by commas. They can never rejoin with their data
+    #[arg(long, required = true, value_name = "NODES", value_delimiter = ',', value_parser = node_name)]
+    pub(crate) lost: Vec<NodeName>,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    pub(crate) yes: bool,
     #[command(flatten)]
     pub(crate) client: ClientOptions,
 }

@@ -149,7 +149,7 @@ impl ClusterHealth {
             troubles.push(match unled {
                 0 => "nobody leads the cluster: until somebody does, no node joins, moves or is replaced".into(),
                 _ => "this node does not reach most of the others: ask another one with --url. If most are lost for good, see \
-                      `rollcall recover --help`"
+                      `rollcall repair --help`"
                     .into(),
             });
         }
@@ -163,6 +163,7 @@ impl ClusterHealth {
             let names = missing.join(", ");
             // Without a majority no node can be taken out.
             let or = match self.nodes_up {
+                _ if self.needs_repair() => format!("; if they are lost for good, run `{}`", self.repair_command()),
                 Some(_) if missing.len() * 2 < self.nodes.len() => {
                     format!("; take out what is lost for good with `rollcall remove {}`", missing[0])
                 }
@@ -172,7 +173,7 @@ impl ClusterHealth {
         }
         if unled > 0 && self.nodes_up.is_some() {
             troubles.push(format!(
-                "partitions that cannot serve their users: {unled}. They go on once most of their replicas run; `rollcall recover \
+                "partitions that cannot serve their users: {unled}. They go on once most of their replicas run; `rollcall repair \
                  --help` says what to do if those are lost"
             ));
         }
@@ -189,6 +190,27 @@ impl ClusterHealth {
             troubles.push(format!("partitions with a replica that is catching up: {behind}"));
         }
         troubles
+    }
+
+    /// Whether a group has no quorum without the missing nodes. `rollcall remove` cannot finish then.
+    pub(crate) fn needs_repair(&self) -> bool {
+        let is_missing = |name: &&String| self.missing().any(|node| node.name == **name);
+        let lacks_quorum = |partition: &PartitionHealth| {
+            let is_built = |name: &&String| {
+                !self.moves.iter().any(|of| of.partition == partition.id && of.to.as_ref() == Some(name))
+            };
+            let built = || partition.replicas.iter().filter(is_built);
+            let missing = built().filter(is_missing).count();
+            !partition.healthy && missing > 0 && missing * 2 >= built().count()
+        };
+        let is_unled = self.nodes_up.is_none() && self.missing().count() * 2 >= self.nodes.len();
+        is_unled || self.partitions.iter().any(lacks_quorum)
+    }
+
+    /// The command that declares all missing nodes lost.
+    pub(crate) fn repair_command(&self) -> String {
+        let missing: Vec<&str> = self.missing().map(|node| node.name.as_str()).collect();
+        format!("rollcall repair --lost {}", missing.join(","))
     }
 
     /// The zones whose loss would stop partitions, each with how many.
@@ -337,6 +359,19 @@ pub(crate) mod tests {
             status["nodes_up"] = Value::Null;
         });
         assert_eq!((unplaced.health(), unplaced.troubles().len()), (Health::Degraded, 1));
+    }
+
+    #[test]
+    fn a_lost_quorum_points_to_repair_and_a_failover_does_not() {
+        let without = |missing: &[usize]| {
+            cluster(|status| {
+                missing.iter().for_each(|at| status["nodes"][at]["state"] = "unreachable".into());
+                status["partitions"][0]["healthy"] = false.into();
+            })
+        };
+        assert!(!without(&[1]).needs_repair());
+        let troubles = without(&[1, 2]).troubles();
+        assert!(troubles[0].contains("`rollcall repair --lost n2,n3`"), "{troubles:?}");
     }
 
     #[test]

@@ -20,6 +20,8 @@ const REPEAT: Duration = Duration::from_secs(1);
 const CUT_OFF: &str = "this server does not reach the cluster any more; it may be the node that was taken out. Ask another one with --url";
 /// How long no server may answer. A node that is removed stops answering, and so does one that is restarted meanwhile.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// How long a group may lack a quorum while the command waits. A node that is only restarting is back by then.
+const NO_QUORUM_MAX: Duration = Duration::from_secs(10);
 
 /// Moves the node's leaderships and clients to others.
 pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
@@ -62,6 +64,9 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
     // The server refuses a name that it does not know.
     let is_known = names.contains(&node);
     let missing: Vec<&str> = cluster.missing().map(|node| node.name.as_str()).collect();
+    if is_known && cluster.needs_repair() && !force {
+        return Err(no_quorum(&cluster));
+    }
     if is_known && cluster.nodes_up.is_some() && !missing.is_empty() && !missing.contains(&node) && !force {
         return Err(Failure::failed(format!(
             "{} is not reached. Without {node}, too, users may be left with one copy, or none: start what is missing, or remove it first. \
@@ -74,7 +79,13 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
         let nodes = if left == 1 { "1 node is" } else { "2 nodes are" };
         note(&format!("{nodes} left then: the loss of another one would stop somebody (no spare)"));
     }
-    client.delete(&format!("/v1/cluster/nodes/{node}")).await?;
+    match client.delete(&format!("/v1/cluster/nodes/{node}")).await {
+        Err(error @ ClientError::Refused { status: 409 | 503, .. }) if !missing.is_empty() => {
+            let (error, repair) = (error.advised(), cluster.repair_command());
+            return Err(Failure::failed(format!("{error}\nIf the missing nodes are lost for good, run `{repair}`")));
+        }
+        response => response?,
+    };
     let gone = |cluster: &ClusterHealth| cluster.node(node).is_none();
     let left = |cluster: &ClusterHealth| {
         let held = cluster.partitions.iter().filter(|partition| partition.replicas.iter().any(|at| at == node)).count();
@@ -84,6 +95,15 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
         note(&format!("{node} has left the cluster: stop it. Its disk still has both keys of the cluster"));
     }
     Ok(())
+}
+
+/// A drain or a removal cannot finish while a group has no quorum.
+fn no_quorum(cluster: &ClusterHealth) -> Failure {
+    Failure::failed(format!(
+        "this cannot finish: too many replicas are unreachable, so some groups have no quorum. Start the missing nodes or, if they are \
+         lost for good, run `{}`",
+        cluster.repair_command()
+    ))
 }
 
 fn connect(options: &NodeOptions) -> Result<Client, Failure> {
@@ -102,6 +122,7 @@ async fn wait(
         return Ok(false);
     }
     let (mut heard, mut told) = (Instant::now(), String::new());
+    let mut quorate_at = Instant::now();
     loop {
         let answer = tokio::select! {
             answer = client.get("/v1/cluster/status") => answer,
@@ -119,13 +140,18 @@ async fn wait(
                     if is_done(&cluster) {
                         return Ok(true);
                     }
+                    if cluster.needs_repair() && quorate_at.elapsed() >= NO_QUORUM_MAX {
+                        return Err(no_quorum(&cluster));
+                    } else if !cluster.needs_repair() {
+                        quorate_at = Instant::now();
+                    }
                     let news = left(&cluster).unwrap_or_else(|| "is not reached".into());
                     if news != told {
                         note(&format!("{}: {news}", options.node));
                         told = news;
                     }
                 } else if heard.elapsed() >= SILENCE_MAX {
-                    return Err(Failure::failed(CUT_OFF));
+                    return Err(if cluster.needs_repair() { no_quorum(&cluster) } else { Failure::failed(CUT_OFF) });
                 }
             }
             Err(error) if is_passing(&error) && heard.elapsed() < SILENCE_MAX => {}

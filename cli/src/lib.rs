@@ -17,6 +17,7 @@ mod latency;
 mod leaving;
 mod manual;
 mod open_files;
+mod repair;
 mod replay;
 mod signing;
 mod status;
@@ -111,6 +112,7 @@ pub fn run() -> ExitCode {
         Some(Command::Remove(options)) => wait_for(leaving::remove(&options)),
         Some(Command::Connect(options)) => wait_for(connect::run(&options)),
         Some(Command::Dev(options)) => wait_for(dev::run(&options)),
+        Some(Command::Repair(options)) => wait_for(repair::run(&options)),
         Some(Command::Recover(options)) => recover::run(&options).map_err(Failure::from),
         Some(Command::Backup(options)) => wait_for(backup::back_up(&options)),
         Some(Command::Completions(options)) => manual::complete(&options),

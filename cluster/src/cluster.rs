@@ -5,6 +5,7 @@ use crate::{
     membership::{AdminError, Control, QuorumContact},
     observer::Observer,
     options::{Options, Surroundings},
+    repair::{RepairError, RepairPlan},
     replicas::{hosting::Hosting, partition::Partition},
     starting::{self, Started},
     store::{disk::Disk, lock::DirectoryLock, opening::StartError, writer::Writer},
@@ -205,6 +206,15 @@ impl Cluster {
     /// [`AdminError`].
     pub fn remove<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminError>> {
         Box::pin(self.control.remove(node))
+    }
+
+    /// Returns what a repair without the nodes `lost` still has to do. Unless `dry_run`, it also takes the next step; call it until the
+    /// plan is done.
+    ///
+    /// # Errors
+    /// [`RepairError`].
+    pub fn repair<'a>(&'a self, lost: &'a [NodeName], dry_run: bool) -> BoxFuture<'a, Result<RepairPlan, RepairError>> {
+        Box::pin(self.control.repair(lost, dry_run))
     }
 
     /// Drains this node and waits until it leads nothing that another node could lead. Returns at once if it is the only member. Answers

@@ -32,6 +32,7 @@ pub mod planted;
 mod plug;
 mod raft;
 pub mod recover;
+pub mod repair;
 mod replicas;
 mod starting;
 mod state;

@@ -201,6 +201,21 @@ pub(crate) const CONTROL_IN_FLIGHT: usize = 256;
 pub(crate) const RECOVER_CACHE_BYTES: u64 = 32 * 1_024 * 1_024;
 /// Users that get a new version in one batch of a recovery: a batch has some hundred KB.
 pub(crate) const RECOVER_STEP_USERS: usize = 1_000;
+/// How long a repair waits for the survivors' reports, ms. A dead link is dropped within 1.5 s, and a new one opens sooner.
+pub(crate) const REPAIR_SURVEY_MS: u64 = 3_000;
+/// The pause between two surveys of a repair, ms: enough for entries in flight to arrive.
+pub(crate) const REPAIR_RESURVEY_MS: u64 = 250;
+/// How far a repaired group's term jumps. Lost replicas may have held elections that no survivor saw, but not a million.
+pub(crate) const REPAIR_TERM_GAP: u64 = 1_000_000;
+/// How far a repaired partition's revision jumps. The change feed resets across one `RESTORED_VERSION_GAP`; the rest covers writes and
+/// restores that only lost replicas saw.
+pub(crate) const REPAIR_REVISION_GAP: u64 = 4 * rollcall_presence::limits::RESTORED_VERSION_GAP;
+/// How often a node asks members without a link whether it is fenced, ms. Each check opens one connection to each of them.
+pub(crate) const FENCE_CHECK_MS: u64 = 2_000;
+/// How long such a check waits, ms: enough for a handshake between continents.
+pub(crate) const FENCE_ANSWER_MS: u64 = 2_000;
+/// How long that check may delay a start, ms. Only a member that silently drops packets takes this long.
+pub(crate) const FENCE_START_MS: u64 = 500;
 /// How long the id of a deleted user is kept for those who follow all users, ms. Contract, section 9.
 pub(crate) const DELETION_KEPT_MS: u64 = 86_400_000;
 /// Most of them dropped with one command: more than are added with one, so that none stays for long.

@@ -94,6 +94,9 @@ impl NodeSide {
         guests.moved.retain(|name, (generation, _)| is_news(name, *generation));
         if let Some(before) = guests.known.replace(Arc::clone(placement)) {
             for (name, member) in before.members.iter().filter(|(name, _)| !placement.members.contains_key(*name)) {
+                if placement.is_fenced(member.raft_id) {
+                    continue;
+                }
                 let (name, peer) = (name.clone(), member.peer.clone());
                 let (raft_id, generation) = (member.raft_id, member.generation);
                 guests.leaving.insert(name.clone(), Introduced { name, raft_id, generation, peer });
@@ -119,7 +122,8 @@ impl NodeSide {
     /// The members of `placement`, with the addresses that they announced themselves where those are newer.
     pub(crate) fn members(&self, placement: &Placement) -> Vec<Introduced> {
         let guests = self.guests.lock();
-        let members = placement.members.iter().map(|(name, member)| {
+        let unfenced = placement.members.iter().filter(|(_, member)| !placement.is_fenced(member.raft_id));
+        let members = unfenced.map(|(name, member)| {
             let moved = guests.moved.get(name).filter(|(generation, _)| *generation > member.generation);
             let (generation, peer) = moved.cloned().unwrap_or_else(|| (member.generation, member.peer.clone()));
             Introduced { name: name.clone(), raft_id: member.raft_id, generation, peer }
@@ -162,6 +166,9 @@ impl PeerSide for NodeSide {
         let is_member = {
             let placement = hosting.placement();
             let placement = placement.borrow();
+            if placement.is_fenced(peer.raft_id) {
+                return false;
+            }
             let known = placement.members.get(&peer.name);
             known.is_some_and(|member| member.raft_id == peer.raft_id && member.generation <= peer.generation)
         };

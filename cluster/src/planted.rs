@@ -19,10 +19,18 @@ pub enum PlantedClusterFault {
     PromiseAssumed,
     /// A restarted voter ignores what it promised before the restart.
     PromiseForgottenAtRestart,
+    /// A repair restarts a group from its least advanced replica.
+    RepairFromAnyReplica,
+    /// A repair also restarts groups that have a quorum.
+    RepairOfEveryGroup,
+    /// A repair does not raise versions.
+    RepairKeepsVersions,
+    /// A node never asks whether it is fenced.
+    FenceNeverChecked,
 }
 
 /// All faults, by name.
-pub const ALL: [(&str, PlantedClusterFault); 7] = [
+pub const ALL: [(&str, PlantedClusterFault); 11] = [
     ("no-sync-data", PlantedClusterFault::NoSyncData),
     ("no-term-fence", PlantedClusterFault::NoTermFence),
     ("lease-reads-while-paused", PlantedClusterFault::LeaseReadsWhilePaused),
@@ -30,6 +38,10 @@ pub const ALL: [(&str, PlantedClusterFault); 7] = [
     ("lease-by-own-timeout", PlantedClusterFault::LeaseByOwnTimeout),
     ("promise-assumed", PlantedClusterFault::PromiseAssumed),
     ("promise-forgotten-at-restart", PlantedClusterFault::PromiseForgottenAtRestart),
+    ("repair-from-any-replica", PlantedClusterFault::RepairFromAnyReplica),
+    ("repair-of-every-group", PlantedClusterFault::RepairOfEveryGroup),
+    ("repair-keeps-versions", PlantedClusterFault::RepairKeepsVersions),
+    ("fence-never-checked", PlantedClusterFault::FenceNeverChecked),
 ];
 
 #[cfg(debug_assertions)]

@@ -7,12 +7,14 @@ use crate::{
     cluster::NodeIdentity,
     cluster_time::ClusterTime,
     group_ids::PLACEMENT,
-    limits::{FOUND_MS, GREET_MS},
+    limits::{FENCE_START_MS, FOUND_MS, GREET_MS},
     links::{
         Peers, PeersOptions,
         interface::{Peer, PeerAt, PeerLink, PeerSide, PresenceLane},
     },
-    membership::{Asked, Control, DuplicateSearch, Foundation, Joined, WaitingNode, greet, join},
+    membership::{
+        Asked, Control, DuplicateSearch, Foundation, Joined, WaitingNode, fenced_nodes::is_fenced, greet, join,
+    },
     observer::Observer,
     options::{Options, Surroundings, WallClock, unix_ms},
     peer_side::NodeSide,
@@ -39,7 +41,7 @@ use crate::{
     upkeep::{self, spawn_vital},
 };
 use futures::future::try_join;
-use rollcall_presence::{Newcomer, RULES_VERSION, UnixMs};
+use rollcall_presence::{Newcomer, Placement, RULES_VERSION, UnixMs};
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
@@ -189,6 +191,13 @@ async fn belong(
     try_join(unique, be_taken_back(options, store, links, about)).await.map(drop)
 }
 
+/// The placement as this node last stored it.
+fn stored_placement(options: &Options, store: &Store) -> Result<Placement, StartError> {
+    let header = store.found.states.get(&PLACEMENT).cloned().unwrap_or_default();
+    let known = StateCell::new(PLACEMENT, Arc::clone(&store.disk), header, 0).with_rows(placement);
+    known.map_err(|error| StartError::Damaged { path: options.data_dir.clone(), why: error.to_string() })
+}
+
 /// Fails if another process runs with this node's identity. This process does not identify itself yet, so any response is from another.
 async fn reject_duplicate(
     options: &Options,
@@ -200,9 +209,7 @@ async fn reject_duplicate(
     if cluster_id.is_empty() {
         return Ok(());
     }
-    let header = store.found.states.get(&PLACEMENT).cloned().unwrap_or_default();
-    let known = StateCell::new(PLACEMENT, Arc::clone(&store.disk), header, 0).with_rows(placement);
-    let known = known.map_err(|error| StartError::Damaged { path: path.clone(), why: error.to_string() })?;
+    let known = stored_placement(options, store)?;
     let search = DuplicateSearch { link: &*links.link, cluster_id, me, placement: &known, join: &options.join };
     match search.find(|_, _| true).await {
         Some(address) => Err(StartError::Duplicate { name: me.name.clone(), address, path }),
@@ -414,7 +421,7 @@ async fn be_let_in(
     Ok(())
 }
 
-/// Makes sure that the addresses in `cluster.join` do not belong to another cluster.
+/// Makes sure that the addresses in `cluster.join` do not belong to another cluster, and that no repair has fenced this node.
 async fn be_taken_back(
     options: &Options,
     store: &Store,
@@ -423,7 +430,14 @@ async fn be_taken_back(
 ) -> Result<(), StartError> {
     let cluster_id = Some(store.identity.cluster_id.clone());
     let asked = Asked { addresses: &options.join, cluster_id, partitions: options.partitions, newcomer: about };
-    greet(&*links.link, &asked, Duration::from_millis(GREET_MS)).await
+    greet(&*links.link, &asked, Duration::from_millis(GREET_MS)).await?;
+    let (path, patience) = (options.data_dir.clone(), Duration::from_millis(FENCE_START_MS));
+    let known = stored_placement(options, store)?;
+    if is_fenced(&*links.link, &known, about.raft_id, &options.join, patience).await {
+        opening::mark_removed(&path).map_err(|source| StartError::Io { path: path.clone(), source })?;
+        return Err(StartError::Removed(path));
+    }
+    Ok(())
 }
 
 /// Logs the reason and ends the process, because a half-working node must not go on.

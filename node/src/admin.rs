@@ -1,7 +1,7 @@
 //! What an operator can ask of the cluster, as a trait. In a cluster the placement group carries it out.
 
 use async_trait::async_trait;
-use rollcall_api::service::ServiceError;
+use rollcall_api::{repair::RepairStatus, service::ServiceError};
 use rollcall_presence::NodeName;
 
 /// Why the cluster refuses an operator's request. Nothing has changed, except possibly after `Unsure`.
@@ -53,4 +53,10 @@ pub trait Admin: Send + Sync + 'static {
     /// # Errors
     /// [`AdminRefusal`].
     async fn remove(&self, node: &NodeName) -> Result<(), AdminRefusal>;
+
+    /// Returns what a repair without the nodes `lost` still has to do. Unless `dry_run`, it also takes the next step.
+    ///
+    /// # Errors
+    /// [`AdminRefusal`].
+    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, AdminRefusal>;
 }

@@ -28,6 +28,7 @@ use rollcall_api::{
     apart,
     everybody::{EverybodyNews, FollowFrom},
     figures::Figures,
+    repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
         ByStatus, ConnectRequest, Connection, Ending, HistoryQuery, LiveSession, NewSession, Page, PresenceService,
@@ -319,6 +320,10 @@ impl PresenceService for NodeService {
 
     async fn remove(&self, node: &NodeName) -> Result<(), ServiceError> {
         Ok(self.admin.remove(node).await?)
+    }
+
+    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, ServiceError> {
+        Ok(self.admin.repair(lost, dry_run).await?)
     }
 
     async fn backup(&self) -> Result<BoxStream<'static, Bytes>, ServiceError> {

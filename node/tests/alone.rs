@@ -26,6 +26,10 @@ impl Admin for OnlyNode {
     async fn remove(&self, node: &NodeName) -> Result<(), AdminRefusal> {
         if *node == self.0 { Err(AdminRefusal::LastReplica) } else { Err(AdminRefusal::Unknown) }
     }
+
+    async fn repair(&self, _: &[NodeName], _: bool) -> Result<rollcall_api::repair::RepairStatus, AdminRefusal> {
+        Err(AdminRefusal::Refused("this cluster has one node, and it is running".into()))
+    }
 }
 
 /// The links of a single node: there is no other node to reach, and no cluster to be cut off from.

@@ -34,8 +34,9 @@ pub use idempotency::KeyTable;
 pub use ledger::Ledger;
 pub use outcome::{Answer, ChangedRow, Outcome, Refusal};
 pub use placement::{
-    Applied, Assignment, IncomingReplica, Member, MemberPhase, MemberState, Move, Newcomer, ObservedNodes, Placement,
-    PlacementCommand, PlacementRefusal, TargetReplicas, WantedReplicas, apply_placement, placement_voters, plan_moves,
+    Applied, Assignment, IncomingReplica, Member, MemberPhase, MemberState, Move, Newcomer, ObservedNodes,
+    PartitionRepair, Placement, PlacementCommand, PlacementRefusal, RULES_WITH_REPAIR, RepairMode, Repairs,
+    RestartPoint, TargetReplicas, WantedReplicas, apply_placement, placement_voters, plan_moves,
 };
 pub use public::PublicPresence;
 pub use record::{

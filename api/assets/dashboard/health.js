@@ -32,7 +32,7 @@ export function judge(status, isHandOver = false) {
   if (status.nodes_up === null) {
     troubles.push(
       unled
-        ? 'This node does not reach most of the others. Open the dashboard of another one. If most are lost for good, see rollcall recover --help.'
+        ? 'This node does not reach most of the others. Open the dashboard of another one. If most are lost for good, see rollcall repair --help.'
         : 'Nobody leads the cluster: until somebody does, no node joins, moves or is replaced.',
     );
   }

@@ -139,6 +139,15 @@ impl<'a> ObjectMembers<'a> {
         ids.map(Some).map_err(|e| Problem::invalid(name, e))
     }
 
+    /// A list of node names, in the order given; `None` if absent.
+    pub(crate) fn nodes(&mut self, name: &str) -> Result<Option<Vec<rollcall_presence::NodeName>>, Problem> {
+        let Some(texts) = self.parsed::<Vec<String>>(name, "must be a list of node names, each a string")? else {
+            return Ok(None);
+        };
+        let names: Result<Vec<_>, _> = texts.iter().map(|text| rollcall_presence::NodeName::new(text)).collect();
+        names.map(Some).map_err(|e| Problem::invalid(name, e))
+    }
+
     /// The users to watch: a list of ids, or an object that maps ids to known versions. Duplicates count once.
     pub(crate) fn watches(&mut self, name: &str) -> Result<Vec<(UserId, Option<u64>)>, Problem> {
         let rule = "must be a list of user ids, or an object of user ids with the version known of each; \

@@ -2,7 +2,8 @@
 
 use super::{
     schema::{
-        Shape, answer, boolean, integer, list, map, named, named_or_null, number_or_null, string, string_or_null,
+        Shape, answer, boolean, integer, list, list_of_at_most, map, named, named_or_null, number_or_null, request,
+        string, string_or_null, word,
     },
     shapes::{count, count_or_null},
 };
@@ -13,7 +14,55 @@ pub(crate) fn all() -> Vec<(&'static str, Shape)> {
     all.extend(members());
     all.extend(answers());
     all.extend(figures());
+    all.extend(repair());
     all
+}
+
+fn repair() -> Vec<(&'static str, Shape)> {
+    let lost = list_of_at_most(rollcall_presence::limits::MEMBERS_MAX, named("NodeName"));
+    let dry_run = boolean("true returns the plan and changes nothing. The default is false.");
+    let state = "`repairing`: steps remain. `rebuilding`: every group has a quorum, and lost replicas are being replaced. `done`: the \
+                 lost nodes are no longer members.";
+    vec![
+        (
+            "RepairRequest",
+            request(
+                "The nodes that are lost for good, at least one.",
+                &["lost"],
+                [("lost", lost), ("dry_run", dry_run)],
+            ),
+        ),
+        (
+            "RepairStatus",
+            answer(
+                "What a repair still has to do.",
+                [
+                    ("state", word(state, &["repairing", "rebuilding", "done"])),
+                    ("survivors", list(named("NodeName"))),
+                    (
+                        "placement_source",
+                        named_or_null("NodeName", "Where the placement group restarts; null if it has a quorum."),
+                    ),
+                    ("partitions", list(named("RepairPartition"))),
+                ],
+            ),
+        ),
+        (
+            "RepairPartition",
+            answer(
+                "A partition without a quorum.",
+                [
+                    ("id", count("The partition's number.")),
+                    (
+                        "source",
+                        named_or_null("NodeName", "The node with the most advanced replica; null if none survived."),
+                    ),
+                    ("complete", boolean("Whether that replica had finished its initial copy.")),
+                    ("users", count("The number of users in that replica.")),
+                ],
+            ),
+        ),
+    ]
 }
 
 fn figures() -> Vec<(&'static str, Shape)> {

@@ -354,6 +354,18 @@ pub(crate) fn remove() -> RouteDescription {
         .answers(202, "The node is being removed.", Json("Begun"))
 }
 
+pub(crate) fn repair() -> RouteDescription {
+    call(Admin, "cluster", "repairCluster", "Repair the groups that lost their quorum")
+        .text(
+            "Fences the lost nodes and restarts each group without a quorum from its most advanced surviving replica. Writes that only \
+             lost nodes stored are lost. Each request takes one step: repeat it until `state` is `done`, as `rollcall repair` does. It \
+             is rejected with 409 if a lost node is unknown or still answers, or if a survivor is unreachable or runs an older version.",
+        )
+        .body("RepairRequest", true)
+        .refuses(Code::Conflict)
+        .answers(200, "What was left to do before this step.", Json("RepairStatus"))
+}
+
 pub(crate) fn backup() -> RouteDescription {
     call(Admin, "cluster", "backup", "Download a backup of all users")
         .text(

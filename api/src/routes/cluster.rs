@@ -12,7 +12,7 @@ use axum::{
 };
 use futures::StreamExt;
 use http::{Method, StatusCode, header};
-use rollcall_presence::NodeName;
+use rollcall_presence::{NodeName, limits::MEMBERS_MAX};
 use serde::Serialize;
 use std::convert::Infallible;
 
@@ -63,6 +63,20 @@ pub(crate) async fn remove(State(api): State<Api>, request: Request) -> Answered
     call.charge(0)?;
     call.service().remove(&node).await?;
     json(StatusCode::ACCEPTED, &EmptyObject {})
+}
+
+/// `POST /v1/cluster/repair`
+pub(crate) async fn repair(State(api): State<Api>, request: Request) -> Answered {
+    let call = Call::write(api, request, Need::Admin).await?;
+    let mut body = call.members()?;
+    let lost = body.nodes("lost")?.unwrap_or_default();
+    let dry_run = body.word("dry_run", "must be true or false")?.unwrap_or(false);
+    body.finish()?;
+    if !(1..=MEMBERS_MAX).contains(&lost.len()) {
+        return Err(Problem::invalid("lost", format_args!("must name 1 to {MEMBERS_MAX} nodes")));
+    }
+    call.charge(0)?;
+    json(StatusCode::OK, &call.service().repair(&lost, dry_run).await?)
 }
 
 /// `GET /v1/cluster/backup`

@@ -20,6 +20,9 @@ impl Control {
     pub(crate) async fn answer_member(&self, from: &Peer, question: Vec<u8>) -> Option<Vec<u8>> {
         let question = MembershipQuestion::opened(&question)?;
         let Ok(_room) = self.room.try_acquire() else { return Some(MembershipAnswer::Busy.sealed()) };
+        if matches!(question, MembershipQuestion::Survey | MembershipQuestion::RestartPlacement { .. }) {
+            return self.answer_repair(question).await.map(|answer| answer.sealed());
+        }
         if let MembershipQuestion::Relayed { name, .. } = &question
             && *name == from.name
             && !self.leads_placement()
@@ -47,6 +50,9 @@ impl Control {
         let question = MembershipQuestion::opened(&question)?;
         if question == MembershipQuestion::Identify {
             return Some(MembershipAnswer::Identity(self.process_identity()).sealed());
+        }
+        if let Some(answer) = self.answer_fenced(&question) {
+            return Some(answer.sealed());
         }
         if let MembershipQuestion::Greet { cluster_id } = &question {
             let ours = self.base.cluster_id.clone();
@@ -111,6 +117,9 @@ impl Control {
         if !self.leads_placement() {
             return MembershipAnswer::NotLeader { leader: self.placement_leader() };
         }
+        if let Some(answer) = self.answer_fenced(&question) {
+            return answer;
+        }
         match question {
             MembershipQuestion::Join { cluster_id, partitions, newcomer } => {
                 self.let_in(cluster_id, partitions, newcomer).await
@@ -124,9 +133,12 @@ impl Control {
             MembershipQuestion::Relayed { name, raft_id, heartbeat } => {
                 self.renew(&Peer { name, raft_id, generation: heartbeat.generation }, &heartbeat).await
             }
-            MembershipQuestion::Greet { .. } | MembershipQuestion::Identify | MembershipQuestion::Waits => {
-                MembershipAnswer::NotLeader { leader: None }
-            }
+            MembershipQuestion::Greet { .. }
+            | MembershipQuestion::Identify
+            | MembershipQuestion::Waits
+            | MembershipQuestion::Survey
+            | MembershipQuestion::RestartPlacement { .. }
+            | MembershipQuestion::IsFenced { .. } => MembershipAnswer::NotLeader { leader: None },
         }
     }
 

@@ -63,6 +63,7 @@ impl Control {
             });
             self.know_members();
             let done = self.keep_once(&now, fresh, &mut kept).await;
+            self.restart_repaired(&now).await;
             let patience = if done && farewells.is_empty() { Duration::MAX } else { Duration::from_millis(SWEEP_MS) };
             let changed = async {
                 tokio::select! {

@@ -3,7 +3,10 @@
 //! They are sealed in an envelope like everything stored. The order of the variants gives their tags, and golden bytes pin them. Bytes
 //! that do not open are ignored, and cost no more than their length.
 
-use crate::store::envelope::{self, ContentKind};
+use crate::{
+    repair::report::SurvivorReport,
+    store::envelope::{self, ContentKind},
+};
 use bincode::{Decode, Encode};
 use rollcall_presence::{
     Applied, Newcomer, NodeName, PlacementCommand, PlacementRefusal, RULES_WITH_CORRECTION, UnixMs, codec,
@@ -82,6 +85,22 @@ pub(crate) enum MembershipQuestion {
     Waits,
     /// Requests the identity of a running process. Sent only on the join lane, where nodes before protocol version 5 ignore it.
     Identify,
+    /// Requests a survivor's report for a repair. Older versions ignore it, which is how a repair detects them.
+    Survey,
+    /// Makes a survivor the only voter of the placement group, and fences the lost nodes. Sent only if all survivors support it.
+    RestartPlacement {
+        /// The term of that survivor's last entry, as surveyed. The request is ignored if its log has moved on.
+        last_term: u64,
+        /// The new term.
+        term: u64,
+        /// The Raft ids of the lost nodes.
+        lost: Vec<u64>,
+    },
+    /// Asks any node whether a repair has fenced the sender. Older versions ignore it.
+    IsFenced {
+        /// The sender's Raft id.
+        raft_id: u64,
+    },
 }
 
 /// A running process. Processes that started from copies of one data directory have the same cluster and Raft id.
@@ -198,6 +217,8 @@ pub(crate) enum MembershipAnswer {
     Waits(WaitingNode),
     /// To [`MembershipQuestion::Identify`].
     Identity(ProcessIdentity),
+    /// To [`MembershipQuestion::Survey`] and [`MembershipQuestion::RestartPlacement`].
+    Survey(Box<SurvivorReport>),
 }
 
 impl MembershipQuestion {
@@ -326,6 +347,13 @@ mod tests {
         let process =
             ProcessIdentity { cluster_id: "c".into(), raft_id: 7, generation: 2, nonce: 9, is_admitted: true };
         assert_eq!(MembershipAnswer::Identity(process).sealed()[envelope::HEADER_BYTES..], [8, 1, b'c', 7, 2, 9, 1]);
+        assert_eq!(MembershipQuestion::Survey.sealed()[envelope::HEADER_BYTES..], [8]);
+        let restart = MembershipQuestion::RestartPlacement { last_term: 2, term: 3, lost: vec![4] };
+        assert_eq!(restart.sealed()[envelope::HEADER_BYTES..], [9, 2, 3, 1, 4]);
+        assert_eq!(MembershipQuestion::IsFenced { raft_id: 4 }.sealed()[envelope::HEADER_BYTES..], [10, 4]);
+        let (placement, reaches, replicas) = Default::default();
+        let survey = MembershipAnswer::Survey(Box::new(SurvivorReport { placement, reaches, replicas }));
+        assert_eq!(survey.sealed()[envelope::HEADER_BYTES..], [9, 0, 0, 0, 0, 0, 0, 0, 0]);
         let waits = MembershipAnswer::Waits(WaitingNode { raft_id: 7, join: vec!["p:2".into()] });
         assert_eq!(waits.sealed()[envelope::HEADER_BYTES..], [&[7, 7, 1][..], b"\x03p:2"].concat());
     }

@@ -11,6 +11,7 @@ mod asking;
 mod clock;
 mod duplicates;
 mod fence;
+pub(crate) mod fenced_nodes;
 mod founding;
 pub(crate) mod heartbeat;
 mod joining;
@@ -26,6 +27,7 @@ pub(crate) mod quorum_contact;
 pub(crate) mod reachability;
 pub(crate) mod reconciler;
 pub(crate) mod registration;
+mod repairing;
 
 pub use admin::AdminError;
 pub(crate) use duplicates::DuplicateSearch;
@@ -138,6 +140,7 @@ impl Control {
             spawn_vital("heartbeats", on_fatal, Arc::clone(&control).send_heartbeats()),
             spawn_vital("looking for the others", on_fatal, Arc::clone(&control).watch_reach()),
             spawn_vital("watching for duplicates", on_fatal, Arc::clone(&control).watch_for_duplicates()),
+            spawn_vital("checking for a fence", on_fatal, Arc::clone(&control).watch_for_fence()),
             spawn_vital("registration", on_fatal, Arc::clone(&control).register()),
             spawn_vital("leading the placement", on_fatal, Arc::clone(&control).lead()),
             spawn_vital("carrying out the placement", on_fatal, Arc::clone(&control).carry_out()),

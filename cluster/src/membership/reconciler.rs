@@ -142,6 +142,9 @@ impl Control {
         loop {
             let now = placement.borrow_and_update().clone();
             let Some(term) = self.leads_in(group_task.id) else { return };
+            if metrics.borrow_watched().running_state.is_err() {
+                return; // a repair has replaced this replica
+            }
             let Some(mut desired) = self.desired(&now, group_task.id, &group_task.group) else { return };
             let freshness = self.freshness(group_task.id, term, &now);
             if freshness != Freshness::Fresh {

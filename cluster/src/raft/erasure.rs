@@ -36,6 +36,11 @@ impl Erasure {
         Self { begun: None, waiting: newest.map(|index| (None, index)) }
     }
 
+    /// The index of the last deletion that is still in the log.
+    pub(crate) fn last_deletion(&self) -> Option<u64> {
+        self.begun.max(self.waiting.map(|(_, index)| index))
+    }
+
     /// Takes note of a deletion that was applied.
     pub(crate) fn deleted(&mut self, index: u64, now: Instant) {
         let (since, newest) = self.waiting.unwrap_or((Some(now), index));

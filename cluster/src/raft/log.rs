@@ -106,6 +106,30 @@ impl LogCell {
         Arc::new(Self { partition, disk, ends: Mutex::new(ends), erasure, voted_in })
     }
 
+    /// The log as a start would find it once all queued work is written, for reopening it. Only the writer knows its digest.
+    pub(crate) fn on_disk(&self) -> (LogLedger, Extent) {
+        let last_deletion = self.erasure.lock().last_deletion();
+        let ends = self.ends.lock();
+        let (vote, committed, purged, last) = (ends.vote, ends.committed, ends.purged, ends.last);
+        let ledger = LogLedger { vote, committed, purged, last, ..LogLedger::default() };
+        (ledger, Extent { bytes: ends.grown_bytes, last_deletion, on_probation: false })
+    }
+
+    /// The last entry of each term, from the index `first` on.
+    ///
+    /// # Errors
+    /// When the log cannot be read.
+    pub(crate) fn term_ends(&self, mut first: u64) -> io::Result<Vec<StoredLogId>> {
+        let mut ends = BTreeMap::new();
+        let last = self.ends.lock().last.map_or(0, |id| id.index);
+        loop {
+            let entries = self.read(first, last, LOG_READ_MAX_BYTES)?;
+            let Some(end) = entries.last() else { return Ok(ends.into_values().collect()) };
+            first = end.log_id.index + 1;
+            ends.extend(entries.iter().map(|entry| StoredLogId::from(entry.log_id)).map(|id| (id.term, id)));
+        }
+    }
+
     /// The last vote that is on disk.
     pub(crate) fn vote(&self) -> Option<StoredVote> {
         self.ends.lock().vote

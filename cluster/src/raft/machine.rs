@@ -11,12 +11,14 @@ use super::{
     writer_guard::WriterGuard,
 };
 use crate::{
+    limits::RECOVER_STEP_USERS,
     membership::placement_board::PlacementBoard,
     observer::Observer,
     planted::{self, PlantedClusterFault},
     state::{
         apply_placement::{Placed, place, placement},
         cell::{State, StateCell, StepChanges},
+        republish::republish,
         step::apply_entry,
         stream::SnapshotStream,
     },
@@ -93,6 +95,11 @@ impl Machine {
 
     async fn apply_one(&self, entry: super::types::RaftEntry) -> io::Result<EntryResult> {
         let id = StoredLogId::from(entry.log_id);
+        if let EntryPayload::Normal(Proposal::RaiseVersions(revision)) = entry.payload
+            && !planted::is(PlantedClusterFault::RepairKeepsVersions)
+        {
+            self.raise_versions(revision).await?;
+        }
         let members = match &entry.payload {
             EntryPayload::Membership(_) => entry
                 .get_membership()
@@ -118,6 +125,24 @@ impl Machine {
         }
         self.state.applied_in(id.term);
         Ok(reply)
+    }
+
+    /// Gives all users the version `revision`, in batches. The entry counts as applied only afterwards. Applying it twice gives the same
+    /// rows, so a crash or a snapshot between two batches is harmless.
+    async fn raise_versions(&self, revision: u64) -> io::Result<()> {
+        let Some(applied) = self.state.header().applied else { return Ok(()) };
+        let mut last = None;
+        loop {
+            let (next, step) = self
+                .state
+                .step(applied, None, |state| republish(state, revision, last.as_ref(), RECOVER_STEP_USERS))?;
+            self.store(step).await;
+            if next.is_none() {
+                return Ok(());
+            }
+            last = next;
+            tokio::task::yield_now().await;
+        }
     }
 
     /// Applies one payload. A proposal for the other kind of group does nothing, on every replica alike.

@@ -26,6 +26,8 @@ pub enum Proposal {
     Presence(Arc<Entry>),
     /// For the placement group: a command that changes the placement.
     Placement(Arc<PlacementCommand>),
+    /// For a repaired partition: raises its revision and the versions of all its users to this value.
+    RaiseVersions(u64),
 }
 
 impl fmt::Display for Proposal {
@@ -33,6 +35,7 @@ impl fmt::Display for Proposal {
         match self {
             Self::Presence(entry) => write!(f, "{} commands", entry.commands.len()),
             Self::Placement(_) => write!(f, "a placement command"),
+            Self::RaiseVersions(revision) => write!(f, "versions raised to {revision}"),
         }
     }
 }

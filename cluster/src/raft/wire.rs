@@ -104,6 +104,7 @@ enum StoredPayload {
     Commands(Arc<Entry>),
     Members(StoredMembers),
     Placement(Arc<PlacementCommand>),
+    RaiseVersions(u64),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -129,6 +130,7 @@ fn stored(entry: &RaftEntry) -> StoredEntry {
         EntryPayload::Blank => StoredPayload::Blank,
         EntryPayload::Normal(Proposal::Presence(entry)) => StoredPayload::Commands(Arc::clone(entry)),
         EntryPayload::Normal(Proposal::Placement(command)) => StoredPayload::Placement(Arc::clone(command)),
+        EntryPayload::Normal(Proposal::RaiseVersions(revision)) => StoredPayload::RaiseVersions(*revision),
         EntryPayload::Membership(membership) => StoredPayload::Members(StoredMembers::of(None, membership)),
     };
     StoredEntry { id: entry.log_id.into(), payload }
@@ -144,6 +146,7 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> Result<RaftEntry, codec::CodecError>
         StoredPayload::Blank => EntryPayload::Blank,
         StoredPayload::Commands(entry) => EntryPayload::Normal(Proposal::Presence(entry)),
         StoredPayload::Placement(command) => EntryPayload::Normal(Proposal::Placement(command)),
+        StoredPayload::RaiseVersions(revision) => EntryPayload::Normal(Proposal::RaiseVersions(revision)),
         StoredPayload::Members(members) => {
             EntryPayload::Membership(members.membership().ok_or(codec::CodecError::Malformed)?)
         }
@@ -181,7 +184,9 @@ mod tests {
         let drain = PlacementCommand::Drain { name: NodeName::new("n1").unwrap() };
         let placement = RaftEntry::new(log_id(2, 9), EntryPayload::Normal(Proposal::Placement(Arc::new(drain))));
         assert_eq!(encode_entry(&placement), [2, 9, 3, 4, 2, b'n', b'1']);
-        for entry in [blank, members, normal, placement] {
+        let raise = RaftEntry::new(log_id(2, 9), EntryPayload::Normal(Proposal::RaiseVersions(7)));
+        assert_eq!(encode_entry(&raise), [2, 9, 4, 7]);
+        for entry in [blank, members, normal, placement, raise] {
             assert_eq!(decode_entry(&encode_entry(&entry)).unwrap(), entry);
         }
     }

@@ -45,10 +45,13 @@ async fn leap_one(writer: &Writer, disk: &Arc<dyn Disk>, id: PartitionId, header
     let (done, purged) = promise();
     writer.queue().log(LogWork::Probation(id, false, done));
     purged.await.map_err(failed)?;
+    let mut raised = header.ledger;
+    raised.leap();
     let state = StateCell::new(id, Arc::clone(disk), header, 0);
     let mut last = None;
     loop {
-        let lifted = state.step(applied, None, |state| republish(state, last.as_ref(), RECOVER_STEP_USERS));
+        let lifted =
+            state.step(applied, None, |state| republish(state, raised.revision, last.as_ref(), RECOVER_STEP_USERS));
         let (next, StepChanges { seq, rows, header }) = lifted?;
         let (done, written) = promise();
         writer.queue().state(StateWork { partition: id, rows, header, bytes: 0, room: None, done });

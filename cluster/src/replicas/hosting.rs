@@ -5,7 +5,8 @@
 //! goes through a replica that is being dropped.
 
 use super::{
-    leaps::Leaps, on_disk::Found, partition::Partition, proposer::Group, replica::Replica, role::Role, vote_promise,
+    forced_restart::ForcedRestart, leaps::Leaps, on_disk::Found, partition::Partition, proposer::Group,
+    replica::OnDisk, replica::Replica, role::Role, vote_promise,
 };
 use crate::{
     cluster_time::ClusterTime,
@@ -87,6 +88,8 @@ pub(crate) struct Hosting {
     found: Mutex<Found>,
     placement: PlacementBoard,
     placement_writes: Arc<Semaphore>,
+    /// Held for reading by each forced restart.
+    restarts: tokio::sync::RwLock<()>,
 }
 
 /// The settings that every group runs with.
@@ -139,7 +142,15 @@ impl Hosting {
         let partitions = (0..partitions).map(PartitionId).map(|id| Arc::clone(&seats[&id].shell)).collect();
         let placement = PlacementBoard::new(context.node.clone(), context.generation);
         let placement_writes = Arc::new(Semaphore::new(PLACEMENT_WRITES_IN_FLIGHT));
-        Arc::new(Self { context, partitions, seats, found: Mutex::new(found), placement, placement_writes })
+        Arc::new(Self {
+            context,
+            partitions,
+            seats,
+            found: Mutex::new(found),
+            placement,
+            placement_writes,
+            restarts: tokio::sync::RwLock::default(),
+        })
     }
 
     /// The links to other nodes.
@@ -183,6 +194,31 @@ impl Hosting {
         }
         self.finish_drop(id, seat).await.map_err(|e| failed(id, &e))?;
         let on_disk = self.found.lock().take(id);
+        self.start_replica(id, seat, on_disk).await
+    }
+
+    /// Restarts a replica as the only voter of its group, unless that was done already or this node is stopping.
+    ///
+    /// # Errors
+    /// [`StartError`]. The replica is then out of use until the node starts again.
+    pub(crate) async fn force_restart(&self, id: PartitionId, restart: ForcedRestart) -> Result<(), StartError> {
+        let Some((seat, _turn)) = self.turn(id).await else { return Ok(()) };
+        let Some(replica) = seat.shell.replica().filter(|replica| restart.is_due(replica)) else { return Ok(()) };
+        let _restarting = self.restarts.read().await;
+        seat.shell.unseat();
+        replica.end().await;
+        let on_disk = restart.write(&replica, &self.context).await.map_err(|why| failed(id, &why))?;
+        tracing::warn!(group = name_of(id), "repair: the group restarts with this node as its only voter");
+        self.start_replica(id, seat, on_disk).await
+    }
+
+    /// Like [`replicas`](Self::replicas), but waits for forced restarts, so that no replica is missed while it is out of use.
+    pub(crate) async fn idle_replicas(&self) -> Vec<(PartitionId, Arc<Replica>)> {
+        let _no_restart = self.restarts.write().await;
+        self.replicas()
+    }
+
+    async fn start_replica(&self, id: PartitionId, seat: &Seat, on_disk: OnDisk) -> Result<(), StartError> {
         let audience = match id {
             PLACEMENT => ApplyReceiver::Placement(self.placement.clone()),
             _ => ApplyReceiver::Observer(Arc::clone(&self.context.observer)),

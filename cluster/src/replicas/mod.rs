@@ -1,5 +1,6 @@
 //! The replicas that this node keeps: opening, leading, proposing, reading and dropping.
 
+pub(crate) mod forced_restart;
 mod held_commits;
 pub(crate) mod hosting;
 pub(crate) mod leaps;

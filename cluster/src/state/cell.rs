@@ -190,6 +190,12 @@ impl StateCell {
         let _ = self.synced.subscribe().wait_for(|synced| *synced >= seq).await;
     }
 
+    /// Waits until all steps so far are on disk. If the writer has failed, this never returns.
+    pub(crate) async fn wait_all_synced(&self) {
+        let seq = self.state.read().seq;
+        self.wait_synced(seq).await;
+    }
+
     /// The present header.
     #[must_use]
     pub(crate) fn header(&self) -> StateHeader {

@@ -8,15 +8,18 @@ use crate::store::key::{self, Cell};
 use rollcall_presence::{UserId, UserRecord};
 use std::io;
 
-/// Gives a new version to up to `most` users after `after`, in byte order. The first call, without `after`, also moves the partition's
-/// revision far ahead. Returns the last user that was looked at, or `None` when there are no more.
+/// Gives a new version to up to `most` users after `after`, in byte order. The partition's revision rises to `revision`, which becomes
+/// that version. Returns the last user that was looked at, or `None` when there are no more.
 ///
 /// # Errors
 /// When rows cannot be read. The state must not be used any more then.
-pub(crate) fn republish(state: &mut State, after: Option<&UserId>, most: usize) -> io::Result<Option<UserId>> {
-    if after.is_none() {
-        state.ledger.leap();
-    }
+pub(crate) fn republish(
+    state: &mut State,
+    revision: u64,
+    after: Option<&UserId>,
+    most: usize,
+) -> io::Result<Option<UserId>> {
+    state.ledger.revision = state.ledger.revision.max(revision);
     let end = key::after(&key::users());
     let mut last = after.cloned();
     for _ in 0..most {
@@ -27,7 +30,7 @@ pub(crate) fn republish(state: &mut State, after: Option<&UserId>, most: usize) 
         let (record, pieces) = state.rows.load_long::<UserRecord>(&record_key)?;
         if let Some(mut record) = record.filter(|record| record.shown.version > 0) {
             record.shown.version = state.ledger.revision;
-            state.rows.store_long(&record_key, &pieces, Some(&record));
+            state.rows.store_record(&user, &pieces, Some(record));
         }
         last = Some(user);
     }

@@ -7,7 +7,11 @@ use crate::{
 };
 use async_trait::async_trait;
 use futures::future::BoxFuture;
-use rollcall_cluster::{AdminError, Cluster, LinkError};
+use rollcall_api::repair::{RepairPartition, RepairState, RepairStatus};
+use rollcall_cluster::{
+    AdminError, Cluster, LinkError,
+    repair::{PlannedPartition, RepairError, RepairPlan, RepairStage},
+};
 use rollcall_presence::{NodeName, Placement};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
@@ -112,6 +116,27 @@ impl Admin for Cluster {
 
     async fn remove(&self, node: &NodeName) -> Result<(), AdminRefusal> {
         Ok(Self::remove(self, node).await?)
+    }
+
+    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, AdminRefusal> {
+        let plan = Self::repair(self, lost, dry_run).await.map_err(|error| match error {
+            RepairError::Interrupted => AdminRefusal::Unsure,
+            error => AdminRefusal::Refused(error.to_string()),
+        })?;
+        let RepairPlan { stage, survivors, placement_source, partitions } = plan;
+        let state = match stage {
+            RepairStage::Repairing => RepairState::Repairing,
+            RepairStage::Rebuilding => RepairState::Rebuilding,
+            RepairStage::Done => RepairState::Done,
+        };
+        let partition =
+            |PlannedPartition { id, source, complete, users }| RepairPartition { id, source, complete, users };
+        Ok(RepairStatus {
+            state,
+            survivors,
+            placement_source,
+            partitions: partitions.into_iter().map(partition).collect(),
+        })
     }
 }
 

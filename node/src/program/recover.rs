@@ -21,8 +21,8 @@ const NAMED_MAX: usize = 20;
 /// Which node recovers its cluster, and whether to ask first.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Only for a cluster that cannot come back by itself: most of its nodes are lost for good, with their \
-    disks. Stop this node first. It is shown what is left and what may be lost, and asked; nothing is touched before."
+    after_help = "Prefer `rollcall repair`, which keeps the data of all surviving nodes. This command keeps the data of one node \
+    only. Stop this node first. It is shown what is left and what may be lost, and asked; nothing is touched before."
 )]
 pub struct RecoverOptions {
     /// The data directory of the node that is left
@@ -161,6 +161,12 @@ fn account(remains: &Remains) -> String {
     if !nothing.is_empty() {
         text.push_str(&format!("  everything of partitions that were not kept here: {}\n", named(&nothing)));
     }
+    if !others.is_empty() {
+        text.push_str(&format!(
+            "\nIf any of {gone} still has its data, do not continue: start all surviving nodes and run `rollcall repair --lost NODES`, \
+             which keeps what each of them has.\n"
+        ));
+    }
     text
 }
 
@@ -178,7 +184,12 @@ fn next(remains: &Remains, data_dir: &Path) -> String {
         "Done. Start the node as before: it serves alone. Then start others with empty data directories and --join; they \
          get everything from it.\nKeep a copy of {} until you are sure.\n",
         data_dir.display(),
-    ) + if remains.others.is_empty() { "" } else { "Remove the data directories of the nodes that were given up.\n" }
+    ) + if remains.others.is_empty() {
+        ""
+    } else {
+        "Keep the data directories of the other nodes, but do not start them: they may hold the last copies of users that are missing \
+         here.\n"
+    }
 }
 
 #[cfg(test)]
@@ -234,6 +245,8 @@ mod tests {
         }
         assert_eq!((failure, forced), (None, true));
         assert!(text.contains("Done."), "{text}");
+        assert!(text.find("rollcall repair --lost").is_some_and(|at| at < question), "{text}");
+        assert!(text.contains("Keep the data directories") && !text.contains("Remove the data"), "{text}");
     }
 
     #[test]

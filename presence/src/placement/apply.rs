@@ -7,6 +7,7 @@ use super::{
     assignment::{Assignment, TargetReplicas, WantedReplicas},
     command::{Newcomer, PlacementCommand, PlacementRefusal as Refusal},
     member::{Member, MemberPhase, MemberState},
+    quorum_repair::{fence, repair},
     state::{Placement, majority},
 };
 use crate::{
@@ -56,6 +57,8 @@ pub fn apply_placement(placement: &mut Placement, command: &PlacementCommand) ->
         C::PreferLeader { partition, node } => prefer_leader(placement, *partition, node),
         C::Salvage { cluster_id, name } => salvage(placement, cluster_id, name),
         C::SetZone { name, zone } => set_zone(placement, name, zone.as_ref()),
+        C::Fence { raft_ids } => Ok(fence(placement, raft_ids)),
+        C::Repair { previous, restart, partitions } => Ok(repair(placement, *previous, *restart, partitions)),
     }?;
     if applied == Applied::Changed {
         placement.epoch += 1;
@@ -106,6 +109,7 @@ fn salvage(placement: &mut Placement, cluster_id: &str, name: &NodeName) -> Appl
     placement.members.insert(name.clone(), left);
     placement.zones.retain(|node, _| node == name);
     placement.partitions.fill(kept);
+    placement.repairs.pending.clear();
     Ok(Applied::Changed)
 }
 
@@ -368,6 +372,7 @@ fn reached(
     (at.voters, at.learners) = (voters, learners);
     at.target = None;
     at.departing.clear();
+    placement.repairs.pending.remove(&partition);
     Ok(Applied::Changed)
 }
 

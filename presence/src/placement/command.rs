@@ -3,6 +3,7 @@
 //! Tags on disk are pinned by their order; a golden-bytes test checks them. A command names the generation or the
 //! change that it is about, so that it does no harm if it comes late or twice.
 
+use super::quorum_repair::{PartitionRepair, RestartPoint};
 use crate::{
     id::{NodeName, ZoneName},
     limits::{ADDRESS_MAX_BYTES, CLUSTER_ID_MAX_BYTES, MEMBERS_MAX, PARTITIONS_MAX, VERSION_MAX_BYTES},
@@ -136,6 +137,20 @@ pub enum PlacementCommand {
         name: NodeName,
         /// Its zone, if it has one.
         zone: Option<ZoneName>,
+    },
+    /// Declares members lost for good and starts their removal. Since [`RULES_WITH_REPAIR`](crate::RULES_WITH_REPAIR).
+    Fence {
+        /// Their Raft ids.
+        raft_ids: Vec<u64>,
+    },
+    /// Gives partitions that depended on fenced nodes a single surviving voter. Since [`RULES_WITH_REPAIR`](crate::RULES_WITH_REPAIR).
+    Repair {
+        /// The restart point of the latest repair that the proposer knew. The command has no effect after a later one.
+        previous: RestartPoint,
+        /// Where the groups without a quorum resume.
+        restart: RestartPoint,
+        /// The partitions.
+        partitions: Vec<PartitionRepair>,
     },
 }
 

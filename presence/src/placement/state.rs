@@ -6,6 +6,7 @@
 use super::{
     assignment::{Assignment, WantedReplicas},
     member::Member,
+    quorum_repair::{RULES_WITH_REPAIR, Repairs},
 };
 use crate::{
     RULES_WITH_ZONES,
@@ -39,14 +40,19 @@ pub struct Placement {
     pub partitions: Vec<Assignment>,
     /// The zones of the members that have one. Known since [`RULES_WITH_ZONES`].
     pub zones: BTreeMap<NodeName, ZoneName>,
+    /// Fenced nodes and unfinished repairs. Since [`RULES_WITH_REPAIR`].
+    pub repairs: Repairs,
 }
 
 impl Encode for Placement {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { epoch, cluster_id, replication, rules, members, partitions, zones } = self;
+        let Self { epoch, cluster_id, replication, rules, members, partitions, zones, repairs } = self;
         (epoch, cluster_id, replication, rules).encode(encoder)?;
         (members, partitions).encode(encoder)?;
-        if *rules >= RULES_WITH_ZONES { zones.encode(encoder) } else { Ok(()) }
+        if *rules >= RULES_WITH_ZONES {
+            zones.encode(encoder)?;
+        }
+        if *rules >= RULES_WITH_REPAIR { repairs.encode(encoder) } else { Ok(()) }
     }
 }
 
@@ -55,7 +61,8 @@ impl<C> Decode<C> for Placement {
         let (epoch, cluster_id, replication, rules) = Decode::decode(decoder)?;
         let (members, partitions) = Decode::decode(decoder)?;
         let zones = if rules < RULES_WITH_ZONES { BTreeMap::new() } else { Decode::decode(decoder)? };
-        Ok(Self { epoch, cluster_id, replication, rules, members, partitions, zones })
+        let repairs = if rules < RULES_WITH_REPAIR { Repairs::default() } else { Decode::decode(decoder)? };
+        Ok(Self { epoch, cluster_id, replication, rules, members, partitions, zones, repairs })
     }
 }
 

@@ -11,6 +11,7 @@ mod failover;
 mod forming;
 mod joining;
 mod monitoring;
+mod repair;
 mod replaying;
 mod request_ids;
 mod rolling_restart;

@@ -290,6 +290,10 @@ impl PresenceService for Fake {
         unreachable!("{NOT_ASKED}")
     }
 
+    async fn repair(&self, _: &[NodeName], _: bool) -> Result<rollcall_api::repair::RepairStatus, ServiceError> {
+        unreachable!("{NOT_ASKED}")
+    }
+
     async fn backup(&self) -> Result<BoxStream<'static, Bytes>, ServiceError> {
         unreachable!("{NOT_ASKED}")
     }

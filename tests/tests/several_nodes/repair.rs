@@ -1,0 +1,69 @@
+//! `rollcall repair` after nodes were lost for good, as an operator and clients see it.
+
+use rollcall_tests::{Client, FORMING_MAX, Piped, ProcessCluster, eventually};
+use serde_json::json;
+
+/// Runs a client command against n1. Returns its exit code and output.
+fn run(cluster: &ProcessCluster, args: &[&str]) -> (Option<i32>, String) {
+    let url = format!("http://{}", cluster.node(0).address);
+    let key = cluster.keys.join("auth.key").display().to_string();
+    let mut command = Piped::start(&cluster.keys, &[args, &["--url", &url, "--auth-key", &key]].concat(), &[]);
+    (command.finish().code(), command.output.to_string())
+}
+
+fn assert_fails(cluster: &ProcessCluster, args: &[&str], wanted: &[&str]) {
+    let (code, output) = run(cluster, args);
+    assert!(code == Some(1) && wanted.iter().all(|part| output.contains(part)), "{args:?}: {output}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_repair_after_three_of_five_are_lost_keeps_what_survived_and_fences_the_rest() {
+    let mut cluster = ProcessCluster::of(5).await;
+    let mut users: Vec<(Client, bool)> = Vec::new();
+    for _ in 0..24 {
+        let user = cluster.person(0, "user");
+        user.open("web", "active").await;
+        user.set_status(json!({"status": "dnd", "text": "kept"})).await;
+        let located = cluster.admin(0).get(&format!("/v1/cluster/locate/{}", user.id)).await.must(200);
+        let survives =
+            located["replicas"].as_array().expect("replicas").iter().any(|node| node == "n1" || node == "n2");
+        users.push((user, survives));
+    }
+    let is_replicated = |partition: &serde_json::Value| {
+        partition["applied"].as_object().is_some_and(|all| all.values().all(|at| *at == partition["committed"]))
+    };
+    eventually("every replica has every write", async || {
+        let status = cluster.admin(0).get("/v1/cluster/status").await.must(200);
+        status["partitions"].as_array()?.iter().all(is_replicated).then_some(())
+    })
+    .await;
+    let feed_id = cluster.service(0).events("watch=all", None).await.next().await.id;
+    assert_fails(&cluster, &["repair", "--lost", "n5", "--yes"], &["n5 still answers"]);
+
+    (2..5).for_each(|at| cluster.kill9(at));
+    assert_fails(&cluster, &["repair", "--lost", "n3,n4,n9", "--yes"], &["no member is named n9"]);
+    assert_fails(&cluster, &["repair", "--lost", "n3,n4", "--yes"], &["n5 does not answer"]);
+    assert_fails(&cluster, &["remove", "n5"], &["rollcall repair --lost n3,n4,n5"]);
+    assert_fails(
+        &cluster,
+        &["repair", "--lost", "n3,n4,n5"],
+        &["placement group has lost", "What may be lost", "--yes"],
+    );
+    cluster.service(0).post("/v1/cluster/repair", json!({"lost": ["n3"]})).await.problem(403, "forbidden");
+    for wanted in ["Repaired", "Nothing to repair"] {
+        let (code, output) = run(&cluster, &["repair", "--lost", "n3,n4,n5", "--yes"]);
+        assert!(code == Some(0) && output.contains(wanted), "{output}");
+    }
+
+    cluster.await_formed(FORMING_MAX).await;
+    let mut raised = 0;
+    for (user, survives) in &users {
+        let presence = cluster.elsewhere(user, 1).set_status(json!({"status": "away"})).await["presence"].clone();
+        raised += usize::from(presence["version"].as_u64() > Some(1 << 32));
+        assert_eq!(user.history().await.iter().any(|entry| entry["text"] == "kept"), *survives, "{}", user.id);
+    }
+    assert!(raised > 0);
+    cluster.service(0).events("watch=all", Some(&feed_id)).await.until(|event| event.event == "reset").await;
+    let rejected = cluster.try_restart(4).expect_err("a fenced node does not start");
+    assert!(format!("{rejected:?}").contains("was removed"), "{rejected:?}");
+}
