@@ -83,7 +83,7 @@ async fn judge(world: &World, reach: &Reach) {
 }
 
 /// Whether a node can confirm that it is the home of the partition.
-async fn is_served(world: &World, id: PartitionId) -> bool {
+pub(crate) async fn is_served(world: &World, id: PartitionId) -> bool {
     for (_, _, cluster) in world.running() {
         if timeout(CONFIRM, cluster.partition(id).confirm()).await.is_ok_and(|confirmed| confirmed.is_ok()) {
             return true;

@@ -25,6 +25,7 @@ mod program;
 #[path = "../../../tests/src/reach.rs"]
 #[allow(dead_code, unreachable_pub, reason = "the runs of real processes are judged by it, too")]
 mod reach;
+mod repairs;
 mod run;
 mod timeouts;
 mod world;

@@ -87,7 +87,7 @@ fn one(asked: &Asked, seed: u64) -> Result<bool, String> {
 }
 
 /// Each planted fault, the checks that may catch it, and the number of seeds within which one of them must.
-const PLANTED: [(&str, &[&str], u64); 7] = [
+const PLANTED: [(&str, &[&str], u64); 11] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"], 100),
     ("no-term-fence", &["one-home"], 100),
     ("lease-reads-while-paused", &["linearizable"], 100),
@@ -95,6 +95,10 @@ const PLANTED: [(&str, &[&str], u64); 7] = [
     ("lease-by-own-timeout", &["linearizable"], 100),
     ("promise-assumed", &["linearizable"], 100),
     ("promise-forgotten-at-restart", &["linearizable"], 100),
+    ("repair-from-any-replica", &["repair-keeps-survivors-data"], 200),
+    ("repair-of-every-group", &["repair-spares-quorums"], 200),
+    ("repair-keeps-versions", &["repair-raises-versions"], 200),
+    ("fence-never-checked", &["lost-stay-fenced"], 200),
 ];
 
 /// The test program. It runs the kept seeds and `fresh` new ones, runs one seed twice, and checks the planted faults if they are built in.
@@ -151,7 +155,9 @@ fn twice(seed: u64) -> Result<bool, String> {
 /// Whether a planted fault is caught by one of its checks.
 fn caught((plant, checks, seeds_max): &(&str, &[&str], u64)) -> Result<bool, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
-    let seeds: Vec<u64> = (1..=*seeds_max).collect();
+    // Only a seed with a repair can catch a bug in the repair.
+    let needs_repair = plant.starts_with("repair-") || plant.starts_with("fence-");
+    let seeds: Vec<u64> = (1..=*seeds_max).filter(|seed| !needs_repair || super::repairs::is_drawn(*seed)).collect();
     let done = batch(&program, &seeds, Some(plant), 1).map_err(|error| error.to_string())?;
     let Some((seed, said)) = done.failed.iter().min_by_key(|(seed, _)| *seed) else {
         println!("{plant}: not caught by {seeds_max} seeds");

@@ -6,7 +6,7 @@ use super::{
     cuts, faults, held,
     history::{self, Fate},
     judge::Seen,
-    timeouts,
+    repairs, timeouts,
     world::{World, name},
 };
 use rollcall_cluster::{Cluster, Role};
@@ -27,7 +27,7 @@ const FORMING_MAX: Duration = Duration::from_secs(120);
 /// How long after the last fault every partition must have a confirmed home.
 const HEALING_MAX: Duration = Duration::from_secs(30);
 /// How long after that every replica must be in its place and have the same content.
-const SETTLING_MAX: Duration = Duration::from_secs(120);
+pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(120);
 /// How often conditions are checked.
 const LOOK: Duration = Duration::from_millis(100);
 /// How long after the last wrong clock no partition's time may be ahead any more.
@@ -96,6 +96,9 @@ async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
         }
         tell_time(&world, &users).await;
         conclude(&world, &users);
+        if repairs::is_drawn(seed) {
+            repairs::lose_and_repair(&world, seed, &users).await;
+        }
     }
     let simulated_ms = world.now() / 1_000;
     let seen = held(&world.seen);
@@ -110,8 +113,9 @@ async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
     }
     let line = format!(
         "seed={seed} digest={:016x} simulated_ms={simulated_ms} nodes={nodes} partitions={partitions} faults={faults} \
-         acknowledged={acknowledged} unknown={unknown} reads={reads} healed_ms={healed_ms} wrong={}",
+         acknowledged={acknowledged} unknown={unknown} reads={reads} healed_ms={healed_ms} repairs={} wrong={}",
         seen.digest(),
+        u8::from(repairs::is_drawn(seed)),
         seen.wrong.len()
     );
     Report { line, wrong: seen.wrong.clone() }
@@ -136,7 +140,7 @@ pub(crate) fn placement(world: &World) -> Arc<Placement> {
 }
 
 /// What still differs from the final state of an undisturbed cluster.
-fn unrest(world: &World) -> Vec<String> {
+pub(crate) fn unrest(world: &World) -> Vec<String> {
     let placement = placement(world);
     let members: BTreeSet<NodeName> = placement.members.keys().cloned().collect();
     if placement.is_founded() {
@@ -163,7 +167,7 @@ fn unrest(world: &World) -> Vec<String> {
     wrong
 }
 
-fn is_settled(world: &World) -> bool {
+pub(crate) fn is_settled(world: &World) -> bool {
     unrest(world).is_empty()
 }
 
@@ -214,7 +218,7 @@ fn of_partition(users: &[UserId], id: PartitionId, partitions: u16) -> Vec<UserI
 }
 
 /// A difference between two replicas, if there is one.
-fn differences(world: &World, users: &[UserId]) -> Option<String> {
+pub(crate) fn differences(world: &World, users: &[UserId]) -> Option<String> {
     for id in (0..world.partitions).map(PartitionId) {
         let users = of_partition(users, id, world.partitions);
         let held = world.running().into_iter();
@@ -243,7 +247,7 @@ async fn tell_time(world: &Arc<World>, users: &[UserId]) {
 }
 
 /// Judges what clients saw by the final content of the replicas.
-fn conclude(world: &World, users: &[UserId]) {
+pub(crate) fn conclude(world: &World, users: &[UserId]) {
     for user in users {
         let id = partition_of(user, world.partitions);
         let keeps = world.running().into_iter().find(|(_, _, cluster)| cluster.partition(id).held());
