@@ -1,7 +1,7 @@
 //! `rollcall repair` after nodes were lost for good, as an operator and clients see it.
 
-use rollcall_tests::{Client, FORMING_MAX, Piped, ProcessCluster, eventually};
-use serde_json::json;
+use rollcall_tests::{Client, FORMING_MAX, Piped, ProcessCluster, Receiver, eventually, eventually_within};
+use serde_json::{Value, json};
 
 /// Runs a client command against n1. Returns its exit code and output.
 fn run(cluster: &ProcessCluster, args: &[&str]) -> (Option<i32>, String) {
@@ -29,7 +29,7 @@ async fn a_repair_after_three_of_five_are_lost_keeps_what_survived_and_fences_th
             located["replicas"].as_array().expect("replicas").iter().any(|node| node == "n1" || node == "n2");
         users.push((user, survives));
     }
-    let is_replicated = |partition: &serde_json::Value| {
+    let is_replicated = |partition: &Value| {
         partition["applied"].as_object().is_some_and(|all| all.values().all(|at| *at == partition["committed"]))
     };
     eventually("every replica has every write", async || {
@@ -66,4 +66,50 @@ async fn a_repair_after_three_of_five_are_lost_keeps_what_survived_and_fences_th
     cluster.service(0).events("watch=all", Some(&feed_id)).await.until(|event| event.event == "reset").await;
     let rejected = cluster.try_restart(4).expect_err("a fenced node does not start");
     assert!(format!("{rejected:?}").contains("was removed"), "{rejected:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn watchers_the_feed_and_webhooks_converge_across_a_repair() {
+    let (receiver, folder) = (Receiver::start(|_, _| true).await, tempfile::tempdir().expect("a folder"));
+    let secret = folder.path().join("secret");
+    std::fs::write(&secret, &receiver.secret).expect("a file");
+    let webhooks = format!("[{{name = \"crm\", url = \"{}\", secret_file = \"{}\"}}]", receiver.url, secret.display());
+    let mut cluster = ProcessCluster::plan(3).set("webhooks", webhooks).start().await;
+    let (alice, bob) = (cluster.person_at_home(0, "alice", 2).await, cluster.person(0, "bob"));
+    alice.adds(&bob).await;
+    bob.adds(&alice).await;
+    let _session = alice.connect("device=web&watch=none").await;
+    let mut watcher = bob.connect("device=web&watch=none").await;
+    watcher.watch(json!([alice.id])).await;
+    let mut feed = cluster.service(0).events("watch=all", None).await;
+    feed.next().await;
+    // The presences of alice that the receiver got after the last reset.
+    let delivered = || {
+        let posted = receiver.posted();
+        let recent = posted.iter().rev().take_while(|request| request.body["type"] != "presence.reset");
+        let presences = recent.filter_map(|request| request.body["data"]["presences"].as_array()).flatten();
+        presences.filter(|presence| presence["user"] == *alice.id).cloned().collect::<Vec<_>>()
+    };
+    eventually("the webhook has started", async || {
+        alice.set_status(json!({"status": "away"})).await;
+        alice.set_status(json!({"status": "dnd", "text": "before"})).await;
+        (!delivered().is_empty()).then_some(())
+    })
+    .await;
+    watcher.until_status(&alice.id, "dnd").await;
+
+    (1..3).for_each(|at| cluster.kill9(at));
+    let (code, output) = run(&cluster, &["repair", "--lost", "n2,n3", "--yes"]);
+    assert_eq!(code, Some(0), "{output}");
+
+    let is_raised = |presence: &Value| presence["version"].as_u64() > Some(1 << 32);
+    watcher.until_held(&alice.id, is_raised).await;
+    feed.until(|event| event.event == "reset").await;
+    eventually_within(FORMING_MAX, "the webhook resets and sends alice again", async || {
+        let presences = delivered();
+        (!presences.is_empty() && presences.iter().all(is_raised)).then_some(())
+    })
+    .await;
+    alice.set_status(json!({"status": "away", "text": "after"})).await;
+    watcher.until_held(&alice.id, |presence| presence["text"] == "after" && presence["status"] == "away").await;
 }
