@@ -13,7 +13,7 @@ pub struct WebhookFigures {
     pub sent: u64,
     /// Requests that it has not taken. They are sent again.
     pub failed: u64,
-    /// For how long it has not taken a change, seconds; `None` if it is up to date. The caller measures it with a monotonic clock.
+    /// For how long it has not taken a change, seconds; `None` if it is up to date.
     pub behind_s: Option<u64>,
 }
 

@@ -27,8 +27,6 @@ pub enum WarningCode {
     RestartRequired,
     /// The receiver of a webhook responded with 410.
     WebhookGone,
-    /// A node lacks a webhook that other nodes have.
-    WebhookMissing,
     /// The receiver of a webhook rejects the changes of some users.
     WebhookRejectsUsers,
     /// The disk of the data directory is nearly full.
@@ -45,7 +43,6 @@ impl WarningCode {
         Self::NoPrivilegedKey,
         Self::RestartRequired,
         Self::WebhookGone,
-        Self::WebhookMissing,
         Self::WebhookRejectsUsers,
         Self::DiskNearlyFull,
     ];
@@ -61,7 +58,6 @@ impl WarningCode {
             Self::NoPrivilegedKey => "no_privileged_key",
             Self::RestartRequired => "restart_required",
             Self::WebhookGone => "webhook_gone",
-            Self::WebhookMissing => "webhook_missing",
             Self::WebhookRejectsUsers => "webhook_rejects_users",
             Self::DiskNearlyFull => "disk_nearly_full",
         }

@@ -337,7 +337,7 @@ impl PresenceService for NodeService {
     }
 
     async fn figures(&self) -> Figures {
-        Figures { webhooks: self.webhooks.figures(), ..self.view.figures(&self.node).await }
+        Figures { webhooks: self.webhooks.figures(&self.node), ..self.view.figures(&self.node).await }
     }
 
     async fn ready(&self) -> Result<(), &'static str> {

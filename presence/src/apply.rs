@@ -262,7 +262,10 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::ExpireStatus { expires_at } if self.record.setting.expires_at == Some(*expires_at) => {
                 self.set(Setting::automatic())
             }
-            Intent::ExpireStatus { .. } | Intent::DeleteUser | Intent::NoteProgress { .. } => Ok(Answer::Done),
+            Intent::ExpireStatus { .. }
+            | Intent::DeleteUser
+            | Intent::NoteProgress { .. }
+            | Intent::UpdateWebhook { .. } => Ok(Answer::Done),
             Intent::ChangeList(changes) => self.change_list(changes),
             Intent::PutPrivacy(privacy) => {
                 self.record.privacy = *privacy;

@@ -11,6 +11,7 @@ use crate::{
     record::{Activity, Carried, ConnectionAt, Meta, Privacy, Profile, SessionKind},
     restored::RestorePart,
     status::ManualStatus,
+    webhook::{RULES_WITH_WEBHOOK_STATE, WebhookUpdate},
 };
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{
@@ -281,6 +282,13 @@ pub enum Intent {
         /// The revision.
         revision: u64,
     },
+    /// Changes what the partition stores about a webhook. It concerns no user.
+    UpdateWebhook {
+        /// The name of the webhook.
+        webhook: Box<str>,
+        /// The change.
+        update: WebhookUpdate,
+    },
 }
 
 impl Intent {
@@ -303,6 +311,7 @@ impl Intent {
             Self::Restore(_) => RULES_WITH_RESTORE,
             Self::OpenCarrying { .. } | Self::SetCarried { .. } => RULES_WITH_SESSION_STATUS,
             Self::NoteProgress { .. } => RULES_WITH_DELETIONS,
+            Self::UpdateWebhook { .. } => RULES_WITH_WEBHOOK_STATE,
             _ => 1,
         }
     }

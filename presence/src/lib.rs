@@ -25,6 +25,7 @@ pub mod restored;
 pub mod ring;
 pub mod status;
 pub mod visibility;
+pub mod webhook;
 
 pub use apply::{Relations, apply};
 pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy, RequestKey};

@@ -19,6 +19,8 @@ pub struct PostedRequest {
     pub id: String,
     /// The body.
     pub body: Value,
+    /// The length of the body, bytes.
+    pub bytes: usize,
     /// Whether the receiver took it.
     pub is_taken: bool,
 }
@@ -40,16 +42,24 @@ impl Receiver {
     /// # Panics
     /// If no port is free.
     pub async fn start(takes: impl Fn(usize, &Value) -> bool + Send + Sync + 'static) -> Self {
+        Self::responding(move |number, body| if takes(number, body) { "204 No Content" } else { "500 Failed" }).await
+    }
+
+    /// Like [`Receiver::start`], but `respond` returns the status code and reason, optionally followed by header lines.
+    ///
+    /// # Panics
+    /// If no port is free.
+    pub async fn responding(respond: impl Fn(usize, &Value) -> &'static str + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}/presence", listener.local_addr().expect("an address"));
         let secret = format!("whsec_{}", STANDARD.encode([7; 32]));
         let key = Arc::new(Webhook::new(&secret).expect("a secret"));
         let posted: Arc<Mutex<Vec<PostedRequest>>> = Arc::default();
-        let (kept, takes) = (posted.clone(), Arc::new(takes));
+        let (kept, respond) = (posted.clone(), Arc::new(respond));
         let serving = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (key, kept, takes) = (key.clone(), kept.clone(), takes.clone());
-                tokio::spawn(async move { serve(stream, &key, &kept, &*takes).await });
+                let (key, kept, respond) = (key.clone(), kept.clone(), respond.clone());
+                tokio::spawn(async move { serve(stream, &key, &kept, &*respond).await });
             }
         });
         Self { url, secret, posted, serving }
@@ -76,21 +86,20 @@ async fn serve(
     mut stream: TcpStream,
     key: &Webhook,
     posted: &Mutex<Vec<PostedRequest>>,
-    takes: &(dyn Fn(usize, &Value) -> bool + Send + Sync),
+    respond: &(dyn Fn(usize, &Value) -> &'static str + Send + Sync),
 ) {
     let mut read = Vec::new();
     while let Ok(Some((head, body))) = tokio::time::timeout(DEADLINE * 10, request(&mut stream, &mut read)).await {
-        let is_taken = {
+        let status = {
             // A panic poisons the lock, so that the test learns of it.
             let mut posted = posted.lock().expect("all requests were right");
             key.verify(body.as_bytes(), &head).unwrap_or_else(|error| panic!("{error}: {head:?}"));
             let id = head["webhook-id"].to_str().expect("text").to_owned();
-            let body = serde_json::from_str(&body).expect("JSON");
-            let is_taken = takes(posted.len(), &body);
-            posted.push(PostedRequest { id, body, is_taken });
-            is_taken
+            let (bytes, body) = (body.len(), serde_json::from_str(&body).expect("JSON"));
+            let status = respond(posted.len(), &body);
+            posted.push(PostedRequest { id, body, bytes, is_taken: status.starts_with('2') });
+            status
         };
-        let status = if is_taken { "204 No Content" } else { "500 Internal Server Error" };
         let answer = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n");
         if stream.write_all(answer.as_bytes()).await.is_err() {
             return;

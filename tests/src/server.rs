@@ -54,6 +54,13 @@ impl Launch {
         self
     }
 
+    /// Sets an environment variable that is not a setting.
+    #[must_use]
+    pub fn env(mut self, name: &str, value: impl ToString) -> Self {
+        self.settings.push((name.into(), value.to_string()));
+        self
+    }
+
     /// Adds an option of `rollcall serve`.
     #[must_use]
     pub fn arg(mut self, arg: impl Into<String>) -> Self {
@@ -204,7 +211,7 @@ impl Server {
     }
 
     /// Changes how the node is started, from the next start on.
-    pub(crate) fn relaunch(&mut self, change: impl FnOnce(Launch) -> Launch) {
+    pub fn relaunch(&mut self, change: impl FnOnce(Launch) -> Launch) {
         self.launch = change(std::mem::take(&mut self.launch));
     }
 

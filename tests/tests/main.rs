@@ -39,4 +39,6 @@ mod structure;
 mod tls;
 mod updates;
 mod web_pages;
+mod webhook_failures;
+mod webhook_resets;
 mod webhooks;

@@ -15,10 +15,10 @@ use std::{
 };
 
 /// Long enough for a failover and a few pauses after failures.
-const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 
 /// The latest presence of each user that the receiver has taken since the last reset.
-fn taken(receiver: &Receiver) -> BTreeMap<String, Value> {
+pub(crate) fn taken(receiver: &Receiver) -> BTreeMap<String, Value> {
     let mut latest: BTreeMap<String, Value> = BTreeMap::new();
     for posted in receiver.posted().iter().filter(|posted| posted.is_taken) {
         if posted.body["type"] == "presence.reset" {
@@ -35,8 +35,25 @@ fn taken(receiver: &Receiver) -> BTreeMap<String, Value> {
     latest
 }
 
+/// How many resets the receiver has accepted.
+pub(crate) fn resets(receiver: &Receiver) -> usize {
+    receiver.posted().iter().filter(|posted| posted.is_taken && posted.body["type"] == "presence.reset").count()
+}
+
+/// Waits until the receiver has accepted `count` resets, and holds exactly these users as online.
+pub(crate) async fn await_online(receiver: &Receiver, count: usize, users: &[impl AsRef<str>]) {
+    let mut wanted: Vec<&str> = users.iter().map(AsRef::as_ref).collect();
+    wanted.sort_unstable();
+    eventually_within(PATIENCE, &format!("{count} resets, then {} users online", users.len()), async || {
+        let (is_reset, taken) = (resets(receiver) >= count, taken(receiver));
+        let online = taken.iter().filter(|(_, presence)| presence["status"] == "online").map(|(user, _)| user.as_str());
+        (is_reset && online.eq(wanted.iter().copied())).then_some(())
+    })
+    .await;
+}
+
 /// The setting of a node that posts everything to this receiver. The secret is written to `folder`.
-fn only_webhook(receiver: &Receiver, folder: &Path) -> String {
+pub(crate) fn only_webhook(receiver: &Receiver, folder: &Path) -> String {
     let secret = folder.join("secret");
     std::fs::write(&secret, &receiver.secret).expect("a file");
     format!("[{{name = \"crm\", url = \"{}\", secret_file = \"{}\"}}]", receiver.url, secret.display())
@@ -90,7 +107,7 @@ async fn a_receiver_that_fails_now_and_then_ends_with_what_the_homes_hold() {
     assert!(!taken(&receiver).contains_key("d-1"), "only users whose ids begin so");
     let ids: BTreeMap<&str, &Value> = posted.iter().map(|posted| (posted.id.as_str(), &posted.body)).collect();
     assert!(posted.iter().all(|posted| *ids[posted.id.as_str()] == posted.body), "another body has another id");
-    for posted in &posted {
+    for posted in posted.iter().skip_while(|posted| posted.body["type"] == "presence.reset") {
         assert_eq!(posted.body["type"], "presence.changed", "{posted:?}");
         assert!(posted.body["timestamp"].as_str().is_some_and(|at| at.len() == 20 && at.ends_with('Z')), "{posted:?}");
     }
@@ -105,7 +122,6 @@ async fn what_was_not_taken_is_sent_again_under_the_same_id() {
     let server = Server::launch().set("webhooks", only_webhook(&receiver, folder.path())).start();
     let alice = server.client("alice", "user");
     alice.open("web", "active").await; // without a session she stays offline, whatever her status
-    // A new webhook begins with the changes from then on, so the first ones may come too early.
     eventually_within(PATIENCE, "the receiver is up to date", async || {
         let set = alice.set_status(json!({"status": "away"})).await;
         let is_told = taken(&receiver).get("alice").is_some_and(|is| *is == set["presence"]);
@@ -127,7 +143,7 @@ async fn what_was_not_taken_is_sent_again_under_the_same_id() {
 }
 
 /// How long the receiver has not taken some change, as the metrics say.
-async fn behind_s(server: &Server) -> u64 {
+pub(crate) async fn behind_s(server: &Server) -> u64 {
     let metrics = server.service().get("/metrics").await.body;
     let line = metrics.lines().find_map(|line| line.strip_prefix("rollcall_webhook_behind_seconds{webhook=\"crm\"} "));
     line.and_then(|value| value.parse().ok()).unwrap_or_else(|| panic!("no figure in {metrics}"))
@@ -143,7 +159,6 @@ async fn a_receiver_that_refuses_one_user_is_behind_until_it_takes_that_one() {
     let server = Server::launch().set("webhooks", only_webhook(&receiver, folder.path())).start();
     let [refused, other] = ["refused", "other"].map(|id| server.client(id, "user"));
     let mut changes = 0..;
-    // A new webhook begins with the changes from then on, so the first ones may come too early.
     let mut changed = async |person: &Client, is_wanted: &dyn Fn() -> bool| {
         person.open("web", "active").await;
         eventually_within(PATIENCE, "a change is posted", async || {
@@ -176,29 +191,23 @@ async fn after_a_reset_everybody_who_is_online_is_posted_once_whatever_partition
     let backup = folder.path().join("backup").display().to_string();
     run(&elsewhere, &["backup", &backup]);
 
-    let receiver = Receiver::start(|number, _| number % 3 != 1).await;
+    let receiver = Receiver::start(|number, _| number != 1 && number != 7).await;
     let webhook = only_webhook(&receiver, folder.path());
     let server = Server::launch().set("cluster.partitions", 4).set("webhooks", webhook).start();
     let people: Vec<_> = (0..12).map(|n| server.client(&format!("p{n}"), "user")).collect();
     for person in &people {
         person.open("web", "active").await;
     }
+    let ids: Vec<&str> = people.iter().map(|person| person.id.as_str()).collect();
+    await_online(&receiver, 1, &ids).await;
     // The versions of a partition leap now, and it cannot tell any more what has changed.
     run(&server, &["restore", &backup]);
-    eventually_within(PATIENCE, "everybody is posted after a reset", async || {
-        let was_reset =
-            receiver.posted().iter().any(|posted| posted.is_taken && posted.body["type"] == "presence.reset");
-        let taken = taken(&receiver);
-        let is_online = |id: &str| taken.get(id).is_some_and(|is| is["status"] == "online");
-        (was_reset && people.iter().all(|person| is_online(&person.id))).then_some(())
-    })
-    .await;
-    let resets = receiver.posted().iter().filter(|p| p.is_taken && p.body["type"] == "presence.reset").count();
-    assert_eq!(resets, 1);
+    await_online(&receiver, 2, &ids).await;
+    assert_eq!(resets(&receiver), 2, "one for the new cluster, and one for the restore");
 }
 
 /// Runs a command against this node.
-fn run(server: &Server, args: &[&str]) {
+pub(crate) fn run(server: &Server, args: &[&str]) {
     let (url, key) = (format!("http://{}", server.address), server.data.join("auth.key").display().to_string());
     let all = [args, &["--url", &url, "--auth-key", &key]].concat();
     let mut command = Piped::start(&server.directory, &all, &[]);

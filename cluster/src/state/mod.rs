@@ -13,3 +13,4 @@ pub(crate) mod step;
 pub(crate) mod stream;
 mod user_rows;
 pub(crate) mod view;
+mod webhooks;

@@ -3,7 +3,7 @@
 //! `presence::apply` decides what a command does; this module stores the outcome as rows. Every replica stores the same
 //! rows.
 
-use super::{cache::StoredRecord, cell::State, pieces::Pieces, read_error::ReadError};
+use super::{cache::StoredRecord, cell::State, pieces::Pieces, read_error::ReadError, webhooks};
 use crate::{
     limits::{DELETION_KEPT_MS, DELETIONS_DROPPED_MAX},
     planted::{self, PlantedClusterFault},
@@ -12,6 +12,7 @@ use crate::{
 use rollcall_presence::{
     ChangedRow, Command, Entry, HistoryEntry, Intent, KeyTable, ListKind, Outcome, Policy, RULES_VERSION,
     RULES_WITH_DELETIONS, Relations, RestoreMark, RestorePart, UnixMs, UserId, UserRecord, apply,
+    webhook::RULES_WITH_WEBHOOK_STATE,
 };
 use std::{cell::RefCell, io, sync::Arc};
 
@@ -43,6 +44,9 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
         if entry.rules >= RULES_WITH_DELETIONS {
             remember_deletion(state, command, &outcome)?;
             note_progress(state, command)?;
+        }
+        if entry.rules >= RULES_WITH_WEBHOOK_STATE {
+            webhooks::apply(state, command, &outcome)?;
         }
         outcomes.push(Arc::new(outcome));
     }

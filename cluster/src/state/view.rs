@@ -8,6 +8,7 @@ use crate::{
 use rollcall_presence::{
     HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserId, UserRecord,
     limits::USER_ID_MAX_BYTES,
+    webhook::{RejectedUser, WebhookState},
 };
 use std::sync::Arc;
 
@@ -316,6 +317,22 @@ impl<'a> View<'a> {
     /// When it cannot be read.
     pub fn progress(&self, webhook: &str) -> Result<Option<u64>, ReadError> {
         self.state.rows.get(&key::progress(webhook))
+    }
+
+    /// The state of a webhook.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn webhook_state(&self, webhook: &str) -> Result<WebhookState, ReadError> {
+        Ok(self.state.rows.get(&key::webhook_state(webhook))?.unwrap_or_default())
+    }
+
+    /// The users that the receiver of a webhook rejects.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn rejected_users(&self, webhook: &str) -> Result<Vec<RejectedUser>, ReadError> {
+        Ok(self.state.rows.get_long(&key::rejected_users(webhook))?.unwrap_or_default())
     }
 
     /// A user that was deleted over a day before `now`, and that is still named.

@@ -121,6 +121,8 @@ const FAMILY_AHEAD: u8 = 4;
 const FAMILY_DELETED: u8 = 5;
 const FAMILY_FORGOTTEN: u8 = 6;
 const FAMILY_PROGRESS: u8 = 7;
+const FAMILY_WEBHOOK: u8 = 8;
+const FAMILY_REJECTED: u8 = 9;
 
 /// The kinds of a user's rows. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -186,6 +188,20 @@ pub(crate) fn forgotten_deletion() -> Vec<u8> {
 pub(crate) fn progress(webhook: &str) -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();
     [&[a, b, FAMILY_PROGRESS], webhook.as_bytes()].concat()
+}
+
+/// The state of a webhook.
+#[must_use]
+pub(crate) fn webhook_state(webhook: &str) -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    [&[a, b, FAMILY_WEBHOOK], webhook.as_bytes()].concat()
+}
+
+/// The prefix of the list of users that a webhook's receiver rejects. The number of the piece follows.
+#[must_use]
+pub(crate) fn rejected_users(webhook: &str) -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    [&[a, b, FAMILY_REJECTED], webhook.as_bytes(), &[0]].concat()
 }
 
 /// The revision in the key of a deletion's row.
@@ -304,6 +320,8 @@ mod tests {
         assert_eq!(deletion_of(&deleted(258)), Some(258));
         assert_eq!(forgotten_deletion(), [0, 0, 6]);
         assert_eq!(progress("crm"), [0, 0, 7, b'c', b'r', b'm']);
+        assert_eq!(webhook_state("w"), [0, 0, 8, b'w']);
+        assert_eq!(rejected_users("w"), [0, 0, 9, b'w', 0]);
         assert_eq!(log_range(PartitionId(255)), (vec![1, 0, 255], vec![1, 1]));
         assert_eq!(log_ledger(PartitionId(1)), [0, b'l', 0, 1]);
         assert_eq!(state_header(PartitionId(1)), [0, b's', 0, 1]);

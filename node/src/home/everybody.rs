@@ -12,7 +12,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use rollcall_cluster::{ReadError, View};
-use rollcall_presence::{Outcome, PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
+use rollcall_presence::{Answer, Outcome, PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
 use std::{
     collections::{HashSet, VecDeque},
     sync::Arc,
@@ -107,6 +107,9 @@ impl HomePartition {
 
     /// Remembers which public presences the outcomes have changed.
     pub(super) fn remember_changes(&self, outcomes: &[Arc<Outcome>]) {
+        if outcomes.iter().any(|outcome| matches!(outcome.answer, Ok(Answer::Restored(_)))) {
+            self.webhooks.notify();
+        }
         let changed = outcomes.iter().filter(|outcome| outcome.presence.is_some());
         self.changes.extend(changed.map(|outcome| (outcome.revision, &outcome.user)));
     }
@@ -127,6 +130,10 @@ impl HomePartition {
                 self.want_reset(webhook);
                 ChangesReply::At(self.revision()?)
             }
+            ChangesRequest::UpdateWebhook { webhook, update } => {
+                ChangesReply::At(self.serve_webhook_update(&webhook, update).await?)
+            }
+            ChangesRequest::ClaimReset { webhook, node } => ChangesReply::At(self.claim_reset(webhook, node)?),
             ChangesRequest::Since { revision, after, is_shown } => {
                 self.changed_since(revision, after, is_shown).await?
             }
@@ -134,7 +141,24 @@ impl HomePartition {
         Ok(HomeReply::Changes(Box::new(reply)))
     }
 
-    fn revision(&self) -> Result<u64, HomeError> {
+    /// The current presences of `users`. A deleted user has the version of the deletion, or the current revision once that is forgotten.
+    pub(crate) fn current_presences(&self, users: &[UserId]) -> Result<Vec<PublicPresence>, HomeError> {
+        let read = |view: &View<'_>| -> Result<Vec<PublicPresence>, ReadError> {
+            let mut presences = users.iter().map(|user| presence_at(view, user, 0)).collect::<Result<Vec<_>, _>>()?;
+            if presences.iter().any(|presence| presence.version == 0) {
+                let deleted = view.deleted_users(0, usize::MAX)?;
+                for presence in presences.iter_mut().filter(|presence| presence.version == 0) {
+                    let deletion = deleted.iter().rfind(|(_, user)| *user == presence.user);
+                    presence.version = deletion.map_or(view.ledger().revision, |(revision, _)| *revision);
+                }
+            }
+            Ok(presences)
+        };
+        Ok(self.group.read(read)??)
+    }
+
+    /// The current revision of the partition.
+    pub(crate) fn revision(&self) -> Result<u64, HomeError> {
         Ok(self.group.read(|view| view.ledger().revision)?)
     }
 
@@ -153,6 +177,10 @@ impl HomePartition {
         let mut latest = self.changes.latest.subscribe();
         let wait = latest.wait_for(|latest| *latest > revision);
         let _ = tokio::time::timeout(Duration::from_millis(CHANGES_WAIT_MS), wait).await.map(drop);
+        // A restore may have happened during the wait.
+        if !self.is_known_since(revision)? {
+            return Ok(ChangesReply::Unknown);
+        }
         let Some(changes) = self.changes.after(revision, SUBJECTS_PER_REQUEST) else { return Ok(ChangesReply::Older) };
         let up_to = changes.last().map_or(revision, |(last, _)| *last);
         // Each user once, with the latest state.

@@ -16,7 +16,7 @@ use super::{
     last_heard::LastHeardTable,
     rooms::PartitionRooms,
     watching::WatchTable,
-    webhook_progress::WebhookResets,
+    webhook_progress::WebhookTable,
 };
 use crate::{
     bounds::{CONFIRM_MS, TICK_MS},
@@ -98,7 +98,7 @@ pub struct HomePartition {
     pub(super) current_tenure: Mutex<CurrentTenure>,
     pub(super) last_heard: Mutex<LastHeardTable>,
     pub(super) changes: RecentChanges,
-    pub(super) webhook_resets: WebhookResets,
+    pub(super) webhooks: WebhookTable,
     /// The rooms whose home this is.
     pub(super) rooms: Mutex<PartitionRooms>,
     pub(super) lost_sessions: Mutex<LostSessions>,
@@ -137,7 +137,7 @@ impl HomePartition {
             current_tenure: Mutex::default(),
             last_heard: Mutex::default(),
             changes: RecentChanges::default(),
-            webhook_resets: WebhookResets::default(),
+            webhooks: WebhookTable::default(),
             rooms: Mutex::default(),
             lost_sessions: Mutex::default(),
             deadlines,

@@ -1,50 +1,126 @@
-//! How far each webhook has come with this partition's changes, and which webhooks have to start over.
+//! Reads and stores what this partition knows about each webhook. It works whether or not this node has the webhook in its settings.
 
 use super::partition::HomePartition;
+use crate::{bounds::HOME_DEADLINE_MS, messages::request::HomeError};
 use parking_lot::Mutex;
-use rollcall_cluster::Role;
-use rollcall_presence::{Command, Intent, UserId};
-use std::collections::BTreeSet;
-use tokio::sync::Notify;
+use rollcall_presence::{
+    Command, Intent, NodeName, UserId,
+    webhook::{WebhookState, WebhookUpdate},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+use tokio::sync::watch;
 
 /// The user in the command that saves how far a webhook is. It concerns no user, but each command has one.
 const NOBODY: &str = "webhooks";
+/// How long a registration lasts, ms. Nodes repeat theirs every 5 s, so a webhook that expires is configured on no running node.
+const REGISTRATION_TTL_MS: u64 = 15_000;
+/// How long a node's claim on a reset lasts unless it is renewed, ms. It outlasts a request to the receiver.
+const CLAIM_TTL_MS: u64 = 30_000;
 
-/// The webhooks whose receivers have to start over, by name.
+/// What a home keeps in memory about webhooks, by name.
 #[derive(Debug, Default)]
-pub(super) struct WebhookResets {
+pub(super) struct WebhookTable {
+    /// When a node last registered each webhook, ms of the monotonic clock.
+    registered: Mutex<BTreeMap<String, u64>>,
+    /// The node that sends each webhook's reset, and when it last renewed its claim.
+    claims: Mutex<BTreeMap<String, (NodeName, u64)>>,
+    /// Resets that were requested under protocol version 4, which cannot store them.
     wanted: Mutex<BTreeSet<String>>,
-    added: Notify,
+    resets: watch::Sender<()>,
+}
+
+impl WebhookTable {
+    /// Wakes the senders, because a webhook was paused or resumed.
+    pub(super) fn notify(&self) {
+        self.resets.send_replace(());
+    }
 }
 
 impl HomePartition {
     /// Stores up to which revision everything was posted to a webhook's receiver. Returns whether that worked.
     pub(crate) async fn save_posted(&self, webhook: &str, revision: u64) -> bool {
-        let (Role::Leader { term }, Ok(user)) = (self.role(), UserId::new(NOBODY)) else { return false };
-        let intent = Intent::NoteProgress { webhook: webhook.into(), revision };
-        let command = Command { user, term, at: self.clock.unix_ms(), key: None, intent };
-        self.group().clone().propose(command).await.is_ok()
+        self.propose_for_webhook(Intent::NoteProgress { webhook: webhook.into(), revision }).await
+    }
+
+    /// Stores an update of a webhook. Returns whether that worked.
+    pub(crate) async fn update_webhook(&self, webhook: &str, update: WebhookUpdate) -> bool {
+        self.propose_for_webhook(Intent::UpdateWebhook { webhook: webhook.into(), update }).await
+    }
+
+    async fn propose_for_webhook(&self, intent: Intent) -> bool {
+        let (Some(term), Ok(user)) = (self.term(), UserId::new(NOBODY)) else { return false };
+        let proposal = self.group.clone().propose(Command { user, term, at: self.clock.unix_ms(), key: None, intent });
+        let outcome = tokio::time::timeout(Duration::from_millis(HOME_DEADLINE_MS), proposal).await;
+        matches!(outcome, Ok(Ok(outcome)) if outcome.answer.is_ok())
+    }
+
+    /// The stored progress of a webhook; `None` if the webhook is unknown.
+    pub(crate) fn webhook_progress(&self, webhook: &str) -> Result<Option<u64>, HomeError> {
+        Ok(self.group.read(|view| view.progress(webhook))??)
+    }
+
+    /// The stored state of a webhook.
+    pub(crate) fn webhook_state(&self, webhook: &str) -> Result<WebhookState, HomeError> {
+        Ok(self.group.read(|view| view.webhook_state(webhook))??)
+    }
+
+    /// Signals when a webhook is paused by a restore, or resumed after a reset.
+    pub(crate) fn webhook_resets(&self) -> watch::Receiver<()> {
+        self.webhooks.resets.subscribe()
+    }
+
+    /// The webhooks that some running node has in its settings.
+    pub(crate) fn registered_webhooks(&self) -> Vec<String> {
+        let (mut registered, now) = (self.webhooks.registered.lock(), self.clock.monotonic_ms());
+        registered.retain(|_, at| now < *at + REGISTRATION_TTL_MS);
+        registered.keys().cloned().collect()
+    }
+
+    /// Stores an update that any node may have sent. Returns the number of the pending reset, or 0.
+    pub(super) async fn serve_webhook_update(&self, webhook: &str, update: WebhookUpdate) -> Result<u64, HomeError> {
+        let is_registration = matches!(update, WebhookUpdate::Register { .. });
+        if is_registration {
+            self.webhooks.registered.lock().insert(webhook.into(), self.clock.monotonic_ms());
+        }
+        if !is_registration || self.webhook_progress(webhook)?.is_none() {
+            if !self.update_webhook(webhook, update).await {
+                return Err(HomeError::Unknown);
+            }
+            self.webhooks.notify();
+        }
+        Ok(self.webhook_state(webhook)?.resets.pending().unwrap_or_default())
+    }
+
+    /// Lets `node` send the pending reset unless another node does. Returns the number of that reset, or 0.
+    pub(super) fn claim_reset(&self, webhook: String, node: NodeName) -> Result<u64, HomeError> {
+        let pending = self.webhook_state(&webhook)?.resets.pending();
+        let (mut claims, now) = (self.webhooks.claims.lock(), self.clock.monotonic_ms());
+        let Some(reset) = pending else {
+            claims.remove(&webhook);
+            return Ok(0);
+        };
+        if claims.get(&webhook).is_some_and(|(holder, at)| *holder != node && now < at + CLAIM_TTL_MS) {
+            return Ok(0);
+        }
+        claims.insert(webhook, (node, now));
+        Ok(reset)
     }
 
     /// Asks this node to start a webhook over.
     pub(super) fn want_reset(&self, webhook: String) {
-        self.webhook_resets.wanted.lock().insert(webhook);
-        self.webhook_resets.added.notify_waiters();
+        self.webhooks.wanted.lock().insert(webhook);
     }
 
-    /// Waits until a webhook has to start over.
-    pub(crate) async fn reset_wanted(&self, webhook: &str) {
-        loop {
-            let added = self.webhook_resets.added.notified();
-            if self.webhook_resets.wanted.lock().contains(webhook) {
-                return;
-            }
-            added.await;
-        }
+    /// Whether a node has asked this one to start a webhook over.
+    pub(crate) fn is_reset_wanted(&self, webhook: &str) -> bool {
+        self.webhooks.wanted.lock().contains(webhook)
     }
 
     /// The webhook has started over, or another node has to do it.
     pub(crate) fn forget_reset(&self, webhook: &str) {
-        self.webhook_resets.wanted.lock().remove(webhook);
+        self.webhooks.wanted.lock().remove(webhook);
     }
 }

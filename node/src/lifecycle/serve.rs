@@ -275,10 +275,10 @@ async fn start_from(
         cluster.stop().await;
         return Err(StartError::Removed(data_dir).into());
     }
+    tending.extend(webhooks.start(&node).await);
     node.admission.set_starting(false);
     WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
     tending.extend(tend_data_dir(&data_dir, &node));
-    tending.extend(webhooks.begin(&node));
     let remembered = data_dir.join(remembered::FILE);
     remembered::remove(&remembered);
     let shutdown_delay = Duration::from_millis(settings.http.shutdown_delay_ms);

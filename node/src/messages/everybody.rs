@@ -2,7 +2,7 @@
 //! [`RULES_WITH_DELETIONS`](rollcall_presence::RULES_WITH_DELETIONS).
 
 use bincode::{Decode, Encode};
-use rollcall_presence::{PublicPresence, UserId};
+use rollcall_presence::{NodeName, PublicPresence, UserId, webhook::WebhookUpdate};
 
 /// What a home is asked about the changes of its users.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -32,12 +32,27 @@ pub enum ChangesRequest {
         /// The webhook's name.
         webhook: String,
     },
+    /// Stores an update of a webhook. The response is `At` with the number of the pending reset, or 0. Since protocol version 5.
+    UpdateWebhook {
+        /// The webhook's name.
+        webhook: String,
+        /// The update.
+        update: WebhookUpdate,
+    },
+    /// For the home of the first partition: `node` offers to send a webhook's pending reset. The response is `At` with the number of that
+    /// reset, or 0 if there is none or another node sends it. Since protocol version 5.
+    ClaimReset {
+        /// The webhook's name.
+        webhook: String,
+        /// The node that offers.
+        node: NodeName,
+    },
 }
 
 /// The answer of a home.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum ChangesReply {
-    /// To `Now`, `Posted` and `StartOver`.
+    /// To `Now`, and to the requests about webhooks.
     At(u64),
     /// Who has changed, each with the latest state. A deleted user looks like one who was never seen, but with the version of the deletion.
     Changed {

@@ -231,6 +231,17 @@ fn warnings_have_the_bytes_that_they_had() {
 }
 
 #[test]
+fn webhook_requests_have_pinned_bytes() {
+    let sealed = |about| {
+        hex(&seal_message(&PeerMessage::Request { partition: PartitionId(5), request: HomeRequest::Changes(about) }))
+    };
+    let update = rollcall_presence::webhook::WebhookUpdate::ScheduleReset;
+    assert_eq!(sealed(ChangesRequest::UpdateWebhook { webhook: "w".into(), update }), "000514050177050301");
+    let node = tenure().instance.node;
+    assert_eq!(sealed(ChangesRequest::ClaimReset { webhook: "w".into(), node }), "000514060177026e310301");
+}
+
+#[test]
 fn what_was_sealed_opens_as_what_it_was_and_as_nothing_else() {
     for question in questions() {
         let bytes = seal_question(&question);

@@ -58,30 +58,37 @@ impl ChangesFollower {
     /// Waits for news.
     pub(crate) async fn next(&mut self, homes: &Homes) -> PartitionNews {
         loop {
-            let request = match &self.progress {
-                Progress::Complete(revision) => ChangesRequest::After(*revision),
-                Progress::Listing { since, is_shown, after, .. } => {
-                    ChangesRequest::Since { revision: *since, after: after.clone(), is_shown: *is_shown }
-                }
-            };
-            match homes.ask_changes(self.partition, request).await {
-                Ok(ChangesReply::Changed { presences, up_to, next }) => {
-                    let was_listing = matches!(self.progress, Progress::Listing { .. });
-                    let up_to = self.advance(up_to, next);
-                    if was_listing || !presences.is_empty() {
-                        return PartitionNews::Changed { presences, up_to };
-                    }
-                }
-                Ok(ChangesReply::Older) => {
-                    if let Progress::Complete(since) = self.progress {
-                        self.progress = Progress::Listing { since, is_shown: false, after: None, up_to: None };
-                    }
-                }
-                Ok(ChangesReply::Unknown) => return PartitionNews::Unknown,
-                // Without a home there is nothing new.
-                Ok(ChangesReply::At(_)) | Err(_) => tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await,
+            let was_listing = matches!(self.progress, Progress::Listing { .. });
+            match self.poll(homes).await {
+                Some(PartitionNews::Changed { presences, .. }) if presences.is_empty() && !was_listing => {}
+                Some(news) => return news,
+                None => {}
             }
         }
+    }
+
+    /// Makes one request to the home, which waits briefly for a change. `None` means that the call has to be repeated. Cancel safe.
+    pub(crate) async fn poll(&mut self, homes: &Homes) -> Option<PartitionNews> {
+        let request = match &self.progress {
+            Progress::Complete(revision) => ChangesRequest::After(*revision),
+            Progress::Listing { since, is_shown, after, .. } => {
+                ChangesRequest::Since { revision: *since, after: after.clone(), is_shown: *is_shown }
+            }
+        };
+        match homes.ask_changes(self.partition, request).await {
+            Ok(ChangesReply::Changed { presences, up_to, next }) => {
+                return Some(PartitionNews::Changed { presences, up_to: self.advance(up_to, next) });
+            }
+            Ok(ChangesReply::Older) => {
+                if let Progress::Complete(since) = self.progress {
+                    self.progress = Progress::Listing { since, is_shown: false, after: None, up_to: None };
+                }
+            }
+            Ok(ChangesReply::Unknown) => return Some(PartitionNews::Unknown),
+            // Without a home there is nothing new.
+            Ok(ChangesReply::At(_)) | Err(_) => tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await,
+        }
+        None
     }
 
     /// Takes the end of an answer. Returns the revision up to which everything is told.

@@ -2,31 +2,47 @@
 //!
 //! The home of each partition posts the changes of its own users. The partition's group stores how far a receiver
 //! is, so that the next home goes on from there. Each change is posted at least once.
+//!
+//! `round`, `rejections` and `backoff` are pure and know nothing of presences.
 
-mod retry;
+mod backoff;
+mod http;
+mod monitor;
+mod receiver;
+mod registration;
+mod rejections;
+mod reset;
+mod round;
 mod sender;
 mod signature;
 
-use crate::node::Node;
-use parking_lot::Mutex;
+use crate::{
+    messages::everybody::{ChangesReply, ChangesRequest},
+    node::Node,
+};
+use futures::future::join_all;
+use receiver::Receiver;
+use registration::Registration;
+use reset::ResetSender;
 use rollcall_api::figures::WebhookFigures;
 use rollcall_cluster::spawn_restarted;
 use rollcall_config::Webhook;
-use rollcall_presence::PartitionId;
+use rollcall_presence::{
+    PartitionId,
+    webhook::{RULES_WITH_WEBHOOK_STATE, WebhookUpdate},
+};
 use sender::PartitionSender;
 pub(crate) use signature::SecretError;
 use signature::Secrets;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::{
-    sync::{Semaphore, watch},
-    task::JoinHandle,
-    time::Instant,
-};
+use tokio::task::JoinHandle;
 
-/// How long a receiver may take to answer. Contract, section 13.
-const ANSWER_MAX: Duration = Duration::from_secs(15);
-/// Requests to one receiver at a time, from one node. Its partitions take turns.
-const AT_ONCE: usize = 4;
+/// The partition that schedules the resets of all partitions.
+const FIRST: PartitionId = PartitionId(0);
+/// How often a waiting task checks whether it has work.
+const TICK: Duration = Duration::from_secs(1);
+/// Requests to other partitions that one task has in flight, well below the limit of a peer link.
+const UPDATES_AT_ONCE: usize = 64;
 
 /// Why webhooks cannot be sent.
 #[derive(Debug, thiserror::Error)]
@@ -58,25 +74,6 @@ impl WebhookError {
     }
 }
 
-/// What was posted to a receiver since the start.
-#[derive(Debug, Default)]
-struct Deliveries {
-    sent: u64,
-    failed: u64,
-    /// Since when the receiver has not taken the changes of a partition, for each that it lacks some of.
-    behind_since: BTreeMap<PartitionId, Instant>,
-}
-
-/// One receiver.
-struct Receiver {
-    settings: Webhook,
-    client: reqwest::Client,
-    permits: Semaphore,
-    deliveries: Mutex<Deliveries>,
-    /// How many requests it has taken. Senders that wait to try again watch it.
-    taken: watch::Sender<u64>,
-}
-
 /// All receivers of a node.
 #[derive(Default)]
 pub struct Webhooks {
@@ -100,20 +97,17 @@ pub(crate) fn check(webhooks: &[Webhook]) -> Result<(), WebhookError> {
     Ok(())
 }
 
-/// An HTTP client that follows no redirects and believes the system's authorities.
-fn client(is_tls: bool) -> Result<reqwest::Client, WebhookError> {
-    let failed = |error: &dyn std::fmt::Display| WebhookError::Client(error.to_string());
-    let mut builder = reqwest::Client::builder()
-        .redirect(reqwest::redirect::Policy::none())
-        .timeout(ANSWER_MAX)
-        .user_agent("rollcall");
-    if is_tls {
-        for certificate in rustls_native_certs::load_native_certs().certs {
-            builder =
-                builder.add_root_certificate(reqwest::Certificate::from_der(&certificate).map_err(|e| failed(&e))?);
-        }
+/// Whether every member can store the state of webhooks.
+fn stores_state(node: &Node) -> bool {
+    node.homes.peers().rules() >= RULES_WITH_WEBHOOK_STATE
+}
+
+/// Stores an update in a partition, wherever its home is. Returns the number of its pending reset or 0, and `None` on failure.
+async fn update(node: &Node, partition: PartitionId, webhook: &str, update: WebhookUpdate) -> Option<u64> {
+    match node.homes.ask_changes(partition, ChangesRequest::UpdateWebhook { webhook: webhook.into(), update }).await {
+        Ok(ChangesReply::At(reset)) => Some(reset),
+        _ => None,
     }
-    builder.build().map_err(|e| failed(&e))
 }
 
 impl Webhooks {
@@ -123,34 +117,32 @@ impl Webhooks {
     /// [`WebhookError`].
     pub fn new(webhooks: &[Webhook]) -> Result<Self, WebhookError> {
         check(webhooks)?;
-        let receivers = webhooks.iter().map(|settings| {
-            let client = client(settings.url.starts_with("https"))?;
-            let (permits, deliveries, taken) = (Semaphore::new(AT_ONCE), Mutex::default(), watch::Sender::default());
-            Ok(Arc::new(Receiver { settings: settings.clone(), client, permits, deliveries, taken }))
-        });
+        let receivers = webhooks.iter().map(|settings| Receiver::new(settings).map(Arc::new));
         Ok(Self { receivers: receivers.collect::<Result<_, _>>()? })
     }
 
-    /// Starts to post. The tasks run until they are aborted.
-    pub(crate) fn begin(&self, node: &Arc<Node>) -> Vec<JoinHandle<()>> {
+    /// Registers the webhooks and starts to post. Call it before clients are admitted, so that no change precedes the registration. The
+    /// tasks run until they are aborted.
+    pub(crate) async fn start(&self, node: &Arc<Node>) -> Vec<JoinHandle<()>> {
         let mut tasks = Vec::new();
-        for receiver in &self.receivers {
+        let registrations = self.receivers.iter().map(|receiver| Registration::start(node, &receiver.settings.name));
+        for (receiver, registration) in self.receivers.iter().zip(join_all(registrations).await) {
+            let resets = ResetSender::new(node, receiver, registration.is_new_cluster);
+            tasks.push(spawn_restarted("resetting a webhook", move || resets.clone().run()));
+            tasks.push(spawn_restarted("registering a webhook", move || registration.clone().run()));
             for home in node.homes.partitions() {
                 let (node, home, receiver) = (node.clone(), home.clone(), receiver.clone());
-                let run = move || PartitionSender::new(&node, &home, &receiver).run();
+                let run = move || PartitionSender::run(node.clone(), home.clone(), receiver.clone());
                 tasks.push(spawn_restarted("posting to a webhook", run));
             }
         }
+        let (node, receivers) = (node.clone(), self.receivers.clone());
+        tasks.push(spawn_restarted("monitoring webhooks", move || monitor::run(node.clone(), receivers.clone())));
         tasks
     }
 
-    /// What was sent to each receiver, by its name.
-    pub(crate) fn figures(&self) -> BTreeMap<String, WebhookFigures> {
-        let figures = |receiver: &Arc<Receiver>| {
-            let deliveries = receiver.deliveries.lock();
-            let behind_s = deliveries.behind_since.values().min().map(|since| since.elapsed().as_secs());
-            WebhookFigures { sent: deliveries.sent, failed: deliveries.failed, behind_s }
-        };
-        self.receivers.iter().map(|receiver| (receiver.settings.name.clone(), figures(receiver))).collect()
+    /// The metrics of each webhook by its name, including those that only other nodes have.
+    pub(crate) fn figures(&self, node: &Node) -> BTreeMap<String, WebhookFigures> {
+        monitor::metrics(node, &self.receivers)
     }
 }

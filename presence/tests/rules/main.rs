@@ -26,5 +26,6 @@ mod restored_bytes;
 mod restoring;
 mod step;
 mod time_correction;
+mod webhook;
 mod world;
 mod zones;

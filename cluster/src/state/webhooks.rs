@@ -1,0 +1,36 @@
+//! Stores the state of webhooks in a partition's rows. `presence::webhook` decides what an update does.
+
+use super::{cell::State, read_error::ReadError};
+use crate::store::key;
+use rollcall_presence::{
+    Answer, Command, Intent, Outcome,
+    webhook::{WebhookState, WebhookUpdate},
+};
+
+/// Stores what `command` changes about webhooks. Every restored user requires a reset of every webhook.
+pub(super) fn apply(state: &mut State, command: &Command, outcome: &Outcome) -> Result<(), ReadError> {
+    match (&command.intent, &outcome.answer) {
+        (Intent::UpdateWebhook { webhook, update }, Ok(_)) => store(state, webhook, update),
+        (_, Ok(Answer::Restored(_))) => {
+            let prefix = key::progress("");
+            for row in state.rows.scan(&prefix, &key::after(&prefix)).collect::<Vec<_>>() {
+                let (key, _) = row?;
+                store(state, &String::from_utf8_lossy(&key[prefix.len()..]), &WebhookUpdate::RequireReset)?;
+            }
+            Ok(())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn store(state: &mut State, webhook: &str, update: &WebhookUpdate) -> Result<(), ReadError> {
+    let (progress_key, state_key) = (key::progress(webhook), key::webhook_state(webhook));
+    let mut stored: WebhookState = state.rows.get(&state_key)?.unwrap_or_default();
+    let progress = update.apply(&mut stored, state.rows.get(&progress_key)?, state.ledger.revision);
+    state.rows.set(&progress_key, &progress)?;
+    state.rows.set(&state_key, &stored)?;
+    if let WebhookUpdate::SaveProgress { rejected: Some(rejected), .. } = update {
+        state.rows.set_long(&key::rejected_users(webhook), (!rejected.is_empty()).then_some(rejected))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,184 @@
+//! One receiver as all senders of a node share it: signs and posts requests, classifies the responses, and honors `Retry-After` and 410.
+
+use super::{
+    WebhookError,
+    backoff::{Moment, ProbeLimit},
+    http::{self, RETRY_AFTER_MAX},
+    round::Response,
+    signature::Secrets,
+};
+use crate::{clock::Clock, token::jitter};
+use parking_lot::Mutex;
+use reqwest::{StatusCode, header::RETRY_AFTER};
+use rollcall_config::Webhook;
+use rollcall_presence::{PartitionId, UnixMs};
+use sha2::{Digest, Sha256};
+use std::{
+    collections::{BTreeMap, HashMap},
+    error::Error,
+    time::{Duration, UNIX_EPOCH},
+};
+use tokio::sync::Semaphore;
+
+/// Requests to one receiver at a time, from one node. Its partitions take turns.
+const AT_ONCE: usize = 4;
+/// How many failed requests of one sender keep their `webhook-id`: one per rejected user, and as many again. Then all get new ones.
+const FAILED_KEPT: usize = 2_000;
+
+/// What the receiver lacks of one partition.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Backlog {
+    pub(super) behind_since: Option<UnixMs>,
+    pub(super) rejected_users: usize,
+}
+
+/// What this node has seen of a receiver since it started.
+#[derive(Debug, Default)]
+pub(super) struct ReceiverStatus {
+    pub(super) accepted: u64,
+    pub(super) failed: u64,
+    /// No request is sent before this time of the monotonic clock, ms.
+    pub(super) held_until: u64,
+    /// Whether it has responded with 410, and with nothing else after the wait.
+    pub(super) is_gone: bool,
+    /// Whether a round has failed for no known reason, and nothing was accepted since.
+    pub(super) seems_down: bool,
+    pub(super) probes: ProbeLimit,
+    /// The backlog of each partition whose sender runs here.
+    pub(super) backlogs: BTreeMap<PartitionId, Backlog>,
+}
+
+/// One receiver.
+pub(super) struct Receiver {
+    pub(super) settings: Webhook,
+    pub(super) status: Mutex<ReceiverStatus>,
+    client: reqwest::Client,
+    permits: Semaphore,
+}
+
+/// What one sender remembers of its requests.
+#[derive(Debug, Clone, Default)]
+pub(super) struct RequestLog {
+    /// The timestamp of each failed request by the digest of its data, so that a retry has the same body and `webhook-id`.
+    failed: HashMap<[u8; 32], UnixMs>,
+    latest: UnixMs,
+    /// Why the last failed request failed.
+    pub(super) error: String,
+}
+
+impl RequestLog {
+    /// Makes sure that later requests get new ids. After a reset, a receiver must not discard a repeated body as a duplicate.
+    pub(super) async fn renew_ids(&mut self, clock: &dyn Clock) {
+        self.failed.clear();
+        let now = clock.unix_ms();
+        if now / 1_000 == self.latest / 1_000 {
+            tokio::time::sleep(Duration::from_millis(1_001 - now % 1_000)).await;
+        }
+    }
+}
+
+/// A random number for the jitter of a backoff.
+pub(super) fn random() -> u64 {
+    jitter(u64::MAX)()
+}
+
+impl Receiver {
+    pub(super) fn new(settings: &Webhook) -> Result<Self, WebhookError> {
+        let client = http::client(&settings.url).map_err(|error| WebhookError::Client(with_causes(&error)))?;
+        Ok(Self { settings: settings.clone(), status: Mutex::default(), client, permits: Semaphore::new(AT_ONCE) })
+    }
+
+    pub(super) fn moment(&self, clock: &dyn Clock) -> Moment {
+        let status = self.status.lock();
+        Moment { now: clock.monotonic_ms(), accepted: status.accepted, held_until: status.held_until }
+    }
+
+    /// Posts one event. Sends nothing while the receiver has asked for a wait.
+    pub(super) async fn post(&self, clock: &dyn Clock, log: &mut RequestLog, event: &str, data: &str) -> Response {
+        let _permit = self.permits.acquire().await;
+        let moment = self.moment(clock);
+        if moment.held_until > moment.now {
+            log.error =
+                format!("the receiver has asked to wait another {} s", (moment.held_until - moment.now) / 1_000);
+            return Response::Deferred;
+        }
+        // Read each time, so that a changed secret takes effect.
+        let secrets = match Secrets::read(&self.settings.secret_file) {
+            Ok(secrets) => secrets,
+            Err(error) => {
+                log.error = format!("cannot sign the request: {error}");
+                return Response::Deferred;
+            }
+        };
+        let (now, digest): (UnixMs, [u8; 32]) = (clock.unix_ms(), Sha256::digest(data.as_bytes()).into());
+        let created = log.failed.remove(&digest).unwrap_or(now);
+        log.latest = now;
+        let (id, body) = envelope(event, data, created);
+        let request = self.client.post(&self.settings.url);
+        let request = request
+            .header("content-type", "application/json")
+            .header("webhook-id", &id)
+            .header("webhook-timestamp", now / 1_000)
+            .header("webhook-signature", secrets.sign(&id, now / 1_000, &body));
+        let (response, error) = match request.body(body).send().await {
+            Ok(response) => (self.read(clock, &response), format!("status {}", response.status().as_u16())),
+            // The URL may contain a secret.
+            Err(error) => (classify_error(&error), with_causes(&error.without_url())),
+        };
+        let mut status = self.status.lock();
+        if response == Response::Accepted {
+            status.accepted += 1;
+            (status.seems_down, status.probes) = (false, ProbeLimit::default());
+        } else {
+            status.failed += 1;
+            if log.failed.len() >= FAILED_KEPT {
+                log.failed.clear();
+            }
+            log.failed.insert(digest, created);
+            log.error = error;
+        }
+        response
+    }
+
+    /// Classifies a response, and notes the wait that it asks for.
+    fn read(&self, clock: &dyn Clock, response: &reqwest::Response) -> Response {
+        let (code, now) = (response.status(), clock.monotonic_ms());
+        let is_gone = code == StatusCode::GONE;
+        let header = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok());
+        let wall_clock = UNIX_EPOCH + Duration::from_millis(clock.unix_ms());
+        let wait =
+            if is_gone { Some(RETRY_AFTER_MAX) } else { header.and_then(|text| http::retry_after(text, wall_clock)) };
+        let mut status = self.status.lock();
+        // A response during the wait belongs to a request from before it.
+        status.is_gone = is_gone || status.is_gone && status.held_until > now;
+        if let Some(wait) = wait.filter(|_| !code.is_success()) {
+            status.held_until = status.held_until.max(now + u64::try_from(wait.as_millis()).unwrap_or_default());
+        }
+        match code.as_u16() {
+            200..=299 => Response::Accepted,
+            413 => Response::TooLarge,
+            410 | 429 => Response::Deferred,
+            408 | 502..=504 => Response::Unavailable,
+            _ => Response::Rejected,
+        }
+    }
+}
+
+fn classify_error(error: &reqwest::Error) -> Response {
+    if error.is_connect() { Response::Deferred } else { Response::Unavailable }
+}
+
+/// The `webhook-id` and the body of an event.
+fn envelope(event: &str, data: &str, at: UnixMs) -> (String, String) {
+    let at = i64::try_from(at).ok().and_then(chrono::DateTime::from_timestamp_millis).unwrap_or_default();
+    let at = at.to_rfc3339_opts(chrono::SecondsFormat::Secs, true);
+    let body = format!("{{\"type\":\"{event}\",\"timestamp\":\"{at}\",\"data\":{data}}}");
+    let id =
+        Sha256::digest(body.as_bytes()).iter().take(16).fold("msg_".to_owned(), |id, byte| format!("{id}{byte:02x}"));
+    (id, body)
+}
+
+/// The text of an error and of all its causes: only the last one says whether a connection was refused or timed out.
+fn with_causes(error: &dyn Error) -> String {
+    error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {}", with_causes(cause)))
+}

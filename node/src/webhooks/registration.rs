@@ -1,0 +1,78 @@
+//! Registers a webhook with every partition, repeatedly. A partition whose home lacks the webhook thus keeps its progress and shows its
+//! lag for as long as some node has the webhook.
+
+use super::{FIRST, UPDATES_AT_ONCE, stores_state, update};
+use crate::{
+    bounds::HOME_WAIT_MS,
+    messages::everybody::{ChangesReply, ChangesRequest},
+    node::Node,
+};
+use futures::{StreamExt as _, future::join_all, stream};
+use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
+use std::{sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+/// How often a registration is repeated.
+const INTERVAL: Duration = Duration::from_secs(5);
+/// How long each step may delay the start of a node.
+const START_TIMEOUT: Duration = Duration::from_millis(HOME_WAIT_MS);
+
+/// The registration of one webhook by this node.
+#[derive(Clone)]
+pub(super) struct Registration {
+    node: Arc<Node>,
+    webhook: String,
+    /// Whether the cluster had never stored a user when this node started.
+    pub(super) is_new_cluster: bool,
+    /// Whether every partition has confirmed a registration.
+    is_complete: bool,
+}
+
+impl Registration {
+    /// Makes the first attempt.
+    pub(super) async fn start(node: &Arc<Node>, webhook: &str) -> Self {
+        let is_new_cluster = stores_state(node) && timeout(START_TIMEOUT, is_unused(node)).await == Ok(true);
+        let mut registration = Self { node: node.clone(), webhook: webhook.into(), is_new_cluster, is_complete: false };
+        // `run` repeats what is unfinished.
+        let _ = timeout(START_TIMEOUT, registration.register()).await;
+        registration
+    }
+
+    pub(super) async fn run(mut self) {
+        loop {
+            sleep(INTERVAL).await;
+            self.register().await;
+        }
+    }
+
+    async fn register(&mut self) {
+        if !stores_state(&self.node) {
+            return;
+        }
+        let (node, webhook) = (&*self.node, self.webhook.as_str());
+        let mut is_new_cluster = self.is_new_cluster && !self.is_complete;
+        if is_new_cluster {
+            // The other partitions may pause only for a reset that is certain to come.
+            let Some(reset) = update(node, FIRST, webhook, WebhookUpdate::Register { is_new_cluster }).await else {
+                return;
+            };
+            is_new_cluster = reset > 0;
+        }
+        let partitions: Vec<PartitionId> = node.homes.partitions().iter().map(|home| home.id()).collect();
+        let updates =
+            stream::iter(partitions).map(|id| update(node, id, webhook, WebhookUpdate::Register { is_new_cluster }));
+        let responses: Vec<Option<u64>> = updates.buffer_unordered(UPDATES_AT_ONCE).collect().await;
+        self.is_complete |= responses.iter().all(Option::is_some);
+    }
+}
+
+/// Whether no partition has ever stored a user.
+async fn is_unused(node: &Node) -> bool {
+    let partitions = node.homes.partitions();
+    if partitions.iter().any(|home| home.revision().is_ok_and(|revision| revision > 0)) {
+        return false;
+    }
+    let revisions =
+        join_all(partitions.iter().map(|home| node.homes.ask_changes(home.id(), ChangesRequest::Now))).await;
+    revisions.iter().all(|revision| matches!(revision, Ok(ChangesReply::At(0))))
+}

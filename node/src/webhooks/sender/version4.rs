@@ -1,0 +1,82 @@
+//! Resets a receiver while some member speaks only protocol version 4, which cannot store the steps of a reset.
+//!
+//! The sender of the first partition posts the reset and the users of all partitions, and stores their progress. The others wait for it.
+
+use super::PartitionSender;
+use crate::{
+    messages::everybody::ChangesRequest,
+    routing::changes::{ChangesFollower, PartitionNews},
+    webhooks::{
+        FIRST, TICK,
+        backoff::FIRST_DELAY_MS,
+        receiver::random,
+        round::{Plan, Response},
+        stores_state,
+    },
+};
+use std::time::Duration;
+use tokio::time::sleep;
+
+impl PartitionSender {
+    /// Returns once the reset is done, or every member is upgraded.
+    pub(super) async fn reset_under_version_4(&mut self) {
+        if self.home.id() == FIRST {
+            self.post_reset().await;
+            self.list_all_partitions().await;
+            // Requests that were in flight when the progress was stored are covered, too.
+            sleep(TICK).await;
+            self.home.forget_reset(self.name());
+        } else {
+            let stored = |sender: &Self| sender.home.webhook_progress(sender.name()).ok().flatten();
+            while stored(self) == Some(self.saved.0) && !stores_state(&self.node) {
+                let request = ChangesRequest::StartOver { webhook: self.name().into() };
+                // If this fails, it is repeated.
+                let _ = self.node.homes.ask_changes(FIRST, request).await;
+                sleep(Duration::from_millis(FIRST_DELAY_MS)).await;
+            }
+        }
+        if let Ok(Some(progress)) = self.home.webhook_progress(self.name()) {
+            self.saved.0 = progress;
+            self.continue_after(progress);
+        }
+    }
+
+    async fn post_reset(&mut self) {
+        self.fall_behind();
+        self.log.renew_ids(&*self.node.clock).await;
+        while self.receiver.post(&*self.node.clock, &mut self.log, "presence.reset", "{}").await != Response::Accepted {
+            let (webhook, error) = (self.name(), &self.log.error);
+            tracing::warn!(%webhook, %error, "webhook reset failed and will be retried");
+            self.backoff.fail(self.receiver.moment(&*self.node.clock), random());
+            self.await_retry().await;
+        }
+        self.forget_attempts();
+    }
+
+    async fn list_all_partitions(&mut self) {
+        let node = self.node.clone();
+        for home in node.homes.partitions() {
+            let mut follower = ChangesFollower::from_start(home.id());
+            let revision = loop {
+                // A list from the start is always known.
+                let PartitionNews::Changed { presences, up_to } = follower.next(&node.homes).await else { continue };
+                while self.deliver(&presences, Plan::default()).await.is_some() {
+                    self.await_retry().await;
+                }
+                self.forget_attempts();
+                if let Some(revision) = up_to {
+                    break revision;
+                }
+            };
+            let request = ChangesRequest::Posted { webhook: self.name().into(), revision };
+            // If this fails, that partition asks for a reset once more.
+            let _ = node.homes.ask_changes(home.id(), request).await;
+        }
+    }
+
+    async fn await_retry(&self) {
+        while !self.backoff.is_due(self.receiver.moment(&*self.node.clock)) {
+            sleep(TICK).await;
+        }
+    }
+}

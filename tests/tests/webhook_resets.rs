@@ -1,0 +1,59 @@
+//! When a webhook's receiver is reset: in a new cluster, after a restore and after a recovery, but not for a new webhook.
+
+#![allow(clippy::expect_used, reason = "a test fails by panicking")]
+
+use crate::webhooks::{await_online, only_webhook, resets, run};
+use rollcall_tests::{Piped, Receiver, Server};
+use serde_json::json;
+
+fn launch() -> rollcall_tests::Launch {
+    Server::launch().set("cluster.partitions", 4).set("presence.session_ttl_ms", 600_000)
+}
+
+#[tokio::test]
+async fn a_rebuilt_cluster_and_every_restore_and_recovery_reset_the_receiver() {
+    let receiver = Receiver::start(|_, _| true).await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let (webhook, backup) =
+        (only_webhook(&receiver, folder.path()), folder.path().join("backup").display().to_string());
+    let lost = launch().set("webhooks", &webhook).start();
+    lost.client("ghost", "user").open("web", "active").await;
+    await_online(&receiver, 1, &["ghost"]).await;
+    assert_eq!(receiver.posted()[0].body["type"], "presence.reset");
+    run(&lost, &["backup", &backup]);
+    drop(lost);
+
+    let mut server = launch().set("webhooks", &webhook).start();
+    let users: Vec<String> = (0..12).map(|n| format!("u{n}")).collect();
+    for user in &users {
+        server.client(user, "user").open("web", "active").await;
+    }
+    await_online(&receiver, 2, &users).await;
+    run(&server, &["restore", &backup]);
+    await_online(&receiver, 3, &users).await;
+    // This time the versions are already above those of the backup.
+    run(&server, &["restore", &backup, "--overwrite"]);
+    await_online(&receiver, 4, &users).await;
+
+    server.terminate();
+    let data = server.data.display().to_string();
+    let mut recover = Piped::start(&server.directory, &["recover", "--data-dir", &data, "--yes"], &[]);
+    assert_eq!(recover.end().code(), Some(0), "{}", recover.output);
+    server.restart();
+    await_online(&receiver, 5, &users).await;
+}
+
+#[tokio::test]
+async fn a_new_webhook_in_an_existing_cluster_starts_with_the_changes_from_then_on() {
+    let receiver = Receiver::start(|_, _| true).await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let mut server = launch().start();
+    server.client("earlier", "user").open("web", "active").await;
+    server.relaunch(|launch| launch.set("webhooks", only_webhook(&receiver, folder.path())));
+    server.restart();
+    let later = server.client("later", "user");
+    later.set_status(json!({"status": "online"})).await;
+    later.open("web", "active").await;
+    await_online(&receiver, 0, &["later"]).await;
+    assert_eq!(resets(&receiver), 0);
+}
