@@ -27,7 +27,7 @@ mod websocket;
 pub mod wire;
 
 pub use api::{Api, ApiOptions, Connections};
-pub use auth::permitted_rooms::are_room_patterns;
+pub use auth::permitted_rooms::{RoomsClaimError, check_rooms_claim};
 pub use auth::{
     keys::{self, Keys},
     loaded_keys::LoadedKey,

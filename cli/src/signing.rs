@@ -5,7 +5,7 @@
 
 use super::{command_line::SigningOptions, connect::note};
 use rollcall_api::keys::{HMAC_MIN_BYTES, LOCAL_KID, bare_secret_of, secret_of};
-use rollcall_config::{Algorithm, Auth, AuthKey, LoadError, Scope};
+use rollcall_config::{Algorithm, Auth, AuthKey, Limits, LoadError, Scope};
 use std::path::{Path, PathBuf};
 
 /// A node's data directory if nothing else is configured, relative to where the node was started.
@@ -103,6 +103,14 @@ impl Signing {
         let fits = self.signers.iter().find(|signer| signer.widest >= asked);
         fits.ok_or_else(|| SigningError::Narrow { scope: scope.to_owned() })
     }
+}
+
+/// `limits.rooms` according to the node's settings. The default applies if they cannot be loaded here, because signing needs only
+/// the `auth` section.
+pub(crate) fn rooms_limit(options: &SigningOptions) -> u32 {
+    let config = options.config.as_deref().or_else(|| packaged(options));
+    let loaded = rollcall_config::load(config, std::env::vars_os(), []);
+    loaded.map_or_else(|_| Limits::default().rooms, |loaded| loaded.settings.limits.rooms)
 }
 
 /// The settings of the installed node, unless the options or a node in this directory say where the key is.

@@ -5,9 +5,10 @@
 use super::{
     command_line::{SigningOptions, TokenOptions},
     failure::Failure,
-    signing::{Signing, SigningError},
+    signing::{Signing, SigningError, rooms_limit},
 };
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
+use rollcall_api::{RoomsClaimError, check_rooms_claim};
 use rollcall_presence::{InvalidId, UserId};
 use serde::Serialize;
 use std::{
@@ -25,10 +26,8 @@ pub(crate) enum MintError {
     Signing(#[from] SigningError),
     #[error("{0:?} is not a scope: user, service and admin are")]
     Scope(String),
-    #[error(
-        "--rooms takes at most 50 rooms, such as chat-42, match-* for all that begin so, or *; what stands before * ends in : - . or _"
-    )]
-    Rooms,
+    #[error("--rooms is not a valid rooms claim: {0}")]
+    Rooms(RoomsClaimError),
     #[error(transparent)]
     User(#[from] InvalidId),
     #[error("the token could not be signed: {0}")]
@@ -89,9 +88,8 @@ pub(crate) fn print(options: &TokenOptions) -> Result<(), Failure> {
             return Err(Failure::usage(MintError::Scope(word.into())));
         }
     }
-    if !rollcall_api::are_room_patterns(&options.rooms) {
-        return Err(Failure::usage(MintError::Rooms));
-    }
+    check_rooms_claim(&options.rooms, rooms_limit(&options.signing))
+        .map_err(|e| Failure::usage(MintError::Rooms(e)))?;
     let minter = Minter::of(&options.signing)?;
     let token = minter.mint_with_rooms(&user, &options.scope, options.ttl, &options.rooms)?;
     writeln!(std::io::stdout(), "{token}").map_err(Failure::output)

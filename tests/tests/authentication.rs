@@ -92,7 +92,7 @@ async fn a_401_names_the_claim_that_is_wrong_and_never_its_value() {
         ("iss", json!("471147.example")),
         ("aud", json!(["471147"])),
         ("app", json!("471147")),
-        ("scope", json!(["471147"])),
+        ("scope", json!([471_147])),
     ] {
         let token = issued().with(claim, value.clone()).kid(Some("old")).sign(OLD_SECRET);
         let refused = Client::new(&configured().address, "alice", token).get("/v1/users/me/sessions").await;
@@ -173,8 +173,16 @@ async fn a_token_that_reaches_nowhere_opens_no_connection_either() {
     // The key may only grant the scope `user`, and the token asks for another.
     let token = issued().with("scope", "service").kid(Some("old")).sign(OLD_SECRET);
     let alice = Client::new(&configured().address, "alice", token.clone());
-    alice.get("/v1/users/me/status").await.problem(403, "forbidden");
-    alice.get("/v1/events").await.problem(403, "forbidden");
+    for path in ["/v1/users/me/status", "/v1/users/bob/presence", "/v1/users/bob/profile", "/v1/events"] {
+        let detail = alice.get(path).await.problem(403, "forbidden");
+        assert!(detail.contains("grants none of the token's scopes"), "{path}: {detail}");
+    }
+    alice.get("/v1/events?users=bob").await.problem(403, "forbidden");
+    alice.post("/v1/presence/query", json!({"users": ["bob"]})).await.problem(403, "forbidden");
+    let user = Client::new(&configured().address, "alice", issued().kid(Some("old")).sign(OLD_SECRET));
+    let error = user.connect("watch=none").await.ask(json!({"type": "token", "token": token})).await;
+    assert_eq!(error["code"], "forbidden");
+    assert!(error["detail"].to_string().contains("grants none of the token's scopes"), "{error}");
     let bearer = format!("Bearer {token}");
     let refused = Socket::open(&configured().address, "", &[("authorization", &bearer)]).await.expect_err("no scope");
     assert_eq!((refused.status, &refused.problem["code"]), (403, &json!("forbidden")));
@@ -316,12 +324,15 @@ async fn keys_that_a_token_brings_or_points_at_are_neither_used_nor_fetched() {
             is_refused(member, &signed(&header, Algorithm::HS256, &key)).await;
         }
     }
-    // This holds even if the signature is valid: a client with a valid key has no reason to bring another one.
+    // With a valid signature these headers are ignored, even if they are malformed.
     for (kid, algorithm, key) in &every_key() {
         for (member, value) in
             [("jku", json!(url)), ("x5u", json!(url)), ("jwk", jwk.clone()), ("x5c", json!(["AAAA"]))]
         {
-            is_refused(member, &signed(&json!({"alg": kid, "kid": kid, member: value}), *algorithm, key)).await;
+            for value in [value, json!({"kty": "unknown"})] {
+                let token = signed(&json!({"alg": kid, "kid": kid, member: value}), *algorithm, key);
+                assert!(accepts(mixed(), token).await, "{kid} with {member}");
+            }
         }
         is_refused("crit", &signed(&json!({"alg": kid, "kid": kid, "crit": ["x"]}), *algorithm, key)).await;
     }

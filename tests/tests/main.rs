@@ -16,6 +16,7 @@ mod compat;
 mod conflation;
 mod contract_page;
 mod cut_links;
+mod ignored_claims;
 mod judged;
 mod last_seen;
 mod limits;

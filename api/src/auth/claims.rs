@@ -3,7 +3,7 @@
 //! The functions are pure; the caller passes the time. A refusal names the claim and the problem, but never contains the claim's
 //! value.
 
-use super::permitted_rooms::PermittedRooms;
+use super::permitted_rooms::{PermittedRooms, RoomsClaimError};
 use crate::http::json_object::{CUT, is_cut};
 use rollcall_config::Auth;
 use rollcall_presence::{UnixMs, UserId};
@@ -47,9 +47,8 @@ pub(crate) struct Rules {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Claimed {
     pub(crate) user: UserId,
-    pub(crate) scope: String,
-    /// The rooms that the user may join.
-    pub(crate) rooms: PermittedRooms,
+    /// The words of the `scope` claim.
+    pub(crate) scope: Vec<String>,
     /// The first ms at which the token is expired, leeway included.
     pub(crate) until: UnixMs,
     /// True if the token names an audience but `auth.audience` is not set, so that the audience is not checked.
@@ -77,6 +76,15 @@ impl<'a> ClaimMap<'a> {
     /// The value of a claim; `None` if it is absent or `null`.
     fn given(&self, claim: &'static str) -> Result<Option<Value>, Wrong> {
         Ok(self.value(claim)?.filter(|value| !value.is_null()))
+    }
+
+    /// The rooms that the user may join. `rooms_limit` is `limits.rooms`.
+    pub(crate) fn rooms(&self, rooms_limit: u32) -> PermittedRooms {
+        match self.given("rooms") {
+            Ok(None) => PermittedRooms::Absent,
+            Ok(Some(claim)) => PermittedRooms::parse(&claim, rooms_limit).unwrap_or_else(PermittedRooms::Void),
+            Err(_) => PermittedRooms::Void(RoomsClaimError::NotAnArray),
+        }
     }
 
     /// Whether there is such a claim that is not `null`. Its value is not parsed.
@@ -131,11 +139,7 @@ impl Rules {
         if claims.value("app")?.is_some_and(|app| app != APP) {
             return refuse("app", "must be \"main\", or be left out");
         }
-        let scope = match claims.given("scope")? {
-            None => String::new(),
-            Some(Value::String(words)) => words,
-            Some(_) => return refuse("scope", "must be a string of words with spaces between them"),
-        };
+        let scope = scope(claims)?;
         if let Some(from) = claims.given("nbf")?
             && seconds("nbf", &from)? > now / 1_000 + LEEWAY_S
         {
@@ -149,9 +153,7 @@ impl Rules {
             return refuse("exp", "the token has expired; get a fresh one");
         }
         let for_anybody = self.audience.is_none() && claims.has("aud");
-        // The contract counts a claim `rooms` of another shape as absent, so it is never a reason to refuse the token.
-        let rooms = PermittedRooms::parse(claims.value("rooms").ok().flatten().as_ref());
-        Ok(Claimed { user, scope, rooms, until, for_anybody })
+        Ok(Claimed { user, scope, until, for_anybody })
     }
 
     fn issued(&self, claims: &ClaimMap<'_>) -> Result<(), Wrong> {
@@ -197,6 +199,16 @@ fn user(claims: &ClaimMap<'_>) -> Result<UserId, Wrong> {
         Some(Value::String(id)) => UserId::new(&id).map_err(|e| Wrong { claim: "sub", rule: e.rule }),
         Some(Value::Number(_)) => refuse("sub", "must be a string; an id that is a number stands in quotes"),
         Some(_) => refuse("sub", "must be a string"),
+    }
+}
+
+/// The words of the `scope` claim, which is a space-separated string or an array of strings.
+fn scope(claims: &ClaimMap<'_>) -> Result<Vec<String>, Wrong> {
+    match claims.given("scope")? {
+        None => Ok(Vec::new()),
+        Some(Value::String(words)) => Ok(words.split(' ').map(str::to_owned).collect()),
+        Some(other) => serde_json::from_value(other)
+            .or_else(|_| refuse("scope", "must be a space-separated string or an array of strings")),
     }
 }
 
@@ -264,7 +276,8 @@ mod tests {
             (json!({ "nbf": NOW }), "nbf: is in milliseconds"),
             (json!({ "app": "other" }), "app: must be \"main\""),
             (json!({ "app": null }), "app: must be \"main\""),
-            (json!({ "scope": ["user"] }), "scope: must be a string of words"),
+            (json!({ "scope": ["user", 4711] }), "scope: must be a space-separated string or an array"),
+            (json!({ "scope": { "user": true } }), "scope: must be a space-separated string or an array"),
         ] {
             let refused = judged(&Rules::default(), change.clone()).unwrap_err();
             assert!(refused.starts_with(said), "{change}: {refused}");

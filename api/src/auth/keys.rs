@@ -7,14 +7,15 @@
 use super::{
     claims::Rules,
     key_changes::{Hearing, KeyChanges},
+    permitted_rooms::PermittedRooms,
     refusal_log::RefusalLog,
-    token::{self, Identity, RefusedToken},
+    token::{self, Identity, RefusedToken, VerifiedToken},
     verified::Verified,
 };
 use crate::clock::TokenClock;
 use jsonwebtoken::DecodingKey;
 use parking_lot::RwLock;
-use rollcall_config::{Algorithm, Auth, Scope, saved_text};
+use rollcall_config::{Algorithm, Auth, Limits, Scope, saved_text};
 use sha2::{Digest, Sha256};
 use std::{
     collections::HashMap,
@@ -292,7 +293,12 @@ pub struct Keys {
     pub(super) set: RwLock<Arc<KeySet>>,
     changes: Arc<KeyChanges>,
     clock: TokenClock,
+    /// `limits.rooms`, which also limits the `rooms` claim.
+    rooms_limit: u32,
+    // One log limit for each kind, so that a flood of one kind does not hide the others.
     refusals: RefusalLog,
+    dropped_scopes: RefusalLog,
+    void_rooms: RefusalLog,
 }
 
 impl Keys {
@@ -303,7 +309,21 @@ impl Keys {
     /// [`KeysError`], which names the key and the problem.
     pub fn load(auth: &Auth, local: Option<&[u8]>) -> Result<Self, KeysError> {
         let set = RwLock::new(Arc::new(KeySet::load(auth, local)?));
-        Ok(Self { set, changes: Arc::default(), clock: TokenClock::default(), refusals: RefusalLog::default() })
+        Ok(Self {
+            set,
+            changes: Arc::default(),
+            clock: TokenClock::default(),
+            rooms_limit: Limits::default().rooms,
+            refusals: RefusalLog::default(),
+            dropped_scopes: RefusalLog::default(),
+            void_rooms: RefusalLog::default(),
+        })
+    }
+
+    /// Sets `limits.rooms`: a `rooms` claim may have that many entries.
+    #[must_use]
+    pub fn with_rooms_limit(self, rooms_limit: u32) -> Self {
+        Self { rooms_limit, ..self }
     }
 
     /// Judges tokens by `clock` from now on. A node passes the cluster's time, which is right even if its own clock is wrong.
@@ -331,9 +351,30 @@ impl Keys {
         if let Some(identity) = keys.verified.look_up(token, now) {
             return Ok(identity);
         }
-        let identity = Arc::new(token::verify(&keys, token, now).map_err(|refused| self.refuse(refused))?);
+        let verified = token::verify(&keys, token, now, self.rooms_limit).map_err(|refused| self.refuse(refused))?;
+        self.log_ignored_claims(&verified);
+        let identity = Arc::new(verified.identity);
         keys.verified.remember(token, &identity);
         Ok(identity)
+    }
+
+    /// Logs what a valid token claims but does not get. The `kid` is that of the configured key, so no text of the token is logged.
+    fn log_ignored_claims(&self, VerifiedToken { identity, dropped_scopes }: &VerifiedToken) {
+        let kid = &identity.key.kid;
+        if !dropped_scopes.is_empty() {
+            self.dropped_scopes.line(|left_out| {
+                tracing::warn!(
+                    %kid,
+                    dropped = %dropped_scopes.join(","),
+                    left_out,
+                    "a token requests scopes that its key does not grant; if it should have them, add them to the key's scopes in auth.keys"
+                );
+            });
+        }
+        if let PermittedRooms::Void(error) = &identity.rooms {
+            self.void_rooms
+                .line(|left_out| tracing::warn!(%kid, left_out, "the rooms claim of a token is ignored: {error}"));
+        }
     }
 
     /// Logs why a token is refused, because the client may not show the reason to anyone. The log line contains nothing of the

@@ -1,30 +1,64 @@
 //! The claim `rooms`: which rooms the user of a token may join. Source: contract, section 12.
 
-use rollcall_presence::{RoomId, limits::USER_ID_MAX_BYTES};
+use rollcall_presence::RoomId;
 use serde_json::Value;
 use std::sync::Arc;
 
-/// The largest number of patterns in a claim. Contract, section 12.
-const PATTERNS_MAX: usize = 50;
+/// A claim may always have this many entries, and up to `limits.rooms` if that is more. Contract, section 12.
+const ENTRIES_ALWAYS_ALLOWED: usize = 50;
 /// What a prefix must end with, so that `match-*` does not permit `matches`.
 const PREFIX_ENDS: [char; 4] = [':', '-', '.', '_'];
 
+/// The rule that a `rooms` claim breaks. Such a claim permits no room. Entries are counted from 1, and their values are never shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum RoomsClaimError {
+    /// The claim is not an array, or not valid JSON.
+    #[error("it must be an array of strings")]
+    NotAnArray,
+    /// The claim has too many entries.
+    #[error(
+        "it has {entries} entries and may have at most {limit}: use a prefix such as \"chat-*\", or raise limits.rooms"
+    )]
+    TooManyEntries {
+        /// The number of entries in the claim.
+        entries: usize,
+        /// The largest number allowed.
+        limit: usize,
+    },
+    /// An entry is not a string.
+    #[error("entry {0} must be a string")]
+    NotAString(usize),
+    /// An entry uses `*` incorrectly.
+    #[error(
+        "entry {0} is not a valid pattern: * must stand alone, or end a room id prefix that ends in one of : - . _"
+    )]
+    InvalidPattern(usize),
+    /// An entry is not a room id.
+    #[error("entry {0} is not a valid room id: it {1}")]
+    InvalidRoom(usize, &'static str),
+}
+
 #[derive(Debug, PartialEq, Eq)]
-enum RoomPattern {
+pub(crate) enum RoomPattern {
     Any,
     One(RoomId),
     StartsWith(Box<str>),
 }
 
 impl RoomPattern {
-    fn parse(text: &str) -> Option<Self> {
-        let Some(prefix) = text.strip_suffix('*') else { return RoomId::new(text).ok().map(Self::One) };
-        if prefix.is_empty() {
-            return Some(Self::Any);
+    /// Parses the entry at `position`, counted from 1.
+    fn parse(entry: &Value, position: usize) -> Result<Self, RoomsClaimError> {
+        let text = entry.as_str().ok_or(RoomsClaimError::NotAString(position))?;
+        if !text.contains('*') {
+            return RoomId::new(text).map(Self::One).map_err(|e| RoomsClaimError::InvalidRoom(position, e.rule));
         }
-        let is_prefix = prefix.ends_with(PREFIX_ENDS) && prefix.len() < USER_ID_MAX_BYTES;
+        if text == "*" {
+            return Ok(Self::Any);
+        }
         // With one more character, the prefix must be a room.
-        (is_prefix && RoomId::new(&format!("{prefix}x")).is_ok()).then(|| Self::StartsWith(prefix.into()))
+        let is_prefix = |prefix: &&str| prefix.ends_with(PREFIX_ENDS) && RoomId::new(&format!("{prefix}x")).is_ok();
+        let prefix = text.strip_suffix('*').filter(is_prefix).ok_or(RoomsClaimError::InvalidPattern(position))?;
+        Ok(Self::StartsWith(prefix.into()))
     }
 
     fn fits(&self, room: &RoomId) -> bool {
@@ -36,29 +70,52 @@ impl RoomPattern {
     }
 }
 
-/// Whether a token's claim `rooms` may have these patterns. Otherwise the whole claim counts as absent.
-#[must_use]
-pub fn are_room_patterns(patterns: &[String]) -> bool {
-    patterns.len() <= PATTERNS_MAX && patterns.iter().all(|pattern| RoomPattern::parse(pattern).is_some())
+/// Checks that a `rooms` claim with these entries is valid on a node whose `limits.rooms` is `rooms_limit`.
+///
+/// # Errors
+/// The first rule that the claim would break.
+pub fn check_rooms_claim(entries: &[String], rooms_limit: u32) -> Result<(), RoomsClaimError> {
+    PermittedRooms::parse(&Value::from(entries), rooms_limit).map(drop)
 }
 
 /// The rooms that a token names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct PermittedRooms(Option<Arc<[RoomPattern]>>);
+pub(crate) enum PermittedRooms {
+    /// The token has no `rooms` claim.
+    #[default]
+    Absent,
+    Patterns(Arc<[RoomPattern]>),
+    /// The claim is invalid. The contract counts it as absent, so it is never a reason to reject the token.
+    Void(RoomsClaimError),
+}
 
 impl PermittedRooms {
-    /// Reads the claim. One of another shape names no room.
-    pub(super) fn parse(claim: Option<&Value>) -> Self {
-        let patterns = claim.and_then(Value::as_array).filter(|all| all.len() <= PATTERNS_MAX);
-        let patterns = patterns.and_then(|all| {
-            all.iter().map(|one| one.as_str().and_then(RoomPattern::parse)).collect::<Option<Vec<_>>>()
-        });
-        Self(patterns.filter(|patterns| !patterns.is_empty()).map(Arc::from))
+    /// Parses the claim. `rooms_limit` is `limits.rooms`.
+    pub(super) fn parse(claim: &Value, rooms_limit: u32) -> Result<Self, RoomsClaimError> {
+        let entries = claim.as_array().ok_or(RoomsClaimError::NotAnArray)?;
+        let limit = ENTRIES_ALWAYS_ALLOWED.max(rooms_limit as usize);
+        if entries.len() > limit {
+            return Err(RoomsClaimError::TooManyEntries { entries: entries.len(), limit });
+        }
+        let patterns = entries.iter().zip(1..).map(|(entry, position)| RoomPattern::parse(entry, position));
+        patterns.collect::<Result<_, _>>().map(Self::Patterns)
     }
 
     /// Whether one of the patterns fits.
     pub(crate) fn has(&self, room: &RoomId) -> bool {
-        self.0.iter().flat_map(|patterns| patterns.iter()).any(|pattern| pattern.fits(room))
+        matches!(self, Self::Patterns(patterns) if patterns.iter().any(|pattern| pattern.fits(room)))
+    }
+
+    /// The detail of the `forbidden` error for a room that is not permitted.
+    pub(crate) fn denial(&self, room: &RoomId) -> String {
+        match self {
+            Self::Void(error) => {
+                format!("the token does not permit the room {room}, because its rooms claim is ignored: {error}")
+            }
+            Self::Absent | Self::Patterns(_) => format!(
+                "the token does not permit the room {room}: use one whose claim rooms names it, such as [\"chat-42\"] or [\"chat-*\"]"
+            ),
+        }
     }
 }
 
@@ -68,7 +125,7 @@ mod tests {
     use serde_json::json;
 
     fn permits(claim: &Value, room: &str) -> bool {
-        PermittedRooms::parse(Some(claim)).has(&RoomId::new(room).unwrap())
+        PermittedRooms::parse(claim, 1).unwrap().has(&RoomId::new(room).unwrap())
     }
 
     #[test]
@@ -84,19 +141,31 @@ mod tests {
     }
 
     #[test]
-    fn a_claim_of_another_shape_permits_nothing() {
-        let fifty_one: Vec<String> = (0..51).map(|n| format!("room-{n}")).collect();
-        let others = [
-            json!("room-1"),
-            json!({ "room-1": true }),
-            json!(["room-1", 7]),
-            json!(["room-1", "ro*"]),
-            json!(fifty_one),
-        ];
-        for claim in others {
-            assert!(!permits(&claim, "room-1"), "{claim}");
+    fn an_invalid_claim_names_the_rule_but_not_the_value() {
+        for (claim, rule) in [
+            (json!("secret"), "it must be an array of strings"),
+            (json!({ "secret": true }), "it must be an array of strings"),
+            (json!(["room-1", 7]), "entry 2 must be a string"),
+            (json!(["room-1", "room-2", "secret*"]), "entry 3 is not a valid pattern"),
+            (json!(["secret-*-1"]), "entry 1 is not a valid pattern"),
+            (json!([format!("{}-*", "x".repeat(127))]), "entry 1 is not a valid pattern"),
+            (json!(["room-1", "secret room"]), "entry 2 is not a valid room id: it must be 1 to 128 bytes"),
+            (json!([""]), "entry 1 is not a valid room id"),
+        ] {
+            let error = PermittedRooms::parse(&claim, 1).unwrap_err().to_string();
+            assert!(error.starts_with(rule) && !error.contains("secret"), "{claim}: {error}");
         }
-        assert!(permits(&json!(fifty_one[..50]), "room-1"));
-        assert!(!PermittedRooms::parse(None).has(&RoomId::new("a").unwrap()));
+    }
+
+    #[test]
+    fn a_claim_may_have_fifty_entries_or_as_many_as_the_rooms_limit() {
+        let check = |entries: usize, rooms_limit| check_rooms_claim(&vec!["lobby".to_owned(); entries], rooms_limit);
+        for (rooms_limit, limit) in [(1, 50), (50, 50), (100, 100), (300, 300)] {
+            assert_eq!(check(limit, rooms_limit), Ok(()));
+            assert_eq!(
+                check(limit + 1, rooms_limit),
+                Err(RoomsClaimError::TooManyEntries { entries: limit + 1, limit })
+            );
+        }
     }
 }

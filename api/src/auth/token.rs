@@ -9,10 +9,10 @@ use super::{
     permitted_rooms::PermittedRooms,
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use jsonwebtoken::{DecodingKey, EncodingKey, Header, crypto, decode_header, encode};
+use jsonwebtoken::{DecodingKey, EncodingKey, Header, crypto, encode};
 use rollcall_config::{Algorithm, Scope};
 use rollcall_presence::{RoomId, UnixMs, UserId, Viewer};
-use serde::Serialize;
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::{sync::Arc, time::Duration};
 
 /// Why a token is refused, in the words that the client receives.
@@ -62,7 +62,7 @@ impl Identity {
 
     /// Whether a key that may grant `grants` could still grant all scopes of this identity.
     pub(crate) fn within(&self, grants: &[Scope]) -> bool {
-        let GrantedScopes { service, admin, .. } = granted("service admin", grants);
+        let GrantedScopes { service, admin, .. } = granted(&["service", "admin"], grants);
         !grants.is_empty() && (service || !self.service) && (admin || !self.admin)
     }
 }
@@ -73,6 +73,30 @@ struct GrantedScopes {
     user: bool,
     service: bool,
     admin: bool,
+}
+
+/// The header parameters that are used. All others are ignored whatever their value, including those that carry a key or point to
+/// one (`jku`, `jwk`, `x5u`, `x5c`).
+#[derive(Deserialize)]
+struct TokenHeader {
+    alg: jsonwebtoken::Algorithm,
+    kid: Option<String>,
+    /// Extensions that the verifier must understand. None is supported.
+    crit: Option<IgnoredAny>,
+}
+
+impl TokenHeader {
+    fn of(token: &str) -> Option<Self> {
+        let (header, _) = token.split_once('.')?;
+        serde_json::from_slice(&URL_SAFE_NO_PAD.decode(header).ok()?).ok()
+    }
+}
+
+/// A valid token.
+pub(crate) struct VerifiedToken {
+    pub(crate) identity: Identity,
+    /// The scopes that the token requests and its key does not grant.
+    pub(crate) dropped_scopes: Vec<&'static str>,
 }
 
 fn registered(algorithm: Algorithm) -> jsonwebtoken::Algorithm {
@@ -94,12 +118,9 @@ pub(crate) fn proves(algorithm: Algorithm, key: &DecodingKey) -> Result<(), json
     }
 }
 
-/// Verifies `token` at the time `now`.
-pub(crate) fn verify(keys: &KeySet, token: &str, now: UnixMs) -> Result<Identity, RefusedToken> {
-    let header = decode_header(token).map_err(|_| RefusedToken::Untrusted)?;
-    if brings_a_key(&header) || header.crit.is_some() {
-        return Err(RefusedToken::Untrusted);
-    }
+/// Verifies `token` at the time `now`. `rooms_limit` is `limits.rooms`.
+pub(crate) fn verify(keys: &KeySet, token: &str, now: UnixMs, rooms_limit: u32) -> Result<VerifiedToken, RefusedToken> {
+    let header = TokenHeader::of(token).filter(|header| header.crit.is_none()).ok_or(RefusedToken::Untrusted)?;
     let unknown = if header.kid.is_none() { RefusedToken::NoKid } else { RefusedToken::Untrusted };
     let key = keys.find(header.kid.as_deref()).ok_or(unknown)?;
     let payload = signed(token, &header, key).ok_or(RefusedToken::Untrusted)?;
@@ -108,13 +129,16 @@ pub(crate) fn verify(keys: &KeySet, token: &str, now: UnixMs) -> Result<Identity
     if claimed.for_anybody {
         keys.lacks_audience();
     }
-    let GrantedScopes { user: own, service, admin } = granted(&claimed.scope, &key.grants);
-    let (rooms, until) = (claimed.rooms, claimed.until);
-    Ok(Identity { user: claimed.user, own, service, admin, rooms, until, key: key.mark.clone() })
+    let requested: Vec<&str> = claimed.scope.iter().map(String::as_str).collect();
+    let scopes = granted(&requested, &key.grants);
+    let GrantedScopes { user: own, service, admin } = scopes;
+    let (rooms, until) = (claims.rooms(rooms_limit), claimed.until);
+    let identity = Identity { user: claimed.user, own, service, admin, rooms, until, key: key.mark.clone() };
+    Ok(VerifiedToken { identity, dropped_scopes: dropped(&requested, scopes) })
 }
 
-/// The payload of `token` if `key` signed it. The caller has decoded the header, so the token has three parts.
-fn signed(token: &str, header: &Header, key: &Key) -> Option<Vec<u8>> {
+/// The payload of `token` if `key` signed it. A token with more than three parts fails, because `.` is not valid in base64.
+fn signed(token: &str, header: &TokenHeader, key: &Key) -> Option<Vec<u8>> {
     let (message, signature) = token.rsplit_once('.')?;
     let (_, payload) = message.split_once('.')?;
     let algorithm = registered(key.algorithm);
@@ -123,20 +147,24 @@ fn signed(token: &str, header: &Header, key: &Key) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(payload).ok().filter(|_| holds)
 }
 
-/// Whether a header contains a key or a URL of one. Clients with a configured key do not need this, so it is refused.
-fn brings_a_key(header: &Header) -> bool {
-    header.jku.is_some() || header.jwk.is_some() || header.x5u.is_some() || header.x5c.is_some()
-}
-
 /// Returns the scopes that the token requests and its key may grant. A wider scope includes the narrower ones.
-fn granted(asked: &str, grants: &[Scope]) -> GrantedScopes {
-    let asks = |word: &str| asked.split(' ').any(|w| w == word);
+fn granted(asked: &[&str], grants: &[Scope]) -> GrantedScopes {
+    let asks = |word: &str| asked.contains(&word);
     let has = |scope: Scope| grants.contains(&scope);
     let none = !["user", "service", "admin"].into_iter().any(asks);
     let admin = asks("admin") && has(Scope::Admin);
     let service = admin || asks("service") && (has(Scope::Service) || has(Scope::Admin));
     let user = service || (none || asks("user")) && !grants.is_empty();
     GrantedScopes { user, service, admin }
+}
+
+/// The scopes that a token would have if its key granted all of them, but does not have. A scope that is only implied by a dropped
+/// one is not listed.
+fn dropped(requested: &[&str], scopes: GrantedScopes) -> Vec<&'static str> {
+    let all = [("user", scopes.user), ("service", scopes.service), ("admin", scopes.admin)];
+    let names_none = !all.iter().any(|(name, _)| requested.contains(name));
+    let is_requested = |name: &str| requested.contains(&name) || names_none && name == "user";
+    all.into_iter().filter(|(name, is_granted)| is_requested(name) && !is_granted).map(|(name, _)| name).collect()
 }
 
 /// Why a token could not be minted.
@@ -205,7 +233,18 @@ mod tests {
     }
 
     #[test]
+    fn dropped_scopes_are_those_requested_and_not_granted() {
+        let lost = |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants)).join(" ");
+        assert_eq!(lost(&["openid"], &[Scope::User]), "");
+        assert_eq!(lost(&["user", "service"], &[Scope::Admin]), "");
+        assert_eq!(lost(&["user", "service", "admin"], &[Scope::User]), "service admin");
+        assert_eq!(lost(&["admin"], &[Scope::Service]), "admin");
+        assert_eq!(lost(&[], &[]), "user");
+    }
+
+    #[test]
     fn scopes_are_granted_as_far_as_the_key_goes() {
+        let granted = |asked: &str, grants| granted(&Vec::from_iter(asked.split(' ')), grants);
         let scopes = |user, service, admin| GrantedScopes { user, service, admin };
         let (user, service, admin) = (&[Scope::User][..], &[Scope::Service][..], &[Scope::Admin][..]);
         assert_eq!(granted("", user), scopes(true, false, false));

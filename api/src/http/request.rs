@@ -44,7 +44,7 @@ pub(crate) type Answered = Result<Response, Problem>;
 /// The permission that a call needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Need {
-    /// Any valid token.
+    /// Any valid token with at least one granted scope.
     Token,
     /// The user in the path, or a service.
     Own,
@@ -243,25 +243,24 @@ fn segment(parts: &Parts, at: usize) -> Cow<'_, str> {
 
 /// Checks whether the token's scopes permit the call. The result does not depend on whether the user exists.
 fn permitted(parts: &Parts, identity: &Identity, need: Need) -> Result<(), Problem> {
+    require_any_scope(identity)?;
     let reaches = match need {
         Need::Token => true,
         Need::Own => {
             let user = segment(parts, USER_AT);
-            identity.service || identity.own && (user == "me" || user == *identity.user)
+            identity.service || user == "me" || user == *identity.user
         }
         Need::Service => identity.service,
         Need::Admin => identity.admin,
     };
-    reaching(reaches)
-}
-
-/// Refuses a token that may not act as its own user. This is for paths without a user.
-pub(crate) fn acting(identity: &Identity) -> Result<(), Problem> {
-    reaching(identity.own)
-}
-
-fn reaching(reaches: bool) -> Result<(), Problem> {
     if reaches { Ok(()) } else { Err(Problem::new(Code::Forbidden, "the token's scopes do not reach that far")) }
+}
+
+/// Rejects a token whose scopes are all denied by its key. Every granted scope includes `user`.
+pub(crate) fn require_any_scope(identity: &Identity) -> Result<(), Problem> {
+    const DETAIL: &str = "insufficient scope: the key that signed the token grants none of the token's scopes; add them to the \
+                          key's scopes in auth.keys";
+    if identity.own { Ok(()) } else { Err(Problem::new(Code::Forbidden, DETAIL)) }
 }
 
 /// Checks token, scope and content type of a call with a body.

@@ -35,8 +35,9 @@ const TEXT: &str = "Rollcall tells users which of their friends are online, the 
 
 const BEARER: &str = "A JWT with the claims `sub` and `exp`. Its claim `scope` lists what it may do: `user` (act as \
                       `sub`, the default), `service` (act for every user) or `admin` (manage the cluster, and \
-                      everything that `service` may do). Its claim `rooms` lists the rooms that the user may join, \
-                      such as `[\"chat-42\",\"match-*\"]`.";
+                      everything that `service` may do). It is a space-separated string or an array. A token whose key \
+                      grants none of its scopes gets 403. Its claim `rooms` lists the rooms that the user may join, \
+                      such as `[\"chat-42\",\"match-*\"]`: at most 50 entries, or `limits.rooms` if that is more.";
 
 /// The document as JSON.
 pub(crate) fn json() -> Bytes {

@@ -188,7 +188,7 @@ impl RouteDescription {
     pub(crate) fn operation(self, path: &str) -> Operation {
         let reach = match self.need {
             None => "",
-            Some(Need::Token) => "Any token is accepted.",
+            Some(Need::Token) => "Accepts any token that has at least one granted scope.",
             Some(Need::Own) => "Needs the user's own token or the scope `service`.",
             Some(Need::Service) => "Needs the scope `service`.",
             Some(Need::Admin) => "Needs the scope `admin`.",

@@ -14,7 +14,7 @@ use crate::{
         failed_home::apart,
         json_object::bounded,
         rates::Cost,
-        request::{Answered, Call, Need, acting},
+        request::{Answered, Call, Need},
     },
     problem::{Code, Problem},
     service::{ConnectRequest, Connection, ServiceError},
@@ -63,9 +63,6 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> Answered
         Selected::Users(users) => Some(users),
         Selected::Contacts => None,
     };
-    if users.is_none() {
-        acting(call.identity())?; // only the user itself may read its contacts
-    }
     if head {
         return Ok(answer(Body::empty()));
     }

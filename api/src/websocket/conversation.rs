@@ -25,7 +25,7 @@ use crate::{
     api::Api,
     auth::token::Identity,
     clock::now_ms,
-    http::rates::Cost,
+    http::{rates::Cost, request::require_any_scope},
     problem::{Code, Problem},
     service::{ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
     wire::EncodedPresence,
@@ -422,7 +422,8 @@ impl Conversation {
     /// opened for.
     fn replace_token(&mut self, token: &str) -> Result<(), Problem> {
         let identity = self.api.options().keys.verify(token)?;
-        if identity.user != self.identity.user || !identity.own || self.sees_all && !identity.service {
+        require_any_scope(&identity)?;
+        if identity.user != self.identity.user || self.sees_all && !identity.service {
             return Err(Problem::new(
                 Code::Forbidden,
                 "the token is another user's, or allows less than the one in use",

@@ -28,7 +28,7 @@ use crate::{
         failed_home::apart,
         query::Query,
         rates::Cost,
-        request::{Answered, acting},
+        request::{Answered, require_any_scope},
     },
     problem::{Code, Problem},
     routes::sessions::unknown_device,
@@ -143,7 +143,7 @@ async fn admitted(api: &Api, request: &Request<()>, shaken: bool) -> Result<Admi
             return Err(foreign());
         }
     };
-    acting(&identity)?;
+    require_any_scope(&identity)?;
     if !shaken {
         return Err(no_upgrade());
     }

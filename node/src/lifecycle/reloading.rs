@@ -6,10 +6,13 @@
 use super::{
     key_file,
     link_guard::{self, ClusterSecrets},
-    secret_files::{certificate_files, local_key, warn_of_open_ones},
+    secret_files::{certificate_files, local_key, no_privileged_key, warn_of_open_ones},
 };
 use crate::cluster_settings::ClusterSettings;
-use rollcall_api::{Certificates, Keys};
+use rollcall_api::{
+    Certificates, Keys,
+    warnings::{WarningCode, Warnings},
+};
 use rollcall_cluster::Cluster;
 use rollcall_config::{LoadError, Settings};
 use std::{
@@ -87,6 +90,8 @@ pub(crate) struct Reloader {
     pub(crate) settings: Settings,
     /// The files as they were last seen. The first ones are from when the node started: that can take long, and files may change meanwhile.
     pub(crate) seen: FileStamps,
+    /// The node's warnings.
+    pub(crate) warnings: Warnings,
 }
 
 /// What the file system says of all files that can be replaced.
@@ -120,6 +125,7 @@ struct FileStamp {
 impl Reloader {
     /// Checks the files at intervals. Never returns.
     pub(crate) async fn run(mut self) {
+        self.update_key_warning();
         let mut moving = false;
         loop {
             let asked = tokio::select! {
@@ -153,7 +159,10 @@ impl Reloader {
         }
         warn_of_open_ones(&self.settings);
         match self.reload_keys() {
-            Ok(()) => tracing::info!(kids = ?self.keys, "keys were read anew"),
+            Ok(()) => {
+                tracing::info!(kids = ?self.keys, "keys were read anew");
+                self.update_key_warning();
+            }
             Err(error) => complain("keys", &error),
         }
         if let (Some(certificates), Some(files)) = (&self.certificates, certificate_files(&self.settings)) {
@@ -168,6 +177,14 @@ impl Reloader {
             Err(error) => complain("cluster key", &error),
         }
         self
+    }
+
+    /// Call this only when the keys in use are those of `self.settings`.
+    fn update_key_warning(&self) {
+        match no_privileged_key(&self.settings.auth) {
+            Some(detail) => self.warnings.raise(WarningCode::NoPrivilegedKey, "auth.keys", detail),
+            None => self.warnings.clear(WarningCode::NoPrivilegedKey, "auth.keys"),
+        }
     }
 
     /// Returns whether the cluster keys have changed.

@@ -2,7 +2,7 @@
 
 use super::data_dir::{how_to_close, is_own, open_to};
 use rollcall_api::CertificateFiles;
-use rollcall_config::{Algorithm, Settings};
+use rollcall_config::{Algorithm, Auth, Scope, Settings};
 use std::{
     fs::{self, Metadata},
     os::unix::fs::MetadataExt,
@@ -20,6 +20,16 @@ pub(crate) fn local_key(settings: &Settings) -> Option<PathBuf> {
         Some(file) => Some(file.clone()),
         None => settings.auth.keys.is_empty().then(|| settings.node.data_dir.join("auth.key")),
     }
+}
+
+/// A warning if no key grants `service` or `admin`. The key `local` grants both.
+pub(crate) fn no_privileged_key(auth: &Auth) -> Option<&'static str> {
+    let has_local_key = auth.key_file.is_some() || auth.keys.is_empty();
+    let mut scopes = auth.keys.iter().flat_map(|key| &key.scopes);
+    (!has_local_key && scopes.all(|scope| *scope == Scope::User)).then_some(
+        "no key grants the scope admin or service, so backends and operators get 403: set scopes = [\"service\"] or [\"admin\"] on \
+         a key in auth.keys, or set auth.key_file",
+    )
 }
 
 /// The certificate for clients. The settings have either both files or none.

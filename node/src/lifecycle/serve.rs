@@ -166,7 +166,8 @@ pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> 
     let cluster_keys = link_guard::check(settings);
     let warnings =
         cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| link_guard::key_weaknesses(settings, keys)));
-    let warnings = warnings.ok().flatten().unwrap_or_default();
+    let mut warnings = warnings.ok().flatten().unwrap_or_default();
+    warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
     note(cluster_keys.map(drop).map_err(ServeError::from));
     note(webhooks::check(&settings.webhooks).map_err(ServeError::from));
     note(link_guard::peer_tls(settings).map(drop).map_err(ServeError::from));
@@ -205,6 +206,7 @@ impl Secrets {
         let seen = FileStamps::of(source, settings);
         let keys = Keys::load(&settings.auth, local.as_deref());
         let keys = keys.map_err(|error| error.of_local(local_key(settings).as_deref()))?;
+        let keys = keys.with_rooms_limit(settings.limits.rooms);
         let certificates = certificate_files(settings).map(|files| Certificates::load(&files)).transpose()?;
         let webhooks = Arc::new(Webhooks::new(&settings.webhooks)?);
         Ok(Self { keys, cluster_keys, certificates: certificates.map(Arc::new), webhooks, seen })
@@ -266,6 +268,7 @@ async fn start_from(
         cluster_keys,
         settings: settings.clone(),
         seen,
+        warnings: node.warnings.clone(),
     };
     let mut tending = vec![spawn_restarted("reading keys anew", move || reloading.clone().run())];
     tending.push(cluster_settings.spawn());

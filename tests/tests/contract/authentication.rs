@@ -3,7 +3,7 @@
 use super::usual as server;
 use jsonwebtoken::{Algorithm, EncodingKey};
 use rollcall_tests::{Claims, Stage, now_s};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 async fn accepts(stage: &Stage, token: String) -> bool {
     let reply = stage.holder("alice", token).get("/v1/users/me/presence").await;
@@ -107,4 +107,20 @@ async fn scopes_are_words_of_which_unknown_ones_are_ignored() {
         assert_eq!(got, expected, "{scope:?}");
     }
     assert!(!accepts(server(), Claims::of("alice").with("scope", 7).sign(secret)).await, "it is no text");
+}
+
+#[tokio::test]
+async fn the_scope_claim_may_be_an_array() {
+    for (scope, expected) in [
+        (json!([]), [200, 403, 403]),
+        (json!(["openid", "user"]), [200, 403, 403]),
+        (json!(["email", "service"]), [200, 200, 403]),
+        (json!(["admin"]), [200, 200, 200]),
+    ] {
+        let client = server().holder("alice", Claims::of("alice").with("scope", scope.clone()).sign(server().secret()));
+        for (path, status) in ["/v1/users/me/status", "/v1/users/bob/status", "/v1/cluster/status"].iter().zip(expected)
+        {
+            assert_eq!(client.get(path).await.status, status, "{scope} {path}");
+        }
+    }
 }

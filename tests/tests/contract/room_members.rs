@@ -58,7 +58,7 @@ async fn a_token_names_the_rooms_that_its_user_may_join() {
     {
         assert_eq!(some.ask(join(room)).await["code"].as_str(), code, "{room}");
     }
-    for shape in [json!("*"), json!(["*", 7]), json!(["chat*"]), json!(vec!["*"; 51])] {
+    for shape in [json!("*"), json!(["*", 7]), json!(["chat*"]), json!(vec!["*"; 101])] {
         let claims = Claims::of(&alice.id).with("rooms", shape.clone());
         let mut other = server().holder(&alice.id, claims.sign(server().secret())).connect("watch=none").await;
         assert_eq!(other.ask(join("lobby")).await["code"], "forbidden", "{shape}");

@@ -25,9 +25,7 @@ impl Conversation {
             if let Some(connection) = self.connection.as_mut().filter(|_| self.has_session) {
                 connection.leave_room(&room).await;
             }
-            let why = format!(
-                "the token does not permit the room {room}: use one whose claim rooms names it, such as [\"chat-42\"] or [\"chat-*\"]"
-            );
+            let why = self.identity.rooms.denial(&room);
             return self.error(id, &Problem::new(Code::Forbidden, why)).await;
         }
         if !self.has_session && wanted.is_given() {
