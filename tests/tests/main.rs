@@ -13,6 +13,7 @@ mod chaos;
 mod cluster;
 mod comparison;
 mod compat;
+mod config_check;
 mod conflation;
 mod contract_page;
 mod cut_links;

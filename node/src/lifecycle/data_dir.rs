@@ -54,7 +54,22 @@ pub(crate) fn prepare(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// The same for the directory of a local cluster, which contains the data directories of its nodes. Returns a warning if it stays open.
+/// Checks that `path` is a directory or could become one, and changes nothing. Permissions are not checked, because the node may run
+/// under another account than the check.
+///
+/// # Errors
+/// `path` or one of its ancestors is not a directory.
+pub(crate) fn check(path: &Path) -> io::Result<()> {
+    match path.ancestors().find(|ancestor| ancestor.symlink_metadata().is_ok()) {
+        Some(existing) if !existing.is_dir() => {
+            let why = format!("{} is not a directory: correct node.data_dir", existing.display());
+            Err(io::Error::new(io::ErrorKind::NotADirectory, why))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Like [`prepare`], for the directory of a local cluster, which contains the data directories of its nodes. Returns a warning if it stays open.
 ///
 /// # Errors
 /// The directory does not exist and cannot be created.

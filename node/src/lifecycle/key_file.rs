@@ -49,15 +49,6 @@ pub fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
     std::fs::read(path).map_err(|source| KeyFileError { path: path.to_owned(), source })
 }
 
-/// Checks that a key could be made at `path`: its folder must exist.
-///
-/// # Errors
-/// [`KeyFileError`] naming the file.
-pub(crate) fn has_folder(path: &Path) -> Result<(), KeyFileError> {
-    let folder = std::fs::metadata(folder_of(path));
-    folder.map(drop).map_err(|source| KeyFileError { path: path.to_owned(), source })
-}
-
 /// The folder of `path`. A bare name has an empty parent.
 fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))

@@ -27,6 +27,13 @@ pub enum ClusterKeyError {
         .0.display()
     )]
     Empty(PathBuf),
+    /// `cluster.key_file` names a file that does not exist. Only `config --check` reports this.
+    #[error(
+        "cluster.key_file: {} does not exist, so the node would generate a key that no other node has: correct the path, or create the \
+         file (`openssl rand -hex 32`)",
+        .0.display()
+    )]
+    Missing(PathBuf),
 }
 
 /// The cluster keys that are accepted. A file with quotes, spaces or a byte-order mark around its key has two: the key, which nodes with a
@@ -101,15 +108,14 @@ fn old_key(settings: &Settings) -> Result<Vec<Vec<u8>>, ClusterKeyError> {
     Ok(old.transpose()?.unwrap_or_default())
 }
 
-/// Checks that the cluster keys can be used. Creates none: without a key there is `None`, if one could be made.
+/// Checks that the cluster keys can be used, and creates none. A file that the settings name must exist. Returns `None` if the node
+/// will generate its key in the data directory.
 pub(crate) fn check(settings: &Settings) -> Result<Option<ClusterSecrets>, ClusterKeyError> {
-    if file(settings).exists() {
-        return ClusterSecrets::read(settings).map(Some);
+    match &settings.cluster.key_file {
+        Some(file) if matches!(file.try_exists(), Ok(false)) => Err(ClusterKeyError::Missing(file.clone())),
+        None if !file(settings).exists() => old_key(settings).map(|_| None),
+        _ => ClusterSecrets::read(settings).map(Some),
     }
-    if let Some(file) = &settings.cluster.key_file {
-        key_file::has_folder(file)?;
-    }
-    old_key(settings).map(|_| None)
 }
 
 /// The certificates for the links between nodes. The settings have either all three files or none.
@@ -219,12 +225,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let at = |name: &str| Some(folder.path().join(name));
         let mut settings = Settings::default();
-        settings.cluster.key_file = at("new.key");
+        settings.node.data_dir = folder.path().to_owned();
         assert!(matches!(check(&settings), Ok(None)));
         settings.cluster.old_key_file = at("none");
         assert!(matches!(check(&settings), Err(ClusterKeyError::File(_))), "the old key is missing");
-        (settings.cluster.old_key_file, settings.cluster.key_file) = (None, at("no/folder.key"));
-        assert!(matches!(check(&settings), Err(ClusterKeyError::File(error)) if error.is_missing()));
+        (settings.cluster.old_key_file, settings.cluster.key_file) = (None, at("mistyped.key"));
+        assert!(matches!(check(&settings), Err(ClusterKeyError::Missing(_))));
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);
     }
 

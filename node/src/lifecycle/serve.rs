@@ -161,6 +161,8 @@ pub async fn start_within(settings: Settings, surroundings: Surroundings) -> Res
 pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> {
     let mut wrong = Vec::new();
     let mut note = |checked: Result<(), ServeError>| wrong.extend(checked.err());
+    let path = settings.node.data_dir.display().to_string();
+    note(data_dir::check(&settings.node.data_dir).map_err(|source| ServeError::DataDir { path, source }));
     note(check_signing_keys(settings));
     note(certificate_files(settings).map_or(Ok(()), |files| Ok(Certificates::load(&files).map(drop)?)));
     let cluster_keys = link_guard::check(settings);
