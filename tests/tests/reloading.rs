@@ -210,3 +210,31 @@ async fn another_key_under_the_same_kid_ends_what_the_first_one_signed() {
     let newer = Claims::of("alice").kid(Some(kid)).sign(secret);
     let _ = Client::new(&server.address, "alice", newer).get("/v1/users/me/presence").await.must(200);
 }
+
+#[tokio::test]
+async fn changed_settings_that_need_a_restart_are_named_until_they_are_reverted() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let file = folder.path().join("rollcall.toml");
+    fs::write(&file, "").expect("a configuration");
+    let server = Server::launch().arg("--config").arg(file.display().to_string()).start();
+    let pending = async || -> Vec<String> {
+        let status = server.admin().get("/v1/cluster/status").await.must(200);
+        let warnings = status["warnings"].as_array().expect("a list of warnings").iter();
+        let details = warnings.filter(|warning| warning["code"] == "restart_required").map(|w| w["detail"].as_str());
+        details.flatten().filter_map(|detail| detail.split(' ').next()).map(str::to_owned).collect()
+    };
+
+    let webhook = "[[webhooks]]\nname = \"crm\"\nurl = \"http://127.0.0.1:1/a-secret-path\"\nsecret_file = \"crm\"\n";
+    fs::write(&file, format!("[presence]\ngrace_ms = 4321\n{webhook}")).expect("a configuration");
+    server.hang_up();
+    says(&server, "need a restart settings=presence.grace_ms,webhooks").await;
+    eventually("both warnings", async || (pending().await == ["presence.grace_ms", "webhooks"]).then_some(())).await;
+    assert!(!server.output().err().contains("a-secret-path"), "{}", server.output());
+
+    fs::write(&file, webhook).expect("a configuration");
+    server.hang_up();
+    eventually("one warning", async || (pending().await == ["webhooks"]).then_some(())).await;
+    fs::write(&file, "").expect("a configuration");
+    server.hang_up();
+    eventually("no warning", async || pending().await.is_empty().then_some(())).await;
+}

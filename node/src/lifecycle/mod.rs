@@ -10,6 +10,7 @@ pub mod logging;
 pub mod open_files;
 pub mod reloading;
 pub mod remembered;
+mod restart_required;
 pub(crate) mod secret_files;
 pub mod serve;
 pub(crate) mod signals;

@@ -6,6 +6,7 @@
 use super::{
     key_file,
     link_guard::{self, ClusterSecrets},
+    restart_required,
     secret_files::{certificate_files, local_key, no_privileged_key, warn_of_open_ones},
 };
 use crate::cluster_settings::ClusterSettings;
@@ -86,6 +87,8 @@ pub(crate) struct Reloader {
     pub(crate) cluster_settings: Arc<ClusterSettings>,
     /// The cluster keys that are in use.
     pub(crate) cluster_keys: ClusterSecrets,
+    /// The settings as they were read at startup.
+    pub(crate) started: Settings,
     /// The settings as they were last read.
     pub(crate) settings: Settings,
     /// The files as they were last seen. The first ones are from when the node started: that can take long, and files may change meanwhile.
@@ -157,6 +160,12 @@ impl Reloader {
             complain("settings", &error);
             return self;
         }
+        self.update_restart_warning();
+        if self.settings.node.data_dir != self.started.node.data_dir {
+            // The generated keys stay in the directory that is in use.
+            self.settings.node.data_dir.clone_from(&self.started.node.data_dir);
+            self.seen.named = FileStamps::of(&self.source, &self.settings).named;
+        }
         warn_of_open_ones(&self.settings);
         match self.reload_keys() {
             Ok(()) => {
@@ -177,6 +186,22 @@ impl Reloader {
             Err(error) => complain("cluster key", &error),
         }
         self
+    }
+
+    /// Logs the changed settings that need a restart, and keeps a warning raised for each until it has its old value again.
+    fn update_restart_warning(&self) {
+        let changed = restart_required::changed_settings(&self.started, &self.settings);
+        if !changed.is_empty() {
+            // A warning is logged only when it is raised, but every reload should say what it skipped.
+            tracing::warn!(settings = %changed.join(","), "the reload skipped changed settings that need a restart");
+        }
+        self.warnings.retain(WarningCode::RestartRequired, |setting| changed.contains(&setting));
+        for setting in changed {
+            let detail = format!(
+                "{setting} was changed, but the old value is still in use: restart the node, or revert the change"
+            );
+            self.warnings.raise(WarningCode::RestartRequired, setting, detail);
+        }
     }
 
     /// Call this only when the keys in use are those of `self.settings`.

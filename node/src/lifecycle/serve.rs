@@ -221,6 +221,7 @@ async fn start_from(
     surroundings: Surroundings,
 ) -> Result<RunningNode, ServeError> {
     let name = NodeName::new(&settings.node.name)?;
+    let started = settings.clone();
     let sockets_max = open_files::fit(&mut settings.limits);
     let data_dir = settings.node.data_dir.clone();
     data_dir::prepare(&data_dir)
@@ -268,6 +269,7 @@ async fn start_from(
         cluster: cluster.clone(),
         cluster_settings: cluster_settings.clone(),
         cluster_keys,
+        started,
         settings: settings.clone(),
         seen,
         warnings: node.warnings.clone(),
