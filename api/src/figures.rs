@@ -86,6 +86,8 @@ pub struct Figures {
     pub frames_sent: BTreeMap<NodeName, u64>,
     /// The receivers of webhooks, by name.
     pub webhooks: BTreeMap<String, WebhookFigures>,
+    /// When each kind of certificate in use expires, Unix seconds.
+    pub certificate_expiry_s: BTreeMap<&'static str, u64>,
     /// Resident memory of the process, bytes; `None` if the system does not report it.
     pub rss_bytes: Option<u64>,
 }

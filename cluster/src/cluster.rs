@@ -1,6 +1,7 @@
 //! A running node of the cluster: its partitions over one store, its links, and its part in the placement.
 
 use crate::{
+    PeersError, TlsPem,
     links::interface::{LinkError, NoPresence, PeerLink, PresenceLane},
     membership::{AdminError, Control, QuorumContact},
     observer::Observer,
@@ -184,6 +185,14 @@ impl Cluster {
     /// Replaces the [keys](Options::cluster_keys) of the cluster. Open links stay open.
     pub fn take_keys(&self, keys: &[Vec<u8>]) {
         self.link.take_keys(keys);
+    }
+
+    /// Replaces the [certificates](Options::peer_tls) of the links. Open links stay open.
+    ///
+    /// # Errors
+    /// The certificates cannot be used. The old ones stay in use.
+    pub fn replace_certificates(&self, pem: &TlsPem) -> Result<(), PeersError> {
+        self.link.replace_certificates(pem)
     }
 
     /// The address on which this node listens for peers.

@@ -10,6 +10,7 @@ use crate::{
     backups::{making::BackupMaker, restoring},
     bounds::{RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
     home_sync::settings::follow_settings,
+    lifecycle::certificates::CertificatesInUse,
     messages::{
         announcement::HeldSession,
         request::{HomeError, HomeReply, HomeRequest, ListedSession, SessionWanted},
@@ -51,19 +52,32 @@ pub struct NodeService {
     admin: Arc<dyn Admin>,
     backups: BackupMaker,
     webhooks: Arc<Webhooks>,
+    certificates: CertificatesInUse,
 }
 
 impl NodeService {
     /// The service of `node`. `view` answers an operator's questions, `admin` carries out an operator's commands.
     #[must_use]
     pub fn new(node: Arc<Node>, view: ClusterView, admin: Arc<dyn Admin>) -> Self {
-        Self { node, view, admin, backups: BackupMaker::default(), webhooks: Arc::default() }
+        Self {
+            node,
+            view,
+            admin,
+            backups: BackupMaker::default(),
+            webhooks: Arc::default(),
+            certificates: CertificatesInUse::default(),
+        }
     }
 
     /// The same service, which also reports what is posted to the receivers of webhooks.
     #[must_use]
     pub fn with_webhooks(self, webhooks: Arc<Webhooks>) -> Self {
         Self { webhooks, ..self }
+    }
+
+    /// The same service, which also reports when the certificates expire.
+    pub(crate) fn with_certificates(self, certificates: CertificatesInUse) -> Self {
+        Self { certificates, ..self }
     }
 
     async fn ask(&self, user: &UserId, request: HomeRequest) -> Result<HomeReply, ServiceError> {
@@ -337,7 +351,11 @@ impl PresenceService for NodeService {
     }
 
     async fn figures(&self) -> Figures {
-        Figures { webhooks: self.webhooks.figures(&self.node), ..self.view.figures(&self.node).await }
+        Figures {
+            webhooks: self.webhooks.figures(&self.node),
+            certificate_expiry_s: self.certificates.expiry_s(),
+            ..self.view.figures(&self.node).await
+        }
     }
 
     async fn ready(&self) -> Result<(), &'static str> {

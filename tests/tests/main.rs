@@ -9,6 +9,7 @@ mod authentication;
 mod backup;
 mod bad_start;
 mod bench;
+mod certificates;
 mod chaos;
 mod cluster;
 mod comparison;

@@ -83,7 +83,12 @@ impl CertificatesError {
 }
 
 /// The certificate in use, with its key.
-pub struct Certificates(RwLock<Arc<ServerConfig>>);
+pub struct Certificates(RwLock<Loaded>);
+
+struct Loaded {
+    config: Arc<ServerConfig>,
+    chain: Vec<CertificateDer<'static>>,
+}
 
 impl Certificates {
     /// Loads a certificate and its key.
@@ -91,22 +96,23 @@ impl Certificates {
     /// # Errors
     /// [`CertificatesError`], which names the setting and the file.
     pub fn load(files: &CertificateFiles) -> Result<Self, CertificatesError> {
-        Ok(Self(RwLock::new(Arc::new(configured(files)?))))
+        Ok(Self(RwLock::new(configured(files)?)))
     }
 
-    /// Loads the files again. New handshakes use the new certificate.
-    ///
-    /// # Errors
-    /// [`CertificatesError`]; the certificate in use stays.
-    pub fn reload(&self, files: &CertificateFiles) -> Result<(), CertificatesError> {
-        let fresh = Arc::new(configured(files)?);
-        *self.0.write() = fresh;
-        Ok(())
+    /// Uses the certificate and key of `fresh` for new handshakes.
+    pub fn replace(&self, fresh: Self) {
+        *self.0.write() = fresh.0.into_inner();
+    }
+
+    /// The certificate chain, leaf first.
+    #[must_use]
+    pub fn chain(&self) -> Vec<CertificateDer<'static>> {
+        self.0.read().chain.clone()
     }
 
     /// Returns an acceptor for the next TLS handshake, with the current certificate.
     pub(crate) fn acceptor(&self) -> TlsAcceptor {
-        self.0.read().clone().into()
+        self.0.read().config.clone().into()
     }
 }
 
@@ -139,7 +145,7 @@ fn not_pem(setting: &'static str, file: &Path, why: &pem::Error, wanted: &str) -
     CertificatesError::NotPem { setting, file: file.to_path_buf(), why }
 }
 
-fn configured(files: &CertificateFiles) -> Result<ServerConfig, CertificatesError> {
+fn configured(files: &CertificateFiles) -> Result<Loaded, CertificatesError> {
     let chain = certificates_in(files.settings[0], &files.certificate)?;
     let (setting, file) = (files.settings[1], &files.private_key);
     let key = PrivateKeyDer::from_pem_slice(&read_pem(setting, file)?)
@@ -149,10 +155,10 @@ fn configured(files: &CertificateFiles) -> Result<ServerConfig, CertificatesErro
         .with_safe_default_protocol_versions()
         .map_err(unusable)?
         .with_no_client_auth()
-        .with_single_cert(chain, key)
+        .with_single_cert(chain.clone(), key)
         .map_err(unusable)?;
     config.alpn_protocols = vec![PROTOCOL.to_vec()];
-    Ok(config)
+    Ok(Loaded { config: Arc::new(config), chain })
 }
 
 /// The text of a PEM file, however it was saved.
@@ -181,12 +187,10 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_file_is_named_with_its_setting_and_the_certificate_in_use_stays() {
+    fn a_bad_file_is_named_with_its_setting() {
         let dir = tempfile::tempdir().unwrap();
         let (good, other) = (files(dir.path(), "a.example"), files(dir.path(), "b.example"));
-        let certificates = Certificates::load(&good).unwrap();
-        let before = certificates.0.read().clone();
-        let says = |files: CertificateFiles| certificates.reload(&files).unwrap_err().to_string();
+        let says = |files: CertificateFiles| Certificates::load(&files).unwrap_err().to_string();
         let gone = dir.path().join("gone");
         let missing = says(CertificateFiles { certificate: gone.clone(), ..good.clone() });
         assert!(missing.starts_with("http.certificate: cannot read"), "{missing}");
@@ -194,8 +198,5 @@ mod tests {
         assert!(swapped.starts_with("http.private_key:"), "{swapped}");
         let foreign = says(CertificateFiles { private_key: other.private_key.clone(), ..good.clone() });
         assert!(foreign.contains("b.example.key") && foreign.contains("cannot be used together"), "{foreign}");
-        assert!(Arc::ptr_eq(&before, &certificates.0.read()));
-        certificates.reload(&other).unwrap();
-        assert!(!Arc::ptr_eq(&before, &certificates.0.read()));
     }
 }

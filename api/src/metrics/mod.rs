@@ -213,6 +213,7 @@ impl Collector for FiguresCollector {
         warnings(&figures, &mut encoder)?;
         commits_took(&figures, &mut encoder)?;
         webhooks(&figures, &mut encoder)?;
+        certificates(&figures, &mut encoder)?;
         let build = [("version", env!("CARGO_PKG_VERSION")), ("node", figures.node.as_str())];
         let kind = prometheus_client::metrics::MetricType::Gauge;
         let mut info =
@@ -243,6 +244,16 @@ fn commits_took(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::
     let kind = prometheus_client::metrics::MetricType::Histogram;
     let mut histogram = encoder.encode_descriptor("rollcall_commit_duration_seconds", help, None, kind)?;
     histogram.encode_histogram::<NoLabelSet>(seconds(took.sum_us), count, &buckets, None)
+}
+
+fn certificates(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let name = "rollcall_certificate_expiry_timestamp_seconds";
+    let help = "When the first certificate of a chain in use expires, Unix time";
+    let mut expiry = encoder.encode_descriptor(name, help, None, prometheus_client::metrics::MetricType::Gauge)?;
+    for (certificate, at_s) in &figures.certificate_expiry_s {
+        ConstGauge::new(*at_s).encode(expiry.encode_family(&[("certificate", *certificate)])?)?;
+    }
+    Ok(())
 }
 
 /// The counters of each webhook's receiver.

@@ -49,6 +49,10 @@ pub(crate) const BACKOFF_MAX_MS: u64 = 1_000;
 pub(crate) const MISSED_MS: u64 = 5_000;
 /// How long a peer that this node reaches may take to reach this node, before the log says so.
 pub(crate) const ONE_WAY_MS: u64 = 10_000;
+/// How long the same failed TLS handshake is not logged again, ms. Peers retry every second.
+pub(crate) const TLS_FAILURE_LOG_INTERVAL_MS: u64 = 60_000;
+/// Different failed TLS handshakes that are logged per interval. Anyone who reaches the port can cause them, so they must not fill the disk.
+pub(crate) const TLS_FAILURES_LOGGED_MAX: usize = 20;
 /// How long saying goodbye to the peers may take at a stop, ms. It is only a courtesy.
 pub(crate) const GOODBYE_MAX_MS: u64 = 500;
 

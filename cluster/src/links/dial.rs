@@ -15,7 +15,7 @@ use super::{
     outbox::{Incoming, LaneOutbox, OutboxStream},
     pairing::OutgoingLane,
     questions::Questions,
-    transport,
+    tls, transport,
 };
 use rollcall_presence::{NodeName, codec};
 use std::{
@@ -39,6 +39,9 @@ pub(crate) enum DialFailure {
     /// The other side refused, or is not the node that was meant.
     #[error("refused: {0}")]
     Refused(HandshakeRefusal),
+    /// The TLS handshake failed.
+    #[error("TLS handshake failed: {0}")]
+    Tls(String),
     /// The other side broke the protocol.
     #[error("it does not speak the links' protocol")]
     Confused,
@@ -122,7 +125,10 @@ pub(crate) async fn greet(
     let hello = Hello { protocol: PROTOCOL, lane, cluster_id, to: to.cloned(), from: (&context.me).into(), nonce };
     outbox.greet(Greeting::Hello(hello.clone()).encoded());
     let opened = transport::open(channel, stream).await;
-    let mut incoming = opened.map_err(|status| DialFailure::Unreachable(status.message().to_owned()))?;
+    let mut incoming = opened.map_err(|status| {
+        tls::failure_reason(&status)
+            .map_or_else(|| DialFailure::Unreachable(status.message().to_owned()), DialFailure::Tls)
+    })?;
     let Greeting::Challenge(challenge) = next_greeting(&mut incoming).await? else {
         return Err(DialFailure::Confused);
     };
@@ -253,6 +259,11 @@ pub(crate) async fn keep(context: Arc<LinkContext>, member: Arc<DialedMember>, l
                 tracing::warn!(peer = %member.at.name, %address, ?lane, "no link to a peer: {why}{advice}");
                 refused = Some(why);
             }
+            Err(DialFailure::Tls(reason)) => {
+                if let Some(tls) = &context.transport.tls {
+                    tls.log_failure(&member.at.address, &reason);
+                }
+            }
             Err(failure) if lane == Lane::Raft && missed.is_news() => {
                 let (address, advice) = (&member.at.address, advice(context.address, &member.at.address));
                 tracing::warn!(peer = %member.at.name, %address, "a peer cannot be reached: {failure}{advice}");
@@ -296,7 +307,8 @@ async fn run_lane(context: &LinkContext, member: &Arc<DialedMember>, lane: Lane)
         Lane::Presence => (PRESENCE_QUEUE_MAX_MESSAGES, PRESENCE_QUEUE_MAX_BYTES),
         _ => (RAFT_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES),
     };
-    let opened = open(context, member.channel.clone(), lane, Some(member), room);
+    let channel = member.channel.lock().clone();
+    let opened = open(context, channel, lane, Some(member), room);
     let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
     let (cut, mut incoming, peer) = opened.map_err(|_| DialFailure::Unreachable("it is silent".into()))??;
     tracing::info!(peer = %peer.name, generation = peer.generation, ?lane, "linked to a peer");

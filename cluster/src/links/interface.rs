@@ -1,5 +1,6 @@
 //! The interfaces of the links between nodes: what groups and the layer above use, and what a node answers its peers.
 
+use super::options::{PeersError, TlsPem};
 use crate::{
     raft::{
         link::{RaftRequest, RaftResponse},
@@ -122,6 +123,14 @@ pub trait PeerLink: Send + Sync + 'static {
 
     /// Replaces the cluster keys. Any of them is accepted. Open links stay open.
     fn take_keys(&self, _keys: &[Vec<u8>]) {}
+
+    /// Replaces the certificates for new connections in both directions. Open links stay open, and links without TLS stay without.
+    ///
+    /// # Errors
+    /// The certificates cannot be used. The old ones stay in use.
+    fn replace_certificates(&self, _pem: &TlsPem) -> Result<(), PeersError> {
+        Ok(())
+    }
 
     /// Says goodbye to all peers and ends all links.
     fn stop(&self) -> BoxFuture<'_, ()>;

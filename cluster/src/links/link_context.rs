@@ -74,8 +74,8 @@ impl Slot {
 pub(crate) struct DialedMember {
     /// Its name and address.
     pub(crate) at: PeerAt,
-    /// The connection for its two lanes.
-    pub(crate) channel: Channel,
+    /// The connection for its two lanes. It is replaced together with the certificates.
+    pub(crate) channel: Mutex<Channel>,
     /// The Raft lane.
     pub(crate) raft: Slot,
     /// The presence lane.
@@ -97,7 +97,7 @@ impl DialedMember {
     pub(crate) fn new(at: PeerAt, channel: Channel) -> Arc<Self> {
         Arc::new(Self {
             at,
-            channel,
+            channel: Mutex::new(channel),
             raft: Slot::default(),
             presence: Slot::default(),
             snapshots: Semaphore::new(SNAPSHOTS_TO_ONE_MAX),

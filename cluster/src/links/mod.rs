@@ -21,6 +21,7 @@ mod questions;
 mod snapshots;
 #[cfg(test)]
 pub(crate) mod tests;
+mod tls;
 mod transport;
 pub(crate) mod wire;
 

@@ -11,10 +11,11 @@ use super::{
     interface::{GroupSnapshot, JoinFailure, LeaderVote, LinkError, Peer, PeerAt, PeerLink, PeerSide, SnapshotAnswer},
     keys::ClusterKeys,
     link_context::{DialedMember, KnownPeers, LinkContext},
-    options::{PeersError, PeersOptions},
+    options::{PeersError, PeersOptions, TlsPem},
     questions::Questions,
     snapshots,
-    transport::{LaneService, Tls, Transport, connections},
+    tls::Tls,
+    transport::{LaneService, Transport, connections},
     wire::{RaftQuestion, SnapshotOf, decode_told},
 };
 use crate::{
@@ -38,13 +39,12 @@ use tokio::{
     task::{JoinHandle, JoinSet},
     time::{Instant, timeout_at},
 };
-use tonic::transport::Server;
+use tonic::transport::Channel;
 
 /// The links of a node that listens but does not serve yet. Connections wait.
 pub struct Peers {
     listener: TcpListener,
     address: SocketAddr,
-    server: Server,
     transport: Transport,
     options: PeersOptions,
 }
@@ -55,13 +55,12 @@ impl Peers {
     /// # Errors
     /// [`PeersError`].
     pub async fn bind(options: PeersOptions) -> Result<Self, PeersError> {
-        let tls = options.tls.as_ref().map(Tls::new);
+        let tls = options.tls.as_ref().map(Tls::new).transpose()?.map(Arc::new);
         let transport = Transport { keep_alive: options.keep_alive, tls };
-        let server = transport.server().map_err(|error| PeersError::Certificates(reason(&error)))?;
         let listen = |source| PeersError::Listen { address: options.listen, source };
         let listener = TcpListener::bind(options.listen).await.map_err(listen)?;
         let address = listener.local_addr().map_err(listen)?;
-        Ok(Self { listener, address, server, transport, options })
+        Ok(Self { listener, address, transport, options })
     }
 
     /// The address on which this node listens for peers.
@@ -77,13 +76,13 @@ impl Peers {
         let keys = ClusterKeys::new(&self.options.keys);
         let context = LinkContext::new(me, self.address, keys, self.transport, self.options.dial, side);
         let (lanes, listener) = (LaneService(Arc::clone(&context)), self.listener);
-        let server = self.server;
+        let (server, tls) = (context.transport.server(), context.transport.tls.clone());
         // Without this signal connections would outlive the links, and peers would go on calling a node that is gone.
         let (closing, closed) = oneshot::channel::<()>();
         let (own_context, ends_node) = (Arc::clone(&context), Arc::clone(on_fatal));
         let task = spawn_vital("serving peers", on_fatal, async move {
             let closed = async { drop(closed.await) };
-            let ended = server.serve_with_incoming_shutdown(lanes, connections(listener), closed).await;
+            let ended = server.serve_with_incoming_shutdown(lanes, connections(listener, tls), closed).await;
             if !own_context.stopping.load(Ordering::Relaxed) {
                 let why = ended.err().map_or_else(|| "the server ended".to_owned(), |error| reason(&error));
                 ends_node(&format!("no peers are served any more: {why}"));
@@ -175,15 +174,21 @@ impl ServedLinks {
         }
     }
 
-    /// Starts dialling the member `at`.
-    fn start(&self, at: PeerAt) -> Option<Arc<DialedMember>> {
-        let dialled = self.context.dialled(&at);
+    /// A channel to the member `at`. It connects on first use, and keeps the certificates that are in use now.
+    fn channel(&self, at: &PeerAt) -> Option<Channel> {
+        let dialled = self.context.dialled(at);
         let endpoint = self.context.transport.endpoint(&dialled, &at.address);
         let endpoint = endpoint
             .inspect_err(|error| tracing::error!(peer = %at.name, address = %at.address, "no such address: {error}"))
             .ok()?;
         let _runtime = self.context.tasks.handle().enter();
-        let member = DialedMember::new(at, endpoint.connect_lazy());
+        Some(endpoint.connect_lazy())
+    }
+
+    /// Starts dialling the member `at`.
+    fn start(&self, at: PeerAt) -> Option<Arc<DialedMember>> {
+        let channel = self.channel(&at)?;
+        let member = DialedMember::new(at, channel);
         for lane in [Lane::Raft, Lane::Presence] {
             let task = self.context.tasks.spawn(keep(Arc::clone(&self.context), Arc::clone(&member), lane));
             member.tasks.lock().extend(task);
@@ -298,6 +303,18 @@ impl PeerLink for ServedLinks {
 
     fn take_keys(&self, keys: &[Vec<u8>]) {
         self.context.keys.replace(keys);
+    }
+
+    fn replace_certificates(&self, pem: &TlsPem) -> Result<(), PeersError> {
+        let Some(tls) = &self.context.transport.tls else { return Ok(()) };
+        tls.replace(pem)?;
+        // An open lane keeps its connection after its channel is dropped.
+        for member in self.context.known.read().members.values() {
+            if let Some(channel) = self.channel(&member.at) {
+                *member.channel.lock() = channel;
+            }
+        }
+        Ok(())
     }
 
     fn stop(&self) -> BoxFuture<'_, ()> {

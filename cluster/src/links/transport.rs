@@ -9,9 +9,9 @@ use super::{
         BACKOFF_MIN_MS, CONNECT_MAX_MS, CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, FRAME_MAX_BYTES, STREAM_WINDOW_BYTES,
         STREAMS_MAX,
     },
-    local_addresses::host,
-    options::{KeepAlive, TlsPem},
+    options::KeepAlive,
     outbox::{Incoming, OutboxStream, OutgoingFrame},
+    tls::Tls,
 };
 use bytes::{Buf, BufMut, Bytes};
 use futures::{Stream, StreamExt, future::BoxFuture, stream};
@@ -36,9 +36,7 @@ use tonic::{
     codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder},
     codegen::{Service, http, http::uri::PathAndQuery},
     server::StreamingService,
-    transport::{
-        Certificate, Channel, ClientTlsConfig, Endpoint, Identity, Server, ServerTlsConfig, server::Connected,
-    },
+    transport::{Channel, Endpoint, Server, server::Connected},
 };
 
 /// The path of the only method.
@@ -170,29 +168,13 @@ pub(crate) async fn open(channel: Channel, outbox: OutboxStream) -> Result<Incom
     Ok(grpc.streaming(Request::new(outbox), path, Frames).await?.into_inner())
 }
 
-/// The certificates, read from their files.
-#[derive(Clone)]
-pub(crate) struct Tls {
-    identity: Identity,
-    authorities: Certificate,
-}
-
-impl Tls {
-    /// Takes these certificates, and sets the crypto provider of rustls unless the process has one.
-    pub(crate) fn new(pem: &TlsPem) -> Self {
-        let _ = rustls::crypto::ring::default_provider().install_default(); // an error means that there is one already
-        let identity = Identity::from_pem(&pem.certificate, &pem.private_key);
-        Self { identity, authorities: Certificate::from_pem(&pem.authorities) }
-    }
-}
-
 /// The settings of connections.
 #[derive(Clone)]
 pub(crate) struct Transport {
     /// Keep-alive pings.
     pub(crate) keep_alive: KeepAlive,
     /// Certificates. Without them connections are not encrypted.
-    pub(crate) tls: Option<Tls>,
+    pub(crate) tls: Option<Arc<Tls>>,
 }
 
 impl Transport {
@@ -204,9 +186,7 @@ impl Transport {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let mut endpoint = Endpoint::from_shared(format!("{scheme}://{dialled}"))?;
         if let Some(tls) = &self.tls {
-            let config = ClientTlsConfig::new().domain_name(host(address));
-            let config = config.ca_certificate(tls.authorities.clone()).identity(tls.identity.clone());
-            endpoint = endpoint.tls_config(config)?;
+            endpoint = endpoint.tls_config(tls.client_config(address))?;
         }
         Ok(endpoint
             .connect_timeout(Duration::from_millis(CONNECT_MAX_MS))
@@ -218,35 +198,46 @@ impl Transport {
             .tcp_nodelay(true))
     }
 
-    /// The server that accepts connections.
-    ///
-    /// # Errors
-    /// When the certificates don't fit together.
-    pub(crate) fn server(&self) -> Result<Server, tonic::transport::Error> {
-        let mut server = Server::builder();
-        if let Some(tls) = &self.tls {
-            let config = ServerTlsConfig::new().identity(tls.identity.clone()).client_ca_root(tls.authorities.clone());
-            server = server.tls_config(config.timeout(Duration::from_millis(CONNECT_MAX_MS)))?;
-        }
-        Ok(server
+    /// The server for the connections that [`connections`] yields.
+    pub(crate) fn server(&self) -> Server {
+        Server::builder()
             .http2_keepalive_interval(Some(self.keep_alive.interval))
             .http2_keepalive_timeout(Some(self.keep_alive.timeout))
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .max_concurrent_streams(STREAMS_MAX))
+            .max_concurrent_streams(STREAMS_MAX)
     }
 }
 
-/// The number of bytes that every client sends first: the HTTP/2 preface, or the record of a TLS handshake.
+/// The number of bytes that every client sends first: the HTTP/2 preface.
 const BEGINNING_BYTES: usize = 24;
+
+/// A TCP stream, with or without TLS.
+trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 
 /// An accepted connection. It counts against the limit for all, and is closed unless the client starts in time.
 pub(crate) struct AcceptedConnection {
-    stream: TcpStream,
+    stream: Box<dyn ByteStream>,
     /// The number of missing first bytes, and the deadline for them; `None` once they came.
     awaited: Option<(usize, Pin<Box<Sleep>>)>,
     origin: ConnectionOrigin,
     _permit: OwnedSemaphorePermit,
+}
+
+impl AcceptedConnection {
+    /// Performs the TLS handshake if the links use TLS. Returns `None` if the connection fails before HTTP/2 can start.
+    async fn new(stream: TcpStream, tls: Option<Arc<Tls>>, _permit: OwnedSemaphorePermit) -> Option<Self> {
+        stream.set_nodelay(true).ok()?;
+        let origin = ConnectionOrigin::of(&stream);
+        let stream: Box<dyn ByteStream> = match tls {
+            Some(tls) => Box::new(tls.accept(stream).await?),
+            None => Box::new(stream),
+        };
+        let deadline = Box::pin(sleep(Duration::from_millis(CONNECT_MAX_MS)));
+        Some(Self { stream, awaited: Some((BEGINNING_BYTES, deadline)), origin, _permit })
+    }
 }
 
 impl Connected for AcceptedConnection {
@@ -300,25 +291,31 @@ impl AsyncWrite for AcceptedConnection {
     }
 }
 
-/// The connections that `listener` accepts, up to the limit at once.
+/// The connections that `listener` accepts, up to the limit at once. TLS handshakes run concurrently, so a slow client delays no other.
 pub(crate) fn connections(
     listener: TcpListener,
+    tls: Option<Arc<Tls>>,
 ) -> impl Stream<Item = io::Result<AcceptedConnection>> + Send + 'static {
     let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    stream::unfold((listener, room), |(listener, room)| async move {
-        let _permit = Arc::clone(&room).acquire_owned().await.ok()?;
-        let accepted = listener.accept().await.and_then(|(stream, _)| {
-            stream.set_nodelay(true)?;
-            let deadline = Box::pin(sleep(Duration::from_millis(CONNECT_MAX_MS)));
-            let origin = ConnectionOrigin::of(&stream);
-            Ok(AcceptedConnection { stream, awaited: Some((BEGINNING_BYTES, deadline)), origin, _permit })
-        });
+    let accepted = stream::unfold((listener, room), |(listener, room)| async move {
+        let permit = Arc::clone(&room).acquire_owned().await.ok()?;
+        let accepted = listener.accept().await;
         if accepted.is_err() {
             // Most likely the process has no free file descriptors. Trying again at once would only use up the processor.
             sleep(Duration::from_millis(BACKOFF_MIN_MS)).await;
         }
-        Some((accepted, (listener, room)))
-    })
+        Some(((accepted, permit), (listener, room)))
+    });
+    let handshakes = accepted.map(move |(accepted, permit)| {
+        let tls = tls.clone();
+        async move {
+            match accepted {
+                Ok((stream, _)) => AcceptedConnection::new(stream, tls, permit).await.map(Ok),
+                Err(error) => Some(Err(error)),
+            }
+        }
+    });
+    handshakes.buffer_unordered(CONNECTIONS_MAX).filter_map(std::future::ready).boxed()
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
-//! Protects the links between nodes: cluster keys and certificates.
+//! Protects the links between nodes with cluster keys.
 //!
 //! Promises that an empty key is never accepted, since anybody could use it, and that weak protection is reported once at the start.
 
 use super::key_file::{self, KeyFileError};
-use rollcall_api::{CertificateFiles, Certificates, CertificatesError, certificates_in, read_pem};
-use rollcall_cluster::{TlsPem, stays_here};
+use rollcall_cluster::stays_here;
 use rollcall_config::{Settings, saved_text};
 use std::{
     net::SocketAddr,
@@ -116,29 +115,6 @@ pub(crate) fn check(settings: &Settings) -> Result<Option<ClusterSecrets>, Clust
         None if !file(settings).exists() => old_key(settings).map(|_| None),
         _ => ClusterSecrets::read(settings).map(Some),
     }
-}
-
-/// The certificates for the links between nodes. The settings have either all three files or none.
-///
-/// # Errors
-/// [`CertificatesError`], which names the setting and the file.
-pub(crate) fn peer_tls(settings: &Settings) -> Result<Option<TlsPem>, CertificatesError> {
-    const SETTINGS: [&str; 3] = ["peer.certificate", "peer.private_key", "peer.authorities"];
-    let peer = &settings.peer;
-    let (Some(certificate), Some(private_key), Some(authorities)) =
-        (&peer.certificate, &peer.private_key, &peer.authorities)
-    else {
-        return Ok(None);
-    };
-    let (certificate, private_key) = (certificate.clone(), private_key.clone());
-    let files = CertificateFiles { settings: [SETTINGS[0], SETTINGS[1]], certificate, private_key };
-    Certificates::load(&files)?;
-    certificates_in(SETTINGS[2], authorities)?;
-    Ok(Some(TlsPem {
-        certificate: read_pem(SETTINGS[0], &files.certificate)?,
-        private_key: read_pem(SETTINGS[1], &files.private_key)?,
-        authorities: read_pem(SETTINGS[2], authorities)?,
-    }))
 }
 
 /// Warnings about the cluster key.

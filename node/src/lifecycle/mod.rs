@@ -2,6 +2,8 @@
 
 pub mod alive;
 pub mod assembly;
+pub(crate) mod certificate_validity;
+pub(crate) mod certificates;
 pub mod data_dir;
 pub mod draining;
 pub mod key_file;

@@ -4,6 +4,7 @@
 //! log says what to do. A file that may still be written is left alone until it has stopped changing.
 
 use super::{
+    certificates::{self, CertificatesInUse, Loaded},
     key_file,
     link_guard::{self, ClusterSecrets},
     restart_required,
@@ -11,10 +12,10 @@ use super::{
 };
 use crate::cluster_settings::ClusterSettings;
 use rollcall_api::{
-    Certificates, Keys,
+    Certificates, CertificatesError, Keys,
     warnings::{WarningCode, Warnings},
 };
-use rollcall_cluster::Cluster;
+use rollcall_cluster::{Cluster, PeersError};
 use rollcall_config::{LoadError, Settings};
 use std::{
     fmt::Display,
@@ -81,6 +82,10 @@ pub(crate) struct Reloader {
     pub(crate) source: SettingsSource,
     pub(crate) keys: Arc<Keys>,
     pub(crate) certificates: Option<Arc<Certificates>>,
+    /// The validity of the certificates in use.
+    pub(crate) in_use: CertificatesInUse,
+    /// When a rejected certificate becomes valid, Unix seconds. The files are then read again although they have not changed.
+    pub(crate) retry_at_s: Option<u64>,
     /// The node's cluster.
     pub(crate) cluster: Arc<Cluster>,
     /// Compares keys with those of the other nodes.
@@ -113,6 +118,8 @@ impl FileStamps {
         files.push(link_guard::file(settings));
         files.extend(settings.cluster.old_key_file.clone());
         files.extend(certificate_files(settings).into_iter().flat_map(|f| [f.certificate, f.private_key]));
+        let peer = &settings.peer;
+        files.extend([&peer.certificate, &peer.private_key, &peer.authorities].into_iter().flatten().cloned());
         Self { settings: source.file.as_deref().and_then(stamp), named: files.iter().map(|file| stamp(file)).collect() }
     }
 }
@@ -131,6 +138,7 @@ impl Reloader {
         self.update_key_warning();
         let mut moving = false;
         loop {
+            self.in_use.update_warnings(&self.warnings);
             let asked = tokio::select! {
                 () = self.source.asked.notified() => true,
                 () = tokio::time::sleep(LOOK_EVERY) => false,
@@ -138,7 +146,8 @@ impl Reloader {
             let now = FileStamps::of(&self.source, &self.settings);
             let rests = now == self.seen;
             self.seen = now;
-            if asked || moving && rests {
+            let retries = self.retry_at_s.take_if(|at_s| *at_s <= certificates::now_s()).is_some();
+            if asked || (moving || retries) && rests {
                 // Reading may block, for example on a network disk.
                 let working = self.clone();
                 match tokio::task::spawn_blocking(move || working.reload()).await {
@@ -174,18 +183,53 @@ impl Reloader {
             }
             Err(error) => complain("keys", &error),
         }
-        if let (Some(certificates), Some(files)) = (&self.certificates, certificate_files(&self.settings)) {
-            match certificates.reload(&files) {
-                Ok(()) => tracing::info!(certificate = %files.certificate.display(), "the certificate was read anew"),
-                Err(error) => complain("certificate", &error),
-            }
-        }
+        self.reload_certificates();
         match self.reload_cluster_keys() {
             Ok(true) => tracing::info!("the cluster key was read anew"),
             Ok(false) => {}
             Err(error) => complain("cluster key", &error),
         }
         self
+    }
+
+    /// Replaces the certificates for clients and for peers. TLS that was off at startup stays off.
+    fn reload_certificates(&mut self) {
+        self.retry_at_s = None;
+        if let Some(http) = self.certificates.clone() {
+            self.replace_if_valid("certificate", certificates::load_http(&self.settings), |fresh| {
+                http.replace(fresh);
+                Ok(())
+            });
+        }
+        if self.started.peer.certificate.is_some() {
+            let (cluster, loaded) = (self.cluster.clone(), certificates::load_peer(&self.settings));
+            self.replace_if_valid("peer certificate", loaded, |pem| cluster.replace_certificates(&pem));
+        }
+    }
+
+    /// Passes certificates to `replace` if they were loaded and are valid now, and logs the outcome.
+    fn replace_if_valid<T>(
+        &mut self,
+        what: &str,
+        loaded: Result<Option<Loaded<T>>, CertificatesError>,
+        replace: impl FnOnce(T) -> Result<(), PeersError>,
+    ) {
+        let Loaded { tls, validity } = match loaded {
+            Ok(Some(loaded)) => loaded,
+            Ok(None) => return,
+            Err(error) => return complain(what, &error),
+        };
+        if let Err(outside) = validity.iter().try_for_each(|validity| validity.check(certificates::now_s())) {
+            self.retry_at_s = self.retry_at_s.into_iter().chain(outside.valid_from_s).min();
+            return complain(what, &outside);
+        }
+        match replace(tls) {
+            Ok(()) => {
+                self.in_use.record(validity);
+                tracing::info!("the {what} was read anew");
+            }
+            Err(error) => complain(what, &error),
+        }
     }
 
     /// Logs the changed settings that need a restart, and keeps a warning raised for each until it has its old value again.

@@ -21,6 +21,9 @@ fn is_reloaded(key: &str, started: &Settings, current: &Settings) -> bool {
         "http.certificate" | "http.private_key" => {
             started.http.certificate.is_some() && current.http.certificate.is_some()
         }
+        "peer.certificate" | "peer.private_key" | "peer.authorities" => {
+            started.peer.certificate.is_some() && current.peer.certificate.is_some()
+        }
         "cluster.key_file" | "cluster.old_key_file" => true,
         _ => key.starts_with("auth."),
     }
@@ -50,11 +53,12 @@ mod tests {
         let with = |file: Option<&str>| {
             let mut settings = Settings::default();
             settings.http.certificate = file.map(Into::into);
+            settings.peer.certificate = file.map(Into::into);
             settings
         };
         let (plain, first, second) = (with(None), with(Some("first.pem")), with(Some("second.pem")));
         assert_eq!(changed_settings(&first, &second), [""; 0]);
-        assert_eq!(changed_settings(&plain, &first), ["http.certificate"]);
-        assert_eq!(changed_settings(&first, &plain), ["http.certificate"]);
+        assert_eq!(changed_settings(&plain, &first), ["http.certificate", "peer.certificate"]);
+        assert_eq!(changed_settings(&first, &plain), ["http.certificate", "peer.certificate"]);
     }
 }

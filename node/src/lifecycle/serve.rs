@@ -5,13 +5,15 @@ mod stopping;
 use super::{
     alive,
     assembly::{AssembledNode, NodeParts},
+    certificate_validity::OutsideValidity,
+    certificates::{self, CertificatesInUse},
     data_dir,
     key_file::{self, KeyFileError},
     link_guard::{self, ClusterKeyError, ClusterSecrets},
     open_files,
     reloading::{FileStamps, Reloader, SettingsSource},
     remembered,
-    secret_files::{self, certificate_files, local_key},
+    secret_files::{self, local_key},
     signals,
     welcome::WelcomeText,
 };
@@ -28,7 +30,9 @@ use crate::{
     webhooks::{self, WebhookError, Webhooks},
 };
 use rollcall_api::{Api, ApiOptions, Certificates, CertificatesError, Connections, Keys, TokenClock, keys::KeysError};
-use rollcall_cluster::{Cluster, Options, Role, StartError, Surroundings, end_process, spawn_restarted, spawn_vital};
+use rollcall_cluster::{
+    Cluster, Options, Role, StartError, Surroundings, TlsPem, end_process, spawn_restarted, spawn_vital,
+};
 use rollcall_config::Settings;
 use rollcall_presence::{InvalidId, NodeInstance, NodeName, PartitionId, ZoneName};
 use std::{convert::Infallible, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
@@ -66,6 +70,9 @@ pub enum ServeError {
     /// A certificate cannot be used.
     #[error(transparent)]
     Certificates(#[from] CertificatesError),
+    /// A certificate is expired or not valid yet. Only `config --check` reports this; a node starts with a warning.
+    #[error(transparent)]
+    Validity(#[from] OutsideValidity),
     /// The store or the Raft groups do not start.
     #[error(transparent)]
     Start(#[from] StartError),
@@ -157,14 +164,13 @@ pub async fn start_within(settings: Settings, surroundings: Surroundings) -> Res
 /// Checks that the keys and certificates that the settings name can be used. Creates none. Returns what a start would warn of.
 ///
 /// # Errors
-/// Every [`ServeError`] that a start could return for them.
+/// Every [`ServeError`] that a start could return for them, and those that a start only warns of.
 pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> {
     let mut wrong = Vec::new();
     let mut note = |checked: Result<(), ServeError>| wrong.extend(checked.err());
     let path = settings.node.data_dir.display().to_string();
     note(data_dir::check(&settings.node.data_dir).map_err(|source| ServeError::DataDir { path, source }));
     note(check_signing_keys(settings));
-    note(certificate_files(settings).map_or(Ok(()), |files| Ok(Certificates::load(&files).map(drop)?)));
     let cluster_keys = link_guard::check(settings);
     let warnings =
         cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| link_guard::key_weaknesses(settings, keys)));
@@ -172,7 +178,16 @@ pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> 
     warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
     note(cluster_keys.map(drop).map_err(ServeError::from));
     note(webhooks::check(&settings.webhooks).map_err(ServeError::from));
-    note(link_guard::peer_tls(settings).map(drop).map_err(ServeError::from));
+    let http = certificates::load_http(settings).map(|loaded| loaded.map(|http| http.validity));
+    let peer = certificates::load_peer(settings).map(|loaded| loaded.map(|peer| peer.validity));
+    let mut validities = Vec::new();
+    for loaded in [http, peer] {
+        note(loaded.map(|validity| validities.extend(validity.unwrap_or_default())).map_err(ServeError::from));
+    }
+    for validity in validities {
+        note(validity.check(certificates::now_s()).map_err(ServeError::from));
+        warnings.extend(validity.warning(certificates::now_s()).map(|(_, detail)| detail));
+    }
     if wrong.is_empty() { Ok(warnings) } else { Err(wrong) }
 }
 
@@ -192,6 +207,8 @@ struct Secrets {
     keys: Keys,
     cluster_keys: ClusterSecrets,
     certificates: Option<Arc<Certificates>>,
+    peer_tls: Option<TlsPem>,
+    in_use: CertificatesInUse,
     webhooks: Arc<Webhooks>,
     /// The files from before they were read.
     seen: FileStamps,
@@ -209,9 +226,11 @@ impl Secrets {
         let keys = Keys::load(&settings.auth, local.as_deref());
         let keys = keys.map_err(|error| error.of_local(local_key(settings).as_deref()))?;
         let keys = keys.with_rooms_limit(settings.limits.rooms);
-        let certificates = certificate_files(settings).map(|files| Certificates::load(&files)).transpose()?;
+        let in_use = CertificatesInUse::default();
+        let certificates = certificates::load_http(settings)?.map(|http| Arc::new(in_use.start_with(http)));
+        let peer_tls = certificates::load_peer(settings)?.map(|peer| in_use.start_with(peer));
         let webhooks = Arc::new(Webhooks::new(&settings.webhooks)?);
-        Ok(Self { keys, cluster_keys, certificates: certificates.map(Arc::new), webhooks, seen })
+        Ok(Self { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen })
     }
 }
 
@@ -227,10 +246,11 @@ async fn start_from(
     data_dir::prepare(&data_dir)
         .map_err(|source| ServeError::DataDir { path: data_dir.display().to_string(), source })?;
     secret_files::warn_of_open_ones(&settings);
-    let Secrets { keys, cluster_keys, certificates, webhooks, seen } = Secrets::read_or_make(&settings, &source)?;
+    let Secrets { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen } =
+        Secrets::read_or_make(&settings, &source)?;
     let (listener, http, ops) = listeners(&settings).await?;
     let advertised = settings.http.advertise.clone().unwrap_or_else(|| http.clone());
-    let options = options(&settings, name.clone(), advertised.clone(), &cluster_keys).await?;
+    let options = options(&settings, name.clone(), advertised.clone(), &cluster_keys, peer_tls).await?;
     for weakness in link_guard::weaknesses(&settings, &cluster_keys, options.peer_listen) {
         tracing::warn!("{weakness}");
     }
@@ -243,16 +263,8 @@ async fn start_from(
     node.admission.set_notice_ms(settings.http.shutdown_delay_ms);
     let peer = settings.peer.advertise.clone().unwrap_or_else(|| cluster.peer_addr().to_string());
     let view = ClusterView::new(cluster.identity().cluster_id.clone(), advertised, peer).of_data(data_dir.clone());
-    let api = Api::new(ApiOptions {
-        http: settings.http.clone(),
-        presence: settings.presence.clone(),
-        limits: settings.limits.clone(),
-        sockets_max,
-        service: Arc::new(NodeService::new(node.clone(), view, cluster.clone()).with_webhooks(webhooks.clone())),
-        keys: keys.clone(),
-        certificates: certificates.clone(),
-        connections: Connections::default(),
-    });
+    let service = NodeService::new(node.clone(), view, cluster.clone()).with_webhooks(webhooks.clone());
+    let api = api(&settings, sockets_max, service.with_certificates(in_use.clone()), &keys, certificates.clone());
     node.admission.set_starting(true);
     let (stopping, stopped) = watch::channel(false);
     let (mut serving, vital) = (Vec::new(), &assembled.on_fatal);
@@ -266,6 +278,8 @@ async fn start_from(
         source,
         keys,
         certificates,
+        in_use,
+        retry_at_s: None,
         cluster: cluster.clone(),
         cluster_settings: cluster_settings.clone(),
         cluster_keys,
@@ -300,6 +314,25 @@ fn tend_data_dir(data_dir: &std::path::Path, node: &Node) -> [JoinHandle<()>; 2]
         spawn_restarted("noting who is alive", move || alive::keep(alive.clone(), homes.clone())),
         spawn_restarted("monitoring disk space", move || disk_space::monitor(data_dir.clone(), warnings.clone())),
     ]
+}
+
+fn api(
+    settings: &Settings,
+    sockets_max: u32,
+    service: NodeService,
+    keys: &Arc<Keys>,
+    certificates: Option<Arc<Certificates>>,
+) -> Api {
+    Api::new(ApiOptions {
+        http: settings.http.clone(),
+        presence: settings.presence.clone(),
+        limits: settings.limits.clone(),
+        sockets_max,
+        service: Arc::new(service),
+        keys: keys.clone(),
+        certificates,
+        connections: Connections::default(),
+    })
 }
 
 /// Answers clients and operators that the node is alive and starting, for as long as this future is polled.
@@ -409,6 +442,7 @@ async fn options(
     node: NodeName,
     http: String,
     keys: &ClusterSecrets,
+    peer_tls: Option<TlsPem>,
 ) -> Result<Options, ServeError> {
     Ok(Options {
         partitions: settings.cluster.partitions,
@@ -428,7 +462,7 @@ async fn options(
         zone: settings.node.zone.as_deref().and_then(|zone| ZoneName::new(zone).ok()),
         erase_within_s: settings.cluster.erase_within_s,
         compaction_ms: settings.limits.compaction_s.saturating_mul(1_000),
-        peer_tls: link_guard::peer_tls(settings)?,
+        peer_tls,
         ..Options::new(settings.node.data_dir.clone(), node)
     })
 }

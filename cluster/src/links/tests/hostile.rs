@@ -225,8 +225,8 @@ impl Acceptor for Impostor {
 async fn a_node_that_welcomes_everybody_without_the_key_is_not_believed() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let server = transport().server().unwrap();
-    let serving = server.serve_with_incoming(LaneService(Arc::new(Impostor)), connections(listener));
+    let server = transport().server();
+    let serving = server.serve_with_incoming(LaneService(Arc::new(Impostor)), connections(listener, None));
     let serving = tokio::spawn(async move { serving.await.unwrap() });
     let a = BenchNode::start("a", With::default()).await;
     let joined = a.link.join(&address, b"hello".to_vec()).await;

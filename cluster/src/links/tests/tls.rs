@@ -96,3 +96,22 @@ async fn certificates_that_cannot_be_used_start_no_links() {
     let bound = Peers::bind(PeersOptions { tls: Some(swapped), ..options }).await;
     assert!(matches!(bound.err(), Some(PeersError::Certificates(_))));
 }
+
+#[tokio::test]
+async fn replaced_certificates_apply_in_both_directions_and_open_links_stay() {
+    let (old, new) = (Authority::new(), Authority::new());
+    let (a, b) = (node("a", old.node("127.0.0.1")).await, node("b", old.node("127.0.0.1")).await);
+    let c = node("c", new.node("127.0.0.1")).await;
+    acquaint(&[&a, &b, &c]);
+    linked(&a, &b).await;
+
+    let renewed = new.node("127.0.0.1");
+    let mismatched = TlsPem { private_key: new.node("127.0.0.1").private_key, ..renewed.clone() };
+    assert!(matches!(a.link.replace_certificates(&mismatched), Err(PeersError::Certificates(_))));
+    a.link.replace_certificates(&renewed).unwrap();
+    linked(&a, &c).await;
+    // `a` and `b` no longer trust each other, so only their old connections can carry this.
+    assert_eq!(a.control(&b, b"x").await.unwrap(), b"control: x");
+    assert_eq!(b.control(&a, b"x").await.unwrap(), b"control: x");
+    assert!(b.link.join(&a.address.to_string(), b"x".to_vec()).await.is_err(), "the old CA is no longer trusted");
+}

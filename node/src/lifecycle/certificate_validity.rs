@@ -1,0 +1,216 @@
+//! Reads the validity periods of certificates and checks them against a time. It does not verify signatures: rustls does that in
+//! each handshake.
+
+use der::{
+    Decode, Reader, SliceReader, Tag, Tagged,
+    asn1::{AnyRef, GeneralizedTime, UtcTime},
+};
+use rollcall_api::warnings::WarningCode;
+use std::path::{Path, PathBuf};
+
+/// How long before its expiry a certificate raises a warning, seconds: 14 days, time enough to renew one by hand.
+const WARN_BEFORE_S: u64 = 14 * 24 * 3_600;
+
+/// The fields of a certificate that are needed here.
+#[derive(Debug, Clone)]
+struct Certificate {
+    /// The position in its file, counted from 1.
+    position: usize,
+    issuer: Vec<u8>,
+    subject: Vec<u8>,
+    /// The first and last valid second, Unix time.
+    not_before_s: u64,
+    not_after_s: u64,
+}
+
+impl Certificate {
+    /// Parses a certificate in DER. Source: RFC 5280, section 4.1.
+    fn parse(der: &[u8], position: usize) -> der::Result<Self> {
+        let to_be_signed = SliceReader::new(AnyRef::from_der(der)?.value())?.decode::<AnyRef<'_>>()?;
+        let mut fields = SliceReader::new(to_be_signed.value())?;
+        let mut next = || fields.decode::<AnyRef<'_>>();
+        // The serial number follows an optional version.
+        if next()?.tag() != Tag::Integer {
+            next()?;
+        }
+        let (_algorithm, issuer, validity, subject) = (next()?, next()?, next()?, next()?);
+        let mut times = SliceReader::new(validity.value())?;
+        // `der` rejects times before 1970, which some tools write to mean "always".
+        let not_before_s = unix_s(times.decode()?).unwrap_or(0);
+        let not_after_s = unix_s(times.decode()?)?;
+        Ok(Self { position, issuer: issuer.value().into(), subject: subject.value().into(), not_before_s, not_after_s })
+    }
+
+    /// Parses the certificates of a file. One that cannot be parsed has no known validity, and is left to the TLS handshake.
+    fn parse_all(all: &[impl AsRef<[u8]>]) -> Vec<Self> {
+        all.iter().zip(1..).filter_map(|(der, position)| Self::parse(der.as_ref(), position).ok()).collect()
+    }
+}
+
+fn unix_s(time: AnyRef<'_>) -> der::Result<u64> {
+    let since_epoch = match time.tag() {
+        Tag::UtcTime => time.decode_as::<UtcTime>()?.to_unix_duration(),
+        _ => time.decode_as::<GeneralizedTime>()?.to_unix_duration(),
+    };
+    Ok(since_epoch.as_secs())
+}
+
+fn rfc_3339(unix_s: u64) -> String {
+    let time = i64::try_from(unix_s).ok().and_then(|s| chrono::DateTime::from_timestamp(s, 0)).unwrap_or_default();
+    time.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
+}
+
+/// The role of a certificate file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum CertificateKind {
+    Http,
+    Peer,
+    PeerCa,
+}
+
+impl CertificateKind {
+    /// The setting that names the file.
+    pub(crate) fn setting(self) -> &'static str {
+        match self {
+            Self::Http => "http.certificate",
+            Self::Peer => "peer.certificate",
+            Self::PeerCa => "peer.authorities",
+        }
+    }
+
+    /// The value of the metric label `certificate`.
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Self::Http => "http",
+            Self::Peer => "peer",
+            Self::PeerCa => "peer_ca",
+        }
+    }
+}
+
+/// A certificate is expired or not valid yet.
+#[derive(Debug, thiserror::Error)]
+#[error("{detail}")]
+pub struct OutsideValidity {
+    detail: String,
+    /// When the file becomes valid, Unix seconds; `None` if it has expired.
+    pub(crate) valid_from_s: Option<u64>,
+}
+
+/// The certificates of one file that must all be valid.
+#[derive(Debug, Clone)]
+pub(crate) struct Validity {
+    pub(crate) kind: CertificateKind,
+    file: PathBuf,
+    certificates: Vec<Certificate>,
+}
+
+impl Validity {
+    /// The validity of `chain`, which was read from `file`.
+    pub(crate) fn of_chain(kind: CertificateKind, file: &Path, chain: &[impl AsRef<[u8]>]) -> Self {
+        Self { kind, file: file.to_owned(), certificates: Certificate::parse_all(chain) }
+    }
+
+    /// The validity of the CA certificate that this chain depends on, among the `authorities` in `file`. Other entries do not count:
+    /// a retired CA in the bundle must not block a renewal. If several could be the issuer, or none, the best one counts.
+    pub(crate) fn of_issuer(&self, file: &Path, authorities: &[impl AsRef<[u8]>], now_s: u64) -> Self {
+        let best = Certificate::parse_all(authorities).into_iter().max_by_key(|ca| {
+            let is_issuer = self.certificates.iter().any(|certificate| certificate.issuer == ca.subject);
+            (is_issuer, (ca.not_before_s..=ca.not_after_s).contains(&now_s), ca.not_after_s)
+        });
+        Self { kind: CertificateKind::PeerCa, file: file.to_owned(), certificates: Vec::from_iter(best) }
+    }
+
+    /// When the first of the certificates expires, Unix seconds.
+    pub(crate) fn expiry_s(&self) -> Option<u64> {
+        self.first_to_expire().map(|certificate| certificate.not_after_s)
+    }
+
+    /// Checks that every certificate is valid at `now_s`.
+    ///
+    /// # Errors
+    /// [`OutsideValidity`], which names the setting, the file, the certificate and the date.
+    pub(crate) fn check(&self, now_s: u64) -> Result<(), OutsideValidity> {
+        if let Some(expired) = self.first_to_expire().filter(|certificate| certificate.not_after_s < now_s) {
+            let detail = format!("{} expired at {}: renew it", self.name(expired), rfc_3339(expired.not_after_s));
+            return Err(OutsideValidity { detail, valid_from_s: None });
+        }
+        let last_to_start = self.certificates.iter().max_by_key(|certificate| certificate.not_before_s);
+        let Some(early) = last_to_start.filter(|certificate| certificate.not_before_s > now_s) else { return Ok(()) };
+        let (name, from) = (self.name(early), rfc_3339(early.not_before_s));
+        let detail = format!("{name} is not valid before {from}: wait until then, or check this node's clock");
+        Err(OutsideValidity { detail, valid_from_s: Some(early.not_before_s) })
+    }
+
+    /// The warning that is due at `now_s`. Its text does not depend on `now_s`, so it is logged only once.
+    pub(crate) fn warning(&self, now_s: u64) -> Option<(WarningCode, String)> {
+        if let Err(outside) = self.check(now_s) {
+            return Some((WarningCode::CertificateExpired, outside.detail));
+        }
+        let expiring = self.first_to_expire().filter(|certificate| certificate.not_after_s <= now_s + WARN_BEFORE_S)?;
+        let detail = format!("{} expires at {}: renew it", self.name(expiring), rfc_3339(expiring.not_after_s));
+        Some((WarningCode::CertificateExpiring, detail))
+    }
+
+    fn first_to_expire(&self) -> Option<&Certificate> {
+        self.certificates.iter().min_by_key(|certificate| certificate.not_after_s)
+    }
+
+    fn name(&self, certificate: &Certificate) -> String {
+        format!("{}: certificate {} in {}", self.kind.setting(), certificate.position, self.file.display())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rcgen::{CertificateParams, DnType, KeyPair, date_time_ymd};
+
+    /// 2030-01-01T00:00:00Z.
+    const YEAR_2030_S: u64 = 1_893_456_000;
+
+    /// A self-signed certificate that is valid from January 1 of one year to January 1 of another.
+    fn certificate(name: &str, from: i32, until: i32) -> Vec<u8> {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        (params.not_before, params.not_after) = (date_time_ymd(from, 1, 1), date_time_ymd(until, 1, 1));
+        params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
+    }
+
+    fn chain(certificates: &[Vec<u8>]) -> Validity {
+        Validity::of_chain(CertificateKind::Peer, Path::new("peer.pem"), certificates)
+    }
+
+    #[test]
+    fn a_warning_starts_fourteen_days_before_the_first_expiry_in_the_chain() {
+        // Years from 2050 on have another encoding.
+        let validity = chain(&[certificate("leaf", 1960, 2060), certificate("intermediate", 2020, 2030)]);
+        assert_eq!(validity.expiry_s(), Some(YEAR_2030_S));
+        let code = |now_s| validity.warning(now_s).map(|(code, _)| code);
+        assert_eq!(code(YEAR_2030_S - 14 * 86_400 - 1), None);
+        assert_eq!(code(YEAR_2030_S - 14 * 86_400), Some(WarningCode::CertificateExpiring));
+        assert_eq!(code(YEAR_2030_S), Some(WarningCode::CertificateExpiring));
+        assert_eq!(code(YEAR_2030_S + 1), Some(WarningCode::CertificateExpired));
+        let error = validity.check(YEAR_2030_S + 1).unwrap_err().to_string();
+        assert_eq!(error, "peer.certificate: certificate 2 in peer.pem expired at 2030-01-01T00:00:00Z: renew it");
+        assert_eq!(chain(&[certificate("leaf", 1960, 2060)]).expiry_s(), Some(2_840_140_800));
+    }
+
+    #[test]
+    fn a_chain_is_valid_only_once_all_its_certificates_are() {
+        let validity = chain(&[certificate("leaf", 2020, 2040), certificate("intermediate", 2030, 2040)]);
+        assert_eq!(validity.check(YEAR_2030_S - 1).unwrap_err().valid_from_s, Some(YEAR_2030_S));
+        assert!(validity.check(YEAR_2030_S).is_ok());
+    }
+
+    #[test]
+    fn only_the_issuer_counts_in_a_bundle_of_ca_certificates() {
+        let own = chain(&[certificate("ours", 2020, 2040)]);
+        let is_valid =
+            |bundle: &[Vec<u8>]| own.of_issuer(Path::new("ca.pem"), bundle, YEAR_2030_S).check(YEAR_2030_S).is_ok();
+        assert!(is_valid(&[certificate("retired", 2010, 2020), certificate("ours", 2020, 2040)]));
+        assert!(is_valid(&[certificate("ours", 2020, 2040), certificate("ours", 2035, 2045)]));
+        assert!(!is_valid(&[certificate("ours", 2010, 2020), certificate("other", 2020, 2040)]));
+        assert!(!is_valid(&[certificate("other", 2010, 2020)]));
+    }
+}
