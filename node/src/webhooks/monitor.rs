@@ -77,8 +77,8 @@ pub(super) async fn run(node: Arc<Node>, receivers: Vec<Arc<Receiver>>) {
         if !stores_state(&node) {
             continue;
         }
-        let (now, mut updates) = (node.clock.unix_ms(), Vec::new());
-        let lags = lags(&node, &receivers);
+        let (now, lags) = (node.clock.unix_ms(), lags(&node, &receivers));
+        let mut updates = Vec::new();
         for lag in &lags {
             let is_sent_here = receivers.iter().any(|receiver| receiver.settings.name == lag.webhook);
             let since = lag.since.filter(|since| !is_sent_here || since + STORED_LAG_MIN_MS <= now);
