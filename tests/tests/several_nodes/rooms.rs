@@ -83,6 +83,8 @@ async fn rooms_are_stale_after_a_restart_for_as_long_as_a_member_can_resume() {
     let _socket = in_all_rooms(&alice, "").await;
     until_read(&service, "a new cluster is fresh", |page| page["stale"] == false && page["total"] == 1).await;
     cluster.restart(0);
+    // The first request may use a pooled connection to the previous process.
+    eventually("the node responds", async || service.try_send("GET", "/v1/rooms", &[], None).await.ok()).await;
     eventually("all reads are fresh", async || {
         let reads = [
             (service.get("/v1/rooms/room-0").await, "/stale"),
