@@ -87,7 +87,7 @@ async fn a_strict_member_counts_while_it_is_down_until_it_is_removed() {
     assert_eq!(texts(&cluster, 0, &users).await, vec![Value::Null; 3], "stale reads of a node that has heard nobody");
     cluster.awake(1);
     cluster.get_ready();
-    cluster.until_status(0, "n3 is down", |s| s.state("n3") == "down").await;
+    cluster.until_status(0, "n3 is down", |s| s.state("n3") == "unreachable").await;
     assert_eq!(texts(&cluster, 1, &users).await, vec![Value::Null; 3]);
     for user in &users {
         assert!(user.reasons().await.contains(&"status_set".to_owned()), "older than a second, and kept");
