@@ -191,6 +191,8 @@ impl Client {
         let (text, began) = (self.text(), self.world.now());
         let fate = self.propose(&newest, user, None, put_status(&text)).await;
         self.wrote(user, &text, began, fate);
+        // The checker treats a read that begins at the instant of the acknowledgment as concurrent with the write.
+        sleep(Duration::from_millis(1)).await;
         for replaced in &homes {
             replaced.life.awake().await;
             self.read_at(replaced, user).await;

@@ -21,7 +21,8 @@ use std::{
 use tokio::{task::JoinSet, time::sleep};
 
 /// The election timeouts that a start draws from, ms.
-const ELECTION_MS: [u64; 4] = [600, 600, 1_000, LONGEST_MS];
+const ELECTION_MS: [u64; 4] = [SHORTEST_MS, SHORTEST_MS, 1_000, LONGEST_MS];
+const SHORTEST_MS: u64 = 600;
 const LONGEST_MS: u64 = 3_000;
 /// Separates this random stream from that of the schedule.
 const STREAM: u64 = 0x6c65_6173_6573;
@@ -32,11 +33,21 @@ const LOOK: Duration = Duration::from_millis(50);
 /// The client number of the first such reader.
 const FIRST_READER: u64 = 100;
 
+/// The election timeouts at each node's first start.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Initial {
+    /// The longest on all nodes, as before a rolling change that lowers it.
+    AllLong,
+    /// The longest on node 1 and the shortest on the others, as during a rolling change.
+    FounderLong,
+    /// Random, as at every later start.
+    Drawn,
+}
+
 /// The election timeouts of a run in which they differ.
 pub(crate) struct Timeouts {
     chance: Chance,
-    /// Whether all nodes begin with the longest timeout, as before a rolling change that lowers it.
-    begin_long: bool,
+    initial: Initial,
     /// The nodes whose responses carry no promise, as those of protocol version 4. One bit for each node number.
     without_promises: u64,
 }
@@ -46,16 +57,20 @@ impl Timeouts {
     pub(crate) fn of(seed: u64) -> Option<Self> {
         matches!(seed % 8, 0 | 1 | 6).then(|| {
             let chance = Chance::new(seed ^ STREAM);
-            let begin_long = chance.percent(40);
-            let without_promises = if chance.percent(30) { chance.within(0..u64::MAX) } else { 0 };
-            Self { chance, begin_long, without_promises }
+            let initial =
+                chance.one(&[Initial::AllLong, Initial::FounderLong, Initial::Drawn]).unwrap_or(Initial::Drawn);
+            let without_promises = chance.one(&[0, 0, u64::MAX, chance.within(0..u64::MAX)]).unwrap_or(0);
+            Self { chance, initial, without_promises }
         })
     }
 
-    /// Draws the election timeout for a start of a node, ms.
-    pub(crate) fn election_ms(&self, is_first_start: bool) -> u64 {
-        let drawn = self.chance.one(&ELECTION_MS).filter(|_| !(is_first_start && self.begin_long));
-        drawn.unwrap_or(LONGEST_MS)
+    /// Draws the election timeout for a start of node `n`, ms.
+    pub(crate) fn election_ms(&self, n: u64, is_first_start: bool) -> u64 {
+        match if is_first_start { self.initial } else { Initial::Drawn } {
+            Initial::FounderLong if n != 1 => SHORTEST_MS,
+            Initial::AllLong | Initial::FounderLong => LONGEST_MS,
+            Initial::Drawn => self.chance.one(&ELECTION_MS).unwrap_or(LONGEST_MS),
+        }
     }
 
     /// Whether the promises of node `n` reach its leaders.
@@ -96,11 +111,12 @@ pub(crate) async fn test_leases(world: &Arc<World>, users: &[UserId]) -> Readers
             }
         });
     }
-    let Some(leader) = home(world) else { return readers };
+    let leader = if timeouts.initial == Initial::FounderLong { Some(1) } else { home(world) };
+    let Some(leader) = leader else { return readers };
     let all = world.all();
-    world.note(format_args!("n{leader} is isolated while it holds a lease"));
+    world.note(format_args!("n{leader} is isolated for longer than any lease"));
     around(world, FAULT, &all, leader, Ill { lost_percent: 100, ..Ill::default() });
-    if timeouts.begin_long || timeouts.chance.percent(30) {
+    if timeouts.initial == Initial::AllLong || timeouts.chance.percent(30) {
         for n in all.into_iter().filter(|n| *n != leader) {
             world.kill(n, timeouts.chance.percent(50));
             world.start(n);

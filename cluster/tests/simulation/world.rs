@@ -241,7 +241,7 @@ impl World {
         options.join = if n == 1 { Vec::new() } else { vec![address(1), address(2)] };
         options.peer_advertise = Some(address(n));
         if let Some(timeouts) = &self.timeouts {
-            options.election_ms = timeouts.election_ms(dir == self.dir(n, 0));
+            options.election_ms = timeouts.election_ms(n, dir == self.dir(n, 0));
             self.note(format_args!("n{n} has an election timeout of {} ms", options.election_ms));
             if !timeouts.sends_promises(n) {
                 self.net.strip_promises(name(n));
