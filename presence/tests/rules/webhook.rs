@@ -1,8 +1,8 @@
 //! How a partition registers a webhook and steps through a reset, and the bytes of both.
 
-use crate::{golden_bytes::golden, step::user};
+use crate::golden_bytes::golden;
 use rollcall_presence::{
-    Intent,
+    Intent, UserId,
     limits::RESTORED_VERSION_GAP,
     webhook::{RejectedUser, WebhookState, WebhookUpdate},
 };
@@ -33,7 +33,7 @@ fn a_reset_that_is_requested_during_another_one_stays_pending() {
 
 #[test]
 fn webhook_updates_and_state_have_pinned_bytes() {
-    let rejected = Some(vec![RejectedUser { user: user("b"), since: 9 }]);
+    let rejected = Some(vec![RejectedUser { user: UserId::new("b").unwrap(), since: 9 }]);
     let mut state = WebhookState::default();
     for (update, bytes) in [
         (WebhookUpdate::Register { is_new_cluster: true }, "0001"),
