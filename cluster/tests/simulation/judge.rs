@@ -16,9 +16,9 @@
 
 use super::history::{Read, Write, Wrong};
 use rollcall_cluster::Observer;
-use rollcall_presence::{Answer, Outcome, PartitionId, UserId};
+use rollcall_presence::{Answer, Outcome, PartitionId, UserId, limits::RESTORED_VERSION_GAP};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
     sync::{Arc, Mutex},
 };
@@ -38,6 +38,9 @@ pub(crate) struct Seen {
     homes: BTreeMap<(PartitionId, u64), u64>,
     /// For each user and version, the published presence.
     published: BTreeMap<(UserId, u64), String>,
+    /// The partitions that may have lost their quorum for good. A repair commits its source's whole log, which may differ from what the
+    /// lost replicas committed. No home serves those versions: they are raised before a leader is ready.
+    pub(crate) forked: BTreeSet<PartitionId>,
     log: Log,
 }
 
@@ -145,7 +148,8 @@ impl Observer for Witness {
                     format!("n{}: {} went from {last:?} to {now}", self.node, outcome.user),
                 );
             }
-            if before.as_ref().is_some_and(|before| *before != shown) {
+            let may_differ = seen.forked.contains(&id) && presence.version < RESTORED_VERSION_GAP;
+            if !may_differ && before.as_ref().is_some_and(|before| *before != shown) {
                 let why = format!("n{}: {before:?} was published before, now {shown}", self.node);
                 seen.blame(at, "versions-rise", why);
             }

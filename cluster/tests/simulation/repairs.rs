@@ -19,7 +19,10 @@ use rollcall_cluster::{Cluster, RoundPart, repair::RepairStage};
 use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, limits::RESTORED_VERSION_GAP, partition_of};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -40,11 +43,14 @@ struct Scenario<'a> {
     world: &'a Arc<World>,
     chance: Chance,
     users: &'a [UserId],
+    /// Whether a survivor may have had a power cut during the repair.
+    had_power_cut: AtomicBool,
 }
 
 /// Loses nodes, repairs the cluster, and checks the result.
 pub(crate) async fn lose_and_repair(world: &Arc<World>, seed: u64, users: &[UserId]) {
-    let scenario = Scenario { world, chance: Chance::new(seed ^ 0x7265_7061_6972), users };
+    let scenario =
+        Scenario { world, chance: Chance::new(seed ^ 0x7265_7061_6972), users, had_power_cut: AtomicBool::new(false) };
     let during_move = scenario.chance.percent(50);
     while !during_move && scenario.chance.percent(70) && world.join() {
         within(SETTLING_MAX, || is_settled(world)).await;
@@ -59,6 +65,8 @@ pub(crate) async fn lose_and_repair(world: &Arc<World>, seed: u64, users: &[User
     world.note(format_args!("lost for good: {lost:?}"));
     sleep(ELECTION).await;
     let (held, spared) = (scenario.held_by_survivors(), scenario.with_quorum(&lost).await);
+    super::held(&world.seen).forked =
+        (0..world.partitions).map(PartitionId).filter(|id| !spared.contains(id)).collect();
     let restarted = scenario.repair(&lost).await;
     scenario.check_versions(&restarted, &spared, &published);
     for client in clients {
@@ -226,7 +234,9 @@ impl Scenario<'_> {
             }
             _ => {
                 let part = self.chance.one(&[RoundPart::Apply, RoundPart::Sync, RoundPart::Mark, RoundPart::Answer])?;
-                life.doom(Moment::Round(part), self.chance.within(1..8), self.chance.percent(60));
+                let (count, is_power_cut) = (self.chance.within(1..8), self.chance.percent(60));
+                self.had_power_cut.fetch_or(is_power_cut, Ordering::SeqCst);
+                life.doom(Moment::Round(part), count, is_power_cut);
             }
         }
         None
@@ -238,15 +248,20 @@ impl Scenario<'_> {
         spared: &BTreeSet<PartitionId>,
         before: &BTreeMap<UserId, u64>,
     ) {
+        // A power cut can cost a group its quorum: the leader loses an entry that demotes the only other survivor, which then neither
+        // votes for the shorter log nor campaigns. The ordinary checks still prove that such a group loses no write.
+        let keeps_quorums = !self.had_power_cut.load(Ordering::SeqCst);
         for (user, now) in self.highest_versions() {
             let (id, before) = (partition_of(&user, self.world.partitions), before[&user]);
-            if spared.contains(&id) && now >= RESTORED_VERSION_GAP {
+            if keeps_quorums && spared.contains(&id) && now >= RESTORED_VERSION_GAP {
                 self.world
                     .blame("repair-spares-quorums", format!("{id} kept its quorum, but {user} has version {now}"));
             }
             // A replica that is still being rebuilt may show old versions, so only the leader's counts.
             let is_led = self.world.running().iter().any(|(_, _, cluster)| cluster.partition(id).confirmed().is_some());
-            if restarted.contains(&id) && is_led && (1..before + RESTORED_VERSION_GAP).contains(&now) {
+            // A plan may name a group with a quorum, if the second survey then drops it.
+            let is_restarted = restarted.contains(&id) && !spared.contains(&id);
+            if is_restarted && is_led && (1..before + RESTORED_VERSION_GAP).contains(&now) {
                 self.world.blame("repair-raises-versions", format!("{user} had version {before} and has {now}"));
             }
         }
