@@ -212,7 +212,10 @@ async fn reject_duplicate(
     let known = stored_placement(options, store)?;
     let search = DuplicateSearch { link: &*links.link, cluster_id, me, placement: &known, join: &options.join };
     match search.find(|_, _| true).await {
-        Some(address) => Err(StartError::Duplicate { name: me.name.clone(), address, path }),
+        Some(address) => {
+            opening::mark_duplicate(&path);
+            Err(StartError::Duplicate { name: me.name.clone(), address, path })
+        }
         None => Ok(()),
     }
 }

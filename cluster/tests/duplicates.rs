@@ -47,6 +47,7 @@ async fn the_one_that_starts_second_exits_whatever_its_generation() {
         for _ in 0..2 {
             let error = several.try_start(second, newcomer.clone(), b"key").await.err().expect("it must not start");
             assert!(matches!(&error, StartError::Duplicate { address, .. } if *address == member.peer), "{error}");
+            std::fs::remove_file(newcomer.data_dir.join("duplicate")).expect("the rejected directory is marked");
         }
         let now = several.placement().members[&node(3)].clone();
         assert_eq!((now.generation, now.peer), (member.generation, member.peer));
@@ -57,7 +58,7 @@ async fn the_one_that_starts_second_exits_whatever_its_generation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_copy_of_a_single_node_does_not_start_beside_it() {
+async fn a_copy_of_a_single_node_starts_neither_beside_it_nor_after_it() {
     let several = Several::over_sockets(1);
     several.start(1).await;
     several.stop(1).await;
@@ -65,8 +66,15 @@ async fn a_copy_of_a_single_node_does_not_start_beside_it() {
     let original = several.options(1, &[]).data_dir;
     assert!(Command::new("cp").arg("-a").arg(original).arg(&copy.data_dir).status().unwrap().success());
     several.start(1).await;
-    let error = several.try_start(COPY, copy, b"key").await.err();
+    let error = several.try_start(COPY, copy.clone(), b"key").await.err();
     assert!(matches!(error, Some(StartError::Duplicate { .. })), "{error:?}");
+    let error = several.try_start(COPY, several.options(1, &[]), b"key").await.err();
+    assert!(matches!(error, Some(StartError::Held(_))), "{error:?}");
+    several.stop(1).await;
+    let error = several.try_start(COPY, copy, b"key").await.err();
+    assert!(matches!(error, Some(StartError::MarkedDuplicate { .. })), "the copy must not take over: {error:?}");
+    // Neither the copy nor the second start from its own directory has marked the original.
+    several.start(1).await;
     several.stop_all().await;
 }
 
@@ -76,6 +84,7 @@ async fn of_two_that_both_got_to_run_the_one_that_the_cluster_did_not_admit_exit
     // Without members to report its address, the original cannot find the copy when it starts.
     several.stop_all().await;
     let reasons = Arc::new(Mutex::new(Vec::new()));
+    let markers = [&copy, &several.options(3, &[])].map(|options| options.data_dir.join("duplicate"));
     let mut both = Vec::new();
     for (index, options) in [copy, several.options(3, &[])].into_iter().enumerate() {
         let reasons = Arc::clone(&reasons);
@@ -90,6 +99,7 @@ async fn of_two_that_both_got_to_run_the_one_that_the_cluster_did_not_admit_exit
     bench::until("one of them exits", || !reasons.lock().unwrap().is_empty()).await;
     let (index, reason) = reasons.lock().unwrap()[0].clone();
     assert!(reason.contains("node n3 is already running at"), "{reason}");
+    assert_eq!(markers.map(|marker| marker.exists()), [index == 0, index == 1]);
     both.remove(index).stop().await;
     several.nodes.lock().unwrap().insert(3, Arc::clone(&both[0]));
     is_admitted(&several, &both[0]).await;

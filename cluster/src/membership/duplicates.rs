@@ -12,7 +12,7 @@ use crate::{
     group_ids::PLACEMENT,
     limits::{DUPLICATE_CHECK_MS, GREET_MS},
     links::interface::PeerLink,
-    store::opening::StartError,
+    store::opening::{StartError, mark_duplicate},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use rollcall_presence::{Member, Newcomer, Placement};
@@ -116,6 +116,7 @@ impl Control {
                 must_yield(&self.process_identity(), other, address == base.about.peer)
             };
             if let Some(address) = search.find(wins).await {
+                mark_duplicate(&base.data_dir);
                 let error = StartError::Duplicate { name: self.me().clone(), address, path: base.data_dir.clone() };
                 return (base.on_fatal)(&error.to_string());
             }

@@ -31,6 +31,8 @@ use thiserror::Error;
 /// This file exists while a recovery is unfinished.
 const UNRECOVERED: &str = "unrecovered";
 const REMOVED: &str = "removed";
+/// This file exists after the node exited because another process had its identity.
+const DUPLICATE: &str = "duplicate";
 
 /// What to do with a directory that is damaged.
 const WAY_OUT: &str = "restore this directory from a backup, or move it away and start the node as a new one, \
@@ -131,8 +133,8 @@ pub enum StartError {
     /// Another process runs with this node's identity.
     #[error(
         "node {name} is already running at {address} with the same identity: one of the two data directories is a copy of the other. \
-         This duplicate exits; do not start it from {} again. To add a node, use an empty data directory and another node.name",
-        path.display()
+         This duplicate exits. {}",
+        duplicate_advice(path)
     )]
     Duplicate {
         /// The name of both.
@@ -140,6 +142,16 @@ pub enum StartError {
         /// The peer address of the other process.
         address: String,
         /// The data directory of this process.
+        path: PathBuf,
+    },
+    /// An earlier start from this directory ended with [`Self::Duplicate`].
+    #[error(
+        "this data directory is marked as a duplicate: another process was already running with the same identity, so one of the \
+         two directories is a copy of the other. Starting an outdated copy can lose acknowledged writes. {}",
+        duplicate_advice(path)
+    )]
+    MarkedDuplicate {
+        /// The data directory.
         path: PathBuf,
     },
     /// The program is too old or too new for the cluster.
@@ -199,6 +211,16 @@ pub enum StartError {
         /// Why.
         why: String,
     },
+}
+
+/// What to do with the directory of a node that exited as a duplicate.
+fn duplicate_advice(path: &Path) -> String {
+    format!(
+        "Check which directory is the original. If {path} is the copy, delete it; to add a node, use an empty data directory and \
+         another node.name. If it is the original and the other process is gone for good, delete the file {path}/{DUPLICATE} and \
+         start again",
+        path = path.display()
+    )
 }
 
 /// The node that the directory must belong to. A new directory is created for it. Without this, any node's directory is
@@ -322,6 +344,9 @@ fn claim(path: &Path, starts: bool) -> Result<DirectoryLock, StartError> {
     if path.join(REMOVED).exists() {
         return Err(StartError::Removed(path.to_owned()));
     }
+    if starts && path.join(DUPLICATE).exists() {
+        return Err(StartError::MarkedDuplicate { path: path.to_owned() });
+    }
     Ok(lock)
 }
 
@@ -386,7 +411,20 @@ pub(crate) fn end_recovery(path: &Path) -> io::Result<()> {
 /// # Errors
 /// When the mark cannot be written.
 pub(crate) fn mark_removed(path: &Path) -> io::Result<()> {
-    File::create(path.join(REMOVED))?.sync_all()?;
+    write_marker(path, REMOVED)
+}
+
+/// Marks `path` as a duplicate, so that an automatic restart cannot take over with outdated data when the other process stops. The caller
+/// must hold the directory's lock. A failure is only logged, because the node exits either way.
+pub(crate) fn mark_duplicate(path: &Path) {
+    if let Err(error) = write_marker(path, DUPLICATE) {
+        tracing::error!(%error, "cannot mark the data directory as a duplicate; disable automatic restarts of this node");
+    }
+}
+
+/// Durably creates the empty file `name` in the directory `path`.
+fn write_marker(path: &Path, name: &str) -> io::Result<()> {
+    File::create(path.join(name))?.sync_all()?;
     File::open(path)?.sync_all()
 }
 
