@@ -212,6 +212,9 @@ pub(crate) const REPAIR_TERM_GAP: u64 = 1_000_000;
 pub(crate) const REPAIR_REVISION_GAP: u64 = 4 * rollcall_presence::limits::RESTORED_VERSION_GAP;
 /// How often a node asks members without a link whether it is fenced, ms. Each check opens one connection to each of them.
 pub(crate) const FENCE_CHECK_MS: u64 = 2_000;
+/// How often a node looks for dropped links, which trigger that check at once, ms. Looking sends nothing. A fenced node that resumes after a
+/// pause can acknowledge writes for about this long.
+pub(crate) const FENCE_LINK_POLL_MS: u64 = 50;
 /// How long such a check waits, ms: enough for a handshake between continents.
 pub(crate) const FENCE_ANSWER_MS: u64 = 2_000;
 /// How long that check may delay a start, ms. Only a member that silently drops packets takes this long.
