@@ -68,7 +68,11 @@ pub(crate) async fn run(options: &RepairOptions) -> Result<(), Failure> {
         finished = finish(&client, &lost) => finished?,
         () = stop::signalled() => return Err(Failure::failed(RESUME)),
     }
-    print(&format!("Repaired. Fenced and removed: {names}. Add replacements with empty data directories and --join.\n"))
+    print(&format!(
+        "Repaired. Fenced and removed: {names}. Replicas may still be rebuilding.\n\
+         Restart any drained survivor, add replacements with empty data directories and --join, \
+         then run `rollcall status --wait 10m`.\n"
+    ))
 }
 
 /// Repeats the request until the lost nodes are no longer members.
@@ -82,7 +86,7 @@ async fn finish(client: &Client, lost: &[&str]) -> Result<(), Failure> {
                     "done" => return Ok(()),
                     "rebuilding" if !is_rebuilding => {
                         is_rebuilding = true;
-                        note("Every group has a quorum again. Waiting until the lost replicas are replaced.");
+                        note("Every group has a quorum again. Waiting until the lost nodes are removed.");
                     }
                     _ => {}
                 }
