@@ -22,10 +22,11 @@ const EVERYBODY: u32 = 0o007;
 const SHARED: u32 = 0o1000;
 
 /// The files and folders in a node's data directory.
-const OF_A_NODE: [&str; 9] = [
+const OF_A_NODE: [&str; 10] = [
     "alive-until",
     "auth.key",
     "cluster.key",
+    "duplicate",
     "last-heard",
     "lock",
     "member-settings",
