@@ -96,6 +96,34 @@ async fn a_rejected_user_blocks_nobody_and_is_still_retried_after_a_restart() {
 }
 
 #[tokio::test]
+async fn a_receiver_that_goes_down_gets_no_request_per_rejected_user() {
+    let (is_down, down) = flag(false);
+    let receiver = Receiver::responding(move |_, body| {
+        let text = body.to_string();
+        if down.load(SeqCst) {
+            "500 Down"
+        } else if text.contains("bbbbbbbbbbbb") {
+            "400 Bad"
+        } else {
+            "204 OK"
+        }
+    })
+    .await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let server = start(&receiver, &folder, 1).await;
+    server.client("good", "user").open("web", "active").await;
+    await_online(&receiver, 1, &["good"]).await;
+    connect(&server, 40, 12).await;
+    let rounds = || server.output().to_string().matches("rejects these users").count();
+    eventually_within(PATIENCE, "rejected users", async || (rounds() > 0).then_some(())).await;
+    is_down.store(true, SeqCst);
+    let (requests, earlier) = (receiver.posted().len(), rounds());
+    eventually_within(PATIENCE, "a retry", async || (rounds() > earlier).then_some(())).await;
+    let requests = receiver.posted().len() - requests;
+    assert!(requests < 25, "{requests} requests");
+}
+
+#[tokio::test]
 async fn retry_after_and_410_hold_back_all_partitions() {
     let check = async |response: &'static str| {
         let receiver = Receiver::responding(move |number, _| if number == 0 { "204 OK" } else { response }).await;

@@ -44,6 +44,8 @@ pub(super) struct ReceiverStatus {
     /// Whether a round has failed for no known reason, and nothing was accepted since.
     pub(super) seems_down: bool,
     pub(super) probes: ProbeLimit,
+    /// Limits the rounds that retry rejected users while it seems down. Separate from `probes`, which new changes need.
+    pub(super) retries: ProbeLimit,
     /// The backlog of each partition whose sender runs here.
     pub(super) backlogs: BTreeMap<PartitionId, Backlog>,
 }
@@ -128,7 +130,7 @@ impl Receiver {
         let mut status = self.status.lock();
         if response == Response::Accepted {
             status.accepted += 1;
-            (status.seems_down, status.probes) = (false, ProbeLimit::default());
+            (status.seems_down, status.probes, status.retries) = (false, ProbeLimit::default(), ProbeLimit::default());
         } else {
             status.failed += 1;
             if log.failed.len() >= FAILED_KEPT {

@@ -60,6 +60,15 @@ impl<K: Ord + Clone> Rejections<K> {
         due.into_iter().take(limit).map(|(key, _)| key.clone()).collect()
     }
 
+    /// Whether the newest known version of `key` has not been tried yet.
+    pub(super) fn is_untried(&self, key: &K) -> bool {
+        self.keys.get(key).is_some_and(|rejection| rejection.failures == 0)
+    }
+
+    pub(super) fn contains(&self, key: &K) -> bool {
+        self.keys.contains_key(key)
+    }
+
     /// Each key with the time since which the receiver has lacked its item.
     pub(super) fn iter(&self) -> impl ExactSizeIterator<Item = (&K, UnixMs)> {
         self.keys.iter().map(|(key, rejection)| (key, rejection.since))

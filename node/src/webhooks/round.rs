@@ -11,7 +11,7 @@ pub(super) const BODY_MAX_BYTES: usize = 64 * 1_024;
 const ENVELOPE_BYTES: usize = 256;
 /// Consecutive failures after which a round needs new evidence that the receiver is up. Enough to bisect a full body.
 const FAILURES_MAX: u32 = 12;
-/// The most probes in a round, and the most `Unavailable` responses in a round of retries.
+/// The most probes in a round, and the most consecutive `Unavailable` responses in a round of retries.
 const PROBES_MAX: u32 = 3;
 
 /// The latest state of one key.
@@ -50,7 +50,7 @@ impl Response {
 /// What the sender knows before a round.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Plan {
-    /// Whether the items are known to be rejected. They are then retried together, and one by one if the receiver is up.
+    /// Whether the items are known to be rejected. They are then retried together, and one by one once a probe is accepted.
     pub(super) is_retry: bool,
     /// How many rounds in a row have failed.
     pub(super) failures: u32,
@@ -118,11 +118,7 @@ impl<K> Round<K> {
             probes.truncate(PROBES_MAX as usize);
         }
         items.extend(canary);
-        let failures_left = match (plan.is_retry, plan.is_up) {
-            (_, false) => 0,
-            (true, true) => PROBES_MAX,
-            (false, true) => FAILURES_MAX,
-        };
+        let failures_left = if plan.is_up { FAILURES_MAX } else { 0 };
         let (fates, current, suspects) = (vec![Fate::Undelivered; count], Vec::new(), Vec::new());
         Self {
             plan,
@@ -194,7 +190,7 @@ impl<K> Round<K> {
         self.is_probing = false;
         self.plan.is_up = true;
         self.probes = request.last().copied().into_iter().collect();
-        self.failures_left = if self.plan.is_retry { PROBES_MAX } else { FAILURES_MAX };
+        self.failures_left = FAILURES_MAX;
     }
 
     fn fail(&mut self, request: &[usize], response: Response) {
@@ -225,13 +221,16 @@ impl<K> Round<K> {
     }
 
     fn fail_retry(&mut self, request: &[usize], response: Response) {
-        if response == Response::Unavailable {
-            self.failures_left = self.failures_left.saturating_sub(1);
-        }
-        if self.failures_left == 0 {
-            self.stall = Some(response);
-        } else if request.len() > 1 {
+        if request.len() > 1 {
             self.queue.extend(request.iter().map(|index| vec![*index]));
+        }
+        // New changes wait for the round, so a few timeouts end it.
+        let is_slow = response == Response::Unavailable && self.plan.is_up;
+        self.failures_left = self.failures_left.saturating_sub(if is_slow { FAILURES_MAX / PROBES_MAX } else { 1 });
+        match self.failures_left {
+            0 if is_slow => self.stall = Some(response),
+            0 => self.probe_or_stall(response),
+            _ => {}
         }
     }
 
@@ -355,10 +354,24 @@ mod tests {
 
     #[test]
     fn rejected_items_are_retried_one_by_one_only_while_the_receiver_is_up() {
-        let round = |is_up| Round::new(items(50, |key| key != 40), None, Plan { is_retry: true, is_up, ..FIRST });
-        let seen = run(round(true), picky);
-        assert_eq!((seen.accepted, seen.bodies.len()), (1, 51));
-        assert_eq!(run(round(false), picky).bodies.len(), 1);
-        assert_eq!(run(round(true), |_| Response::Unavailable).bodies.len(), 3);
+        let plan = Plan { is_retry: true, may_probe: true, ..FIRST };
+        let round = |canaries, good| Round::new(items(50, |key| key != good), items(canaries, |_| false).pop(), plan);
+        let seen = run(round(1, 40), picky);
+        assert_eq!((seen.accepted, seen.is_stalled), (1, false));
+        assert_eq!(run(round(0, 49), picky).accepted, 1, "without a canary, the newest item is a probe");
+        for canaries in [0, 1] {
+            for response in [Response::Rejected, Response::Unavailable] {
+                assert_eq!(run(round(canaries, 40), |_| response).bodies.len(), 4);
+            }
+        }
+        // The receiver goes down after it has accepted the probe.
+        for (response, expected) in [(Response::Rejected, 15), (Response::Unavailable, 5)] {
+            let mut requests = 0;
+            let seen = run(round(1, 40), |body| {
+                requests += 1;
+                if requests > 2 { response } else { picky(body) }
+            });
+            assert_eq!((seen.bodies.len(), seen.is_stalled), (expected, true));
+        }
     }
 }

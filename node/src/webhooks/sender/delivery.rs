@@ -43,8 +43,7 @@ impl PartitionSender {
             return None;
         }
         self.fall_behind();
-        let canary = self.canary.clone().filter(|user| plan.may_probe && items.iter().all(|item| item.key != *user));
-        let canary = canary.and_then(|user| self.items(&self.home.current_presences(&[user]).ok()?).pop());
+        let canary = self.canary_for(&items, plan);
         let (fates, stall) = self.run_round(Round::new(items, canary, plan)).await;
         let (moment, random) = (self.receiver.moment(&*self.node.clock), random());
         let (since, mut rejected, mut undelivered) = (self.behind_since.unwrap_or_default(), Vec::new(), Vec::new());
@@ -80,7 +79,16 @@ impl PartitionSender {
     pub(super) async fn retry_rejected(&mut self) {
         let moment = self.receiver.moment(&*self.node.clock);
         let due = self.rejections.due(moment.now, REJECTED_PER_ROUND);
-        if due.is_empty() || moment.held_until > moment.now || self.home.confirm_lease().await.is_err() {
+        if due.is_empty() || moment.held_until > moment.now {
+            return;
+        }
+        // While the receiver seems down, the partitions take turns. Only a new presence is sent out of turn, without probes.
+        let may_probe = {
+            let mut status = self.receiver.status.lock();
+            !status.seems_down || status.retries.try_acquire(moment.now)
+        };
+        let is_wanted = may_probe || due.iter().any(|user| self.rejections.is_untried(user));
+        if !is_wanted || self.home.confirm_lease().await.is_err() {
             return;
         }
         let Ok(presences) = self.home.current_presences(&due) else { return };
@@ -89,12 +97,17 @@ impl PartitionSender {
         for user in due.iter().filter(|user| items.iter().all(|item| item.key != **user)) {
             self.rejections.remove(user);
         }
-        let plan = Plan { is_retry: true, is_up: !self.receiver.status.lock().seems_down, ..Plan::default() };
-        let (fates, _) = self.run_round(Round::new(items, None, plan)).await;
+        // `failures` only selects the items that serve as probes.
+        let failures = u32::try_from(random() >> 32).unwrap_or_default();
+        let plan = Plan { is_retry: true, may_probe, failures, ..Plan::default() };
+        let canary = self.canary_for(&items, plan);
+        let (fates, stall) = self.run_round(Round::new(items, canary, plan)).await;
+        self.receiver.status.lock().seems_down |= stall.is_some();
         let (now, random, mut rejected) = (self.node.clock.monotonic_ms(), random(), Vec::new());
         for (Item { key, version, .. }, fate) in fates {
             if fate == Fate::Accepted {
                 self.rejections.remove(&key);
+                self.canary = Some(key);
             } else {
                 self.rejections.fail(key.clone(), version, self.node.clock.unix_ms(), now, random);
                 rejected.push(key);
@@ -106,6 +119,15 @@ impl PartitionSender {
             self.backoff.retry_soon();
         }
         self.publish_backlog();
+    }
+
+    /// The current presence of the user who was accepted last, if it can serve as a probe in a round with `items`.
+    fn canary_for(&self, items: &[Item<UserId>], plan: Plan) -> Option<Item<UserId>> {
+        let user = self.canary.clone().filter(|user| plan.may_probe && !self.rejections.contains(user))?;
+        if items.iter().any(|item| item.key == user) {
+            return None;
+        }
+        self.items(&self.home.current_presences(&[user]).ok()?).pop()
     }
 
     async fn run_round(&mut self, mut round: Round<UserId>) -> (Vec<(Item<UserId>, Fate)>, Option<Response>) {
