@@ -29,6 +29,8 @@ pub enum WarningCode {
     WebhookGone,
     /// The receiver of a webhook rejects the changes of some users.
     WebhookRejectsUsers,
+    /// The receiver of a webhook rejects `presence.reset`, which blocks all deliveries.
+    WebhookRejectsReset,
     /// The disk of the data directory is nearly full.
     DiskNearlyFull,
 }
@@ -44,6 +46,7 @@ impl WarningCode {
         Self::RestartRequired,
         Self::WebhookGone,
         Self::WebhookRejectsUsers,
+        Self::WebhookRejectsReset,
         Self::DiskNearlyFull,
     ];
 
@@ -59,6 +62,7 @@ impl WarningCode {
             Self::RestartRequired => "restart_required",
             Self::WebhookGone => "webhook_gone",
             Self::WebhookRejectsUsers => "webhook_rejects_users",
+            Self::WebhookRejectsReset => "webhook_rejects_reset",
             Self::DiskNearlyFull => "disk_nearly_full",
         }
     }

@@ -124,6 +124,22 @@ async fn a_receiver_that_goes_down_gets_no_request_per_rejected_user() {
 }
 
 #[tokio::test]
+async fn a_rejected_reset_raises_a_warning_until_it_is_accepted() {
+    let (is_picky, picky) = flag(true);
+    let receiver = Receiver::responding(move |_, _| if picky.load(SeqCst) { "400 Bad" } else { "204 OK" }).await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let launch = Server::launch().set("cluster.partitions", 1);
+    let server = launch.set("webhooks", only_webhook(&receiver, folder.path())).start();
+    await_warning(&server, "webhook_rejects_reset").await;
+    assert!(receiver.posted().len() >= 2);
+    is_picky.store(false, SeqCst);
+    eventually_within(PATIENCE, "no warning", async || {
+        (!server.admin().get("/v1/cluster/status").await.body.contains("webhook_rejects_reset")).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn retry_after_and_410_hold_back_all_partitions() {
     let check = async |response: &'static str| {
         let receiver = Receiver::responding(move |number, _| if number == 0 { "204 OK" } else { response }).await;

@@ -15,11 +15,14 @@ use crate::{
     node::Node,
 };
 use futures::{StreamExt as _, stream};
+use rollcall_api::warnings::WarningCode;
 use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
 use std::sync::Arc;
 
 /// For how many ticks a reset waits while more are requested. A restore requests many, and one reset should cover them.
 const DEBOUNCE_MAX_TICKS: u32 = 30;
+/// After how many rejections of a reset a warning is raised. A single one may be a passing fault.
+const WARN_AFTER_REJECTIONS: u32 = 2;
 
 /// The resets of one webhook.
 #[derive(Clone)]
@@ -32,6 +35,8 @@ pub(super) struct ResetSender {
     /// The reset that the receiver has accepted, and the partitions that have yet to schedule their listing.
     accepted: Option<u64>,
     unlisted: Vec<PartitionId>,
+    /// How often the receiver has rejected the pending reset.
+    rejections: u32,
     backoff: Backoff,
     log: RequestLog,
 }
@@ -46,6 +51,7 @@ impl ResetSender {
             debounced_ticks: 0,
             accepted: None,
             unlisted: Vec::new(),
+            rejections: 0,
             backoff: Backoff::default(),
             log: RequestLog::default(),
         }
@@ -65,14 +71,19 @@ impl ResetSender {
     }
 
     /// The number of the pending reset, if this node is the one to send it.
-    async fn claim(&self) -> Option<u64> {
+    async fn claim(&mut self) -> Option<u64> {
         if !stores_state(&self.node) {
             return None;
         }
         let (webhook, node) = (self.receiver.settings.name.clone(), self.node.homes.peers().this().node.clone());
         match self.node.homes.ask_changes(FIRST, ChangesRequest::ClaimReset { webhook, node }).await {
             Ok(ChangesReply::At(reset)) if reset > 0 => Some(reset),
-            _ => None,
+            Ok(_) => {
+                // Another node may have taken the reset over.
+                self.clear_warning();
+                None
+            }
+            Err(_) => None,
         }
     }
 
@@ -91,14 +102,35 @@ impl ResetSender {
         if !self.backoff.is_due(self.receiver.moment(clock)) {
             return;
         }
-        if self.receiver.post(clock, &mut self.log, "presence.reset", "{}").await == Response::Accepted {
+        let response = self.receiver.post(clock, &mut self.log, "presence.reset", "{}").await;
+        if response == Response::Accepted {
+            self.clear_warning();
             (self.accepted, self.debounced_ticks, self.backoff) = (Some(reset), 0, Backoff::default());
             self.unlisted = self.node.homes.partitions().iter().map(|home| home.id()).collect();
         } else {
             let (webhook, error) = (&self.receiver.settings.name, &self.log.error);
             tracing::warn!(%webhook, %error, "webhook reset failed and will be retried");
             self.backoff.fail(self.receiver.moment(clock), random());
+            if matches!(response, Response::Rejected | Response::TooLarge) {
+                self.record_rejection();
+            }
         }
+    }
+
+    fn record_rejection(&mut self) {
+        self.rejections = self.rejections.saturating_add(1);
+        if self.rejections >= WARN_AFTER_REJECTIONS {
+            let (name, error) = (&self.receiver.settings.name, &self.log.error);
+            let detail = format!(
+                "webhook {name}: the receiver rejects presence.reset ({error}), which blocks all deliveries; make it respond with 2xx"
+            );
+            self.node.warnings.raise(WarningCode::WebhookRejectsReset, name, detail);
+        }
+    }
+
+    fn clear_warning(&mut self) {
+        self.rejections = 0;
+        self.node.warnings.clear(WarningCode::WebhookRejectsReset, &self.receiver.settings.name);
     }
 
     async fn schedule_listings(&mut self) {
