@@ -197,6 +197,38 @@ async fn dates_that_pass_while_the_node_runs_take_effect() {
     node.until_warnings("certificate_expiring", 1).await;
 }
 
+#[tokio::test]
+async fn a_peer_certificate_from_an_unknown_ca_only_warns_at_startup_but_is_rejected_otherwise() {
+    let folder = tempfile::tempdir().expect("a directory");
+    // The names are equal, so only the signatures tell the CAs apart.
+    let (ours, other) = (Ca::valid("ours"), Ca::valid("ours"));
+    let trust = |bundle: &str| fs::write(folder.path().join("peer-ca.pem"), bundle).expect("a file");
+    let check = || Piped::start(folder.path(), &["config", "--check"], &BOTH).finish().code();
+    ours.issue(folder.path(), "http", valid());
+    let period_s = valid();
+    ours.issue(folder.path(), "peer", period_s.clone());
+    for bundle in [format!("{}{}", other.root, ours.root), ours.intermediate.clone()] {
+        trust(&bundle);
+        assert_eq!(check(), Some(0));
+    }
+    trust(&other.root);
+    assert_eq!(check(), Some(2));
+    let node = Node::start(folder.path());
+    until_logged(&node.process.output, &["starting with a certificate", "is not trusted"]).await;
+
+    let until_s = now_s() + 30 * DAY_S;
+    other.issue(folder.path(), "renewed", now_s() - DAY_S..until_s);
+    trust(&ours.root);
+    until_logged(&node.process.output, &["the peer certificate was read anew"]).await;
+    for (from, to) in [("renewed.pem", "peer.pem"), ("renewed.key", "peer.key")] {
+        fs::rename(folder.path().join(from), folder.path().join(to)).expect("a file");
+    }
+    until_logged(&node.process.output, &["the new peer certificate cannot be used", "is not trusted"]).await;
+    node.until_expiry("peer", period_s.end).await;
+    trust(&format!("{}{}", ours.root, other.root));
+    node.until_expiry("peer", until_s).await;
+}
+
 async fn until_logged(output: &Output, parts: &[&str]) {
     let is_logged = || output.err().lines().any(|line| parts.iter().all(|part| line.contains(part)));
     eventually(&parts.join(" "), async || is_logged().then_some(())).await;

@@ -1,11 +1,17 @@
-//! Reads the validity periods of certificates and checks them against a time. It does not verify signatures: rustls does that in
-//! each handshake.
+//! Reads the validity periods of certificates and checks them against a time. For a peer certificate, it also has rustls verify
+//! the chain, as the other nodes will in each handshake.
 
 use der::{
     Decode, Reader, SliceReader, Tag, Tagged,
     asn1::{AnyRef, GeneralizedTime, UtcTime},
 };
 use rollcall_api::warnings::WarningCode;
+use rustls::{
+    CertificateError, RootCertStore,
+    client::verify_server_cert_signed_by_trust_anchor,
+    pki_types::{CertificateDer, UnixTime},
+    server::ParsedCertificate,
+};
 use std::path::{Path, PathBuf};
 
 /// How long before its expiry a certificate raises a warning, seconds: 14 days, time enough to renew one by hand.
@@ -60,6 +66,21 @@ fn rfc_3339(unix_s: u64) -> String {
     time.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
 }
 
+/// Verifies a chain like a handshake, except for the host name. Errors about dates are left to [`Validity::check`].
+fn verify(chain: &[CertificateDer<'_>], authorities: &[CertificateDer<'_>]) -> Result<(), rustls::Error> {
+    let (own, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(authorities.iter().cloned());
+    let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+    let own = ParsedCertificate::try_from(own)?;
+    match verify_server_cert_signed_by_trust_anchor(&own, &roots, intermediates, UnixTime::now(), algorithms) {
+        Err(rustls::Error::InvalidCertificate(
+            CertificateError::ExpiredContext { .. } | CertificateError::NotValidYetContext { .. },
+        )) => Ok(()),
+        result => result,
+    }
+}
+
 /// The role of a certificate file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CertificateKind {
@@ -88,12 +109,12 @@ impl CertificateKind {
     }
 }
 
-/// A certificate is expired or not valid yet.
+/// A certificate is expired, not valid yet, or not trusted.
 #[derive(Debug, thiserror::Error)]
 #[error("{detail}")]
-pub struct OutsideValidity {
+pub struct InvalidCertificate {
     detail: String,
-    /// When the file becomes valid, Unix seconds; `None` if it has expired.
+    /// When the file becomes valid, Unix seconds; `None` if waiting does not help.
     pub(crate) valid_from_s: Option<u64>,
 }
 
@@ -103,12 +124,33 @@ pub(crate) struct Validity {
     pub(crate) kind: CertificateKind,
     file: PathBuf,
     certificates: Vec<Certificate>,
+    /// Why other nodes would reject the chain regardless of its dates.
+    untrusted: Option<String>,
 }
 
 impl Validity {
     /// The validity of `chain`, which was read from `file`.
     pub(crate) fn of_chain(kind: CertificateKind, file: &Path, chain: &[impl AsRef<[u8]>]) -> Self {
-        Self { kind, file: file.to_owned(), certificates: Certificate::parse_all(chain) }
+        Self { kind, file: file.to_owned(), certificates: Certificate::parse_all(chain), untrusted: None }
+    }
+
+    /// Also requires that `chain` leads to one of the `authorities` in `file`.
+    pub(crate) fn verified(
+        self,
+        chain: &[CertificateDer<'_>],
+        file: &Path,
+        authorities: &[CertificateDer<'_>],
+    ) -> Self {
+        let untrusted = verify(chain, authorities).err().map(|error| {
+            format!(
+                "{}: {} is not trusted by peer.authorities in {} ({error}): add its CA there on every node first, and put any \
+                 intermediate certificates after the node's own",
+                self.kind.setting(),
+                self.file.display(),
+                file.display()
+            )
+        });
+        Self { untrusted, ..self }
     }
 
     /// The validity of the CA certificate that this chain depends on, among the `authorities` in `file`. Other entries do not count:
@@ -118,7 +160,12 @@ impl Validity {
             let is_issuer = self.certificates.iter().any(|certificate| certificate.issuer == ca.subject);
             (is_issuer, (ca.not_before_s..=ca.not_after_s).contains(&now_s), ca.not_after_s)
         });
-        Self { kind: CertificateKind::PeerCa, file: file.to_owned(), certificates: Vec::from_iter(best) }
+        Self {
+            kind: CertificateKind::PeerCa,
+            file: file.to_owned(),
+            certificates: Vec::from_iter(best),
+            untrusted: None,
+        }
     }
 
     /// When the first of the certificates expires, Unix seconds.
@@ -126,25 +173,30 @@ impl Validity {
         self.first_to_expire().map(|certificate| certificate.not_after_s)
     }
 
-    /// Checks that every certificate is valid at `now_s`.
+    /// Checks that every certificate is valid at `now_s`, and that a verified chain is trusted.
     ///
     /// # Errors
-    /// [`OutsideValidity`], which names the setting, the file, the certificate and the date.
-    pub(crate) fn check(&self, now_s: u64) -> Result<(), OutsideValidity> {
+    /// [`InvalidCertificate`], which names the setting, the file and the problem.
+    pub(crate) fn check(&self, now_s: u64) -> Result<(), InvalidCertificate> {
+        self.check_dates(now_s)?;
+        self.untrusted.clone().map_or(Ok(()), |detail| Err(InvalidCertificate { detail, valid_from_s: None }))
+    }
+
+    fn check_dates(&self, now_s: u64) -> Result<(), InvalidCertificate> {
         if let Some(expired) = self.first_to_expire().filter(|certificate| certificate.not_after_s < now_s) {
             let detail = format!("{} expired at {}: renew it", self.name(expired), rfc_3339(expired.not_after_s));
-            return Err(OutsideValidity { detail, valid_from_s: None });
+            return Err(InvalidCertificate { detail, valid_from_s: None });
         }
         let last_to_start = self.certificates.iter().max_by_key(|certificate| certificate.not_before_s);
         let Some(early) = last_to_start.filter(|certificate| certificate.not_before_s > now_s) else { return Ok(()) };
         let (name, from) = (self.name(early), rfc_3339(early.not_before_s));
         let detail = format!("{name} is not valid before {from}: wait until then, or check this node's clock");
-        Err(OutsideValidity { detail, valid_from_s: Some(early.not_before_s) })
+        Err(InvalidCertificate { detail, valid_from_s: Some(early.not_before_s) })
     }
 
     /// The warning that is due at `now_s`. Its text does not depend on `now_s`, so it is logged only once.
     pub(crate) fn warning(&self, now_s: u64) -> Option<(WarningCode, String)> {
-        if let Err(outside) = self.check(now_s) {
+        if let Err(outside) = self.check_dates(now_s) {
             return Some((WarningCode::CertificateExpired, outside.detail));
         }
         let expiring = self.first_to_expire().filter(|certificate| certificate.not_after_s <= now_s + WARN_BEFORE_S)?;

@@ -1,7 +1,7 @@
 //! Loads the certificates for clients and peers, and tracks when those in use expire.
 //!
-//! Loading does not check dates, because the caller decides: a node starts with an expired certificate, but a reload never puts one
-//! in place of another.
+//! Loading accepts an expired or untrusted certificate, because the caller decides: a node starts with one, but a reload never puts
+//! one in place of another.
 
 use super::{
     certificate_validity::{CertificateKind, Validity},
@@ -56,8 +56,10 @@ pub(crate) fn load_peer(settings: &Settings) -> Result<Option<Loaded<TlsPem>>, C
     };
     let (certificate, private_key) = (certificate.clone(), private_key.clone());
     let files = CertificateFiles { settings: [SETTINGS[0], SETTINGS[1]], certificate, private_key };
-    let own = Validity::of_chain(CertificateKind::Peer, &files.certificate, &Certificates::load(&files)?.chain());
-    let issuer = own.of_issuer(authorities, &certificates_in(SETTINGS[2], authorities)?, now_s());
+    let (chain, trusted) = (Certificates::load(&files)?.chain(), certificates_in(SETTINGS[2], authorities)?);
+    let own =
+        Validity::of_chain(CertificateKind::Peer, &files.certificate, &chain).verified(&chain, authorities, &trusted);
+    let issuer = own.of_issuer(authorities, &trusted, now_s());
     let tls = TlsPem {
         certificate: read_pem(SETTINGS[0], &files.certificate)?,
         private_key: read_pem(SETTINGS[1], &files.private_key)?,

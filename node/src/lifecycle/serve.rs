@@ -5,7 +5,7 @@ mod stopping;
 use super::{
     alive,
     assembly::{AssembledNode, NodeParts},
-    certificate_validity::OutsideValidity,
+    certificate_validity::InvalidCertificate,
     certificates::{self, CertificatesInUse},
     data_dir,
     key_file::{self, KeyFileError},
@@ -72,7 +72,7 @@ pub enum ServeError {
     Certificates(#[from] CertificatesError),
     /// A certificate is expired or not valid yet. Only `config --check` reports this; a node starts with a warning.
     #[error(transparent)]
-    Validity(#[from] OutsideValidity),
+    Validity(#[from] InvalidCertificate),
     /// The store or the Raft groups do not start.
     #[error(transparent)]
     Start(#[from] StartError),
