@@ -127,7 +127,17 @@ export class Rollcall {
     this.#rooms = new Rooms(this.#connection);
     this.#notifyProxy = publish(this, () => ({ connectionState: this.#state, revision: this.#revision }));
     bind<Rollcall>(this, ['friends', 'presence', 'myStatus'], 'revision');
-    bind<Rollcall>(this, ['connect', 'close', 'refreshToken', 'on', 'watch', 'room', 'setStatus', 'setActivity']);
+    bind<Rollcall>(this, [
+      'connect',
+      'close',
+      'refreshToken',
+      'on',
+      'watch',
+      'room',
+      'leaveRoom',
+      'setStatus',
+      'setActivity',
+    ]);
   }
 
   /** Connects, and reconnects until `close()` is called. */
@@ -194,6 +204,11 @@ export class Rollcall {
    */
   room<S = Record<string, unknown>>(id: string, state?: S, options?: RoomOptions): Room<S> {
     return this.#rooms.acquire(id, state, options);
+  }
+
+  /** Leaves a room at once and releases all its handles. Does nothing if the client is not in the room. */
+  leaveRoom(id: string): void {
+    this.#rooms.get(id)?.leave();
   }
 
   /** The status that the user has set on any device, or `null` until it is known. */

@@ -51,7 +51,12 @@ export class Membership implements SharedRoom {
   }
 
   release(): void {
-    if (--this.#handles || this.#ended) return;
+    if (!--this.#handles) this.leave();
+  }
+
+  /** Leaves the room for all handles. */
+  leave(): void {
+    if (this.#ended) return;
     const { connection } = this.#owner;
     if (connection.state === 'connected') connection.ask({ type: 'leave', room: this.#id }, () => {});
     this.#end('left', null);

@@ -26,7 +26,7 @@ export interface RoomOptions {
  * - `reconnecting`: the members are the last known ones. The client rejoins by itself.
  * - `rejected`: the server rejected the join. `error.code` is `forbidden`, or `limit_exceeded` if the room is full.
  * - `removed`: a service removed the user, or a new token does not permit the room.
- * - `left`: `leave()` was called.
+ * - `left`: `leave()` or `leaveRoom()` was called.
  *
  * The last three are final. Call `room()` again for another attempt.
  */

@@ -289,3 +289,17 @@ test('an invalid state is dropped, and ends no stay', async () => {
   expect([room.status, server.session.rooms.get('a')]).toEqual(['joined', { x: 2 }]);
   expect(told.error.map(({ code }) => code)).toEqual(['invalid_request', 'invalid_request']);
 });
+
+test('leaveRoom() releases all handles, and they do not affect the next stay', async () => {
+  const { rollcall, room } = await inRoom();
+  const other = rollcall.room('a');
+  rollcall.leaveRoom('a');
+  rollcall.leaveRoom('unknown');
+  await soon();
+  expect([room.status, other.status, server.session.rooms.size]).toEqual(['left', 'left', 0]);
+  const next = rollcall.room('a');
+  room.leave();
+  other.leave();
+  await soon();
+  expect([next.status, server.session.sent('leave').length]).toEqual(['joined', 1]);
+});
