@@ -5,6 +5,9 @@ import { call, type Listener } from './listeners.js';
 import type { Answer, Refusal, RoomFrame, WireMember } from './protocol.js';
 import { JOINING, Room, type Member, type RoomSnapshot, type SharedRoom } from './room.js';
 
+/** The server's limit for a state. It only selects the fallback: the server decides what is valid. */
+const STATE_MAX_BYTES = 1_024;
+
 export interface MembershipOwner {
   readonly connection: Connection;
   /** Called before a join is sent. Returns a function that makes the connection use a token fetched after that moment. */
@@ -32,6 +35,8 @@ export class Membership implements SharedRoom {
   #state: string;
   #sent = '';
   #accepted: string;
+  /** Replaces the newest state if the server rejects it: the last earlier one that looks valid, even if it was never sent. */
+  #fallback: string;
   #inFlight = 0;
 
   readonly #members = new Map<string, Member<unknown>>();
@@ -40,7 +45,7 @@ export class Membership implements SharedRoom {
 
   constructor(id: string, state: unknown, listed: boolean, owner: MembershipOwner) {
     this.#id = id;
-    this.#state = this.#accepted = JSON.stringify(state ?? {});
+    this.#state = this.#accepted = this.#fallback = JSON.stringify(state ?? {});
     this.#listed = listed;
     this.#owner = owner;
   }
@@ -91,7 +96,7 @@ export class Membership implements SharedRoom {
         );
       } else if (answer.code === 'invalid_request' && (state !== this.#accepted || state !== this.#state)) {
         // An invalid state that was set without a connection must not end the membership.
-        if (this.#state === state) this.#state = this.#accepted;
+        this.#discard(state);
         this.join(mayRefresh);
         connection.report(error);
       } else {
@@ -101,7 +106,7 @@ export class Membership implements SharedRoom {
   }
 
   set(state: unknown): void {
-    this.#state = JSON.stringify(state ?? {});
+    this.#store(state);
     this.#sendState();
   }
 
@@ -122,7 +127,7 @@ export class Membership implements SharedRoom {
         this.#retry = setTimeout(next, answer.after_ms);
       } else {
         if (this.#sent === state) this.#sent = this.#accepted;
-        if (this.#state === state) this.#state = this.#accepted;
+        this.#discard(state);
         next();
         this.#owner.connection.report(toError(answer));
       }
@@ -167,6 +172,19 @@ export class Membership implements SharedRoom {
     if (!this.#ended) this.#update(JOINING);
   }
 
+  #store(state: unknown): void {
+    const earlier = this.#state;
+    this.#state = JSON.stringify(state ?? {});
+    if (earlier !== this.#state && earlier.startsWith('{') && byteLength(earlier) <= STATE_MAX_BYTES)
+      this.#fallback = earlier;
+  }
+
+  /** Drops a state that the server has rejected. */
+  #discard(state: string): void {
+    if (this.#fallback === state) this.#fallback = this.#accepted;
+    if (this.#state === state) this.#state = this.#fallback;
+  }
+
   #sendState(): void {
     if (!this.#inFlight) this.flush();
   }
@@ -206,3 +224,6 @@ export class Membership implements SharedRoom {
 }
 
 const toError = ({ code, detail }: Refusal) => new RollcallError(code, detail);
+
+/** The size in UTF-8. Older React Native has no `TextEncoder`. */
+const byteLength = (json: string) => encodeURI(json).replace(/%../g, '.').length;

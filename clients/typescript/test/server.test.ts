@@ -179,6 +179,16 @@ test('a state that is refused changes nothing, and who is removed from a room se
   await until(() => [room.members.length, room.total, room.me]).toEqual([0, 0, null]);
 });
 
+test.each(['joining', 'joined'])('invalid states do not discard a valid one that waits while %s', async (status) => {
+  const user = someone('alice');
+  const { rollcall, told } = client(user, { getToken: () => server.token(user, { rooms: ['*'] }) });
+  const room = rollcall.room<object>(someone('chat'), { x: 0 });
+  await until(() => room.status).toBe(status);
+  for (const state of [{ x: 1 }, { x: 2 }, [], { text: 'é'.repeat(600) }, { text: 'x'.repeat(2_000) }]) room.set(state);
+  await until(() => room.members[0]?.state).toEqual({ x: 2 });
+  expect(told.error.map(({ code }) => code)).toEqual(['invalid_request']);
+});
+
 test('a room that is granted after connecting is joined, and one that is revoked is left', async () => {
   const [user, id] = [someone('alice'), someone('chat')];
   let granted: string[] = [];
