@@ -199,8 +199,9 @@ export class Rollcall {
 
   /**
    * Joins a room with a state of one's own, such as `{ typing: false }`. The token's claim `rooms` has to name the room.
-   * Each call returns its own handle, and the client stays until `leave()` was called on all of them. If the client is in the
-   * room already, `state` and `options` are ignored.
+   * Each call returns its own handle, and the client stays until `leave()` was called on all of them. The member is listed
+   * while any handle asks for that. A later call without `state` and `options` changes nothing, and a later `state` applies
+   * only if that call makes a counted member listed.
    */
   room<S = Record<string, unknown>>(id: string, state?: S, options?: RoomOptions): Room<S> {
     return this.#rooms.acquire(id, state, options);

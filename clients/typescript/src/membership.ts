@@ -16,14 +16,18 @@ export interface MembershipOwner {
   forget(room: string): void;
 }
 
+/** How a handle wants the member to appear. A plain lookup accepts either. */
+type Wish = 'listed' | 'counted' | 'either';
+
 export class Membership implements SharedRoom {
   snapshot: RoomSnapshot<unknown> = JOINING;
   readonly listeners = new Set<Listener<undefined>>();
 
   readonly #id: string;
-  readonly #listed: boolean;
   readonly #owner: MembershipOwner;
-  #handles = 0;
+  /** The number of handles with each wish. */
+  readonly #handles: Record<Wish, number> = { listed: 0, counted: 0, either: 0 };
+  #listed = false;
   #ended = false;
   /** Identifies the current join. Responses to earlier ones are ignored. */
   #attempt: object | undefined;
@@ -43,20 +47,17 @@ export class Membership implements SharedRoom {
   /** Whether another part of the list follows. */
   #partial = false;
 
-  constructor(id: string, state: unknown, listed: boolean, owner: MembershipOwner) {
+  constructor(id: string, state: unknown, owner: MembershipOwner) {
     this.#id = id;
     this.#state = this.#accepted = this.#fallback = JSON.stringify(state ?? {});
-    this.#listed = listed;
     this.#owner = owner;
   }
 
-  acquire<S>(): Room<S> {
-    this.#handles++;
-    return new Room<S>(this.#id, this);
-  }
-
-  release(): void {
-    if (!--this.#handles) this.leave();
+  /** Returns a new handle. Its state applies only if it makes a counted member listed. */
+  acquire<S>(wish: Wish, state?: S): Room<S> {
+    if (wish === 'listed' && !this.#listed && state !== undefined) this.#store(state);
+    this.#count(wish, 1);
+    return new Room<S>(this.#id, this, () => this.#count(wish, -1));
   }
 
   /** Leaves the room for all handles. */
@@ -97,6 +98,15 @@ export class Membership implements SharedRoom {
       } else if (answer.code === 'invalid_request' && (state !== this.#accepted || state !== this.#state)) {
         // An invalid state that was set without a connection must not end the membership.
         this.#discard(state);
+        this.join(mayRefresh);
+        connection.report(error);
+      } else if (
+        answer.code === 'limit_exceeded' &&
+        this.#listed &&
+        (this.#handles.counted || this.snapshot.status === 'joined')
+      ) {
+        // A full list must not end the stay of a counted member.
+        this.#listed = false;
         this.join(mayRefresh);
         connection.report(error);
       } else {
@@ -170,6 +180,19 @@ export class Membership implements SharedRoom {
   onClosed(): void {
     this.#reset();
     if (!this.#ended) this.#update(JOINING);
+  }
+
+  /** Adds or removes a handle. Leaves after the last one, and joins again if `listed` changes. */
+  #count(wish: Wish, change: number): void {
+    this.#handles[wish] += change;
+    const { listed, counted, either } = this.#handles;
+    if (!listed && !counted) {
+      if (!either) this.leave();
+    } else if (wish !== 'either' && this.#listed !== listed > 0) {
+      this.#listed = listed > 0;
+      // Without a current join, the next one carries the change. It may be waiting for a new token.
+      if (this.#attempt) this.join();
+    }
   }
 
   #store(state: unknown): void {

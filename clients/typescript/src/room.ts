@@ -43,7 +43,6 @@ export interface SharedRoom {
   readonly snapshot: RoomSnapshot<unknown>;
   readonly listeners: Set<Listener<undefined>>;
   set(state: unknown): void;
-  release(): void;
 }
 
 /** Who is in a chat, a document or a match. The client joins again after every reconnect. */
@@ -59,6 +58,7 @@ export class Room<S = Record<string, unknown>> {
   declare readonly error: RollcallError | null;
 
   #shared: SharedRoom | undefined;
+  readonly #release: () => void;
   readonly #listeners = new Map<'change', Set<Listener<never>>>();
   readonly #notifyProxy: () => void;
 
@@ -66,8 +66,10 @@ export class Room<S = Record<string, unknown>> {
   constructor(
     readonly id: string,
     shared: SharedRoom,
+    release: () => void,
   ) {
     this.#shared = shared;
+    this.#release = release;
     const read = () => this.#shared?.snapshot ?? LEFT;
     this.#notifyProxy = publish(this, read, () => this.#subscribe());
     bind<Room<S>>(this, ['on', 'set', 'leave']);
@@ -90,7 +92,7 @@ export class Room<S = Record<string, unknown>> {
     if (!shared) return;
     this.#shared = undefined;
     shared.listeners.delete(this.#notify);
-    shared.release();
+    this.#release();
     this.#notify();
   }
 

@@ -23,14 +23,15 @@ export class Rooms implements MembershipOwner {
   }
 
   /** Returns a new handle on a room, and joins it if it is the first. */
-  acquire<S>(id: string, state?: S, { listed = true }: RoomOptions = {}): Room<S> {
-    let membership = this.#memberships.get(id);
-    if (!membership) {
-      membership = new Membership(id, state, listed, this);
-      this.#memberships.set(id, membership);
-      membership.join();
-    }
-    return membership.acquire();
+  acquire<S>(id: string, state?: S, options?: RoomOptions): Room<S> {
+    const known = this.#memberships.get(id);
+    const wish = options?.listed === false ? 'counted' : 'listed';
+    if (known) return known.acquire(state === undefined && !options ? 'either' : wish, state);
+    const membership = new Membership(id, state, this);
+    this.#memberships.set(id, membership);
+    const room = membership.acquire<S>(wish);
+    membership.join();
+    return room;
   }
 
   forget(id: string): void {

@@ -303,3 +303,42 @@ test('leaveRoom() releases all handles, and they do not affect the next stay', a
   await soon();
   expect([next.status, server.session.sent('leave').length]).toEqual(['joined', 1]);
 });
+
+const listings = () => server.session.sent('join').map(({ listed }) => listed);
+
+test('a plain lookup never changes whether the member is listed', async () => {
+  const { rollcall } = await connected(server);
+  const first = [rollcall.room('a', {}, { listed: false }), rollcall.room('b')];
+  const lookups = [rollcall.room('a'), rollcall.room('b')];
+  await soon();
+  for (const room of first) room.leave();
+  await soon();
+  expect([listings(), lookups.map(({ status }) => status)]).toEqual([
+    [false, true],
+    ['joined', 'joined'],
+  ]);
+});
+
+test('a counted member stays if the list is full', async () => {
+  const { rollcall, told } = await connected(server);
+  const counted = rollcall.room('a', {}, { listed: false });
+  await soon();
+  server.refuses.join = [{ code: 'limit_exceeded', detail: 'the room is full' }];
+  rollcall.room('a', { z: 1 });
+  await soon();
+  expect([counted.status, listings()]).toEqual(['joined', [false, true, false]]);
+  expect(told.error.map(({ code }) => code)).toEqual(['limit_exceeded']);
+});
+
+test('a change of listed waits for the new token of a rejoin', async () => {
+  const { rollcall, getToken, room } = await inRoom();
+  rollcall.room('a', {}, { listed: false });
+  getToken.mockRejectedValue(new Error('503'));
+  await reconnect();
+  room.leave();
+  await soon();
+  expect(listings()).toEqual([]);
+  getToken.mockImplementation(sign);
+  await pass(30_000);
+  expect(listings()).toEqual([false]);
+});

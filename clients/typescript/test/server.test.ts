@@ -189,6 +189,22 @@ test.each(['joining', 'joined'])('invalid states do not discard a valid one that
   expect(told.error.map(({ code }) => code)).toEqual(['invalid_request']);
 });
 
+test('a member is listed while any handle asks for it', async () => {
+  const [user, id] = [someone('alice'), someone('chat')];
+  const { rollcall } = client(user, { getToken: () => server.token(user, { rooms: ['*'] }) });
+  const counted = rollcall.room(id, {}, { listed: false });
+  const lookup = rollcall.room(id);
+  const seen = () => [lookup.total, lookup.me !== null, lookup.members.map(({ state }) => state)];
+  await until(seen).toEqual([1, false, []]);
+  const listed = rollcall.room(id, { z: 1 });
+  await until(seen).toEqual([1, true, [{ z: 1 }]]);
+  listed.leave();
+  await until(seen).toEqual([1, false, []]);
+  rollcall.room(id, { z: 2 });
+  counted.leave();
+  await until(seen).toEqual([1, true, [{ z: 2 }]]);
+});
+
 test('a room that is granted after connecting is joined, and one that is revoked is left', async () => {
   const [user, id] = [someone('alice'), someone('chat')];
   let granted: string[] = [];
