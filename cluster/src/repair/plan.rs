@@ -142,7 +142,7 @@ fn electable<'a>(replicas: &[Candidate<'a>]) -> Option<Candidate<'a>> {
         let has_majority = |voters: &BTreeSet<u64>| {
             replicas.iter().filter(|voter| voters.contains(&voter.raft_id) && follows(voter)).count() * 2 > voters.len()
         };
-        let is_voter = state.voters.iter().any(|voters| voters.contains(&candidate.raft_id));
+        let is_voter = state.voters.iter().chain([&state.committed_voters]).any(|ids| ids.contains(&candidate.raft_id));
         is_voter && state.complete && state.voters.iter().all(has_majority)
     };
     replicas.iter().filter(wins).max_by_key(|candidate| rank(candidate.state)).copied()
@@ -175,6 +175,7 @@ mod tests {
             applied: Some(id(applied)),
             tail: tail.iter().copied().map(id).collect(),
             voters: voters.iter().map(|set| set.iter().copied().collect()).collect(),
+            committed_voters: BTreeSet::new(),
             leads: false,
             complete: true,
             revision: 0,
@@ -194,6 +195,13 @@ mod tests {
         let both = |voters: &[&[u64]]| [state(voters, (1, 5), &[]), state(voters, (1, 4), &[])];
         assert_eq!(chosen(&both(&[&[1, 2, 8]])), (Some(1), Some(1)));
         assert_eq!(chosen(&both(&[&[1, 2, 8], &[1, 8, 9]])), (None, Some(1)));
+    }
+
+    #[test]
+    fn a_voter_is_electable_until_its_demotion_is_committed() {
+        let mut demoted = state(&[&[1]], (1, 4), &[(1, 6)]);
+        demoted.committed_voters = BTreeSet::from([1, 2, 8]);
+        assert_eq!(chosen(&[state(&[&[1, 2, 8], &[1]], (1, 5), &[]), demoted]).0, Some(2));
     }
 
     #[test]

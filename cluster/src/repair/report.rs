@@ -27,6 +27,8 @@ pub(crate) struct ReplicaState {
     pub tail: Vec<StoredLogId>,
     /// The voters of its effective membership: two sets during a change.
     pub voters: Vec<BTreeSet<u64>>,
+    /// The voters of its committed membership. They campaign, too, while the entry that demotes them is uncommitted.
+    pub committed_voters: BTreeSet<u64>,
     /// Whether it considers itself the leader.
     pub leads: bool,
     /// Whether it has finished its initial copy, and so takes part in elections.
@@ -49,6 +51,7 @@ impl ReplicaState {
             applied: header.applied,
             tail: replica.log().term_ends(header.applied.map_or(0, |id| id.index + 1))?,
             voters: metrics.membership_config.membership().get_joint_config().clone(),
+            committed_voters: metrics.committed_membership_config.voter_ids().collect(),
             leads: replica.is_leader(),
             complete: replica.takes_part(),
             revision: header.ledger.revision,

@@ -19,10 +19,7 @@ use rollcall_cluster::{Cluster, RoundPart, repair::RepairStage};
 use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, limits::RESTORED_VERSION_GAP, partition_of};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     time::Duration,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -43,14 +40,11 @@ struct Scenario<'a> {
     world: &'a Arc<World>,
     chance: Chance,
     users: &'a [UserId],
-    /// Whether a survivor may have had a power cut during the repair.
-    had_power_cut: AtomicBool,
 }
 
 /// Loses nodes, repairs the cluster, and checks the result.
 pub(crate) async fn lose_and_repair(world: &Arc<World>, seed: u64, users: &[UserId]) {
-    let scenario =
-        Scenario { world, chance: Chance::new(seed ^ 0x7265_7061_6972), users, had_power_cut: AtomicBool::new(false) };
+    let scenario = Scenario { world, chance: Chance::new(seed ^ 0x7265_7061_6972), users };
     let during_move = scenario.chance.percent(50);
     while !during_move && scenario.chance.percent(70) && world.join() {
         within(SETTLING_MAX, || is_settled(world)).await;
@@ -234,9 +228,7 @@ impl Scenario<'_> {
             }
             _ => {
                 let part = self.chance.one(&[RoundPart::Apply, RoundPart::Sync, RoundPart::Mark, RoundPart::Answer])?;
-                let (count, is_power_cut) = (self.chance.within(1..8), self.chance.percent(60));
-                self.had_power_cut.fetch_or(is_power_cut, Ordering::SeqCst);
-                life.doom(Moment::Round(part), count, is_power_cut);
+                life.doom(Moment::Round(part), self.chance.within(1..8), self.chance.percent(60));
             }
         }
         None
@@ -248,12 +240,9 @@ impl Scenario<'_> {
         spared: &BTreeSet<PartitionId>,
         before: &BTreeMap<UserId, u64>,
     ) {
-        // A power cut can cost a group its quorum: the leader loses an entry that demotes the only other survivor, which then neither
-        // votes for the shorter log nor campaigns. The ordinary checks still prove that such a group loses no write.
-        let keeps_quorums = !self.had_power_cut.load(Ordering::SeqCst);
         for (user, now) in self.highest_versions() {
             let (id, before) = (partition_of(&user, self.world.partitions), before[&user]);
-            if keeps_quorums && spared.contains(&id) && now >= RESTORED_VERSION_GAP {
+            if spared.contains(&id) && now >= RESTORED_VERSION_GAP {
                 self.world
                     .blame("repair-spares-quorums", format!("{id} kept its quorum, but {user} has version {now}"));
             }
