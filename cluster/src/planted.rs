@@ -19,7 +19,7 @@ pub enum PlantedClusterFault {
     PromiseAssumed,
     /// A restarted voter ignores what it promised before the restart.
     PromiseForgottenAtRestart,
-    /// A repair restarts a group from its least advanced replica.
+    /// A repair restarts a partition from its least advanced replica.
     RepairFromAnyReplica,
     /// A repair also restarts groups that have a quorum.
     RepairOfEveryGroup,

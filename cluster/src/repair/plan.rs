@@ -112,6 +112,9 @@ impl Survey {
             let is_stuck = has_diverged || !has_majority(&at.voters) || !has_majority(at.wanted().voters);
             return is_stuck.then(|| repair(leader.node, RepairMode::Reconfigure));
         }
+        if planted::is(PlantedClusterFault::RepairFromAnyReplica) {
+            replicas = replicas.into_iter().min_by_key(|replica| rank(replica.state)).into_iter().collect();
+        }
         match most_advanced(&replicas) {
             Some(source) => Some(repair(source.node, RepairMode::FromReplica)),
             None => {
@@ -150,9 +153,6 @@ fn electable<'a>(replicas: &[Candidate<'a>]) -> Option<Candidate<'a>> {
 
 /// The replica with the most up-to-date log, among those that hold every entry that a survivor has applied.
 fn most_advanced<'a>(replicas: &[Candidate<'a>]) -> Option<Candidate<'a>> {
-    if planted::is(PlantedClusterFault::RepairFromAnyReplica) {
-        return replicas.iter().min_by_key(|replica| rank(replica.state)).copied();
-    }
     let applied = replicas.iter().filter_map(|replica| replica.state.applied).max();
     let safe = replicas.iter().filter(|replica| applied.is_none_or(|id| replica.state.holds(id)));
     safe.max_by_key(|replica| rank(replica.state)).copied()
