@@ -24,7 +24,7 @@ async fn every_node_answers_for_the_whole_cluster() {
 #[tokio::test]
 async fn the_status_has_exactly_the_listed_fields() {
     let status = server().admin().get("/v1/cluster/status").await.must(200);
-    let whole = "cluster_id healthy moves nodes nodes_total nodes_up partitions ring version";
+    let whole = "cluster_id healthy moves nodes nodes_total nodes_up partitions ring version warnings";
     assert_eq!(fields(&status), whole.split(' ').collect::<Vec<_>>());
     assert_eq!(fields(&status["ring"]), ["epoch", "partitions", "replication"]);
     let node = "connections http name partitions_held partitions_led peer rss_bytes sessions state uptime_s user_actors version zone";
