@@ -9,9 +9,15 @@ use super::{
 };
 use crate::limits::{ASK_LEADER_MS, JOIN_PAUSE_MS, LOST_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
-use rollcall_presence::{Placement, PlacementCommand, RULES_WITH_ZONES};
+use rollcall_presence::{Newcomer, Placement, PlacementCommand, RULES_WITH_ZONES};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
+
+/// The protocol version that a node announces if it supports up to `newest`. A cluster of several members admits at most the version
+/// after its own, so a node that skipped a release takes one step with each restart.
+fn offered_rules(placement: &Placement, newest: u16) -> u16 {
+    if placement.members.len() > 1 { newest.min(placement.rules.saturating_add(1)) } else { newest }
+}
 
 impl Control {
     /// Registers this start, and keeps it registered until the node is removed.
@@ -84,9 +90,10 @@ impl Control {
 
     /// Announces this start. Answers whether the node was told that it is no longer a member.
     async fn announce(&self, by_address: bool) -> bool {
+        let rules = offered_rules(&self.placement_now(), self.base.about.rules);
         let question = MembershipQuestion::Announce {
             cluster_id: self.base.cluster_id.clone(),
-            newcomer: self.base.about.clone(),
+            newcomer: Newcomer { rules, ..self.base.about.clone() },
         };
         let patience = Duration::from_millis(if by_address { ASK_LEADER_MS / 5 } else { ASK_LEADER_MS / 2 });
         let mut answer = self.ask_leader(&question, patience).await.ok();
@@ -94,7 +101,15 @@ impl Control {
             answer = self.ask_by_address(&question).await;
         }
         match answer {
-            Some(MembershipAnswer::Welcome(welcome)) => self.be_welcome(&welcome),
+            Some(MembershipAnswer::Welcome(welcome)) => {
+                if rules < self.base.about.rules {
+                    tracing::warn!(
+                        "the cluster advances one protocol version at a time, so this node runs version {rules} for now: once all \
+                         nodes are upgraded, restart them again one by one"
+                    );
+                }
+                self.be_welcome(&welcome);
+            }
             Some(MembershipAnswer::NotWelcome(JoinRefusal::Removed)) => {
                 self.note_removal();
                 return true;
@@ -144,5 +159,37 @@ impl Control {
         }
         self.base.side.introduce(&welcome.members);
         self.know_members();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rollcall_presence::{NodeName, apply_placement};
+
+    #[test]
+    fn a_cluster_that_skipped_a_release_advances_one_version_per_round_of_restarts() {
+        let node = |raft_id: u64, generation, rules| Newcomer {
+            name: NodeName::new(&format!("n{raft_id}")).unwrap(),
+            raft_id,
+            generation,
+            http: format!("h:{raft_id}"),
+            peer: format!("p:{raft_id}"),
+            version: "0".into(),
+            rules,
+        };
+        let mut placement = Placement::default();
+        let found =
+            PlacementCommand::Found { cluster_id: "c".into(), partitions: 1, replication: 3, first: node(1, 1, 3) };
+        for command in [found, PlacementCommand::Admit(node(2, 1, 3))] {
+            apply_placement(&mut placement, &command).unwrap();
+        }
+        for (generation, expected) in [(2, 4), (3, 5)] {
+            for raft_id in [1, 2] {
+                let restarted = node(raft_id, generation, offered_rules(&placement, 5));
+                apply_placement(&mut placement, &PlacementCommand::Admit(restarted)).unwrap();
+            }
+            assert_eq!(placement.rules, expected);
+        }
     }
 }

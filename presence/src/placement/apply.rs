@@ -180,9 +180,10 @@ fn admit(placement: &mut Placement, newcomer: &Newcomer) -> ApplyResult {
             MemberState::Joining
         }
     };
-    // Stored and sent data is encoded under `rules`, which an older program cannot read. Every program supports its own
-    // rules version and the one before.
-    if newcomer.rules < placement.rules || newcomer.rules > placement.rules.saturating_add(1) {
+    // Stored and sent data is encoded under `rules`, which an older program cannot read. Members are at most one version apart, so
+    // only a node without other members may skip versions.
+    let is_alone = known.is_some() && placement.members.len() == 1;
+    if newcomer.rules < placement.rules || (newcomer.rules > placement.rules.saturating_add(1) && !is_alone) {
         return Err(Refusal::IncompatibleRules { ours: placement.rules, offered: newcomer.rules });
     }
     placement.members.insert(newcomer.name.clone(), member_of(newcomer, state));

@@ -105,6 +105,15 @@ fn programs_one_version_apart_run_together_and_older_ones_stay_out_once_all_are_
 }
 
 #[test]
+fn only_the_sole_member_of_a_cluster_may_skip_protocol_versions() {
+    let mut cluster = of(1);
+    let at = |index, generation| Command::Admit(Newcomer { rules: 3, ..newcomer(index, generation) });
+    assert_eq!(cluster.commit(&at(1, 1)), Err(Refusal::IncompatibleRules { ours: 1, offered: 3 }));
+    cluster.commit(&at(0, 2)).unwrap();
+    assert_eq!(cluster.placement.rules, 3);
+}
+
+#[test]
 fn a_cluster_has_a_greatest_size() {
     let mut cluster = of(1);
     for at in 1..limits::MEMBERS_MAX {
