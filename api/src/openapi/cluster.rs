@@ -37,7 +37,7 @@ fn repair() -> Vec<(&'static str, Shape)> {
             answer(
                 "What a repair still has to do.",
                 [
-                    ("state", word(state, &["repairing", "rebuilding", "done"])),
+                    ("state", named("RepairState")),
                     ("survivors", list(named("NodeName"))),
                     (
                         "placement_source",
@@ -47,6 +47,7 @@ fn repair() -> Vec<(&'static str, Shape)> {
                 ],
             ),
         ),
+        ("RepairState", word(state, &["repairing", "rebuilding", "done"])),
         (
             "RepairPartition",
             answer(
