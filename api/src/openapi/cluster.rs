@@ -2,7 +2,7 @@
 
 use super::{
     schema::{
-        Shape, answer, boolean, integer, list, list_of_at_most, map, named, named_or_null, number_or_null, request,
+        Shape, answer, boolean, integer, list, map, named, named_or_null, nonempty_list, number_or_null, request,
         string, string_or_null, word,
     },
     shapes::{count, count_or_null},
@@ -19,7 +19,7 @@ pub(crate) fn all() -> Vec<(&'static str, Shape)> {
 }
 
 fn repair() -> Vec<(&'static str, Shape)> {
-    let lost = list_of_at_most(rollcall_presence::limits::MEMBERS_MAX, named("NodeName"));
+    let lost = nonempty_list(rollcall_presence::limits::MEMBERS_MAX, named("NodeName"));
     let dry_run = boolean("true returns the plan and changes nothing. The default is false.");
     let state = "`repairing`: steps remain. `rebuilding`: every group has a quorum, and lost replicas are being replaced. `done`: the \
                  lost nodes are no longer members.";

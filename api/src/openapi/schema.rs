@@ -116,6 +116,11 @@ pub(crate) fn list_of_at_most(max: usize, of: Shape) -> Shape {
     ArrayBuilder::new().items(of).max_items(Some(max)).into()
 }
 
+/// A list of 1 to `max` items.
+pub(crate) fn nonempty_list(max: usize, of: Shape) -> Shape {
+    ArrayBuilder::new().items(of).min_items(Some(1)).max_items(Some(max)).into()
+}
+
 /// Any object.
 pub(crate) fn free(text: &str) -> Shape {
     typed(Type::Object).additional_properties(Some(AdditionalProperties::FreeForm(true))).description(Some(text)).into()

@@ -113,7 +113,12 @@ impl Control {
                 join: &base.join,
             };
             let wins = |address: &str, other: &ProcessIdentity| {
-                must_yield(&self.process_identity(), other, address == base.about.peer)
+                // The members link with only one of the two. If that is this one, the other never learns that it was admitted.
+                let is_at_my_address = address == base.about.peer;
+                let names_other = |member: &Member| member.generation == other.generation && member.peer == address;
+                let is_recorded = !is_at_my_address && placement.members.get(self.me()).is_some_and(names_other);
+                let other = ProcessIdentity { is_admitted: other.is_admitted || is_recorded, ..other.clone() };
+                must_yield(&self.process_identity(), &other, is_at_my_address)
             };
             if let Some(address) = search.find(wins).await {
                 mark_duplicate(&base.data_dir);

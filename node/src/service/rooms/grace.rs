@@ -1,6 +1,6 @@
 //! Applies changes of users to members in their grace period: invisibility, device privacy, ended sessions and deletion.
 //!
-//! Such a member has no connection that the user's home could notify. Whoever holds it polls the home instead: the node of the lost
+//! Such a member has no connection that the user's home could notify. The holder polls the home instead: the node of the lost
 //! connection, or the room's home if that node is gone. A poll reads the current state, so a failed one is simply repeated.
 
 use crate::{
