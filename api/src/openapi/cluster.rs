@@ -2,8 +2,8 @@
 
 use super::{
     schema::{
-        Shape, answer, boolean, integer, list, map, named, named_or_null, nonempty_list, number_or_null, request,
-        string, string_or_null, word,
+        Shape, answer, boolean, integer, list, map, named, named_or_null, nonempty_list, number_or_null, pattern,
+        request, string, string_or_null, word,
     },
     shapes::{count, count_or_null},
 };
@@ -19,7 +19,9 @@ pub(crate) fn all() -> Vec<(&'static str, Shape)> {
 }
 
 fn repair() -> Vec<(&'static str, Shape)> {
-    let lost = nonempty_list(rollcall_presence::limits::MEMBERS_MAX, named("NodeName"));
+    let name =
+        pattern("^[A-Za-z0-9._-]+$", 1, rollcall_presence::limits::NODE_NAME_MAX_BYTES, "The name of a lost node.");
+    let lost = nonempty_list(rollcall_presence::limits::MEMBERS_MAX, name);
     let dry_run = boolean("true returns the plan and changes nothing. The default is false.");
     let state = "`repairing`: steps remain. `rebuilding`: every group has a quorum, and lost replicas are being replaced. `done`: the \
                  lost nodes are no longer members.";
