@@ -123,12 +123,12 @@ fn status() -> Vec<(&'static str, Shape)> {
                     ("nodes", list(named("NodeStatus"))),
                     ("partitions", list(named("PartitionStatus"))),
                     ("moves", list(named("ReplicaMove"))),
-                    ("warnings", list(named("Warning"))),
+                    ("warnings", list(named("ClusterWarning"))),
                 ],
             ),
         ),
         (
-            "Warning",
+            "ClusterWarning",
             answer(
                 "A condition that needs an operator's attention. It does not affect `healthy`.",
                 [
