@@ -39,7 +39,7 @@ schema:
 clients:
     .ci/run clients
 
-# docs/settings.md and config/rollcall.example.toml from the declarations of the settings
+# docs/reference/settings.md and config/rollcall.example.toml from the declarations of the settings
 settings:
     cargo run -p rollcall-config --example write_reference
 

@@ -177,7 +177,7 @@ groups:
           severity: info
         annotations:
           summary: '{{ $value | printf "%.1f" }} requests a second are refused as {{ $labels.code }}'
-          action: "Look for a client that repeats requests without a pause. If all are honest, raise the limit (docs/settings.md)."
+          action: "Look for a client that repeats requests without a pause. If all are honest, raise the limit (docs/reference/settings.md)."
 
       - alert: RollcallMixedVersions
         expr: count by (job) (count by (job, version) (rollcall_build_info{job="rollcall"})) > 1

@@ -247,8 +247,8 @@ def queries():
 
 
 def prometheus():
-    """promtool; all metrics that alerts and dashboard name are on docs/metrics.md."""
-    known = set(re.findall(r"^\| `(rollcall_\w+)`", (HERE / "../docs/metrics.md").read_text(), re.MULTILINE))
+    """promtool; all metrics that alerts and dashboard name are on docs/reference/metrics.md."""
+    known = set(re.findall(r"^\| `(rollcall_\w+)`", (HERE / "../docs/reference/metrics.md").read_text(), re.MULTILINE))
     named = set(re.findall(r"\brollcall_\w+", (HERE / "alerts.yml").read_text() + " ".join(queries())))
     unknown = {name for name in named if name not in known and re.sub("_(bucket|sum|count)$", "", name) not in known}
     assert known and not unknown, f"no such metrics: {unknown}"

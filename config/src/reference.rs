@@ -54,7 +54,7 @@ pub fn default_of(row: &SettingRow) -> String {
     Settings::default().as_value().find_ref(row.key).map_or_else(|| "none".into(), as_toml)
 }
 
-/// The text of `docs/settings.md`.
+/// The text of `docs/reference/settings.md`.
 #[must_use]
 pub fn page() -> String {
     let mut page = ABOUT.to_owned();
@@ -75,7 +75,8 @@ pub fn page() -> String {
 #[must_use]
 pub fn example() -> String {
     let mut file =
-        "# Every setting of a Rollcall node at its default. Generated; the reference is docs/settings.md.\n".to_owned();
+        "# Every setting of a Rollcall node at its default. Generated; the reference is docs/reference/settings.md.\n"
+            .to_owned();
     let mut section = "";
     let mut keys = false;
     for row in table() {

@@ -13,7 +13,10 @@ fn in_repository(path: &str) -> String {
 
 #[test]
 fn the_reference_page_is_what_the_declarations_say() {
-    assert!(in_repository("../docs/settings.md") == reference::page(), "docs/settings.md is old; {AGAIN}");
+    assert!(
+        in_repository("../docs/reference/settings.md") == reference::page(),
+        "docs/reference/settings.md is old; {AGAIN}"
+    );
 }
 
 #[test]
@@ -44,7 +47,7 @@ fn what_the_example_file_comments_out_loads_too() {
 
 #[test]
 fn every_setting_stands_in_page_and_example() {
-    let (page, example) = (in_repository("../docs/settings.md"), in_repository("rollcall.example.toml"));
+    let (page, example) = (in_repository("../docs/reference/settings.md"), in_repository("rollcall.example.toml"));
     for row in table() {
         let default = reference::default_of(row);
         assert!(page.contains(&format!("| `{}` | `{default}` |", row.key)), "{}", row.key);

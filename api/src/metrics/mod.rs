@@ -1,4 +1,4 @@
-//! `GET /metrics`: the metrics of the node in the Prometheus text format. They name no user. `docs/metrics.md` lists all of them.
+//! `GET /metrics`: the metrics of the node in the Prometheus text format. They name no user. `docs/reference/metrics.md` lists all of them.
 //!
 //! Counting only increments a counter that was looked up before. The node's own figures are read on each request of `/metrics`.
 
