@@ -29,7 +29,7 @@ fn repair() -> Vec<(&'static str, Shape)> {
         (
             "RepairRequest",
             request(
-                "The nodes that are lost for good, at least one.",
+                "The nodes that are permanently lost. At least one is required.",
                 &["lost"],
                 [("lost", lost), ("dry_run", dry_run)],
             ),
@@ -37,7 +37,7 @@ fn repair() -> Vec<(&'static str, Shape)> {
         (
             "RepairStatus",
             answer(
-                "What a repair still has to do.",
+                "The remaining steps of a repair.",
                 [
                     ("state", named("RepairState")),
                     ("survivors", list(named("NodeName"))),
@@ -73,30 +73,33 @@ fn figures() -> Vec<(&'static str, Shape)> {
         (
             "ClusterFigures",
             answer(
-                "The last 15 minutes of each node.",
-                [("every_ms", count("The time between two points, ms.")), ("nodes", list(named("NodeFigures")))],
+                "Statistics for each node, covering the last 15 minutes.",
+                [
+                    ("every_ms", count("The interval between points, in milliseconds.")),
+                    ("nodes", list(named("NodeFigures"))),
+                ],
             ),
         ),
         (
             "NodeFigures",
             answer(
-                "The last 15 minutes of a node.",
+                "Statistics for one node, covering the last 15 minutes.",
                 [("name", named("NodeName")), ("points", list(named("FigurePoint")))],
             ),
         ),
         (
             "FigurePoint",
             answer(
-                "What a node did and used since the point before.",
+                "A node's throughput, latency and resource usage since the previous point.",
                 [
-                    ("at", count("The end of that time, in Unix milliseconds.")),
-                    ("changes", count("Commands that were committed.")),
-                    ("deliveries", count("Presences that were sent to clients.")),
-                    ("connections", count("Open connections of clients.")),
-                    ("sessions", count("Live sessions of the users in the partitions that it leads.")),
-                    ("commit_p50_ms", number_or_null("The time that half of the commands took to be committed, ms.")),
-                    ("commit_p99_ms", number_or_null("The time that 99 % of them took, ms.")),
-                    ("cpu_percent", number_or_null("Processor time, in percent of one core.")),
+                    ("at", count("The end of the interval, in Unix milliseconds.")),
+                    ("changes", count("The number of commands committed.")),
+                    ("deliveries", count("The number of presences sent to clients.")),
+                    ("connections", count("Open client connections.")),
+                    ("sessions", count("Live sessions in the partitions that the node leads.")),
+                    ("commit_p50_ms", number_or_null("The p50 commit latency, in milliseconds.")),
+                    ("commit_p99_ms", number_or_null("The p99 commit latency, in milliseconds.")),
+                    ("cpu_percent", number_or_null("CPU usage, as a percentage of one core.")),
                     ("rss_bytes", count_or_null("Resident memory in bytes.")),
                 ],
             ),
@@ -111,13 +114,13 @@ fn status() -> Vec<(&'static str, Shape)> {
             answer(
                 "The state of the cluster. A value that this node cannot confirm is null.",
                 [
-                    ("cluster_id", string("The cluster's id.")),
-                    ("version", string("The version of this node's program.")),
+                    ("cluster_id", string("The cluster ID.")),
+                    ("version", string("The server version of the responding node.")),
                     (
                         "healthy",
                         boolean("Whether every partition has a leader and this node reaches a majority of the nodes."),
                     ),
-                    ("nodes_up", count_or_null("The number of nodes that answer.")),
+                    ("nodes_up", count_or_null("The number of reachable nodes.")),
                     ("nodes_total", count("The number of nodes in the cluster.")),
                     ("ring", named("Ring")),
                     ("nodes", list(named("NodeStatus"))),
@@ -141,24 +144,24 @@ fn status() -> Vec<(&'static str, Shape)> {
         (
             "Ring",
             answer(
-                "How users are spread over the nodes.",
+                "How users are distributed across the nodes.",
                 [
                     ("partitions", count("The number of partitions. It never changes.")),
-                    ("replication", count("The number of replicas that each partition should have.")),
-                    ("epoch", count("Rises with every change of the placement.")),
+                    ("replication", count("The target number of replicas per partition.")),
+                    ("epoch", count("Increases with every placement change.")),
                 ],
             ),
         ),
         (
             "ReplicaMove",
             answer(
-                "A replica that moves to another node.",
+                "A replica that is being moved to another node.",
                 [
                     ("partition", count("The partition's number.")),
                     ("from", named("NodeName")),
                     ("to", named("NodeName")),
                     ("state", named("MoveState")),
-                    ("done_percent", integer(0, 100, "How much of the log the new replica has.")),
+                    ("done_percent", integer(0, 100, "The percentage of the log that the new replica has received.")),
                 ],
             ),
         ),
@@ -173,17 +176,17 @@ fn members() -> Vec<(&'static str, Shape)> {
                 "A node of the cluster.",
                 [
                     ("name", named("NodeName")),
-                    ("zone", string_or_null("What it shares its fate with, such as a data centre.")),
+                    ("zone", string_or_null("The node's failure domain, such as a data center.")),
                     ("state", named("NodeState")),
-                    ("http", string_or_null("The address for clients.")),
-                    ("peer", string_or_null("The address for other nodes.")),
-                    ("version", string_or_null("The version of its program.")),
-                    ("uptime_s", count_or_null("Seconds since it started.")),
-                    ("sessions", count_or_null("Live sessions of the users in the partitions that it leads.")),
-                    ("connections", count_or_null("Open connections of clients.")),
-                    ("user_actors", count_or_null("Users that are held in memory.")),
-                    ("partitions_led", count_or_null("Partitions that it leads.")),
-                    ("partitions_held", count_or_null("Partitions of which it has a replica.")),
+                    ("http", string_or_null("The client address.")),
+                    ("peer", string_or_null("The peer address.")),
+                    ("version", string_or_null("The server version.")),
+                    ("uptime_s", count_or_null("Uptime in seconds.")),
+                    ("sessions", count_or_null("Live sessions in the partitions that the node leads.")),
+                    ("connections", count_or_null("Open client connections.")),
+                    ("user_actors", count_or_null("The number of users loaded in memory.")),
+                    ("partitions_led", count_or_null("The number of partitions that the node leads.")),
+                    ("partitions_held", count_or_null("The number of partitions with a replica on the node.")),
                     ("rss_bytes", count_or_null("Resident memory in bytes.")),
                 ],
             ),
@@ -191,17 +194,17 @@ fn members() -> Vec<(&'static str, Shape)> {
         (
             "PartitionStatus",
             answer(
-                "A partition of the users.",
+                "A partition: a share of the users, replicated by one Raft group.",
                 [
                     ("id", count("The partition's number.")),
-                    ("leader", named_or_null("NodeName", "The node that leads it.")),
-                    ("term", count_or_null("The Raft term of its leader.")),
+                    ("leader", named_or_null("NodeName", "The partition's leader.")),
+                    ("term", count_or_null("The leader's Raft term.")),
                     ("replicas", list(named("NodeName"))),
                     ("committed", count_or_null("The index of the last committed log entry.")),
                     ("applied", named("AppliedIndexes")),
                     ("users", count_or_null("Users with stored data.")),
                     ("online", count_or_null("Users with a live session.")),
-                    ("healthy", boolean("Whether its leader has confirmed recently that it still leads.")),
+                    ("healthy", boolean("Whether the leader has recently confirmed its leadership.")),
                 ],
             ),
         ),
@@ -209,7 +212,7 @@ fn members() -> Vec<(&'static str, Shape)> {
             "AppliedIndexes",
             map(
                 count_or_null("The index of the last log entry that the replica has applied."),
-                "The progress of each replica, by the name of its node.",
+                "The applied index of each replica, keyed by node name.",
             ),
         ),
     ]
@@ -222,15 +225,15 @@ fn answers() -> Vec<(&'static str, Shape)> {
             answer(
                 "The result of a restore.",
                 [
-                    ("restored", count("Users that now have the data of the backup.")),
-                    ("left_alone", count("Users that existed already and were not changed.")),
+                    ("restored", count("The number of users restored from the backup.")),
+                    ("left_alone", count("The number of users skipped because they already exist.")),
                 ],
             ),
         ),
         (
             "Located",
             answer(
-                "The partition and the nodes that keep a user.",
+                "The partition and the nodes that store a user.",
                 [
                     ("user", named("UserId")),
                     ("partition", count("The partition's number.")),

@@ -1,4 +1,4 @@
-//! The description of each route in the document, in the order of the contract.
+//! The description of each route in the OpenAPI document.
 
 use super::{
     operation::{Carries, RouteDescription, call, page},
@@ -13,14 +13,14 @@ use utoipa::openapi::path::ParameterIn;
 use Carries::{Json, Nothing, Other};
 use Need::{Admin, Own, Service, Token};
 
-const GONE: &str = "It is gone. This is also the answer if it did not exist.";
-const SESSION_GONE: &str = "If the session has ended, the answer is `unknown_session`. Open a new one then.";
+const GONE: &str = "Deleted, or did not exist.";
+const SESSION_GONE: &str = "Fails with `unknown_session` if the session has ended. Open a new session in that case.";
 
 pub(crate) fn users_by_status() -> RouteDescription {
-    call(Service, "presence", "listUsersByStatus", "List the users that are online, away or dnd")
+    call(Service, "presence", "listUsersByStatus", "List users who are online, away or dnd")
         .text(
-            "The order is not specified. A user that keeps the status while you read the pages is listed exactly \
-             once. A page may be short or empty before the end. The list ends when `next` is null.",
+            "The order is unspecified. A user whose status does not change during pagination is listed exactly \
+             once. A page may be short or empty. The list ends only when `next` is null.",
         )
         .query(
             "status",
@@ -28,7 +28,7 @@ pub(crate) fn users_by_status() -> RouteDescription {
                 "^(online|away|dnd)(,(online|away|dnd))*$",
                 3,
                 1_000,
-                "Statuses with commas between: online, away or dnd. All three if not given.",
+                "A comma-separated list of online, away and dnd. The default is all three.",
             ),
         )
         .paged()
@@ -38,8 +38,8 @@ pub(crate) fn users_by_status() -> RouteDescription {
 pub(crate) fn delete_user() -> RouteDescription {
     call(Service, "settings", "deleteUser", "Delete a user")
         .text(
-            "Deletes all data of the user and ends the user's sessions. Others see the user as one that was never \
-             online. The user's id stays in the lists of others.",
+            "Deletes all of the user's data and ends their sessions. Watchers receive the presence of a \
+             never-seen user. The ID remains in other users' contact and block lists.",
         )
         .bare()
         .keyed()
@@ -48,23 +48,23 @@ pub(crate) fn delete_user() -> RouteDescription {
 
 pub(crate) fn presence() -> RouteDescription {
     call(Token, "presence", "getPresence", "Get a user's presence")
-        .text("A user that the token may not see looks like one that was never online.")
+        .text("If the caller is not allowed to see the user, the response is that of a never-seen user.")
         .answers(200, "The presence.", Json("Presence"))
 }
 
 pub(crate) fn query() -> RouteDescription {
-    call(Token, "presence", "queryPresences", "Get the presences of many users")
-        .text("Users that the token may not see look like users that were never online.")
+    call(Token, "presence", "queryPresences", "Get the presences of multiple users")
+        .text("Users whom the caller is not allowed to see are returned as never-seen users.")
         .body("PresenceQuery", true)
-        .answers(200, "The presences in the order of the request.", Json("Presences"))
+        .answers(200, "The presences, in request order.", Json("Presences"))
 }
 
 pub(crate) fn history() -> RouteDescription {
     let time = |text| super::schema::integer(0, crate::http::json_object::INTEGER_MAX, text);
-    call(Own, "presence", "getHistory", "List the changes of a user's presence, the newest first")
-        .text("Includes changes that others could not see.")
-        .query("from", time("The time of the oldest change, in Unix milliseconds."))
-        .query("to", time("The time before which the changes happened, in Unix milliseconds."))
+    call(Own, "presence", "getHistory", "List a user's presence history, newest first")
+        .text("Includes changes that were hidden from other users.")
+        .query("from", time("The start of the time range (inclusive), in Unix milliseconds."))
+        .query("to", time("The end of the time range (exclusive), in Unix milliseconds."))
         .paged()
         .answers(200, "A page of changes.", Json("History"))
 }
@@ -74,10 +74,11 @@ pub(crate) fn sessions() -> RouteDescription {
 }
 
 pub(crate) fn open_session() -> RouteDescription {
-    call(Own, "sessions", "openSession", "Open a session that heartbeats keep alive")
+    call(Own, "sessions", "openSession", "Open an HTTP session")
         .text(
-            "Use it for devices without a WebSocket, and for a status that your app knows, such as \"in a call\". \
-             Send an `Idempotency-Key` if you repeat the request. Otherwise it opens another session.",
+            "Heartbeats keep the session alive. Use it for devices without a WebSocket, or to set a session \
+             status such as \"in a call\". Send an `Idempotency-Key` to make retries safe. Without one, a retry \
+             opens a second session.",
         )
         .body("OpenSession", false)
         .keyed()
@@ -87,12 +88,12 @@ pub(crate) fn open_session() -> RouteDescription {
 }
 
 pub(crate) fn heartbeat() -> RouteDescription {
-    call(Own, "sessions", "heartbeat", "Keep a session alive")
+    call(Own, "sessions", "heartbeat", "Send a session heartbeat")
         .text(SESSION_GONE)
         .body("Heartbeat", false)
         .keyed()
         .refuses(Code::UnknownSession)
-        .answers(204, "The session lives on.", Nothing)
+        .answers(204, "The heartbeat was accepted.", Nothing)
 }
 
 pub(crate) fn end_session() -> RouteDescription {
@@ -104,43 +105,47 @@ pub(crate) fn end_session() -> RouteDescription {
 }
 
 pub(crate) fn status() -> RouteDescription {
-    call(Own, "settings", "getStatus", "Get the status that a user has set").answers(
+    call(Own, "settings", "getStatus", "Get a user's manual status").answers(
         200,
-        "The setting and the presence.",
+        "The manual status and the resulting presence.",
         Json("Status"),
     )
 }
 
 pub(crate) fn put_status() -> RouteDescription {
-    call(Own, "settings", "putStatus", "Set a user's status")
-        .text("The status stays after reconnects and restarts, until it expires or is replaced.")
+    call(Own, "settings", "putStatus", "Set a user's manual status")
+        .text("The manual status persists across reconnects and restarts until it expires or is replaced.")
         .body("StatusWish", true)
         .keyed()
-        .answers(200, "The new setting and the presence.", Json("Status"))
+        .answers(200, "The new manual status and the resulting presence.", Json("Status"))
 }
 
 pub(crate) fn clear_status() -> RouteDescription {
-    call(Own, "settings", "clearStatus", "Clear a user's status")
-        .text("The status becomes `online`, without text and meta.")
+    call(Own, "settings", "clearStatus", "Clear a user's manual status")
+        .text("Resets the manual status to `online` (automatic) and clears its text and meta.")
         .bare()
         .keyed()
-        .answers(200, "The new setting and the presence.", Json("Status"))
+        .answers(200, "The new manual status and the resulting presence.", Json("Status"))
 }
 
 pub(crate) fn privacy() -> RouteDescription {
-    call(Own, "settings", "getPrivacy", "Get a user's privacy setting").answers(200, "The setting.", Json("Privacy"))
+    call(Own, "settings", "getPrivacy", "Get a user's privacy settings").answers(
+        200,
+        "The privacy settings.",
+        Json("Privacy"),
+    )
 }
 
 pub(crate) fn put_privacy() -> RouteDescription {
-    call(Own, "settings", "putPrivacy", "Set which users see last-seen times and devices")
+    call(Own, "settings", "putPrivacy", "Set who can see a user's last-seen time and devices")
         .body("PrivacyWish", false)
         .keyed()
-        .answers(200, "The new setting.", Json("Privacy"))
+        .answers(200, "The new privacy settings.", Json("Privacy"))
 }
 
 pub(crate) fn profile() -> RouteDescription {
     call(Token, "settings", "getProfile", "Get a user's profile")
-        .text("The profile is empty if the token may not see the user's presence.")
+        .text("The profile is empty if the caller is not allowed to see the user's presence.")
         .answers(200, "The profile.", Json("Profile"))
 }
 
@@ -157,7 +162,7 @@ pub(crate) fn delete_profile() -> RouteDescription {
 }
 
 pub(crate) fn contacts() -> RouteDescription {
-    call(Own, "settings", "listContacts", "List the users that may see this user").paged().answers(
+    call(Own, "settings", "listContacts", "List a user's contacts, who are allowed to see the user").paged().answers(
         200,
         "A page of contacts.",
         Json("Contacts"),
@@ -165,12 +170,12 @@ pub(crate) fn contacts() -> RouteDescription {
 }
 
 pub(crate) fn change_contacts() -> RouteDescription {
-    change("changeContacts", "Add and remove many contacts")
+    change("changeContacts", "Add and remove contacts in bulk")
 }
 
 fn change(id: &'static str, summary: &'static str) -> RouteDescription {
     call(Own, "settings", id, summary)
-        .text("Either all changes are made or none.")
+        .text("The request is atomic: either all changes are applied or none.")
         .body("ListChanges", false)
         .keyed()
         .refuses(Code::LimitExceeded)
@@ -179,7 +184,7 @@ fn change(id: &'static str, summary: &'static str) -> RouteDescription {
 
 fn add(id: &'static str, summary: &'static str) -> RouteDescription {
     call(Own, "settings", id, summary)
-        .text("The user's own id is refused.")
+        .text("A user cannot be added to their own list.")
         .bare()
         .keyed()
         .refuses(Code::LimitExceeded)
@@ -191,7 +196,7 @@ fn take_out(id: &'static str, summary: &'static str) -> RouteDescription {
 }
 
 pub(crate) fn add_contact() -> RouteDescription {
-    add("addContact", "Let another user see this user")
+    add("addContact", "Add a contact, allowing them to see this user")
 }
 
 pub(crate) fn remove_contact() -> RouteDescription {
@@ -207,11 +212,11 @@ pub(crate) fn blocks() -> RouteDescription {
 }
 
 pub(crate) fn change_blocks() -> RouteDescription {
-    change("changeBlocks", "Block and unblock many users")
+    change("changeBlocks", "Block and unblock users in bulk")
 }
 
 pub(crate) fn add_block() -> RouteDescription {
-    add("addBlock", "Block a user, so that neither sees the other")
+    add("addBlock", "Block a user, hiding both users from each other")
 }
 
 pub(crate) fn remove_block() -> RouteDescription {
@@ -219,17 +224,17 @@ pub(crate) fn remove_block() -> RouteDescription {
 }
 
 pub(crate) fn connect() -> RouteDescription {
-    // `openapi-python-client` takes no constants as headers.
+    // `openapi-python-client` does not support constants as header schemas.
     let word = |word: &str| pattern(&format!("^{word}$"), word.len(), word.len(), "Part of every WebSocket handshake.");
     call(Own, "presence", "connect", "Connect a WebSocket")
         .text(
-            "Opens a session and sends presences as they change. Each text frame is a JSON object: the server sends \
-             `ServerFrame`, the client sends `ClientFrame`.\n\n\
-             A browser cannot set headers. It offers the subprotocols `rollcall.v1` and `bearer.<JWT>` instead. If \
-             it is refused, the connection opens all the same, gets one `error` frame, and is closed with 4000 plus \
-             the HTTP status.\n\n\
-             Close codes: 4000 `drain`, 4001 `token_expired`, 4002 `replaced`, 4003 `revoked`, 4004 `slow`, 4005 \
-             `shutdown`, 4006 `isolated`, 1008 after ten malformed frames, 1009 for a frame over 128 KiB.",
+            "Opens a session and streams presence changes. Each text frame holds one JSON object: the server \
+             sends `ServerFrame`, and the client sends `ClientFrame`.\n\nBrowsers cannot set headers on a \
+             WebSocket, so they authenticate by offering the subprotocols `rollcall.v1` and `bearer.<JWT>`. If \
+             such a request is rejected, the server still completes the upgrade, sends one `error` frame, and \
+             closes with 4000 plus the HTTP status.\n\nClose codes: 4000 `drain`, 4001 `token_expired`, 4002 \
+             `replaced`, 4003 `revoked`, 4004 `slow`, 4005 `shutdown`, 4006 `isolated`, 1008 after ten \
+             consecutive malformed frames, 1009 for a frame over 128 KiB.",
         )
         .requires(ParameterIn::Header, "Connection", word("Upgrade"))
         .requires(ParameterIn::Header, "Upgrade", word("websocket"))
@@ -241,9 +246,12 @@ pub(crate) fn connect() -> RouteDescription {
         )
         .query("device", named("Device"))
         .query("watch", named("FirstWatch"))
-        .flag("session", "false connects without a session, to watch only. The default is true.")
-        .flag("setting", "true sends the user's own status too, now and after every change. The default is false.")
-        .query("resume", string("The token of the session to continue. An unknown token opens a new session."))
+        .flag("session", "false connects as an observer, without a session. The default is true.")
+        .flag(
+            "setting",
+            "true sends the user's manual status after the welcome and after every change. The default is false.",
+        )
+        .query("resume", string("The resume token of the session to continue. An unknown token opens a new session."))
         .refuses(Code::LimitExceeded)
         .answers_with(
             101,
@@ -256,24 +264,27 @@ pub(crate) fn connect() -> RouteDescription {
 pub(crate) fn events() -> RouteDescription {
     let user = "[A-Za-z0-9._~:@+|=-]{1,128}";
     let users = format!("^(?!\\.{{1,2}}$)(?!me$){user}$");
-    call(Token, "presence", "events", "Follow presences with Server-Sent Events")
+    call(Token, "presence", "events", "Stream presence changes as Server-Sent Events")
         .text(
             "The events are `snapshot` and `presence` with `Presences`, `unwatched` with `{\"users\":[…]}`, and \
-             `goodbye` with `Goodbye`. The stream starts with a snapshot. After a `Last-Event-ID`, the snapshot has \
-             only what is newer. A comment arrives every 15 s.\n\n\
-             An `EventSource` reconnects by itself after a `goodbye`, but not after an answer other than 200. Open \
-             a new one then: after 429 and 503 once `Retry-After` has passed, after 401 with a new token.\n\n\
-             Backends follow everybody with `watch=all` and the scope `service`. That stream starts with an empty \
-             snapshot, and its ids are good on every node for a day. After a `reset`, forget what you know: everybody \
-             who is not offline follows.",
+             `goodbye` with `Goodbye`. The stream starts with a snapshot. With `Last-Event-ID`, the snapshot \
+             contains only what has changed. A comment line is sent every 15 s.\n\nAn `EventSource` reconnects \
+             automatically after a `goodbye`, but not after a status other than 200. In that case, open a new \
+             one: after `Retry-After` for 429 and 503, or with a new token for 401.\n\n`watch=all` is the change \
+             feed for backends and requires the `service` scope. It starts with an empty snapshot, and its event \
+             IDs are valid on every node for one day. After a `reset` event, discard your state: the server then \
+             sends every user who is not offline.",
         )
         .query("watch", named("StreamWatch"))
         .query("from", exactly("start"))
-        .query("users", pattern(&users, 1, 65_000, "Up to 500 user ids with commas between. Not together with watch."))
+        .query(
+            "users",
+            pattern(&users, 1, 65_000, "Up to 500 comma-separated user IDs. Cannot be combined with `watch`."),
+        )
         .parameter(
             ParameterIn::Header,
             "Last-Event-ID",
-            string("The id of the last event that arrived. With an unknown id, the snapshot is complete."),
+            string("The ID of the last event received. An unknown ID results in a full snapshot."),
         )
         .refuses(Code::LimitExceeded)
         .answers(200, "A stream of events.", Other("text/event-stream"))
@@ -281,13 +292,13 @@ pub(crate) fn events() -> RouteDescription {
 
 pub(crate) fn room_members() -> RouteDescription {
     call(Service, "rooms", "listMembers", "List the members of a room")
-        .text("A room that nobody is in has the total 0. Members that are only counted are not listed.")
+        .text("An empty room has a total of 0. Counted members are included in the total but not in the list.")
         .paged()
-        .answers(200, "A page of members, in the order of their ids.", Json("MemberPage"))
+        .answers(200, "A page of members, ordered by member ID.", Json("MemberPage"))
 }
 
 pub(crate) fn rooms() -> RouteDescription {
-    call(Service, "rooms", "listRooms", "List the rooms that somebody is in, about the largest first").paged().answers(
+    call(Service, "rooms", "listRooms", "List non-empty rooms, approximately largest first").paged().answers(
         200,
         "A page of rooms.",
         Json("RoomPage"),
@@ -295,38 +306,38 @@ pub(crate) fn rooms() -> RouteDescription {
 }
 
 pub(crate) fn query_rooms() -> RouteDescription {
-    call(Service, "rooms", "queryRooms", "Get the sizes of many rooms").body("RoomQuery", true).answers(
+    call(Service, "rooms", "queryRooms", "Get the sizes of multiple rooms").body("RoomQuery", true).answers(
         200,
-        "The sizes in the order of the request.",
+        "The sizes, in request order.",
         Json("RoomTotals"),
     )
 }
 
 pub(crate) fn remove_from_room() -> RouteDescription {
     call(Service, "rooms", "removeFromRoom", "Remove a user from a room")
-        .text("All connections of the user leave the room. With a fitting token, the user may join again.")
+        .text("Removes all of the user's connections from the room. The user can join again if their token allows it.")
         .bare()
-        .answers(204, "The user is out. This is also the answer if the user was not there.", Nothing)
+        .answers(204, "The user was removed, or was not in the room.", Nothing)
 }
 
 pub(crate) fn cluster_status() -> RouteDescription {
-    call(Admin, "cluster", "clusterStatus", "Get the state of the cluster").answers(
+    call(Admin, "cluster", "clusterStatus", "Get the cluster status").answers(
         200,
-        "The state, as far as this node can confirm it.",
+        "The status, as far as this node can confirm it.",
         Json("ClusterStatus"),
     )
 }
 
 pub(crate) fn cluster_figures() -> RouteDescription {
-    call(Admin, "cluster", "clusterFigures", "Get the last 15 minutes of each node").answers(
+    call(Admin, "cluster", "clusterFigures", "Get node statistics for the last 15 minutes").answers(
         200,
-        "A point for every five seconds, oldest first. A node that does not answer has none.",
+        "One point every five seconds, oldest first. An unreachable node has no points.",
         Json("ClusterFigures"),
     )
 }
 
 pub(crate) fn locate() -> RouteDescription {
-    call(Admin, "cluster", "locateUser", "Find the nodes that keep a user").answers(
+    call(Admin, "cluster", "locateUser", "Find the nodes that store a user").answers(
         200,
         "The partition and its nodes.",
         Json("Located"),
@@ -334,20 +345,23 @@ pub(crate) fn locate() -> RouteDescription {
 }
 
 pub(crate) fn drain() -> RouteDescription {
-    call(Admin, "cluster", "drainNode", "Move all work away from a node")
+    call(Admin, "cluster", "drainNode", "Drain a node")
         .text(
-            "The node reports `drained` when it has handed over its partitions and sessions. You can repeat the \
-               request.",
+            "Moves leadership and sessions to other nodes. The node reports `drained` when this is complete. The \
+             request is idempotent.",
         )
         .bare()
         .refuses(Code::NotFound)
         .refuses(Code::Conflict)
-        .answers(202, "The node is being drained.", Json("Begun"))
+        .answers(202, "The node is draining.", Json("Begun"))
 }
 
 pub(crate) fn remove() -> RouteDescription {
     call(Admin, "cluster", "removeNode", "Remove a node from the cluster")
-        .text("Other nodes take over its replicas first. A node with the only replica of a partition is not removed.")
+        .text(
+            "The node's replicas are rebuilt on other nodes first. The request is rejected if the node has the only \
+         replica of a partition.",
+        )
         .bare()
         .refuses(Code::NotFound)
         .refuses(Code::Conflict)
@@ -357,20 +371,21 @@ pub(crate) fn remove() -> RouteDescription {
 pub(crate) fn repair() -> RouteDescription {
     call(Admin, "cluster", "repairCluster", "Repair the groups that lost their quorum")
         .text(
-            "Fences the lost nodes and restarts each group without a quorum from its most advanced surviving replica. Writes that only \
-             lost nodes stored are lost. Each request takes one step: repeat it until `state` is `done`, as `rollcall repair` does. It \
-             is rejected with 409 if a lost node is unknown or still answers, or if a survivor is unreachable or runs an older version.",
+            "Fences the lost nodes and restarts each group without a quorum from its most advanced surviving \
+             replica. Writes stored only on lost nodes are lost. Each request performs one step: repeat it until \
+             `state` is `done`, as `rollcall repair` does. It is rejected with 409 if a lost node is unknown or \
+             still responds, or if a survivor is unreachable or runs an older version.",
         )
         .body("RepairRequest", true)
         .refuses(Code::Conflict)
-        .answers(200, "What was left to do before this step.", Json("RepairStatus"))
+        .answers(200, "The work that remained before this step.", Json("RepairStatus"))
 }
 
 pub(crate) fn backup() -> RouteDescription {
     call(Admin, "cluster", "backup", "Download a backup of all users")
         .text(
-            "`rollcall backup` writes it to a file. A backup consists of items with checksums, and the last item \
-             marks its end. Without that mark it is incomplete. A node makes one backup at a time.",
+            "`rollcall backup` writes this stream to a file. A backup is a sequence of checksummed items followed \
+             by an end marker. Without the marker, it is incomplete. A node runs one backup at a time.",
         )
         .answers(200, "The backup.", Other(BYTES))
 }
@@ -378,51 +393,48 @@ pub(crate) fn backup() -> RouteDescription {
 pub(crate) fn restore() -> RouteDescription {
     call(Admin, "cluster", "restore", "Restore users from a backup")
         .text(
-            "`rollcall restore` checks a file and sends it. The body holds complete items of a backup in their \
-             order. You can repeat the request. It is refused while a node runs an older version.",
+            "`rollcall restore` validates a backup file and sends it to this endpoint. The body contains complete \
+             backup items in their original order. The request is safe to retry. It is rejected while any node \
+             runs an older version.",
         )
-        .flag("overwrite", "true replaces users that exist already. The default is false.")
+        .flag("overwrite", "true overwrites existing users. The default is false.")
         .bytes_body()
         .refuses(Code::Conflict)
-        .answers(200, "The users are stored.", Json("RestoreCounts"))
+        .answers(200, "The users were restored.", Json("RestoreCounts"))
 }
 
 pub(crate) fn lives() -> RouteDescription {
-    page("lives", "Check that the process runs").answers(200, "The process runs.", Json("Health"))
+    page("lives", "Liveness check").answers(200, "The process is running.", Json("Health"))
 }
 
 pub(crate) fn ready() -> RouteDescription {
-    page("ready", "Check that the node can serve requests").refuses(Code::Unavailable).answers(
-        200,
-        "The node is ready.",
-        Json("Health"),
-    )
+    page("ready", "Readiness check").refuses(Code::Unavailable).answers(200, "The node is ready.", Json("Health"))
 }
 
 pub(crate) fn metrics() -> RouteDescription {
-    page("metrics", "Get metrics for Prometheus").answers(200, "The metrics in text format 0.0.4.", Other("text/plain"))
+    page("metrics", "Get Prometheus metrics").answers(200, "The metrics in text format 0.0.4.", Other("text/plain"))
 }
 
 pub(crate) fn document() -> RouteDescription {
-    page("document", "Get this document").answers(200, "The document.", Json("Document"))
+    page("document", "Get this OpenAPI document").answers(200, "The document.", Json("Document"))
 }
 
 pub(crate) fn docs() -> RouteDescription {
-    page("docs", "Read this document as a page").answers(200, "The page.", Other("text/html"))
+    page("docs", "Open the API documentation page").answers(200, "The page.", Other("text/html"))
 }
 
 pub(crate) fn docs_file() -> RouteDescription {
-    file(page("docsFile", "Get a file of that page"))
+    file(page("docsFile", "Get an asset of the documentation page"))
 }
 
 pub(crate) fn dashboard() -> RouteDescription {
-    page("dashboard", "Open the dashboard of the cluster")
-        .text("The page asks for a token before it shows data.")
+    page("dashboard", "Open the cluster dashboard")
+        .text("The page prompts for a token before it shows any data.")
         .answers(200, "The page.", Other("text/html"))
 }
 
 pub(crate) fn dashboard_file() -> RouteDescription {
-    file(page("dashboardFile", "Get a file of the dashboard"))
+    file(page("dashboardFile", "Get an asset of the dashboard"))
 }
 
 fn file(said: RouteDescription) -> RouteDescription {

@@ -45,9 +45,9 @@ const FROM_CLIENT: [(&str, &str); 10] = [
 /// The frames of both directions.
 pub(crate) fn all() -> Vec<(&'static str, Shape)> {
     let mut all = vec![
-        ("ServerFrame", tagged("A text frame from the server. Ignore frames with another type.", &FROM_SERVER)),
+        ("ServerFrame", tagged("A text frame from the server. Clients must ignore unknown types.", &FROM_SERVER)),
         ("ClientFrame", tagged("A text frame from the client.", &FROM_CLIENT)),
-        ("KnownVersions", map(integer(0, INTEGER_MAX, "The version that the client has."), "Versions by user id.")),
+        ("KnownVersions", map(integer(0, INTEGER_MAX, "Known versions, keyed by user ID."), "Versions by user id.")),
     ];
     all.extend(of_presences());
     all.extend(of_the_connection());
@@ -56,14 +56,14 @@ pub(crate) fn all() -> Vec<(&'static str, Shape)> {
     all
 }
 
-/// The id in a frame that answers.
+/// The ID in a response frame.
 pub(super) fn answered() -> Shape {
-    frame_id("The id of the client's frame that this one answers.")
+    frame_id("The ID of the client frame that this frame responds to.")
 }
 
-/// The id in a frame that asks.
+/// The ID in a request frame.
 pub(super) fn asked() -> Shape {
-    frame_id("A frame with an id gets exactly one answer, which has the same id.")
+    frame_id("A frame with an ID receives exactly one response, with the same ID.")
 }
 
 fn of_presences() -> Vec<(&'static str, Shape)> {
@@ -72,34 +72,33 @@ fn of_presences() -> Vec<(&'static str, Shape)> {
         (
             "SnapshotFrame",
             answer(
-                "The current presences of the users that are watched from now on.",
+                "The current presences of newly watched users.",
                 [
                     ("type", exactly("snapshot")),
                     ("id", answered()),
                     ("presences", presences()),
-                    ("more", boolean("Whether another frame of this snapshot follows.")),
+                    ("more", boolean("Whether more frames of this snapshot follow.")),
                 ],
             ),
         ),
         (
             "PresenceFrame",
             answer(
-                "New presences of watched users, at most one of each user.",
+                "Presence changes of watched users, with at most one entry per user.",
                 [("type", exactly("presence")), ("presences", presences())],
             ),
         ),
         (
             "UnwatchedFrame",
             answer(
-                "Users that are no longer contacts and no longer watched.",
+                "Users who were removed from the contacts and are no longer watched.",
                 [("type", exactly("unwatched")), ("users", list(named("UserId")))],
             ),
         ),
         (
             "SettingFrame",
             answer(
-                "The user's own status. It is sent after the welcome and after every change, on connections with \
-                 setting=true.",
+                "The user's manual status. With setting=true, it is sent after the welcome and after every change.",
                 [("type", exactly("setting")), ("setting", named("StatusSetting"))],
             ),
         ),
@@ -115,34 +114,34 @@ fn of_the_connection() -> Vec<(&'static str, Shape)> {
                 [
                     ("type", exactly("welcome")),
                     ("user", named("UserId")),
-                    ("session", named_or_null("SessionId", "The session, or null with session=false.")),
-                    ("resumed", boolean("Whether the connection continues an earlier session.")),
+                    ("session", named_or_null("SessionId", "The session ID, or null with session=false.")),
+                    ("resumed", boolean("Whether the connection resumed an existing session.")),
                     ("node", named("NodeName")),
                     (
                         "ping_ms",
                         integer(
                             0,
                             INTEGER_MAX,
-                            "Milliseconds between the server's pings. Send a `ping` if nothing arrives for this \
-                             long.",
+                            "The server's ping interval, in milliseconds. Send a `ping` frame if nothing arrives \
+                             for this long.",
                         ),
                     ),
-                    ("resume", string_or_null("The token that continues this session on the next connection.")),
+                    ("resume", string_or_null("The token that resumes this session on the next connection.")),
                 ],
             ),
         ),
-        ("OkFrame", answer("The request was carried out.", [("type", exactly("ok")), ("id", answered())])),
-        ("PongFrame", answer("The answer to a ping.", [("type", exactly("pong")), ("id", answered())])),
+        ("OkFrame", answer("The request succeeded.", [("type", exactly("ok")), ("id", answered())])),
+        ("PongFrame", answer("The response to a ping.", [("type", exactly("pong")), ("id", answered())])),
         (
             "ErrorFrame",
             answer(
-                "The request was refused and has changed nothing.",
+                "The request was rejected and changed nothing.",
                 [
                     ("type", exactly("error")),
                     ("id", answered()),
                     ("code", named("ProblemCode")),
                     ("detail", string("An explanation for developers.")),
-                    ("after_ms", integer_or_null(0, INTEGER_MAX, "Milliseconds to wait before trying again.")),
+                    ("after_ms", integer_or_null(0, INTEGER_MAX, "Milliseconds to wait before retrying.")),
                 ],
             ),
         ),
@@ -153,8 +152,8 @@ fn of_the_connection() -> Vec<(&'static str, Shape)> {
                 [
                     ("type", exactly("goodbye")),
                     ("reason", named("GoodbyeReason")),
-                    ("reconnect", boolean("Whether the client should connect again.")),
-                    ("after_ms", integer(0, INTEGER_MAX, "Milliseconds to wait before that.")),
+                    ("reconnect", boolean("Whether the client should reconnect.")),
+                    ("after_ms", integer(0, INTEGER_MAX, "Milliseconds to wait before reconnecting.")),
                 ],
             ),
         ),
@@ -166,13 +165,13 @@ fn ids() -> Shape {
 }
 
 fn watch() -> Shape {
-    const CONTACTS: &str = "Watches the user's contacts, on a connection with watch=none. An `unwatched` frame \
-                            names the users in this object that are no longer contacts.";
+    const CONTACTS: &str = "Watches the user's contacts on a connection with watch=none. An `unwatched` frame lists the users in this \
+     object who are no longer contacts.";
     let users = one_of("The users to watch, as a list or with known versions.", [ids(), named("KnownVersions")]);
-    let more = boolean("Whether another frame with known contacts follows. Only the last one may have an `id`.");
+    let more = boolean("Whether another frame of known contacts follows. Only the last frame may have an `id`.");
     let frame = request(
-        "Watches either `users` or `contacts`. The answer is a snapshot. It leaves out users whose version the \
-         client has.",
+        "Watches either `users` or `contacts`. The response is a snapshot, which omits users whose current \
+         version the client already has.",
         &["type"],
         [
             ("type", exactly("watch")),
@@ -192,7 +191,7 @@ fn watch() -> Shape {
 
 fn activity() -> Shape {
     let frame = request(
-        "Changes this connection's session. It needs a `state`, a `status` or both.",
+        "Updates this connection's session. Requires `state`, `status` or both.",
         &["type"],
         [
             ("type", exactly("activity")),
@@ -230,7 +229,7 @@ fn of_the_user() -> Vec<(&'static str, Shape)> {
         (
             "StatusFrame",
             request(
-                "Sets the user's status, like `PUT /v1/users/{user}/status`.",
+                "Sets the user's manual status, like `PUT /v1/users/{user}/status`.",
                 &["type", "status"],
                 [("type", exactly("status")), ("id", asked()), status, text, meta, expires_in_s],
             ),
@@ -238,7 +237,7 @@ fn of_the_user() -> Vec<(&'static str, Shape)> {
         (
             "ClearStatusFrame",
             request(
-                "Clears the user's status, like `DELETE /v1/users/{user}/status`.",
+                "Clears the user's manual status, like `DELETE /v1/users/{user}/status`.",
                 &["type"],
                 [("type", exactly("clear_status")), ("id", asked())],
             ),

@@ -22,36 +22,33 @@ use utoipa::openapi::{
     security::{HttpAuthScheme, HttpBuilder, SecurityScheme},
 };
 
-const TEXT: &str = "Rollcall tells users which of their friends are online, the moment it changes.\n\n\
-                    - Times are Unix milliseconds. Clients ignore unknown fields.\n\
-                    - The server refuses unknown fields in a body, and unknown or repeated parameters. A body has \
-                    at most 256 KiB.\n\
-                    - Every refusal is a `Problem` (RFC 9457) that says what is wrong.\n\
-                    - Limits of text count bytes of UTF-8. Text with other characters than ASCII may be refused \
-                    before it has `maxLength` characters.\n\
-                    - Every answer has an `X-Request-Id`. A client can send its own.\n\
-                    - GET implies HEAD. A method that a path does not have is answered with 405, an unknown path \
-                    with 404, both without a token.";
+const TEXT: &str = "Rollcall is a presence server. It tracks who is online and notifies clients of changes in real time.\n\n\
+    - Timestamps are Unix milliseconds. Clients must ignore unknown fields.\n\
+    - The server rejects unknown body fields and unknown or repeated query parameters. The maximum body size is 256 KiB.\n\
+    - Every error response is a `Problem` (RFC 9457).\n\
+    - Text limits count UTF-8 bytes, so non-ASCII text can be rejected before it reaches `maxLength` characters.\n\
+    - Every response has an `X-Request-Id` header. Clients can supply their own value.\n\
+    - Every GET route also supports HEAD. An unsupported method returns 405 and an unknown path returns 404, both \
+    before authentication.";
 
-const BEARER: &str = "A JWT with the claims `sub` and `exp`. Its claim `scope` lists what it may do: `user` (act as \
-                      `sub`, the default), `service` (act for every user) or `admin` (manage the cluster, and \
-                      everything that `service` may do). It is a space-separated string or an array. A token whose key \
-                      grants none of its scopes gets 403. Its claim `rooms` lists the rooms that the user may join, \
-                      such as `[\"chat-42\",\"match-*\"]`: at most 50 entries, or `limits.rooms` if that is more.";
+const BEARER: &str = "A JWT with the claims `sub` and `exp`. The `scope` claim is a space-separated string or an array of \
+    `user` (act as `sub`, the default), `service` (act for any user) and `admin` (manage the cluster; includes `service`). \
+    If the signing key grants none of the token's scopes, the response is 403. The `rooms` claim lists the rooms that the \
+    user may join, such as `[\"chat-42\",\"match-*\"]`. It can have up to 50 entries, or `limits.rooms` if that is higher.";
 
 /// The document as JSON.
 pub(crate) fn json() -> Bytes {
     let tags = [
-        ("presence", "See which users are online, once or as it changes"),
+        ("presence", "Read presence, or subscribe to changes"),
         ("sessions", "Devices that keep a user online"),
-        ("rooms", "See who is in a chat, a document or a match. Clients join with a frame of their WebSocket"),
+        ("rooms", "See who is in a chat, a document or a match. Clients join rooms over the WebSocket"),
         (
             "settings",
-            "Status, contacts, blocked users, privacy and profile. Changes are stored on a majority of the replicas \
-             before the answer",
+            "Manual status, contacts, blocks, privacy and profile. Writes are committed on a quorum before the \
+             response",
         ),
-        ("cluster", "See and change the nodes"),
-        ("pages", "Health, metrics and web pages. They need no token"),
+        ("cluster", "Inspect and manage the cluster"),
+        ("pages", "Health checks, metrics and web pages. No token is required"),
     ];
     let tags = tags.map(|(name, text)| {
         let mut tag = Tag::new(name);

@@ -1,5 +1,5 @@
 //! Describes a route and turns the description into an operation of the document. This adds everything that all calls of a kind
-//! share: path parameters, headers and refusals.
+//! share: path parameters, headers and error responses.
 
 use super::{
     rooms::ROOM,
@@ -22,7 +22,7 @@ use utoipa::openapi::{
 
 /// The name of the security scheme.
 pub(crate) const BEARER: &str = "bearer";
-/// A user id in a path. `me` stands for the token's own user.
+/// A user ID in a path. `me` is an alias for the token's subject.
 const USER_IN_PATH: &str = "^(?!\\.{1,2}$)[A-Za-z0-9._~:@+|=-]{1,128}$";
 
 /// The body of a response.
@@ -44,7 +44,7 @@ pub(crate) struct RouteDescription {
     need: Option<Need>,
     parameters: Vec<Parameter>,
     body: Option<(&'static str, bool)>,
-    /// Whether the route takes a binary body.
+    /// Whether the route accepts a binary body.
     takes_bytes: bool,
     answers: Vec<(u16, &'static str, Carries, &'static [&'static str])>,
     refusals: Vec<Code>,
@@ -52,7 +52,7 @@ pub(crate) struct RouteDescription {
     leads_to: &'static [&'static str],
 }
 
-/// Describes an API call that needs a token, with the refusals that all such calls share.
+/// Describes an API call that requires a token, with the errors that all such calls share.
 pub(crate) fn call(need: Need, tag: &'static str, id: &'static str, summary: &'static str) -> RouteDescription {
     let refusals = vec![
         Code::InvalidRequest,
@@ -122,19 +122,19 @@ impl RouteDescription {
         self
     }
 
-    /// Adds a JSON body, with the refusals that a body can cause.
+    /// Adds a JSON body, with the errors that a body can cause.
     pub(crate) fn body(mut self, shape: &'static str, required: bool) -> Self {
         self.body = Some((shape, required));
         self.refuses(Code::UnsupportedMediaType).refuses(Code::PayloadTooLarge).refuses(Code::Late)
     }
 
-    /// Adds a binary body, with the refusals that a body can cause.
+    /// Adds a binary body, with the errors that a body can cause.
     pub(crate) fn bytes_body(mut self) -> Self {
         self.takes_bytes = true;
         self.refuses(Code::UnsupportedMediaType).refuses(Code::PayloadTooLarge).refuses(Code::Late)
     }
 
-    /// Marks a write without a body. An empty object is accepted too, so the refusals of a body apply.
+    /// Marks a write without a body. An empty object is accepted too, so the body errors apply.
     pub(crate) fn bare(self) -> Self {
         self.refuses(Code::UnsupportedMediaType).refuses(Code::PayloadTooLarge).refuses(Code::Late)
     }
@@ -145,7 +145,8 @@ impl RouteDescription {
             "^[!-~]+$",
             1,
             limits::KEY_MAX_BYTES,
-            "Lets you repeat the request within 10 minutes. It takes effect once, and the answer is the same.",
+            "Makes retries safe for 10 minutes: the request takes effect once, and each retry returns the \
+             original response.",
         );
         self.parameter(ParameterIn::Header, "Idempotency-Key", key).refuses(Code::Conflict)
     }
@@ -170,9 +171,9 @@ impl RouteDescription {
         self
     }
 
-    /// Adds the parameters for reading a list page by page.
+    /// Adds the pagination parameters.
     pub(crate) fn paged(self) -> Self {
-        let limit = integer_or_null(1, limits::PAGE_MAX as u64, "The largest number of items on the page.");
+        let limit = integer_or_null(1, limits::PAGE_MAX as u64, "The maximum number of items per page.");
         let limit = match limit {
             RefOr::T(Schema::Object(mut object)) => {
                 object.schema_type = utoipa::openapi::schema::Type::Integer.into();
@@ -181,7 +182,7 @@ impl RouteDescription {
             }
             other => other,
         };
-        self.query("limit", limit).query("cursor", string("The value of next on the previous page."))
+        self.query("limit", limit).query("cursor", string("The value of `next` from the previous page."))
     }
 
     /// Builds the operation for the route at `path`.
@@ -189,9 +190,9 @@ impl RouteDescription {
         let reach = match self.need {
             None => "",
             Some(Need::Token) => "Accepts any token that has at least one granted scope.",
-            Some(Need::Own) => "Needs the user's own token or the scope `service`.",
-            Some(Need::Service) => "Needs the scope `service`.",
-            Some(Need::Admin) => "Needs the scope `admin`.",
+            Some(Need::Own) => "Requires the user's own token or the `service` scope.",
+            Some(Need::Service) => "Requires the `service` scope.",
+            Some(Need::Admin) => "Requires the `admin` scope.",
         };
         let text = [self.text.trim(), reach].join("\n\n");
         let mut operation =
@@ -203,7 +204,8 @@ impl RouteDescription {
             operation = operation.parameter(parameter);
         }
         let kept = string(
-            "Returned with the answer if it is 1 to 128 of A-Z a-z 0-9 - _ . : / + = @ ~ and otherwise replaced.",
+            "Echoed in the response if it consists of 1 to 128 characters from A-Z a-z 0-9 - _ . : / + = @ ~. \
+             Otherwise the server generates an ID.",
         );
         operation = operation.parameter(parameter(ParameterIn::Header, "X-Request-Id", kept, Required::False));
         if let Some((shape, required)) = self.body {
@@ -255,13 +257,13 @@ fn in_path(path: &str) -> Vec<Parameter> {
     let described = |name: &str| {
         let shape = match name {
             "user" => {
-                pattern(USER_IN_PATH, 1, limits::USER_ID_MAX_BYTES, "A user's id, or me for the user of the token.")
+                pattern(USER_IN_PATH, 1, limits::USER_ID_MAX_BYTES, "A user ID, or `me` for the token's subject.")
             }
-            "other" => pattern(USER, 1, limits::USER_ID_MAX_BYTES, "The other user's id."),
-            "room" => pattern(ROOM, 1, limits::USER_ID_MAX_BYTES, "A room's id."),
-            "session" => pattern("^[A-Za-z0-9._~-]+$", 1, limits::SESSION_ID_MAX_BYTES, "A session's id."),
-            "name" => pattern("^(?!\\.{1,2}$)[A-Za-z0-9._-]+$", 1, limits::NODE_NAME_MAX_BYTES, "A node's name."),
-            _ => pattern("^[a-z.]+$", 1, 64, "The name of a file."),
+            "other" => pattern(USER, 1, limits::USER_ID_MAX_BYTES, "The other user's ID."),
+            "room" => pattern(ROOM, 1, limits::USER_ID_MAX_BYTES, "A room ID."),
+            "session" => pattern("^[A-Za-z0-9._~-]+$", 1, limits::SESSION_ID_MAX_BYTES, "A session ID."),
+            "name" => pattern("^(?!\\.{1,2}$)[A-Za-z0-9._-]+$", 1, limits::NODE_NAME_MAX_BYTES, "A node name."),
+            _ => pattern("^[a-z.]+$", 1, 64, "A file name."),
         };
         parameter(ParameterIn::Path, name, shape, Required::True)
     };
@@ -278,12 +280,12 @@ fn by_status(codes: &[Code]) -> BTreeMap<u16, Vec<Code>> {
 
 fn header(name: &str) -> utoipa::openapi::Header {
     let (text, shape) = match name {
-        "Retry-After" => ("When to try again.", super::schema::integer(1, 86_400, "Seconds to wait.")),
-        "WWW-Authenticate" => ("The scheme to authenticate with.", super::schema::exactly("Bearer")),
-        "Location" => ("The new session.", string("A path.")),
-        "Allow" => ("The methods of the path.", string("Methods with commas between.")),
-        "X-Request-Id" => ("The id of the request.", string("The client's own id or a new one.")),
-        "Cache-Control" => ("Whether the answer may be stored.", string("no-store for all calls under /v1.")),
+        "Retry-After" => ("When to retry.", super::schema::integer(1, 86_400, "Seconds to wait.")),
+        "WWW-Authenticate" => ("The authentication scheme.", super::schema::exactly("Bearer")),
+        "Location" => ("The URL of the new session.", string("A path.")),
+        "Allow" => ("The methods that the path supports.", string("A comma-separated list of methods.")),
+        "X-Request-Id" => ("The request ID.", string("The client's ID, or a generated one.")),
+        "Cache-Control" => ("Whether the response may be cached.", string("no-store for all calls under /v1.")),
         "Sec-WebSocket-Protocol" => ("The chosen subprotocol.", string("rollcall.v1 if the client offered it.")),
         _ => ("A header of the WebSocket handshake.", string("A value that the client library checks.")),
     };

@@ -1,4 +1,4 @@
-//! The schemas of rooms: their frames, and what backends read.
+//! The schemas of rooms: WebSocket frames and HTTP responses.
 
 use super::{
     frames::{answered, asked},
@@ -10,11 +10,11 @@ use super::{
 };
 use rollcall_presence::limits;
 
-/// A room id. `query` is a path of its own.
+/// A room ID. `query` is reserved, because `/v1/rooms/query` is a route.
 pub(super) const ROOM: &str = "^(?!(?:\\.|\\.\\.|query)$)[A-Za-z0-9._~:@+|=-]{1,128}$";
 
 fn room_id() -> Shape {
-    let text = "A room's id: 1 to 128 of the characters A-Z a-z 0-9 . _ ~ : @ + - | = but not ., .. or query.";
+    let text = "A room ID: 1 to 128 characters from A-Z a-z 0-9 . _ ~ : @ + - | =. The IDs `.`, `..` and `query` are reserved.";
     super::schema::example("chat-42", pattern(ROOM, 1, limits::USER_ID_MAX_BYTES, text))
 }
 
@@ -30,7 +30,12 @@ pub(super) fn all() -> Vec<(&'static str, Shape)> {
 fn of_members() -> Vec<(&'static str, Shape)> {
     vec![
         ("RoomId", room_id()),
-        ("MemberId", super::schema::string("A member's id for as long as it stays. It is not the session's id.")),
+        (
+            "MemberId",
+            super::schema::string(
+                "An opaque member ID that is stable while the member stays in the room. It is not a session ID.",
+            ),
+        ),
         (
             "Member",
             answer(
@@ -39,8 +44,14 @@ fn of_members() -> Vec<(&'static str, Shape)> {
                     ("member", named("MemberId")),
                     ("user", named("UserId")),
                     ("device", named("Device")),
-                    ("state", named_as("Meta", "The member's own data, such as typing or a cursor.")),
-                    ("since", at("When it joined")),
+                    (
+                        "state",
+                        named_as(
+                            "Meta",
+                            "Application data for this member, such as a typing indicator or a cursor position.",
+                        ),
+                    ),
+                    ("since", at("When the member joined")),
                 ],
             ),
         ),
@@ -48,14 +59,14 @@ fn of_members() -> Vec<(&'static str, Shape)> {
             "MemberState",
             answer(
                 "The new state of a member.",
-                [("member", named("MemberId")), ("state", named_as("Meta", "The whole new state."))],
+                [("member", named("MemberId")), ("state", named_as("The complete new state.", "The whole new state."))],
             ),
         ),
     ]
 }
 
 fn for_backends() -> Vec<(&'static str, Shape)> {
-    let total = || count("How many sessions are in the room. Group by user to count people.");
+    let total = || count("The number of sessions in the room. Group members by `user` to count users.");
     let stale = || {
         boolean(
             "True while members may be missing, such as during the grace period after a node was lost or restarted. \
@@ -67,7 +78,7 @@ fn for_backends() -> Vec<(&'static str, Shape)> {
         (
             "MemberPage",
             answer(
-                "A page of the members that are listed.",
+                "A page of listed members.",
                 [
                     ("room", named("RoomId")),
                     ("total", total()),
@@ -88,37 +99,37 @@ fn for_backends() -> Vec<(&'static str, Shape)> {
         (
             "RoomQuery",
             request(
-                "The rooms whose sizes to return.",
+                "The rooms to look up.",
                 &["rooms"],
                 [("rooms", list_of_at_most(limits::QUERY_MAX_IDS, named("RoomId")))],
             ),
         ),
-        ("RoomTotals", answer("Rooms in the order of the request.", [("rooms", list(named("RoomTotal")))])),
+        ("RoomTotals", answer("Rooms, in request order.", [("rooms", list(named("RoomTotal")))])),
     ]
 }
 
 fn from_server() -> Vec<(&'static str, Shape)> {
-    let total = || count("How many sessions are in the room, those that are only counted included.");
+    let total = || count("The number of sessions in the room, including counted members.");
     vec![
         (
             "MembersFrame",
             answer(
-                "All listed members of a room. It replaces the list that the client has.",
+                "All listed members of a room. Replaces the client's member list.",
                 [
                     ("type", exactly("members")),
                     ("id", answered()),
                     ("room", named("RoomId")),
-                    ("me", string_or_null("The connection's own member, or null if it is not listed.")),
+                    ("me", string_or_null("This connection's member ID, or null if it is not listed.")),
                     ("members", list(named("Member"))),
                     ("total", total()),
-                    ("more", boolean("Whether another frame of this list follows.")),
+                    ("more", boolean("Whether more frames of this list follow.")),
                 ],
             ),
         ),
         (
             "RoomFrame",
             answer(
-                "What has changed in a room since the last frame about it.",
+                "The changes in a room since its previous frame.",
                 [
                     ("type", exactly("room")),
                     ("room", named("RoomId")),
@@ -132,7 +143,8 @@ fn from_server() -> Vec<(&'static str, Shape)> {
         (
             "RemovedFrame",
             answer(
-                "The connection is out of a room: a service removed the user, or the new token lacks the room.",
+                "The connection was removed from a room, either by a service or because its new token does not \
+                 allow the room.",
                 [("type", exactly("removed")), ("room", named("RoomId"))],
             ),
         ),
@@ -141,13 +153,13 @@ fn from_server() -> Vec<(&'static str, Shape)> {
 
 fn from_client() -> Vec<(&'static str, Shape)> {
     let state = || meta_or_null(limits::ROOM_STATE_MAX_BYTES);
-    let listed = named_or_null("ListedFlag", "Whether others see the member. Otherwise it is only counted.");
+    let listed = named_or_null("ListedFlag", "Whether the member is listed. If false, it is only counted.");
     vec![
         (
             "JoinFrame",
             request(
-                "Joins a room, or replaces state and listed. The answer is a `members` frame. The token's claim `rooms` \
-                 must have the room.",
+                "Joins a room, or replaces `state` and `listed` if already joined. The response is a `members` \
+                 frame. The token's `rooms` claim must allow the room.",
                 &["type", "room"],
                 [
                     ("type", exactly("join")),
@@ -161,7 +173,7 @@ fn from_client() -> Vec<(&'static str, Shape)> {
         (
             "StateFrame",
             request(
-                "Replaces the own state in a room.",
+                "Replaces this member's state in a room.",
                 &["type", "room"],
                 [("type", exactly("state")), ("id", asked()), ("room", named("RoomId")), ("state", state())],
             ),
@@ -174,6 +186,6 @@ fn from_client() -> Vec<(&'static str, Shape)> {
                 [("type", exactly("leave")), ("id", asked()), ("room", named("RoomId"))],
             ),
         ),
-        ("ListedFlag", boolean("true shows the member to all, false only counts it.")),
+        ("ListedFlag", boolean("true shows the member in the member list. false only counts it in the total.")),
     ]
 }

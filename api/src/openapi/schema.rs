@@ -1,4 +1,4 @@
-//! Short functions that build schemas, so that a schema is as easy to read as a line of the contract.
+//! Helper functions that keep schema definitions short.
 
 use crate::http::json_object::INTEGER_MAX;
 use serde_json::Value;
@@ -71,12 +71,12 @@ pub(crate) fn examples<const N: usize>(values: [Value; N], shape: Shape) -> Shap
 /// are never more than the bytes.
 pub(crate) fn line_or_null(max_bytes: usize) -> Shape {
     let text =
-        format!("At most {max_bytes} bytes of UTF-8, without control characters. An empty string counts as null.");
+        format!("Up to {max_bytes} bytes of UTF-8, without control characters. An empty string is treated as null.");
     let line = or_null(Type::String).pattern(Some("^[^\\u0000-\\u001f\\u007f-\\u009f]*$")).max_length(Some(max_bytes));
     line.description(Some(text)).into()
 }
 
-/// One of these words. It needs a name in the document: generators derive one from its place otherwise.
+/// A string enum. Give it a name in the document, or code generators derive one from its location.
 pub(crate) fn word(text: &str, words: &[&str]) -> Shape {
     let word = typed(Type::String).enum_values(Some(words.iter().map(|w| Value::from(*w))));
     word.description(Some(text)).into()
@@ -126,9 +126,9 @@ pub(crate) fn free(text: &str) -> Shape {
     typed(Type::Object).additional_properties(Some(AdditionalProperties::FreeForm(true))).description(Some(text)).into()
 }
 
-/// The app's own data of at most `max_bytes`, or `null`.
+/// Application data of up to `max_bytes`, or `null`.
 pub(crate) fn meta_or_null(max_bytes: usize) -> Shape {
-    named_or_null("Meta", &format!("At most {max_bytes} bytes of compact JSON, nested at most 100 deep."))
+    named_or_null("Meta", &format!("Up to {max_bytes} bytes of compact JSON, with a maximum nesting depth of 100."))
 }
 
 /// An object whose members all have the same schema.
@@ -144,7 +144,7 @@ pub(crate) fn answer<const N: usize>(text: &str, members: [(&str, Shape); N]) ->
         .into()
 }
 
-/// An object in a request. Members that are not listed here are refused.
+/// An object in a request. Members that are not listed here are rejected.
 pub(crate) fn request<const N: usize>(text: &str, required: &[&str], members: [(&str, Shape); N]) -> Shape {
     let object =
         typed(Type::Object).description(Some(text)).additional_properties(Some(AdditionalProperties::FreeForm(false)));

@@ -19,8 +19,9 @@ pub(crate) fn count_or_null(text: &str) -> Shape {
     integer_or_null(0, INTEGER_MAX, text)
 }
 
-const USER_TEXT: &str = "A user's id: 1 to 128 of the characters A-Z a-z 0-9 . _ ~ : @ + - | = but not ., .. or me.";
-const DEVICE_TEXT: &str = "A kind of device that the client chooses, such as web, mobile or bot.";
+const USER_TEXT: &str =
+    "A user ID: 1 to 128 characters from A-Z a-z 0-9 . _ ~ : @ + - | =. The IDs `.`, `..` and `me` are reserved.";
+const DEVICE_TEXT: &str = "A device type chosen by the client, such as web, mobile or bot.";
 /// The example of a time.
 const TIME: u64 = 1_732_400_000_000;
 
@@ -52,27 +53,30 @@ fn identifiers() -> Vec<(&'static str, Shape)> {
         ("UserId", pattern(USER, 1, limits::USER_ID_MAX_BYTES, USER_TEXT)),
         (
             "SessionId",
-            pattern("^[A-Za-z0-9._~-]+$", 1, limits::SESSION_ID_MAX_BYTES, "A session's id, safe to use in a URL."),
+            pattern("^[A-Za-z0-9._~-]+$", 1, limits::SESSION_ID_MAX_BYTES, "An opaque, URL-safe session ID."),
         ),
         ("Device", example("web", pattern("^[a-z0-9_-]+$", 1, limits::DEVICE_MAX_BYTES, DEVICE_TEXT))),
-        ("NodeName", example("n1", string("A node's name."))),
-        ("Meta", free("An object with data of your app. The server does not read it.")),
+        ("NodeName", example("n1", string("A node name."))),
+        ("Meta", free("Application-defined data. The server does not interpret it.")),
         (
             "Problem",
             answer(
-                "Why a request was refused (RFC 9457).",
+                "An error response (RFC 9457).",
                 [
                     ("type", string("urn:rollcall:problem: followed by the code.")),
-                    ("title", string("A short text that is always the same for this code.")),
+                    ("title", string("A short summary that is the same for every error with this code.")),
                     ("status", integer(400, 599, "The HTTP status.")),
-                    ("detail", string("An explanation for developers. It names the field that is wrong.")),
+                    (
+                        "detail",
+                        string("An explanation for developers. For validation errors, it names the invalid field."),
+                    ),
                     ("code", named("ProblemCode")),
                     ("request_id", string("The value of the X-Request-Id header.")),
                 ],
             ),
         ),
         ("Document", free("An OpenAPI 3.1 document.")),
-        ("Health", answer("The answer of a healthy node.", [("status", exactly("ok"))])),
+        ("Health", answer("The response of a healthy node.", [("status", exactly("ok"))])),
         ("Begun", request("An empty object. The work has started and continues in the background.", &[], [])),
         ("Total", answer("The new size of a list.", [("total", count("The number of users in the list."))])),
     ]
@@ -91,34 +95,34 @@ fn presences() -> Vec<(&'static str, Shape)> {
                 [
                     ("user", named("UserId")),
                     ("status", named("PresenceStatus")),
+                    ("text", string_or_null("The status text. It is null while the user is offline.")),
                     (
-                        "text",
-                        string_or_null("The text that belongs to the status. It is null while the user is offline."),
+                        "meta",
+                        named_as("Meta", "The metadata of the manual status. It is empty while the user is offline."),
                     ),
-                    ("meta", named_as("Meta", "The meta of the user's status. It is empty while the user is offline.")),
                     ("since", at_or_null("When this status began")),
-                    ("last_seen", at_or_null("The last sign of life of a user that is offline")),
+                    ("last_seen", at_or_null("When an offline user was last seen")),
                     ("devices", list(named("Device"))),
                     (
                         "version",
                         count(
-                            "Rises with every change. Keep the presence with the higher version. Version 0 always \
-                             replaces.",
+                            "Increases with every change. Keep the presence with the higher version. An equal \
+                             version replaces the stored presence, and version 0 always does.",
                         ),
                     ),
-                    ("stale", boolean("Whether the server cannot confirm the presence at the moment.")),
+                    ("stale", boolean("True if this node cannot currently confirm the presence with the user's home.")),
                 ],
             ),
         ),
         (
             "Presences",
-            answer("Presences in the order of the request, with duplicates.", [("presences", list(named("Presence")))]),
+            answer("Presences in request order, including duplicates.", [("presences", list(named("Presence")))]),
         ),
         ("PresencePage", answer("A page of presences.", [("presences", list(named("Presence"))), ("next", next())])),
         (
             "PresenceQuery",
             request(
-                "The users whose presences to return.",
+                "The users to look up.",
                 &["users"],
                 [("users", list_of_at_most(limits::QUERY_MAX_IDS, named("UserId")))],
             ),
@@ -136,15 +140,15 @@ fn presences() -> Vec<(&'static str, Shape)> {
                 ],
             ),
         ),
-        ("History", answer("Changes, the newest first.", [("entries", list(named("HistoryEntry"))), ("next", next())])),
+        ("History", answer("Changes, newest first.", [("entries", list(named("HistoryEntry"))), ("next", next())])),
     ]
 }
 
-/// The fields of a request that set what a session carries.
+/// The request fields that set a session's activity and status.
 fn carried() -> [(&'static str, Shape); 3] {
     [
         ("activity", named_or_null("Activity", "The activity of the device.")),
-        ("status", named_or_null("SessionStatus", "The status that the session carries.")),
+        ("status", named_or_null("SessionStatus", "The session status.")),
         ("text", line_or_null(limits::TEXT_MAX_BYTES)),
     ]
 }
@@ -161,10 +165,10 @@ fn sessions() -> Vec<(&'static str, Shape)> {
                     ("device", named("Device")),
                     ("activity", named("Activity")),
                     ("status", named("SessionStatus")),
-                    ("text", string_or_null("Shown together with dnd if the user has set no text.")),
+                    ("text", string_or_null("Shown with the session's dnd status if the manual status has no text.")),
                     ("kind", named("SessionKind")),
                     ("opened", at("When the session was opened")),
-                    ("last_heartbeat", at("The last sign of life")),
+                    ("last_heartbeat", at("When the session was last known to be alive")),
                 ],
             ),
         ),
@@ -175,8 +179,8 @@ fn sessions() -> Vec<(&'static str, Shape)> {
         (
             "OpenSession",
             request(
-                "The new session. All fields are optional. With the status dnd, the user is shown as dnd while the \
-                 session lives, unless the user has set another status.",
+                "The session to open. All fields are optional. With the status dnd, the user is shown as dnd for \
+                 the lifetime of the session, unless a manual status overrides it.",
                 &[],
                 [("device", named_or_null("Device", "The kind of device.")), activity, status, text],
             ),
@@ -187,16 +191,16 @@ fn sessions() -> Vec<(&'static str, Shape)> {
                 "The session that was opened. It ends if no heartbeat arrives within ttl_ms.",
                 [
                     ("session", named("SessionId")),
-                    ("heartbeat_ms", count("Milliseconds between heartbeats.")),
-                    ("ttl_ms", count("Milliseconds that the session lives without a heartbeat.")),
+                    ("heartbeat_ms", count("The heartbeat interval, in milliseconds.")),
+                    ("ttl_ms", count("How long the session survives without a heartbeat, in milliseconds.")),
                 ],
             ),
         ),
         (
             "Heartbeat",
             request(
-                "A sign of life, with the activity if it changed. With a status, it replaces the session's status \
-                 and text. Without one, both stay the same.",
+                "A heartbeat, optionally with a new activity. If `status` is present, it replaces the session's \
+                 status and text. Otherwise both are unchanged.",
                 &[],
                 carried(),
             ),
@@ -204,7 +208,7 @@ fn sessions() -> Vec<(&'static str, Shape)> {
     ]
 }
 
-/// The fields of a request that set the user's status.
+/// The request fields that set the user's manual status.
 pub(crate) fn status_fields() -> [(&'static str, Shape); 4] {
     [
         ("status", named("ManualStatus")),
@@ -215,7 +219,7 @@ pub(crate) fn status_fields() -> [(&'static str, Shape); 4] {
             integer_or_null(
                 1,
                 limits::EXPIRES_IN_MAX_S,
-                "Seconds until the status is cleared. Without it, the status stays.",
+                "Seconds until the manual status is cleared. If omitted, it never expires.",
             ),
         ),
     ]
@@ -223,23 +227,26 @@ pub(crate) fn status_fields() -> [(&'static str, Shape); 4] {
 
 fn status() -> Vec<(&'static str, Shape)> {
     vec![
-        ("StatusWish", request("The new status. It replaces all fields of the old one.", &["status"], status_fields())),
+        (
+            "StatusWish",
+            request("The new manual status. Replaces all fields of the previous one.", &["status"], status_fields()),
+        ),
         (
             "StatusSetting",
             answer(
-                "The status that the user has set.",
+                "The user's manual status.",
                 [
                     ("status", named("ManualStatus")),
                     ("text", string_or_null("Shown while the user is not offline.")),
                     ("meta", named_as("Meta", "Shown while the user is not offline.")),
-                    ("expires_at", at_or_null("When the status is cleared")),
+                    ("expires_at", at_or_null("When the manual status expires")),
                 ],
             ),
         ),
         (
             "Status",
             answer(
-                "The status that the user has set, and the presence that others see.",
+                "The user's manual status, and the presence that others see.",
                 [("setting", named("StatusSetting")), ("presence", named("Presence"))],
             ),
         ),
@@ -254,25 +261,25 @@ fn lists() -> Vec<(&'static str, Shape)> {
         (
             "ListChanges",
             request(
-                "Changes of a list. Both fields together take up to 1,000 ids. No id may be in both, and none may \
+                "Changes to a list, with up to 1,000 IDs in total. An ID cannot appear in both fields, and cannot \
                  be the user's own.",
                 &[],
                 [("add", ids("The users to add.")), ("remove", ids("The users to remove."))],
             ),
         ),
-        ("Contact", listed("A user that may see this user's presence.")),
+        ("Contact", listed("A user who is allowed to see this user's presence.")),
         (
             "Contacts",
             answer(
-                "A page of contacts, in byte order of the ids.",
+                "A page of contacts, sorted by user ID in byte order.",
                 [("contacts", list(named("Contact"))), ("next", next())],
             ),
         ),
-        ("Block", listed("A user that is blocked.")),
+        ("Block", listed("A blocked user.")),
         (
             "Blocks",
             answer(
-                "A page of blocked users, in byte order of the ids.",
+                "A page of blocked users, sorted by user ID in byte order.",
                 [("blocks", list(named("Block"))), ("next", next())],
             ),
         ),
@@ -280,13 +287,13 @@ fn lists() -> Vec<(&'static str, Shape)> {
 }
 
 fn settings() -> Vec<(&'static str, Shape)> {
-    const LAST_SEEN: &str = "Which users see when this user was last online.";
-    const DEVICES: &str = "Which users see this user's devices.";
+    const LAST_SEEN: &str = "Who can see when this user was last online.";
+    const DEVICES: &str = "Who can see this user's devices.";
     vec![
         (
             "PrivacyWish",
             request(
-                "The new privacy setting. A field that is left out becomes contacts.",
+                "The new privacy settings. An omitted field defaults to `contacts`.",
                 &[],
                 [("last_seen", named_or_null("Audience", LAST_SEEN)), ("devices", named_or_null("Audience", DEVICES))],
             ),
@@ -294,14 +301,14 @@ fn settings() -> Vec<(&'static str, Shape)> {
         (
             "Privacy",
             answer(
-                "Which users see the details of the presence.",
+                "Who can see the details of the presence.",
                 [("last_seen", named_as("Audience", LAST_SEEN)), ("devices", named_as("Audience", DEVICES))],
             ),
         ),
         (
             "ProfileWish",
             request(
-                "The new profile. It replaces all fields of the old one.",
+                "The new profile. Replaces all fields of the previous one.",
                 &[],
                 [
                     ("name", line_or_null(limits::PROFILE_NAME_MAX_BYTES)),
@@ -311,7 +318,7 @@ fn settings() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Profile",
-            answer("A user's profile.", [("name", string_or_null("The name to show.")), ("meta", named("Meta"))]),
+            answer("A user's profile.", [("name", string_or_null("The display name.")), ("meta", named("Meta"))]),
         ),
     ]
 }

@@ -1,4 +1,4 @@
-//! The schemas of fields that take one of a few words. Each has a name, so that generated clients have one type for it.
+//! The schemas of string enums. Each has a name, so that generated clients have one type for it.
 
 use super::schema::{Shape, word};
 use crate::{problem::Code, service::GoodbyeReason};
@@ -34,18 +34,18 @@ fn statuses() -> Vec<(&'static str, Shape)> {
         (
             "ManualStatus",
             word(
-                "The status that a user sets. With online, others see what the user's sessions say.",
+                "A user's manual status. `online` means automatic: the presence follows the user's sessions.",
                 &["online", "away", "dnd", "invisible"],
             ),
         ),
         (
             "SessionStatus",
-            word("The status that a session carries. online means that it carries none.", &["online", "dnd"]),
+            word("A session status. `online` means that the session has no status of its own.", &["online", "dnd"]),
         ),
         (
             "HistoryStatus",
             word(
-                "The status at that time. Only the user and services can read that it was invisible.",
+                "The actual status at that time, including `invisible`. Only the user and services can read it.",
                 &["online", "away", "dnd", "offline", "invisible"],
             ),
         ),
@@ -61,10 +61,13 @@ fn others() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Audience",
-            word("contacts shows it to all users that may see the presence, nobody hides it.", &["contacts", "nobody"]),
+            word(
+                "`contacts` shows the field to every user who can see the presence. `nobody` hides it.",
+                &["contacts", "nobody"],
+            ),
         ),
         ("HistoryReason", word("Why the presence changed.", &REASONS)),
-        ("ProblemCode", word("The reason of a refusal.", &Code::ALL.map(Code::name))),
+        ("ProblemCode", word("The error code.", &Code::ALL.map(Code::name))),
         (
             "GoodbyeReason",
             word(
@@ -72,12 +75,19 @@ fn others() -> Vec<(&'static str, Shape)> {
                 &GoodbyeReason::ALL.map(GoodbyeReason::name),
             ),
         ),
-        ("NodeState", word("The state of a node. unknown means that this node cannot tell.", &NODE_STATES)),
-        ("MoveState", word("How far a new replica is.", &["waiting", "joining", "catching_up"])),
-        ("Flag", word("A boolean in a query.", &["true", "false"])),
+        (
+            "NodeState",
+            word("The state of a node. `unknown` means that the responding node cannot determine it.", &NODE_STATES),
+        ),
+        ("MoveState", word("The progress of a new replica.", &["waiting", "joining", "catching_up"])),
+        ("Flag", word("A boolean query parameter.", &["true", "false"])),
         (
             "StreamWatch",
-            word("The users to follow, unless they are named. all needs the scope service.", &["contacts", "all"]),
+            word(
+                "Which users to stream when `users` is not given. `all` is the change feed and requires the `service` \
+             scope.",
+                &["contacts", "all"],
+            ),
         ),
         ("FirstWatch", word("Whether a connection watches the user's contacts from the start.", &["contacts", "none"])),
     ]
