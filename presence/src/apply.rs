@@ -1,7 +1,7 @@
 //! Applies one command to one user. Only this module computes public presences, their versions and history entries.
 //!
-//! The result depends on nothing but the arguments, so every replica computes the same. A refused command changes
-//! nothing. The version rises exactly when the bytes of the public presence change.
+//! The result depends only on the arguments, so it is the same on every replica. A rejected command changes nothing. The version
+//! increases exactly when the bytes of the public presence change.
 
 mod history_entries;
 mod lists;
@@ -35,14 +35,13 @@ pub trait Relations {
     /// The history entry with this sequence, if it is kept.
     fn history(&self, seq: u64) -> Option<HistoryEntry>;
 
-    /// Stored rows may have times ahead of the present, up to this one, because the partition's time was corrected. 0
-    /// if there are none.
+    /// After a time correction, stored rows may have future timestamps up to this time. 0 if there are none.
     fn ahead_until(&self) -> UnixMs;
 
     /// All users on the user's `list`.
     fn listed(&self, list: ListKind) -> Vec<UserId>;
 
-    /// How far a restore of the user has come, if one is under way.
+    /// The progress of the user's restore, if one is in progress.
     fn restoring(&self) -> Option<RestoreMark>;
 
     /// A part of that restore, if it has been stored.
@@ -140,7 +139,7 @@ fn deleted(ledger: &Ledger, command: &Command, before: Option<&UserRecord>) -> O
     }
 }
 
-/// Turns the result of a step into an outcome: shown status, version, history.
+/// Builds the outcome of a transaction: public status, version and history.
 fn settle(
     mut transaction: Transaction<'_, impl Relations>,
     ledger: &Ledger,
@@ -152,7 +151,7 @@ fn settle(
     let unknown = UserRecord::unknown();
     let was = before.unwrap_or(&unknown);
     transaction.show();
-    // Correcting times does not count as a change of the setting.
+    // A time correction does not count as a change of the manual status.
     let dated = transaction.dated.take();
     transaction.note(dated.as_ref().unwrap_or(was), &command.intent);
     let shown_before = PublicPresence::of(&command.user, was);
@@ -204,7 +203,7 @@ struct Lift {
     latest: UnixMs,
 }
 
-/// The work of one command on one user. It is stored only if the command takes effect.
+/// The pending changes of one command to one user. They are stored only if the command takes effect.
 struct Transaction<'a, R> {
     now: UnixMs,
     policy: &'a Policy,
@@ -220,14 +219,14 @@ struct Transaction<'a, R> {
     /// Whether a restored user had a version before but has none now. The user gets a new version then, even if the
     /// presence looks unchanged.
     returns: bool,
-    /// What a restore has brought. The partition's revision and time must move above it.
+    /// Set by a restore. The partition's revision and time must advance past it.
     lift: Option<Lift>,
     /// The record after its times were corrected, if any had to be.
     dated: Option<UserRecord>,
 }
 
 impl<R: Relations> Transaction<'_, R> {
-    /// Carries out the intent on the record. On `Err`, nothing has changed.
+    /// Executes the intent on the record. On `Err`, nothing has changed.
     fn take(&mut self, intent: &Intent) -> Result<Answer, Refusal> {
         match intent {
             Intent::OpenSession { .. } | Intent::OpenCarrying { .. } => self.open(intent),
@@ -299,7 +298,7 @@ impl<R: Relations> Transaction<'_, R> {
     fn open(&mut self, intent: &Intent) -> Result<Answer, Refusal> {
         let Some(opened) = self.new_session(intent) else { return Ok(Answer::Done) };
         if let Some(open) = self.record.session(&opened.id) {
-            return Ok(Answer::Session(open.clone())); // a node repeated the request because it got no answer
+            return Ok(Answer::Session(open.clone())); // a node retried the request because it got no response
         }
         let max = self.policy.sessions_max;
         if self.record.sessions.len() >= max as usize {
@@ -338,7 +337,7 @@ impl<R: Relations> Transaction<'_, R> {
         })
     }
 
-    /// Replaces the activity of a session, and what it carries. `None` leaves either as it is.
+    /// Replaces a session's activity and session status. `None` leaves a value unchanged.
     fn change_session(
         &mut self,
         id: &SessionId,
@@ -391,7 +390,7 @@ impl<R: Relations> Transaction<'_, R> {
         Ok(Answer::Status { setting, presence: PublicPresence::never_seen(self.user.clone()) })
     }
 
-    /// Updates the shown status from sessions and setting.
+    /// Updates the public status from the sessions and the manual status.
     fn show(&mut self) {
         let status = public::masked(public::true_status(&self.record));
         let shown = &mut self.record.shown;
@@ -400,7 +399,7 @@ impl<R: Relations> Transaction<'_, R> {
         }
         let hidden_now = self.record.setting.status == ManualStatus::Invisible;
         if shown.status == Status::Offline || hidden_now {
-            // Appearing is a sign of life. Becoming invisible must look the same as signing off.
+            // Coming online counts as being seen. Becoming invisible must look the same as signing off.
             shown.last_seen = shown.last_seen.max(Some(self.now));
         }
         shown.status = status;

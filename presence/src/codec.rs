@@ -1,12 +1,12 @@
 //! The binary encoding of everything that is stored or sent: bincode 2, little endian, variable-length integers.
 //!
-//! Decoding limits how much memory a value can claim, and refuses bytes that are left over.
+//! Decoding limits how much memory a value can allocate, and rejects trailing bytes.
 
 use crate::limits::COMMAND_MAX_BYTES;
 use alloc::vec::Vec;
 use bincode::{Decode, Encode, config, enc::write::Writer, error::EncodeError};
 
-/// The most memory that a decoded value may claim. Proposals are cut at 1 MiB, so this leaves ample room for envelopes.
+/// The maximum memory that a decoded value may allocate. Proposals are split at 1 MiB, so this leaves ample room for envelopes.
 /// (A full entry of the largest commands would take 10 MiB.)
 pub const DECODE_MAX_BYTES: usize = 4 * 1_024 * 1_024;
 
@@ -22,22 +22,22 @@ const SMALL_CLAIM_MAX_BYTES: usize = 256 * 1_024;
 const MIDDLE_BYTES: usize = 64 * 1_024;
 const MIDDLE_CLAIM_MAX_BYTES: usize = 1_024 * 1_024;
 
-/// Why bytes do not decode.
+/// A decoding error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// The bytes do not decode, or claim more than [`DECODE_MAX_BYTES`].
-    #[error("bytes do not decode")]
+    /// The bytes are malformed, or would allocate more than [`DECODE_MAX_BYTES`].
+    #[error("malformed binary data")]
     Malformed,
     /// A value was decoded, but bytes were left over.
-    #[error("{0} bytes left over after the value")]
+    #[error("{0} trailing bytes after the value")]
     Trailing(usize),
 }
 
 /// Encodes `value`. This never fails for the types of this crate.
 #[must_use]
 pub fn encode<T: Encode>(value: &T) -> Vec<u8> {
-    // Encoding into a growing vector fails only for types that refuse to be encoded (a poisoned lock, a time before the
-    // epoch). No type encoded here contains one; the golden-bytes tests encode each of them.
+    // Encoding into a vector fails only for values that cannot be encoded (a poisoned lock, a time before the epoch). No type
+    // encoded here contains one; the golden-bytes tests encode each of them.
     bincode::encode_to_vec(value, config::standard()).unwrap_or_default()
 }
 
@@ -60,7 +60,7 @@ impl Writer for Appender<'_> {
 /// Decodes one `T` from all of `bytes`.
 ///
 /// # Errors
-/// [`CodecError`] when the bytes are malformed, claim too much, or hold more than the value.
+/// [`CodecError`] if the bytes are malformed, exceed the allocation limit, or continue after the value.
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
     const BINARY: config::Configuration = config::standard();
     let decoded = if bytes.len() <= SMALL_BYTES {

@@ -1,7 +1,7 @@
 //! Deadlines that allow for pauses of this process.
 //!
-//! When a tick comes late (a paused process, a busy CPU), clients could not be heard meanwhile. The delay therefore
-//! does not count as silence: all deadlines move by it.
+//! When a tick is late (a paused process, a busy CPU), no heartbeats could be received in the meantime. The delay therefore does not
+//! count as silence: all deadlines shift by it.
 
 use crate::limits::TICK_LATE_MAX_MS;
 use alloc::{
@@ -20,7 +20,7 @@ pub struct Deadlines<K> {
 }
 
 impl<K: Ord + Clone> Deadlines<K> {
-    /// No deadlines yet. The caller promises a tick every `every_ms`, starting at `now`.
+    /// Creates an empty set. The caller must tick every `every_ms`, starting at `now`.
     #[must_use]
     pub fn new(now: u64, every_ms: u64) -> Self {
         Self { by_time: BTreeSet::new(), by_key: BTreeMap::new(), ticked_at: now, every_ms, shift_ms: 0 }
@@ -66,8 +66,8 @@ impl<K: Ord + Clone> Deadlines<K> {
         due
     }
 
-    /// Call this instead of [`tick`](Self::tick) while clients cannot be heard. The time until `now` does not count,
-    /// and no deadline comes due.
+    /// Call this instead of [`tick`](Self::tick) while heartbeats cannot be received. The time until `now` does not count, and no
+    /// deadline expires.
     pub fn stand_still(&mut self, now: u64) {
         self.shift_ms = self.shift_ms.saturating_add(now.saturating_sub(self.ticked_at));
         self.ticked_at = self.ticked_at.max(now);

@@ -30,7 +30,7 @@ pub enum Reason {
     Connected = 0,
     /// The last session was closed.
     Disconnected = 1,
-    /// The last session gave no sign of life for too long.
+    /// The last session timed out.
     Expired = 2,
     /// The node that held the last session died.
     NodeLost = 3,
@@ -38,21 +38,21 @@ pub enum Reason {
     Idle = 4,
     /// A session is active again.
     Active = 5,
-    /// The setting was replaced.
+    /// The manual status was replaced.
     StatusSet = 6,
-    /// The setting was cleared.
+    /// The manual status was cleared.
     StatusCleared = 7,
-    /// The setting expired.
+    /// The manual status expired.
     StatusExpired = 8,
     /// Only the devices changed.
     DeviceChanged = 9,
-    /// The status or text that sessions carry changed. Known since
+    /// A session status or its text changed. Since
     /// [`RULES_WITH_SESSION_STATUS`](crate::RULES_WITH_SESSION_STATUS).
     SessionStatus = 10,
 }
 
 impl Reason {
-    /// Whether the entry was caused by a change of the status setting.
+    /// Whether the entry was caused by a change of the manual status.
     #[must_use]
     pub fn is_of_setting(self) -> bool {
         matches!(self, Self::StatusSet | Self::StatusCleared | Self::StatusExpired)

@@ -1,4 +1,4 @@
-//! Identifiers. Each is checked when it is made, also when it is decoded from disk or from another node.
+//! Identifiers. Each is validated on construction, including when it is decoded from disk or from another node.
 
 use crate::{
     RULES_WITH_WIDE_IDS,
@@ -13,7 +13,7 @@ use bincode::{
 };
 use core::{borrow::Borrow, fmt, ops::Deref};
 
-/// Why a text is not a valid identifier.
+/// Why a string is not a valid identifier.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what} {rule}")]
 pub struct InvalidId {
@@ -113,7 +113,7 @@ macro_rules! identifier {
 }
 
 identifier!(
-    /// A user: 1 to 128 bytes of `A-Z a-z 0-9 . _ ~ : @ + - | =`, except `.`, `..` and `me`. Source: contract, section 1.
+    /// A user: 1 to 128 bytes of `A-Z a-z 0-9 . _ ~ : @ + - | =`, except `.`, `..` and `me`.
     UserId,
     "user id",
     "must be 1 to 128 bytes of A-Z a-z 0-9 . _ ~ : @ + - | = and not \".\", \"..\" or \"me\"",
@@ -124,7 +124,7 @@ identifier!(
     }
 );
 identifier!(
-    /// A session: URL-safe, at most 64 bytes. Callers must make it unguessable. Source: contract, section 1.
+    /// A session: URL-safe, at most 64 bytes. Callers must make it unguessable.
     SessionId,
     "session id",
     "must be 1 to 64 bytes of A-Z a-z 0-9 _ -",
@@ -134,7 +134,7 @@ identifier!(
     }
 );
 identifier!(
-    /// The kind of device a session runs on: 1 to 32 bytes of `a-z 0-9 _ -`. Source: contract, section 1.
+    /// The kind of device a session runs on: 1 to 32 bytes of `a-z 0-9 _ -`.
     Device,
     "device",
     "must be 1 to 32 bytes of a-z 0-9 _ -",
@@ -155,7 +155,7 @@ identifier!(
 );
 
 identifier!(
-    /// What nodes lose together, such as a data centre: 1 to 64 bytes of `A-Z a-z 0-9 . _ -`.
+    /// A failure domain, such as a data center: 1 to 64 bytes of `A-Z a-z 0-9 . _ -`.
     ZoneName,
     "zone",
     "must be 1 to 64 bytes of A-Z a-z 0-9 . _ -",
@@ -163,14 +163,14 @@ identifier!(
 );
 
 identifier!(
-    /// A room: the same characters as a user id, except `.`, `..` and `query`, which paths cannot name. Source: contract, section 1.
+    /// A room: the same characters as a user id, except `.`, `..` and `query`, which cannot appear in a URL path.
     RoomId,
     "room id",
     "must be 1 to 128 bytes of A-Z a-z 0-9 . _ ~ : @ + - | = and not \".\", \"..\" or \"query\"",
     |text| text != "query" && (text == "me" || UserId::new(text).is_ok())
 );
 identifier!(
-    /// A member of a room, for as long as it stays. Nobody can tell the session from it. Source: contract, section 12.
+    /// A member of a room, for as long as it stays. It does not reveal the session id.
     MemberId,
     "member id",
     "must be 1 to 64 bytes of A-Z a-z 0-9 _ -",
@@ -178,7 +178,7 @@ identifier!(
 );
 
 impl MemberId {
-    /// The id that is made of a hash.
+    /// Creates an id from a hash.
     #[must_use]
     pub fn from_hash(hash: [u8; 12]) -> Self {
         Self(hash.iter().map(|byte| alloc::format!("{byte:02x}")).collect::<String>().into())
@@ -186,16 +186,16 @@ impl MemberId {
 }
 
 impl UserId {
-    /// The first rules version that allows this id's characters. A program with older rules cannot decode the id.
+    /// The first protocol version that allows this id's characters. Older nodes cannot decode the id.
     #[must_use]
     pub fn since_rules(&self) -> u16 {
         if self.bytes().any(|b| matches!(b, b'|' | b'=')) { RULES_WITH_WIDE_IDS } else { 1 }
     }
 
-    /// Checks `text` as [`new`](Self::new) does, for a cluster whose nodes all know `rules`.
+    /// Validates `text` like [`new`](Self::new), for a cluster that runs the given protocol version.
     ///
     /// # Errors
-    /// [`InvalidId`]. If only newer rules allow the id, the error says that all nodes must be upgraded first.
+    /// [`InvalidId`]. If only a newer protocol version allows the id, the error says that all nodes must be upgraded first.
     pub fn known_under(rules: u16, text: &str) -> Result<Self, InvalidId> {
         let id = Self::new(text)?;
         if id.since_rules() <= rules { Ok(id) } else { Err(InvalidId { what: "user id", rule: NOT_YET }) }
@@ -203,7 +203,7 @@ impl UserId {
 }
 
 /// The reason given when some node of the cluster could not decode the id yet.
-const NOT_YET: &str = "may hold | and = once every node of the cluster runs a version that knows them";
+const NOT_YET: &str = "can contain | and = once every node is upgraded to a version that supports them";
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,6 @@
-//! Idempotency keys: a repeated request takes effect once and gets the same answer again.
+//! Idempotency keys: a repeated request takes effect once and gets the same response.
 //!
-//! They are part of the replicated state, so that a new home gives the same answer as the old one.
+//! They are part of the replicated state, so that a new home gives the same response as the old one.
 
 use crate::{
     UnixMs,
@@ -24,7 +24,7 @@ struct RememberedAnswer {
 pub enum KeyLookup {
     /// The key is new, or was used too long ago.
     New,
-    /// The same request was made before and got this answer.
+    /// The same request was made before and got this response.
     Repeated(Box<Result<Answer, Refusal>>),
     /// The key was used for another request.
     Reused,
@@ -51,7 +51,7 @@ impl KeyTable {
         }
     }
 
-    /// Sets times that are later than `now` back to `now`. Returns whether there were any.
+    /// Clamps future timestamps to `now`. Returns whether there were any.
     pub(crate) fn date_back(&mut self, now: UnixMs) -> bool {
         let mut is_ahead = false;
         for remembered in self.0.iter_mut().filter(|r| r.at > now) {
@@ -79,7 +79,7 @@ impl KeyTable {
         self.0.len() != before
     }
 
-    /// Remembers the answer to `key`. Drops expired keys, and the oldest ones if there are too many.
+    /// Stores the response for `key`. Drops expired keys, and the oldest ones if there are too many.
     pub fn remember(&mut self, key: &RequestKey, now: UnixMs, answer: Result<Answer, Refusal>) {
         self.0.retain(|r| r.key != key.key && now < r.at.saturating_add(KEY_LIFETIME_MS));
         if self.0.len() >= KEYS_MAX {

@@ -12,8 +12,7 @@ pub fn is_ahead(time: UnixMs, present: UnixMs) -> bool {
     time > present.saturating_add(AHEAD_MAX_MS)
 }
 
-/// The counters in the header of a partition's state. The revision never falls. The time falls only when it is
-/// corrected.
+/// The counters in the header of a partition's state. The revision never decreases. The time decreases only by a correction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Ledger {
     /// Rises with every command that had an effect. Presence versions are taken from it.

@@ -1,6 +1,6 @@
-//! The rules of presence: pure functions that compute what each user's presence is.
+//! The presence state machine: pure functions that compute each user's presence.
 //!
-//! Nothing here reads a clock, does input or output, or draws random numbers: callers pass in times and identifiers.
+//! Nothing here reads a clock, does I/O or generates random numbers: callers pass in times and identifiers.
 //! `no_std` lets the compiler enforce that. [`apply`](apply::apply) is the only place that computes a public presence,
 //! its version and its history entries.
 #![no_std]
@@ -52,41 +52,40 @@ pub use visibility::{Viewer, Visibility};
 /// Milliseconds since the Unix epoch.
 pub type UnixMs = u64;
 
-/// The version of these rules. Raise it whenever [`apply`](apply::apply) would compute anything differently. Each entry
-/// carries the version it was proposed under, so that old and new nodes agree on what the entry means.
+/// The protocol version. Increase it whenever [`apply`](apply::apply) would compute anything differently. Each entry records the version
+/// it was proposed under, so that old and new nodes agree on what the entry means.
 ///
-/// 1: the first. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`]
-/// restores a user from a backup. 4: user ids may hold `|` and `=`, an entry may correct a partition's time, and sessions
-/// may carry a status of their own, and nodes may have zones. 5: each `RULES_WITH_…` constant with that value names an
-/// addition.
+/// 1: the initial version. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`] restores
+/// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair and
+/// stored webhook state, among others. Each addition has a constant with the version that introduced it.
 pub const RULES_VERSION: u16 = 5;
 
-/// The first rules under which history has a maximum age.
+/// The first protocol version in which history has a maximum age.
 pub const RULES_WITH_HISTORY_AGE: u16 = 2;
 
-/// The first rules under which a user can be restored.
+/// The first protocol version in which a user can be restored.
 pub const RULES_WITH_RESTORE: u16 = 3;
 
-/// The first rules under which user ids may hold `|` and `=`.
+/// The first protocol version in which user ids may contain `|` and `=`.
 pub const RULES_WITH_WIDE_IDS: u16 = 4;
 
-/// The first rules under which an entry may correct a partition's time.
+/// The first protocol version in which an entry may correct a partition's time.
 pub const RULES_WITH_CORRECTION: u16 = 4;
 
-/// The first rules under which a session may carry a status of its own.
+/// The first protocol version that supports session status.
 pub const RULES_WITH_SESSION_STATUS: u16 = 4;
 
-/// The first rules whose nodes tell a connection of each change of its user's status setting.
+/// The first protocol version in which nodes notify a connection of changes to its user's manual status.
 pub const RULES_WITH_TOLD_SETTING: u16 = 4;
 
-/// The first rules under which nodes may have zones.
+/// The first protocol version that supports zones.
 pub const RULES_WITH_ZONES: u16 = 4;
 
-/// The first rules whose nodes list their users by status.
+/// The first protocol version that supports listing users by status.
 pub const RULES_WITH_USERS_BY_STATUS: u16 = 4;
 
-/// The first rules whose nodes know rooms. Nothing of a room is stored.
+/// The first protocol version that supports rooms. Rooms are never stored.
 pub const RULES_WITH_ROOMS: u16 = 4;
 
-/// The first rules under which the ids of deleted users are kept for a day.
+/// The first protocol version in which the ids of deleted users are kept for a day.
 pub const RULES_WITH_DELETIONS: u16 = 4;

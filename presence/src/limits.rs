@@ -1,82 +1,82 @@
-//! All limits of the rules, each with its reason.
+//! The limits of the state machine, each with its reason.
 //!
-//! Limits that the contract (`docs/contract.md`) fixes are constants. Limits that an operator may set travel inside each entry
-//! ([`Policy`](crate::Policy)), so that every replica applies the same ones.
+//! Limits that the API fixes (`docs/reference/http-api.md`, `docs/reference/websocket.md`) are constants. Configurable limits are part of
+//! each entry ([`Policy`](crate::Policy)), so that every replica applies the same ones.
 
-/// Longest user id, bytes. Contract, section 1.
+/// Longest user id, bytes.
 pub const USER_ID_MAX_BYTES: usize = 128;
-/// Longest session id, bytes. Contract, section 1.
+/// Longest session id, bytes.
 pub const SESSION_ID_MAX_BYTES: usize = 64;
-/// Longest device name, bytes. Contract, section 1.
+/// Longest device name, bytes.
 pub const DEVICE_MAX_BYTES: usize = 32;
 /// Longest node name, bytes. Every session record contains it.
 pub const NODE_NAME_MAX_BYTES: usize = 64;
-/// Longest status text, bytes. Contract, section 4.
+/// Longest status text, bytes.
 pub const TEXT_MAX_BYTES: usize = 512;
-/// Largest `meta` of a status, bytes of compact JSON. Contract, section 4.
+/// Largest `meta` of a status, bytes of compact JSON.
 pub const STATUS_META_MAX_BYTES: usize = 2_048;
-/// Longest profile name, bytes. Contract, section 6.
+/// Longest profile name, bytes.
 pub const PROFILE_NAME_MAX_BYTES: usize = 128;
-/// Largest `meta` of a profile, bytes of compact JSON. Contract, section 6.
+/// Largest `meta` of a profile, bytes of compact JSON.
 pub const PROFILE_META_MAX_BYTES: usize = 4_096;
-/// Longest `expires_in_s`, seconds: a year. Contract, section 6.
+/// Longest `expires_in_s`, seconds: a year.
 pub const EXPIRES_IN_MAX_S: u64 = 31_536_000;
-/// Most ids in one bulk call of a list. Contract, section 6.
+/// Maximum ids in one bulk call of a list.
 pub const LIST_CHANGE_MAX_IDS: usize = 1_000;
-/// Most ids in one query. Contract, section 7.
+/// Maximum ids in one query.
 pub const QUERY_MAX_IDS: usize = 500;
-/// Most users in one watch frame, and presences in one snapshot frame. Contract, section 8.
+/// Maximum users in one watch frame, and presences in one snapshot frame.
 pub const WATCH_FRAME_MAX_IDS: usize = 500;
-/// Most explicit watches per connection. Contract, section 8.
+/// Maximum explicit watches per connection.
 pub const WATCHES_MAX: u32 = 5_000;
-/// Largest `limit` of a list. Contract, section 1.
+/// Largest `limit` of a list.
 pub const PAGE_MAX: usize = 1_000;
-/// `limit` of a list when none is given. Contract, section 1.
+/// `limit` of a list when none is given.
 pub const PAGE_DEFAULT: usize = 100;
-/// Most contacts of a user by default. Contract, section 6.
+/// Default maximum of contacts per user.
 pub const CONTACTS_MAX: u32 = 5_000;
-/// Most blocks of a user by default. Contract, section 6.
+/// Default maximum of blocks per user.
 pub const BLOCKS_MAX: u32 = 5_000;
-/// Most sessions of a user by default. Contract, section 6.
+/// Default maximum of sessions per user.
 pub const SESSIONS_MAX: u32 = 32;
 /// How far a partition's time may be ahead of the present before it is corrected, ms. A home's clock may be wrong by as much.
 pub const AHEAD_MAX_MS: u64 = 2_000;
-/// Most history entries kept per user by default. This limits the disk space of a user whose connection keeps dropping.
+/// Maximum history entries kept per user by default. This limits the disk space of a user whose connection keeps dropping.
 pub const HISTORY_MAX_ENTRIES: u32 = 1_000;
 /// How long history entries are kept by default, seconds: thirty days.
 pub const HISTORY_AGE_S: u64 = 2_592_000;
-/// Most history entries that one [`DropExpired`](crate::Intent::DropExpired) drops. Removing that many rows takes about a millisecond.
+/// Maximum history entries that one [`DropExpired`](crate::Intent::DropExpired) drops. Removing that many rows takes about a millisecond.
 pub const HISTORY_DROP_MAX: u64 = 256;
-/// Most expired history entries dropped with each new one. More than one, so that the backlog shrinks; few, so that the write stays fast.
+/// Maximum expired history entries dropped with each new one. More than one, so that the backlog shrinks; few, so that the write stays fast.
 pub const HISTORY_DROP_WITH_ENTRY: u64 = 4;
-/// How long an idempotency key is remembered. Contract, section 1.
+/// How long an idempotency key is remembered.
 pub const KEY_LIFETIME_MS: u64 = 600_000;
-/// How many idempotency keys a user has at once. Contract, section 1.
+/// How many idempotency keys a user has at once.
 pub const KEYS_MAX: usize = 16;
-/// Longest idempotency key, bytes. Contract, section 1.
+/// Longest idempotency key, bytes.
 pub const KEY_MAX_BYTES: usize = 64;
-/// Most partitions of a cluster. Status answers and idle cost grow with them.
+/// Maximum partitions per cluster. Status responses and idle CPU time grow with them.
 pub const PARTITIONS_MAX: u16 = 1_024;
 /// Largest encoded command, bytes: a bulk call of 1,000 ids of 128 bytes, and room for its envelope.
 pub const COMMAND_MAX_BYTES: usize = 160 * 1_024;
-/// Most commands in one Raft entry. Applying an entry then blocks a group for a few milliseconds at most.
+/// Maximum commands in one Raft entry. Applying an entry then blocks a group for a few milliseconds at most.
 pub const ENTRY_MAX_COMMANDS: usize = 64;
 /// How late a tick may be before it moves all deadlines by its delay, ms: more than scheduling noise, less than any TTL.
 pub const TICK_LATE_MAX_MS: u64 = 1_000;
-/// Most members of a cluster. Every status answer lists them all, and each sends heartbeats to all others.
+/// Maximum members per cluster. Every status response lists them all, and each sends heartbeats to all others.
 pub const MEMBERS_MAX: usize = 64;
 /// Longest address of a node, bytes: a host name of 253, a colon, five digits, and the brackets of an IPv6 address.
 pub const ADDRESS_MAX_BYTES: usize = 261;
-/// Longest version text of a node's program, bytes. It is only displayed.
+/// Longest version string of a node's binary, bytes. It is only displayed.
 pub const VERSION_MAX_BYTES: usize = 64;
 /// Longest cluster id, bytes. Every handshake contains it.
 pub const CLUSTER_ID_MAX_BYTES: usize = 64;
-/// Most partitions that change their replicas at once, in the whole cluster. This limits how many changes a restart finds half done.
+/// Maximum concurrent replica changes in the whole cluster. This limits how many changes a restart finds half done.
 pub const CHANGES_MAX: usize = 8;
-/// Most changes in which one node sends or receives at once. Four snapshot streams keep 1 MiB in flight, at 256 KiB of bulk work per write
-/// round. With the default number of partitions, a cluster of three then forms in eight steps.
+/// Maximum concurrent changes in which one node sends or receives. Four snapshot streams keep 1 MiB in flight, at 256 KiB of bulk work per
+/// write batch. With the default number of partitions, a cluster of three then forms in eight steps.
 pub const CHANGES_PER_NODE_MAX: usize = 4;
-/// Most voters of the placement group. Five survive two losses; more would only make every commit slower.
+/// Maximum voters of the placement group. Five survive two losses; more would only make every commit slower.
 pub const PLACEMENT_VOTERS_MAX: usize = 5;
 /// Largest encoded part of a restored user, bytes: it fits into a command with its envelope, and into half an HTTP body.
 pub const RESTORED_PART_MAX_BYTES: usize = 128 * 1_024;
@@ -84,18 +84,18 @@ pub const RESTORED_PART_MAX_BYTES: usize = 128 * 1_024;
 pub const RESTORED_AHEAD_MAX_MS: u64 = 86_400_000;
 /// Largest restored version. Integers in JSON stay below 2^53, and this leaves half of them for later versions.
 pub const RESTORED_VERSION_MAX: u64 = 1 << 52;
-/// Most history entries of a restored user: the maximum of `limits.history_entries`. Dropping them takes one step per sequence number, so
+/// Maximum history entries of a restored user: the maximum of `limits.history_entries`. Dropping them takes one step per sequence number, so
 /// the range must be limited.
 pub const RESTORED_HISTORY_MAX: u64 = 1_000_000;
 /// How far a partition's revision jumps above a restored version. Versions published after the backup was made were higher than the
-/// restored one. Clients that still hold them must see the new versions as newer. At 1,000 changes a second, a partition takes weeks to
-/// count this far.
+/// restored one. Clients that still hold them must see the new versions as newer. At 1,000 writes/s, a partition takes weeks to count
+/// this far.
 pub const RESTORED_VERSION_GAP: u64 = 1 << 32;
-/// Largest state of a room's member, bytes. Contract, section 12.
+/// Largest state of a room's member, bytes.
 pub const ROOM_STATE_MAX_BYTES: usize = 1_024;
-/// Most listed members of a room, unless set otherwise. Contract, section 12. Each of them is sent all others.
+/// Default maximum of listed members per room. Each of them is sent all others.
 pub const ROOM_MEMBERS_MAX: u32 = 1_000;
-/// Most members of a room that are only counted. Contract, section 12.
+/// Maximum counted members per room.
 pub const ROOM_COUNTED_MAX: u64 = 1_000_000;
-/// Most rooms of a connection, unless set otherwise. Contract, section 12.
+/// Default maximum of rooms per connection.
 pub const ROOMS_MAX: u32 = 100;

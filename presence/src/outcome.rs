@@ -1,4 +1,4 @@
-//! The result of `apply`: the answer, the new public presence, and the rows to store.
+//! The result of `apply`: the reply, the new public presence, and the rows to store.
 
 use crate::{
     UnixMs,
@@ -13,16 +13,16 @@ use crate::{
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
 
-/// The answer to a command that took effect.
+/// The reply to a command that took effect.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Answer {
     /// Done; there is nothing to return.
     Done,
     /// The session that was opened or taken over.
     Session(Session),
-    /// The setting, and the presence that results from it.
+    /// The manual status, and the resulting presence.
     Status {
-        /// The setting.
+        /// The manual status.
         setting: Setting,
         /// The presence.
         presence: PublicPresence,
@@ -37,36 +37,36 @@ pub enum Answer {
     Restored(RestoredAs),
 }
 
-/// Why a command was refused. A refused command changes nothing.
+/// Why a command was rejected. A rejected command changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum Refusal {
     /// No live session has this id, or the resume token does not match.
-    #[error("no such live session")]
+    #[error("session not found")]
     UnknownSession,
     /// The report comes from a connection that no longer holds the session.
-    #[error("another connection holds the session")]
+    #[error("the session is attached to another connection")]
     OldAttachment,
     /// The idempotency key was used for another request.
-    #[error("the idempotency key was used for another request")]
+    #[error("the idempotency key was already used for a different request")]
     KeyReused,
-    /// The user would have more of something than the limit allows.
-    #[error("at most {max} {what}")]
+    /// The command would exceed a per-user limit.
+    #[error("a user can have at most {max} {what}")]
     LimitExceeded {
-        /// What there would be too many of.
+        /// What the limit counts.
         what: Capacity,
         /// The limit.
         max: u32,
     },
-    /// The command was made by a home of another term.
-    #[error("made by a home of term {made}, applied in term {applied}")]
+    /// The command was created in another leadership term.
+    #[error("command was created in term {made} but applied in term {applied}")]
     Fenced {
-        /// The term of the home that made it.
+        /// The term of the home that created it.
         made: u64,
         /// The term of the entry that it was committed in.
         applied: u64,
     },
-    /// The entry was proposed under rules that this node does not know.
-    #[error("rules version {0} is not known here")]
+    /// The entry was proposed under a protocol version that this node does not support.
+    #[error("protocol version {0} is not supported by this node; upgrade it")]
     UnknownRules(u16),
 }
 
@@ -105,9 +105,9 @@ pub enum ChangedRow {
     },
     /// A new history entry.
     History(HistoryEntry),
-    /// A history entry whose time was ahead of the present and has been corrected.
+    /// A history entry whose future timestamp has been corrected.
     HistoryDated(HistoryEntry),
-    /// `other` stays on the list. Only the time was ahead of the present and has been corrected.
+    /// `other` stays on the list. Only its future timestamp has been corrected.
     ListedDated {
         /// Which list.
         list: ListKind,
@@ -125,7 +125,7 @@ pub enum ChangedRow {
     },
     /// The new profile; `None` removes it.
     Profile(Option<Profile>),
-    /// How far a restore has come; `None` when no restore is under way any more.
+    /// The progress of a restore; `None` when it has ended.
     Restoring(Option<RestoreMark>),
     /// A part of a restore, kept until the last part comes; `None` removes it.
     Part {
@@ -165,7 +165,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
-    /// An answer to `command` that changed nothing.
+    /// The outcome of a `command` that changed nothing.
     #[must_use]
     pub fn unchanged(ledger: &Ledger, command: &Command, answer: Result<Answer, Refusal>) -> Self {
         Self {

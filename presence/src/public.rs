@@ -1,7 +1,6 @@
 //! The public presence of a user, computed from the record.
 //!
-//! It depends only on live sessions, setting, privacy and what was shown before. Every viewer who may see it sees the
-//! same.
+//! It depends only on live sessions, the manual status, privacy and what was shown before. It is the same for every authorized viewer.
 
 use crate::{
     UnixMs,
@@ -25,7 +24,7 @@ pub struct PublicPresence {
     pub meta: Meta,
     /// When the status began.
     pub since: Option<UnixMs>,
-    /// The last sign of life; only set while offline.
+    /// When the user was last seen; only set while offline.
     pub last_seen: Option<UnixMs>,
     /// The distinct devices of live sessions, sorted.
     pub devices: Vec<Device>,
@@ -91,7 +90,7 @@ pub fn devices(record: &UserRecord) -> Vec<Device> {
     devices
 }
 
-/// The true status, from sessions and setting together.
+/// The true status, from the sessions and the manual status.
 #[must_use]
 pub fn true_status(record: &UserRecord) -> TrueStatus {
     if record.sessions.is_empty() {
@@ -107,13 +106,13 @@ pub fn true_status(record: &UserRecord) -> TrueStatus {
     }
 }
 
-/// The live session that was opened last among those that carry `dnd`.
+/// The most recently opened live session whose session status is `dnd`.
 #[must_use]
 pub fn dnd_session(record: &UserRecord) -> Option<&Session> {
     record.sessions.iter().rev().find(|s| s.carried.status == CarriedStatus::Dnd)
 }
 
-/// The text that goes with the status: that of the setting, or else that of the session that the status comes from.
+/// The status text: that of the manual status, or else that of the session that the status comes from.
 #[must_use]
 pub fn text(record: &UserRecord) -> Option<&str> {
     let carried =

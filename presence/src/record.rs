@@ -1,4 +1,4 @@
-//! What is stored of a user: setting, live sessions, privacy, profile, counts.
+//! What is stored for a user: manual status, live sessions, privacy, profile, counts.
 //!
 //! A [`UserRecord`] is small (a few KiB at most). Contacts, blocks, history and idempotency keys have rows of their
 //! own.
@@ -18,7 +18,7 @@ use bincode::{
 };
 use serde::{Deserialize, Serialize};
 
-/// A JSON object in compact form. The rules never look inside.
+/// A JSON object in compact form. It is opaque to the state machine.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Meta(Box<str>);
 
@@ -29,7 +29,7 @@ impl Meta {
         Self(Box::from("{}"))
     }
 
-    /// Takes an object in compact JSON that the caller has parsed. `None` when it is longer than `max` bytes or not an
+    /// Wraps an object in compact JSON that the caller has parsed. `None` when it is longer than `max` bytes or not an
     /// object.
     #[must_use]
     pub fn from_compact_json(json: String, max: usize) -> Option<Self> {
@@ -45,7 +45,7 @@ impl Meta {
 
 const _: () = assert!(STATUS_META_MAX_BYTES < PROFILE_META_MAX_BYTES);
 
-/// The status setting. A PUT replaces all of it.
+/// The manual status, with its text, metadata and expiry. A PUT replaces all of it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Setting {
     /// The status.
@@ -54,12 +54,12 @@ pub struct Setting {
     pub text: Option<Box<str>>,
     /// A free JSON object, at most 2,048 bytes.
     pub meta: Meta,
-    /// When the setting clears itself.
+    /// When the manual status expires.
     pub expires_at: Option<UnixMs>,
 }
 
 impl Setting {
-    /// The default: nothing is set by hand.
+    /// The default: no manual status.
     #[must_use]
     pub fn automatic() -> Self {
         Self { status: ManualStatus::Online, text: None, meta: Meta::empty(), expires_at: None }
@@ -76,7 +76,7 @@ pub enum Activity {
     Idle = 1,
 }
 
-/// What an app says through a session, for example that the user is in a call. The user's own setting stands above it.
+/// The status that an app sets for one session, for example during a call. The user's manual status takes precedence.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct Carried {
     /// The status.
@@ -95,7 +95,7 @@ pub enum SessionKind {
     WebSocket = 1,
 }
 
-/// One start of a node. After a restart, the node is a new instance with a higher generation.
+/// One incarnation of a node. After a restart, the node is a new instance with a higher generation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct NodeInstance {
     /// The node's name.
@@ -114,7 +114,7 @@ pub struct ConnectionAt {
     pub number: u64,
 }
 
-/// A live session: one device of the user. A session that carries nothing is encoded as it was before sessions could.
+/// A live session: one device of the user. Without a session status, its encoding is that of older protocol versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Session {
     /// Its id.
@@ -123,13 +123,13 @@ pub struct Session {
     pub device: Device,
     /// Whether the user is at the device.
     pub activity: Activity,
-    /// What an app says through it. Known since [`RULES_WITH_SESSION_STATUS`](crate::RULES_WITH_SESSION_STATUS).
+    /// The session status. Since [`RULES_WITH_SESSION_STATUS`](crate::RULES_WITH_SESSION_STATUS).
     pub carried: Carried,
     /// How the cluster knows that it is alive.
     pub kind: SessionKind,
     /// When it was opened.
     pub opened_at: UnixMs,
-    /// The last stored sign of life. The home may know of later ones that are only in memory.
+    /// The last stored contact. The home may know of later ones that are only in memory.
     pub heard_at: UnixMs,
     /// Counts the connections that have held the session. A report with an older number is ignored.
     pub attachment: u32,
@@ -139,7 +139,7 @@ pub struct Session {
     pub resume_hash: Option<[u8; 32]>,
 }
 
-/// The activity of a session together with what it carries, as they are encoded. The first two values are those of
+/// The encoded form of a session's activity and session status. The first two values are those of
 /// [`Activity`].
 #[derive(Encode, Decode)]
 enum EncodedActivity {
@@ -238,7 +238,7 @@ pub struct Shown {
     pub status: Status,
     /// When that status began; `None` when the user was never seen.
     pub since: Option<UnixMs>,
-    /// The last sign of life that viewers were allowed to see. Only a time correction moves it back.
+    /// The last contact that viewers were allowed to see. Only a time correction moves it back.
     pub last_seen: Option<UnixMs>,
     /// The revision of the last change of the public presence; 0 before the first.
     pub version: u64,
@@ -247,7 +247,7 @@ pub struct Shown {
 /// Everything about a user that is small and changes together.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct UserRecord {
-    /// The status setting.
+    /// The manual status.
     pub setting: Setting,
     /// Live sessions, oldest first.
     pub sessions: Vec<Session>,

@@ -19,7 +19,7 @@ use bincode::{Decode, Encode};
 /// One part of a user, in the order of the backup. Nothing of the user is visible until the last part is applied.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RestorePart {
-    /// The id of the backup. An interrupted restore can only go on with the same backup.
+    /// The id of the backup. An interrupted restore can resume only with the same backup.
     pub backup: u64,
     /// The number of the part, from 0.
     pub part: u32,
@@ -42,13 +42,13 @@ pub struct RestorePart {
 /// What a backup keeps of a user apart from lists and history.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct BackupRecord {
-    /// The status setting.
+    /// The manual status.
     pub setting: Setting,
     /// The privacy setting.
     pub privacy: Privacy,
     /// What viewers were shown.
     pub shown: Shown,
-    /// The last stored sign of life of the sessions that were live; `None` when there were none.
+    /// The last stored contact of the sessions that were live; `None` when there were none.
     pub heard_at: Option<UnixMs>,
     /// The profile, if there was one.
     pub profile: Option<Profile>,
@@ -67,7 +67,7 @@ impl BackupRecord {
         }
     }
 
-    /// The last sign of life that viewers may see. Signs of life from an invisible user stay hidden.
+    /// The last contact that viewers may see. Activity while the user was invisible stays hidden.
     #[must_use]
     pub fn last_seen(&self) -> Option<UnixMs> {
         let heard = self.heard_at.filter(|_| self.setting.status != ManualStatus::Invisible);
@@ -75,7 +75,7 @@ impl BackupRecord {
     }
 }
 
-/// How far a restore of a user has come.
+/// The progress of a user's restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub struct RestoreMark {
     /// The id of the backup.
@@ -87,7 +87,7 @@ pub struct RestoreMark {
 /// What happened to a part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum RestoredAs {
-    /// The part is stored, now or by an earlier try.
+    /// The part is stored, by this attempt or an earlier one.
     Taken = 0,
     /// The part was not applied: the user existed already, or the part came out of order.
     LeftAlone = 1,
@@ -109,26 +109,26 @@ impl RestorePart {
         listed.chain(self.history.iter().map(|entry| entry.at)).chain(shown.flatten()).max().unwrap_or(0)
     }
 
-    /// Why this part must be refused, or `None` if it is fine. `now` is the wall clock of the node that proposes it.
+    /// Why this part must be rejected, or `None` if it is valid. `now` is the wall clock of the node that proposes it.
     /// This check limits how far a restore can move its partition's time and revision.
     #[must_use]
     pub fn fault(&self, now: UnixMs) -> Option<&'static str> {
         if self.version() > RESTORED_VERSION_MAX || self.history_next > RESTORED_VERSION_MAX {
-            return Some("a version or sequence is beyond what can be counted");
+            return Some("a version or sequence number is out of range");
         }
         let sequences = self.history_first..self.history_next;
         if self.history_first > self.history_next
             || self.history_next - self.history_first > RESTORED_HISTORY_MAX
             || !self.history.iter().all(|entry| sequences.contains(&entry.seq))
         {
-            return Some("its history has more entries than any user's, or some that it does not count");
+            return Some("the history has too many entries, or entries outside its sequence range");
         }
         if self.latest() > now.saturating_add(RESTORED_AHEAD_MAX_MS) {
-            return Some("a time in it lies more than a day ahead of this cluster's clock");
+            return Some("a timestamp is more than a day ahead of this cluster's clock");
         }
         let too_long = |text: &Option<Box<str>>, max: usize| text.as_ref().is_some_and(|t| t.len() > max);
         if self.history.iter().any(|entry| too_long(&entry.text, TEXT_MAX_BYTES)) {
-            return Some("a text of the history is too long");
+            return Some("a status text in the history is too long");
         }
         let kept = self.last.as_ref()?;
         let profile = kept.profile.as_ref();
@@ -137,7 +137,7 @@ impl RestorePart {
             || profile.is_some_and(|p| too_long(&p.name, PROFILE_NAME_MAX_BYTES))
             || profile.is_some_and(|p| p.meta.as_json().len() > PROFILE_META_MAX_BYTES)
         {
-            return Some("a text or object of the status or the profile is too long");
+            return Some("the text, name or meta of the status or profile is too long");
         }
         None
     }

@@ -44,7 +44,7 @@ pub fn partition_of_room(room: &RoomId, partitions: u16) -> PartitionId {
     PartitionId((hash(4, room.as_bytes(), 0) % u64::from(partitions.max(1))) as u16)
 }
 
-/// Proposes which nodes should keep each partition: the next distinct nodes on the ring. Only the committed placement
+/// Proposes which nodes should host each partition: the next distinct nodes on the ring. Only the committed placement
 /// counts.
 #[derive(Debug, Clone)]
 pub struct Ring {

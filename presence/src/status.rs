@@ -1,9 +1,9 @@
-//! The statuses of a user: the one set by hand, those that sessions carry, the true one, and the one that viewers see.
+//! The statuses of a user: manual status, session status, the true status, and the one that viewers see.
 
 use bincode::{Decode, Encode};
 use serde::{Deserialize, Serialize};
 
-/// The status that a user set by hand. `Online` means automatic: an idle user is still shown as away.
+/// The status that a user set manually. `Online` means automatic: an idle user is still shown as away.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ManualStatus {
@@ -17,11 +17,11 @@ pub enum ManualStatus {
     Invisible = 3,
 }
 
-/// The status that a session carries.
+/// The value of a session status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CarriedStatus {
-    /// None of its own.
+    /// No session status.
     #[default]
     Online = 0,
     /// Do not disturb.

@@ -18,7 +18,7 @@ pub enum Visibility {
     Everyone = 1,
 }
 
-/// The user that asks to see a presence.
+/// The user who requests a presence.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Viewer {
     /// The user's id.

@@ -1,4 +1,4 @@
-//! What a partition stores about a webhook beside its progress, and the updates that change it.
+//! What a partition stores about a webhook in addition to its progress, and the updates that change it.
 //!
 //! A receiver forgets all presences on a reset, so a reset has three durable steps. A partition that needs one pauses and reports it to
 //! partition 0. One node sends the reset. Then every partition lists its users again. Each step is a [`Requests`] counter, so a
@@ -11,7 +11,7 @@ use bincode::{Decode, Encode};
 /// The first protocol version that stores a [`WebhookState`].
 pub const RULES_WITH_WEBHOOK_STATE: u16 = 5;
 
-/// The most rejected users per webhook and partition. With the longest ids, their list still fits into one command.
+/// Maximum rejected users per webhook and partition. With the longest ids, their list still fits into one command.
 pub const REJECTED_USERS_MAX: usize = 1_000;
 
 /// Counts the requests for a step, and up to which one they are done.

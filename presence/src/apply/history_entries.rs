@@ -1,7 +1,7 @@
 //! Writes the user's history, and drops old entries.
 //!
-//! There is one entry for each change of the setting, and for each change of the sessions taken together: connected,
-//! what they carry, active, devices.
+//! There is one entry for each change of the manual status, and for each change of the aggregate session state: connected or not,
+//! session status, activity, devices.
 
 use super::{Relations, Transaction};
 use crate::{
@@ -19,7 +19,7 @@ use alloc::{boxed::Box, vec::Vec};
 use core::ops::Range;
 
 impl<R: Relations> Transaction<'_, R> {
-    /// Writes a history entry if the setting changed, or the sessions taken together.
+    /// Writes a history entry if the manual status or the aggregate session state changed.
     pub(super) fn note(&mut self, was: &UserRecord, intent: &Intent) {
         if matches!(intent, Intent::Restore(_)) {
             return; // a restore writes its own entries
@@ -38,7 +38,7 @@ impl<R: Relations> Transaction<'_, R> {
         }
     }
 
-    /// Writes a history entry with the record's present status.
+    /// Writes a history entry with the record's current status.
     pub(super) fn enter(&mut self, reason: Reason) {
         let status = public::true_status(&self.record);
         let text: Option<Box<str>> =
@@ -53,7 +53,7 @@ impl<R: Relations> Transaction<'_, R> {
         self.rows.push(ChangedRow::History(HistoryEntry { seq, version: 0, at: self.now, status, text, reason }));
     }
 
-    /// The first of these history entries that is young enough to keep.
+    /// The first of these history entries that has not expired.
     pub(super) fn first_kept(&self, entries: Range<u64>, at_most: u64) -> u64 {
         first_kept(self.relations, self.policy, self.now, entries, at_most)
     }
@@ -68,8 +68,7 @@ impl<R: Relations> Transaction<'_, R> {
     }
 }
 
-/// How the sessions changed, taken together. Connecting and disconnecting count first, then what they carry, then
-/// activity, then devices.
+/// How the aggregate session state changed. In order of precedence: connect or disconnect, session status, activity, devices.
 fn aggregate_change(was: &UserRecord, is: &UserRecord, intent: &Intent) -> Option<Reason> {
     let devices = |r: &UserRecord| -> Vec<Device> { public::devices(r) };
     let carried = public::dnd_session(was).map(|s| &s.carried) != public::dnd_session(is).map(|s| &s.carried);

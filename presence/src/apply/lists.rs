@@ -1,4 +1,4 @@
-//! Changes a user's contacts or blocks. Either the whole change takes effect, or nothing.
+//! Changes a user's contacts or blocks atomically.
 
 use super::{Relations, Transaction};
 use crate::{

@@ -1,8 +1,7 @@
 //! Restores a user from a backup, part by part.
 //!
-//! The parts are stored until the last one comes; then they all take effect at once. A part that comes twice counts
-//! once. A user who exists already stays unchanged, unless the restore is told to overwrite. Afterwards the partition's
-//! time and versions are above the restored ones.
+//! Parts are stored until the last one arrives, and then take effect atomically. Duplicate parts are ignored. An existing user stays
+//! unchanged unless `overwrite` is set. Afterwards the partition's time and versions are above the restored ones.
 
 use super::{Lift, Relations, Transaction};
 use crate::{
@@ -22,7 +21,7 @@ use alloc::{
 };
 
 impl<R: Relations> Transaction<'_, R> {
-    /// Takes the next part. Earlier parts are only stored; the last one applies them all.
+    /// Accepts the next part. Earlier parts are only stored; the last one applies them all.
     pub(super) fn restore(&mut self, part: &RestorePart) -> Result<Answer, Refusal> {
         let begun = self.relations.restoring();
         let mark = begun.filter(|mark| mark.backup == part.backup);
@@ -103,8 +102,7 @@ impl<R: Relations> Transaction<'_, R> {
         let seen = kept.last_seen();
         self.returns = kept.shown.version > 0 && shown.version == 0;
         if shown.since.is_none() {
-            // The sessions ended with their cluster. Their last known sign of life counts as the time when the user
-            // went offline.
+            // The sessions ended with their cluster. The user went offline at their last known contact.
             shown.since = if kept.shown.status == Status::Offline { kept.shown.since } else { seen };
         }
         shown.last_seen = shown.last_seen.max(seen);
@@ -116,7 +114,7 @@ impl<R: Relations> Transaction<'_, R> {
         let is_over = kept.setting.expires_at.is_some_and(|at| at <= self.now);
         self.record.setting = if is_over { Setting::automatic() } else { kept.setting.clone() };
         if !self.record.sessions.is_empty() {
-            // Sessions that are live now go on under the restored setting.
+            // Live sessions continue under the restored manual status.
             self.enter(Reason::StatusSet);
             return;
         }

@@ -1,4 +1,4 @@
-//! Corrects a user's stored times that a wrong clock had put ahead of the present.
+//! Corrects a user's stored timestamps that a wrong clock had put in the future.
 //!
 //! It runs when a command touches the user after the partition's time was corrected. Nothing else about the user changes. If a status with
 //! an expiry time was set while time was ahead, it still lasts as long as intended, counted from now.
@@ -14,8 +14,7 @@ use crate::{
 use alloc::vec::Vec;
 
 impl<R: Relations> Transaction<'_, R> {
-    /// Sets stored times that are later than now back to now. Lists are long, so they are checked only if the command changes them or
-    /// cleans up the whole user.
+    /// Clamps future timestamps to now. Lists are long, so they are checked only if the command changes them or cleans up the whole user.
     pub(super) fn date_back(&mut self, intent: &Intent) {
         let now = self.now;
         if !self.is_known || self.relations.ahead_until() <= now {
@@ -29,8 +28,8 @@ impl<R: Relations> Transaction<'_, R> {
             back(&mut session.heard_at);
         }
         let ahead = self.entries_ahead();
-        // Finds out when the setting was made. Its history entry may have been dropped since. If all kept entries are ahead, the oldest one
-        // is used instead: otherwise the setting would last until real time catches up.
+        // Finds when the manual status was set. Its history entry may have been dropped since. If all retained entries are in the future,
+        // the oldest one is used instead: otherwise the status would last until real time catches up.
         let oldest = ahead.last().filter(|entry| entry.seq == self.record.history_first);
         let set = ahead.iter().find(|entry| entry.reason.is_of_setting()).or(oldest);
         if let (Some(set), Some(expires_at)) = (set, &mut self.record.setting.expires_at) {
@@ -45,7 +44,7 @@ impl<R: Relations> Transaction<'_, R> {
         self.dated = Some(self.record.clone());
     }
 
-    /// Undoes the correction, because the command is refused and must not change anything.
+    /// Undoes the correction, because a rejected command must not change anything.
     pub(super) fn undate(&mut self, before: Option<&UserRecord>) {
         if self.dated.take().is_some() {
             self.record = before.cloned().unwrap_or_else(UserRecord::unknown);

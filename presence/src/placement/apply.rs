@@ -1,7 +1,7 @@
 //! Applies one command to the placement. The placement changes nowhere else.
 //!
-//! The result depends on nothing but the arguments, so every replica computes the same. A refused command changes
-//! nothing, and a command that comes twice takes effect once.
+//! The result depends only on the arguments, so it is the same on every replica. A rejected command changes nothing, and commands are
+//! idempotent.
 
 use super::{
     assignment::{Assignment, TargetReplicas, WantedReplicas},
@@ -24,7 +24,7 @@ use bincode::{Decode, Encode};
 pub enum Applied {
     /// It changed the placement; the epoch rose.
     Changed = 0,
-    /// The placement was as the command asks already.
+    /// The placement was already in the requested state.
     Unchanged = 1,
 }
 
@@ -33,7 +33,7 @@ type ApplyResult = Result<Applied, Refusal>;
 /// Applies `command` to `placement`.
 ///
 /// # Errors
-/// [`PlacementRefusal`](Refusal) when the command does not fit the present placement. Nothing has changed then.
+/// [`PlacementRefusal`](Refusal) if the command is invalid for the current placement. Nothing has changed then.
 pub fn apply_placement(placement: &mut Placement, command: &PlacementCommand) -> ApplyResult {
     use PlacementCommand as C;
     if !placement.is_founded() && !matches!(command, C::Found { .. }) {
@@ -138,7 +138,7 @@ fn is_address(text: &str) -> bool {
 fn check_form(newcomer: &Newcomer) -> Result<(), Refusal> {
     for address in [&newcomer.http, &newcomer.peer] {
         if !is_address(address) {
-            // Cut the text: it comes from outside and may be very long.
+            // Truncate the text: it is untrusted and may be very long.
             return Err(Refusal::BadAddress(address.chars().take(ADDRESS_MAX_BYTES).collect()));
         }
     }
@@ -180,8 +180,8 @@ fn admit(placement: &mut Placement, newcomer: &Newcomer) -> ApplyResult {
             MemberState::Joining
         }
     };
-    // Stored and sent data is encoded under `rules`, which an older program cannot read. Members are at most one version apart, so
-    // only a node without other members may skip versions.
+    // Stored and sent data is encoded in the cluster's protocol version, which an older binary cannot read. Members are at most one
+    // version apart, so only a node without other members may skip versions.
     let is_alone = known.is_some() && placement.members.len() == 1;
     if newcomer.rules < placement.rules || (newcomer.rules > placement.rules.saturating_add(1) && !is_alone) {
         return Err(Refusal::IncompatibleRules { ours: placement.rules, offered: newcomer.rules });
@@ -248,7 +248,7 @@ fn remove(placement: &mut Placement, name: &NodeName) -> ApplyResult {
     let others_take = placement.members.iter().any(|(other, member)| other != name && member.takes());
     let is_last = |at: &Assignment| {
         let hosts_it = at.is_hosted_by(name);
-        // A sole voter can hand over only while it is up. With several voters, another host must be up.
+        // A sole voter can transfer its data only while it is up. With several voters, another host must be up.
         let can_hand_over = match &at.voters[..] {
             [only] if only == name => !leaving.is_down(),
             _ => at.hosts().any(|host| host != name && placement.is_up(host)),

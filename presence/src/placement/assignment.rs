@@ -1,4 +1,4 @@
-//! The replicas of a partition: the nodes that keep it now, and the nodes that should.
+//! The replicas of a partition: the nodes that host it, and the nodes that should.
 //!
 //! Every node that the partition's Raft group may still count on is named here. Such a node runs a replica; a node that
 //! is not named drops its replica.
@@ -36,9 +36,9 @@ pub struct Assignment {
     pub voters: Vec<NodeName>,
     /// The learners that the group is known to have, sorted: the second node of a cluster of two.
     pub learners: Vec<NodeName>,
-    /// The change under way, if any: at most one.
+    /// The change in progress, if any: at most one.
     pub target: Option<TargetReplicas>,
-    /// The new nodes of a cancelled change. The group may have added them, so they keep a replica until the group has
+    /// The new nodes of a canceled change. The group may have added them, so they keep a replica until the group has
     /// reported.
     pub departing: Vec<NodeName>,
     /// The voter that should lead.

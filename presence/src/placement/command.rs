@@ -1,4 +1,4 @@
-//! The commands that the placement group commits, and the reasons for refusing one.
+//! The commands that the placement group commits, and the reasons for rejecting one.
 //!
 //! Tags on disk are pinned by their order; a golden-bytes test checks them. A command names the generation or the
 //! change that it is about, so that it does no harm if it comes late or twice.
@@ -12,7 +12,7 @@ use crate::{
 use alloc::{string::String, vec::Vec};
 use bincode::{Decode, Encode};
 
-/// A node that asks to join, as it describes itself.
+/// A node that requests to join, as it describes itself.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Newcomer {
     /// Its name.
@@ -25,18 +25,18 @@ pub struct Newcomer {
     pub http: String,
     /// Where nodes reach it, `host:port`.
     pub peer: String,
-    /// The version of its program.
+    /// The version of its binary.
     pub version: String,
-    /// The newest rules version that it supports.
+    /// The newest protocol version that it supports.
     pub rules: u16,
 }
 
 /// One change of the placement.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum PlacementCommand {
-    /// Creates the cluster. The first member keeps all partitions.
+    /// Bootstraps the cluster. The first member hosts all partitions.
     Found {
-        /// An unguessable id. Nodes refuse to talk to nodes of another cluster.
+        /// An unguessable id. Nodes reject connections from nodes of another cluster.
         cluster_id: String,
         /// The number of partitions. It never changes.
         partitions: u16,
@@ -47,22 +47,22 @@ pub enum PlacementCommand {
     },
     /// Adds a node, or records its restart.
     Admit(Newcomer),
-    /// Marks a node as down, because its lease ran out.
+    /// Marks a node as down, because its lease expired.
     DeclareDown {
         /// The node.
         name: NodeName,
         /// The generation that had the lease.
         generation: u64,
     },
-    /// Marks a node as up: it is ready, or was heard again.
+    /// Marks a node as up: it is ready, or its heartbeats have resumed.
     DeclareUp {
         /// The node.
         name: NodeName,
-        /// The generation that was heard.
+        /// The generation that sent the heartbeat.
         generation: u64,
     },
-    /// Makes a node hand over its leaderships but keep its replicas. The drain lasts until the node starts again. The
-    /// only node of a cluster cannot hand over and stays draining.
+    /// Makes a node transfer its leaderships but keep its replicas. The drain lasts until the node restarts. The only node of a cluster
+    /// cannot transfer anything and stays draining.
     Drain {
         /// The node.
         name: NodeName,
@@ -72,7 +72,7 @@ pub enum PlacementCommand {
         /// The node.
         name: NodeName,
     },
-    /// Removes a node for good. It first hands over its leaderships and replicas.
+    /// Removes a node permanently. It first transfers its leaderships and replicas.
     Remove {
         /// The node.
         name: NodeName,
@@ -98,14 +98,14 @@ pub enum PlacementCommand {
         /// The wanted learners.
         learners: Vec<NodeName>,
     },
-    /// Gives up a change. The group goes back to the replicas it had, without waiting for any node to catch up.
+    /// Cancels a change. The group returns to its previous replicas, without waiting for any node to catch up.
     Cancel {
         /// Which partition.
         partition: PartitionId,
         /// The number of the change.
         change: u64,
     },
-    /// Records that the group has reached the replicas that a change asked for.
+    /// Records that the group has reached the target replicas of a change.
     Reached {
         /// Which partition.
         partition: PartitionId,
@@ -123,22 +123,22 @@ pub enum PlacementCommand {
         /// The new leader.
         node: NodeName,
     },
-    /// Turns the data of one remaining node into a cluster of its own with a new id. The other members are given up for
-    /// good and cannot rejoin as they were.
+    /// Turns the data of one remaining node into a new cluster with a new id. The other members are dropped permanently and cannot
+    /// rejoin with their old identity.
     Salvage {
         /// An unguessable id, different from the old one.
         cluster_id: String,
         /// The remaining node, a member.
         name: NodeName,
     },
-    /// Records the zone of a node. Known since [`RULES_WITH_ZONES`](crate::RULES_WITH_ZONES).
+    /// Records the zone of a node. Since [`RULES_WITH_ZONES`](crate::RULES_WITH_ZONES).
     SetZone {
         /// The node.
         name: NodeName,
         /// Its zone, if it has one.
         zone: Option<ZoneName>,
     },
-    /// Declares members lost for good and starts their removal. Since [`RULES_WITH_REPAIR`](crate::RULES_WITH_REPAIR).
+    /// Declares members permanently lost and starts their removal. Since [`RULES_WITH_REPAIR`](crate::RULES_WITH_REPAIR).
     Fence {
         /// Their Raft ids.
         raft_ids: Vec<u64>,
@@ -154,33 +154,34 @@ pub enum PlacementCommand {
     },
 }
 
-/// Why a command was refused. A refused command changes nothing.
+/// Why a command was rejected. A rejected command changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 pub enum PlacementRefusal {
     /// No cluster has been created yet.
-    #[error("no cluster has been founded")]
+    #[error("the cluster has not been bootstrapped")]
     NotFounded,
     /// A cluster exists already.
-    #[error("this cluster has been founded as {0}")]
+    #[error("the cluster is already bootstrapped with id {0}")]
     AlreadyFounded(String),
     /// A field of the new cluster is out of range.
     #[error(
-        "a cluster id has 1 to {CLUSTER_ID_MAX_BYTES} bytes, partitions are 1 to {PARTITIONS_MAX}, replication is 1 or 3"
+        "the cluster id must be 1 to {CLUSTER_ID_MAX_BYTES} bytes, partitions 1 to {PARTITIONS_MAX}, and \
+         replication 1 or 3"
     )]
     BadCluster,
     /// Another node has this name. It may be the same machine before its data was wiped.
-    #[error("the name {name} belongs to another node; remove that one first, or choose another name")]
+    #[error("the name {name} belongs to another node; remove that node first, or choose another name")]
     NameInUse {
         /// The name.
         name: NodeName,
     },
     /// Another member has this Raft id.
-    #[error("the data of this node belongs to the member {name}")]
+    #[error("this node's data directory belongs to member {name}")]
     IdentityInUse {
         /// The member that has it.
         name: NodeName,
     },
-    /// The cluster knows a newer start of the node, or the same start with other details.
+    /// The cluster knows a newer incarnation of the node, or the same one with other details.
     #[error("generation {offered} of the node is not newer than {known}")]
     OldGeneration {
         /// The known generation.
@@ -188,60 +189,62 @@ pub enum PlacementRefusal {
         /// The offered generation.
         offered: u64,
     },
-    /// The command is about another start of the node.
-    #[error("the node runs generation {known}, not {named}")]
+    /// The command is about another incarnation of the node.
+    #[error("the node is at generation {known}, not {named}")]
     OtherGeneration {
         /// The known generation.
         known: u64,
         /// The generation that the command names.
         named: u64,
     },
-    /// The node's rules are too old or too new for this cluster.
-    #[error("rules version {offered} does not run with this cluster's {ours} (the same or one newer does)")]
+    /// The node's protocol version is too old or too new for this cluster.
+    #[error(
+        "protocol version {offered} is incompatible with the cluster's version {ours}; it must be the same or one newer"
+    )]
     IncompatibleRules {
-        /// The cluster's rules version.
+        /// The cluster's protocol version.
         ours: u16,
-        /// The node's rules version.
+        /// The node's protocol version.
         offered: u16,
     },
     /// An address is not valid.
-    #[error("{0:?} is not an address host:port of at most {ADDRESS_MAX_BYTES} bytes")]
+    #[error("invalid address {0:?}: expected host:port of at most {ADDRESS_MAX_BYTES} bytes")]
     BadAddress(String),
     /// The version text is empty or too long.
-    #[error("a version has 1 to {VERSION_MAX_BYTES} bytes")]
+    #[error("the version must be 1 to {VERSION_MAX_BYTES} bytes")]
     BadVersion,
     /// The cluster is full.
-    #[error("a cluster has at most {MEMBERS_MAX} members")]
+    #[error("a cluster can have at most {MEMBERS_MAX} members")]
     TooManyMembers,
     /// No member has this name.
-    #[error("no member is called {0}")]
+    #[error("no member is named {0}")]
     UnknownMember(NodeName),
     /// No partition has this number.
-    #[error("no partition {0}")]
+    #[error("partition {0} does not exist")]
     UnknownPartition(PartitionId),
     /// The node has the last replica of a partition, or no other node can take over.
-    #[error("{0} keeps the last replica of something")]
+    #[error("{0} holds the last replica of a partition")]
     LastReplica(NodeName),
     /// Too few nodes would remain to keep the number of replicas.
     #[error("too few nodes remain to replace {0}")]
     TooFewRemain(NodeName),
     /// The command does not fit the member's state.
-    #[error("{0} is in another state")]
+    #[error("the state of {0} does not allow this operation")]
     OtherState(NodeName),
     /// A partition still names the member as a host or leader.
-    #[error("{0} still keeps or leads something")]
+    #[error("{0} still hosts or leads a partition")]
     StillNeeded(NodeName),
     /// The partition is changing already.
-    #[error("partition {0} is changing already")]
+    #[error("a replica change is already in progress for partition {0}")]
     ChangeUnderWay(PartitionId),
-    /// The reported change is not the one under way, or the replicas are not those it asked for.
-    #[error("partition {0} was not asked for this")]
+    /// The reported change is not the one in progress, or the replicas are not its target.
+    #[error("no such replica change is in progress for partition {0}")]
     NotAsked(PartitionId),
     /// The wanted replicas break a rule for changes.
-    #[error("partition {0} cannot change to this at once")]
+    #[error("partition {0} cannot move to these replicas in one step")]
     BadTarget(PartitionId),
     /// Too few voters are up, before or after the change.
-    #[error("partition {0} would have no majority")]
+    #[error("partition {0} would have no quorum")]
     NoMajority(PartitionId),
     /// The node is not a voter of the partition, or is not up.
     #[error("{0} cannot lead this partition")]

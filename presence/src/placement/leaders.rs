@@ -1,8 +1,8 @@
 //! Chooses which node should lead each partition: as evenly as the voters allow, with few moves.
 //!
-//! A choice is even when no chain of hand-overs leads from a node to another that leads at least two fewer partitions.
-//! No other choice has a lower maximum or a higher minimum. The search starts from the present leaders and takes the
-//! shortest chain first, so that few leaderships move.
+//! A choice is balanced when no chain of leadership transfers leads from a node to another that leads at least two fewer partitions.
+//! No other choice has a lower maximum or a higher minimum. The search starts from the current leaders and takes the shortest chain
+//! first, so that few leaderships move.
 
 use alloc::{collections::VecDeque, vec, vec::Vec};
 
@@ -37,7 +37,7 @@ pub(super) fn choose(nodes: usize, candidates: &[Vec<usize>], current: &[Option<
     chosen
 }
 
-/// One hand-over of a leadership.
+/// One leadership transfer.
 #[derive(Debug, Clone, Copy)]
 struct HandOver {
     partition: usize,
@@ -45,7 +45,7 @@ struct HandOver {
     to: usize,
 }
 
-/// The shortest chain of hand-overs to a node that leads at least two fewer partitions. Starts from the most loaded
+/// The shortest chain of transfers to a node that leads at least two fewer partitions. Starts from the most loaded
 /// node that has such a chain.
 fn shortest_chain(load: &[usize], candidates: &[Vec<usize>], chosen: &[Option<usize>]) -> Option<Vec<HandOver>> {
     let mut led: Vec<Vec<usize>> = vec![Vec::new(); load.len()];

@@ -1,12 +1,12 @@
 //! A member of the cluster, as the placement group knows it.
 //!
-//! Its state answers two questions: whether it keeps its replicas ([`Member::keeps`]), and whether it may be given more
+//! Its state determines two things: whether it keeps its replicas ([`Member::keeps`]), and whether it may be given more
 //! ([`Member::takes`]). Only a command marks a member as down; the state of network links plays no part here.
 
 use alloc::string::String;
 use bincode::{Decode, Encode};
 
-/// What a down member was doing before. It goes on with that when it is heard again.
+/// What a down member was doing before. It resumes that when its heartbeats return.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
 pub enum MemberPhase {
     /// It was joining and had never been up.
@@ -17,7 +17,7 @@ pub enum MemberPhase {
     Draining = 2,
     /// It was down for too long, so its replicas are rebuilt on other nodes. It may return.
     Gone = 3,
-    /// It is being removed for good.
+    /// It is being removed permanently.
     Removing = 4,
 }
 
@@ -28,13 +28,13 @@ pub enum MemberState {
     Joining,
     /// Keeps replicas and may lead.
     Up,
-    /// Keeps its replicas and hands its leaderships over.
+    /// Keeps its replicas and transfers its leaderships.
     Draining,
     /// Keeps its replicas and leads no partition. It can be stopped at any time.
     Drained,
-    /// Hands over its leaderships and replicas, and then leaves the cluster.
+    /// Transfers its leaderships and replicas, and then leaves the cluster.
     Removing,
-    /// Its lease ran out.
+    /// Its lease expired.
     Down(MemberPhase),
 }
 
@@ -49,16 +49,16 @@ pub struct Member {
     pub http: String,
     /// Where nodes reach it, `host:port`.
     pub peer: String,
-    /// The version of its program, for display.
+    /// The version of its binary, for display.
     pub version: String,
-    /// The newest rules version that it supports. It also supports the older ones.
+    /// The newest protocol version that it supports. It also supports the older ones.
     pub rules: u16,
     /// Its state.
     pub state: MemberState,
 }
 
 impl Member {
-    /// Whether it was marked as down and has not been heard since.
+    /// Whether it was marked as down and has not been marked as up since.
     #[must_use]
     pub const fn is_down(&self) -> bool {
         matches!(self.state, MemberState::Down(_))
@@ -83,7 +83,7 @@ impl Member {
         )
     }
 
-    /// Whether an operator has asked to remove it.
+    /// Whether an operator has requested its removal.
     #[must_use]
     pub const fn is_removing(&self) -> bool {
         matches!(self.state, MemberState::Removing | MemberState::Down(MemberPhase::Removing))
@@ -100,7 +100,7 @@ impl Member {
         }
     }
 
-    /// The state it gets when it is heard again in the same generation.
+    /// The state it gets when its heartbeats resume in the same generation.
     pub(super) const fn heard(&self) -> MemberState {
         match self.state {
             MemberState::Joining

@@ -1,4 +1,4 @@
-//! The placement: which nodes are members, which of them keep which partition, and what to change next.
+//! The placement: which nodes are members, which of them host which partition, and what to change next.
 //!
 //! A small Raft group commits [`PlacementCommand`]s, and [`apply_placement`] applies them. [`plan_moves`] computes the
 //! next few steps from the committed placement alone, so that a crash between two steps loses nothing. The ring only

@@ -1,6 +1,6 @@
 //! Plans the next steps of the placement, from the committed placement and the nodes that are alive.
 //!
-//! A plan has only a few steps, and each is valid right away. Planning and carrying out steps comes to an end. After a
+//! A plan has only a few steps, and each is valid right away. Repeated planning and execution converges. After a
 //! crash, the next leader computes the same steps from the committed placement.
 
 use super::{
@@ -16,7 +16,7 @@ use alloc::vec::Vec;
 /// One step of a plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Move {
-    /// Chooses another voter as the leader. The present leader hands over.
+    /// Chooses another voter as the leader. The current leader transfers leadership to it.
     Lead {
         /// Which partition.
         partition: PartitionId,
@@ -32,14 +32,14 @@ pub enum Move {
         /// The wanted learners, sorted.
         learners: Vec<NodeName>,
     },
-    /// Gives up a change that cannot finish.
+    /// Cancels a change that cannot finish.
     Cancel {
         /// Which partition.
         partition: PartitionId,
         /// The number of the change.
         change: u64,
     },
-    /// Ends a drain: the node has handed over all its leaderships.
+    /// Ends a drain: the node has transferred all its leaderships.
     FinishDrain {
         /// The node.
         name: NodeName,
@@ -67,7 +67,7 @@ impl From<Move> for PlacementCommand {
 /// the nodes that are alive.
 ///
 /// Leaderships come first and are not limited. At most [`CHANGES_MAX`](crate::limits::CHANGES_MAX) partitions change
-/// their replicas at a time, including changes under way. A node sends or receives in at most
+/// their replicas at a time, including changes in progress. A node sends or receives in at most
 /// [`CHANGES_PER_NODE_MAX`](crate::limits::CHANGES_PER_NODE_MAX) of them.
 #[must_use]
 pub fn plan_moves(placement: &Placement, view: ObservedNodes<'_>) -> Vec<Move> {

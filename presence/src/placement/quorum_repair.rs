@@ -17,8 +17,8 @@ use bincode::{Decode, Encode};
 pub const RULES_WITH_REPAIR: u16 = 5;
 /// How many fenced nodes are remembered; the oldest is forgotten first. Four clusters of the maximum size fit, in about 20 KiB.
 const FENCED_MAX: usize = 256;
-/// How far a repair advances the epoch. Survivors may have heard of epochs that only lost nodes stored. A gap also makes every node
-/// ask clients whose sessions are missing to reconnect.
+/// How far a repair advances the epoch. Survivors may have seen epochs that only lost nodes stored. On a gap, every node also makes
+/// clients whose sessions are missing reconnect.
 const EPOCH_GAP: u64 = 1_000;
 
 /// Where a repaired group resumes: above every term and revision that its lost replicas may have used.

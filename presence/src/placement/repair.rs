@@ -69,7 +69,7 @@ impl ReplicaPlan<'_> {
         if self.placement.replication < 3 {
             return Some(Replicas { voters: vec![voter], learners: Vec::new() });
         }
-        // Prefer an able node that has a copy, then any able node, and last a node that may come back.
+        // Prefer an eligible node that has a copy, then any eligible node, and last a node that may come back.
         let holders = || {
             let all = has.learners.iter().chain(&has.voters).copied();
             all.filter(|instance| *instance != voter && self.nodes[*instance].keeps)
@@ -81,7 +81,7 @@ impl ReplicaPlan<'_> {
         Some(Replicas { voters: vec![voter], learners: learner.into_iter().collect() })
     }
 
-    /// Chooses a node for a new replica beside those on the nodes `taken`.
+    /// Chooses a node for a new replica, other than the nodes in `taken`.
     fn pick(&self, partition: usize, taken: &[usize]) -> Option<usize> {
         self.pick_beside(partition, taken, taken)
     }
@@ -100,7 +100,7 @@ impl ReplicaPlan<'_> {
             .min_by_key(|node| (self.crowd(others, *node), !holds(*node), self.nodes[*node].load.max(low)))
     }
 
-    /// The votes that each `able` node has at least once all shares are even.
+    /// The minimum number of votes of each eligible node once the cluster is balanced.
     fn even_share(&self, able: usize) -> usize {
         let all = self.partitions.len() * self.placement.voters_wanted();
         let kept: usize = self.nodes.iter().filter(|node| node.keeps && !node.able).map(|node| node.load).sum();

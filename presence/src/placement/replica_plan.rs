@@ -1,6 +1,6 @@
 //! The replicas of all partitions while a plan is made, and the limits on how many may change at once.
 //!
-//! A change under way counts as done already. Nodes are indices into one sorted table. No change
+//! A change in progress counts as done. Nodes are indices into one sorted table. No change
 //! begins without a live majority before and after it, or beyond the limits.
 
 use super::{
@@ -21,9 +21,9 @@ use alloc::{
 /// What the leader of the placement group observes, apart from the committed placement.
 #[derive(Debug, Clone, Copy)]
 pub struct ObservedNodes<'a> {
-    /// The nodes whose lease has not run out.
+    /// The nodes whose lease has not expired.
     pub live: &'a BTreeSet<NodeName>,
-    /// The live nodes whose clocks are right. Only these may be given leaderships.
+    /// The live nodes whose clock skew is within the limit. Only these may be given leaderships.
     pub trusted: &'a BTreeSet<NodeName>,
     /// The nodes that lead any partition's group now, whether or not the placement prefers them.
     pub leading: &'a BTreeSet<NodeName>,
@@ -44,7 +44,7 @@ pub(super) struct PlannedNode<'a> {
     pub(super) zone: Option<&'a ZoneName>,
     /// It is up and alive, so it may get replicas.
     pub(super) able: bool,
-    /// It is able and its clock is right, so it may get leaderships.
+    /// It may get replicas and its clock is correct, so it may get leaderships.
     pub(super) may_lead: bool,
     /// It is alive and not marked as down, so it counts for a majority.
     pub(super) present: bool,
@@ -52,7 +52,7 @@ pub(super) struct PlannedNode<'a> {
     pub(super) keeps: bool,
     /// How many partitions it is a voter of, counting changes as done.
     pub(super) load: usize,
-    /// How many partitions it should lead, counting planned hand-overs.
+    /// How many partitions it should lead, counting planned transfers.
     pub(super) leads: usize,
     /// In how many changes it sends or receives.
     pub(super) busy: usize,
@@ -96,7 +96,7 @@ impl PlannedPartition {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ChangeStart {
     Yes,
-    /// Not now: too many changes are under way.
+    /// Not now: too many changes are in progress.
     Paced,
     /// Not with the nodes that are alive.
     Stalled,
@@ -182,7 +182,7 @@ impl<'a> ReplicaPlan<'a> {
     pub(super) fn leader_candidates(&self, partition: usize, leader: Option<usize>) -> Vec<usize> {
         let planned = &self.partitions[partition];
         if !self.has_majority(&planned.reached.voters) {
-            // The partition has no leader without a majority, so there is nothing to hand over.
+            // The partition has no leader without a majority, so there is nothing to transfer.
             return Vec::new();
         }
         let able: Vec<usize> =
@@ -211,13 +211,13 @@ impl<'a> ReplicaPlan<'a> {
         voters.iter().filter(|voter| self.nodes[**voter].present).count() >= majority(voters.len())
     }
 
-    /// Counts the changes under way, and cancels those that wait for a node that is not alive.
+    /// Counts the changes in progress, and cancels those that wait for a node that is not alive.
     fn take_stock(&mut self) {
         for (partition, at) in self.placement.assignments() {
             let planned = &self.partitions[usize::from(partition.0)];
             let Some(target) = &at.target else { continue };
             if !self.has_majority(&planned.reached.voters) {
-                // This change can neither finish nor be cancelled, so it must not use up the limits.
+                // This change can neither finish nor be canceled, so it must not use up the limits.
                 continue;
             }
             let incoming = incoming(&planned.reached, &planned.wanted);
@@ -225,7 +225,7 @@ impl<'a> ReplicaPlan<'a> {
             let mut voters = planned.wanted.voters.iter().filter(|voter| !planned.reached.voters.contains(voter));
             let is_lost =
                 !incoming.iter().all(may_come) || !voters.all(may_come) || !self.has_majority(&planned.wanted.voters);
-            // A change that was cancelled already waits for no node, and does not count.
+            // A canceled change waits for no node, and does not count.
             let is_given_up = planned.wanted == planned.reached;
             if is_lost && !is_given_up {
                 self.changes.push(ReplicaChange::Cancel { partition, change: target.change });

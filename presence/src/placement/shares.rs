@@ -1,4 +1,4 @@
-//! Evens out the voters: a node that has at least two more votes than another gives one to it.
+//! Balances the voters: a node that has at least two more votes than another gives one to it.
 //!
 //! Once votes are within one of even, leaderships can be too. Proof: if each of a partition's three voters led a third
 //! of it, every node would lead a third of its votes; a choice of whole leaderships exists within the same bounds. Each
@@ -60,7 +60,7 @@ impl ReplicaPlan<'_> {
         if self.begin(partition, &wanted.sorted()) != ChangeStart::Yes {
             return false;
         }
-        // A leader with many partitions will hand this one over to the new voter.
+        // A leader with many partitions will transfer this one to the new voter.
         if let Some(leader) = self.partitions[partition].leader
             && self.nodes[leader].leads > self.nodes[to].leads + 1
         {

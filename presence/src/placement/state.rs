@@ -23,7 +23,7 @@ use bincode::{
 
 /// The members, and the replicas of each partition. `Placement::default()` means that no cluster exists yet.
 ///
-/// Its encoding depends on its rules version: what newer rules added is left out under older ones.
+/// Its encoding depends on its protocol version: older versions omit newer fields.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Placement {
     /// Rises with every command that changed the placement.
@@ -32,13 +32,13 @@ pub struct Placement {
     pub cluster_id: String,
     /// Replicas wanted: 1 or 3.
     pub replication: u8,
-    /// The newest rules version that every member supports. Proposals use it. It never falls.
+    /// The newest protocol version that every member supports. Proposals use it. It never decreases.
     pub rules: u16,
     /// The members by name.
     pub members: BTreeMap<NodeName, Member>,
     /// The replicas, by partition number.
     pub partitions: Vec<Assignment>,
-    /// The zones of the members that have one. Known since [`RULES_WITH_ZONES`].
+    /// The zones of the members that have one. Since [`RULES_WITH_ZONES`].
     pub zones: BTreeMap<NodeName, ZoneName>,
     /// Fenced nodes and unfinished repairs. Since [`RULES_WITH_REPAIR`].
     pub repairs: Repairs,

@@ -1,7 +1,7 @@
 //! Spreads the voters of each partition over zones, so that the loss of one zone leaves as many of them as possible.
 //!
-//! A node without a zone counts as in the zone without a name: where no node has one, nothing is spread. Each step moves one vote to a
-//! zone that has fewer of the partition's votes, so this ends; evening out never undoes it.
+//! Nodes without a zone count as one unnamed zone, so nothing is spread if no node has a zone. Each step moves one vote to a zone that has
+//! fewer of the partition's votes, so this terminates; rebalancing never undoes it.
 
 use super::replica_plan::{ChangeStart, ReplicaPlan, Replicas};
 use alloc::vec::Vec;
