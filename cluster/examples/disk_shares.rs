@@ -1,13 +1,13 @@
-//! How many bytes of disk a status change takes on one node, and for what.
+//! Measures how many bytes a status change writes to disk on one node, by kind of row.
 //!
-//! `cargo run --release -p rollcall-cluster --example disk_shares -- 300 60`: 300 changes a second for 60 seconds, each by one of
-//! [`USERS`]; 0 is as many as 256 clients get acknowledged. The database's batches are recorded, and then written again without one kind of
-//! row after the other: what a kind costs is what is missing then, sled's own share included.
+//! `cargo run --release -p rollcall-cluster --example disk_shares -- 300 60`: 300 writes/s for 60 seconds, spread over [`USERS`] users. With
+//! a rate of 0, 256 clients write as fast as they can. The database's batches are recorded, then replayed with one kind of row omitted at a
+//! time. The difference is the cost of that kind, including sled's overhead.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::print_stdout,
-    reason = "a measuring program prints, and fails by panicking"
+    reason = "a benchmark prints its results and panics on failure"
 )]
 
 #[allow(unreachable_pub, reason = "a module of its own in each test file")]
@@ -35,10 +35,10 @@ type Rows = Vec<ChangedRow>;
 /// What a row is for, by its key (`cluster/src/store/key.rs`).
 fn kind(key: &[u8]) -> &'static str {
     match key {
-        [0, b'r', ..] => "round row",
-        [0, b'l', ..] => "log ledgers",
+        [0, b'r', ..] => "batch row",
+        [0, b'l', ..] => "log metadata",
         [0, b's', ..] => "state headers",
-        [0, ..] => "other descriptions",
+        [0, ..] => "other metadata",
         [1, ..] => "log entries",
         [2, _, _, _, _, _, _, 0, 0, 1, rest @ ..] => {
             match rest.iter().position(|byte| *byte == 0).map(|at| rest[at + 1]) {
@@ -164,9 +164,9 @@ async fn main() {
     let (io_after, long_after, batches) = (written(), size(&store), held(&batches).clone());
     cluster.stop().await;
     let a_change = |bytes: u64| bytes / changes.max(1);
-    println!("{changes} changes in {} rounds; bytes a change:", batches.len() - from);
+    println!("{changes} writes in {} batches; bytes per write:", batches.len() - from);
     println!(
-        "  handed to the system {}, written to disk {}, growth of the file {}",
+        "  passed to the OS {}, written to disk {}, file growth {}",
         a_change(io_after.0 - io.0),
         a_change(io_after.1 - io.1),
         a_change(long_after - long)
@@ -177,8 +177,8 @@ async fn main() {
         *sum = (sum.0 + 1, sum.1 + (key.len() + value.as_ref().map_or(0, |value| value.len())) as u64);
     }
     let all = again(&batches, from, |_| true);
-    println!("written again: {} to the system, growth {}", a_change(all.0), a_change(all.1));
-    println!("kind                   rows a change  its bytes  to the system  growth");
+    println!("replayed: {} passed to the OS, file growth {}", a_change(all.0), a_change(all.1));
+    println!("kind                  rows per write  row bytes   passed to OS  growth");
     for (name, (rows, bytes)) in plain {
         let left = again(&batches, from, |key| kind(key) != name);
         let share = |all: u64, left: u64| (all as i64 - left as i64) / changes.max(1) as i64;

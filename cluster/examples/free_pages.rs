@@ -1,12 +1,12 @@
-//! How long the free pages of a store keep what was erased, for `docs/privacy.md`.
+//! Measures how long erased data remains in the free pages of a store, for `docs/operations/privacy.md`.
 //!
-//! `cargo run --release -p rollcall-cluster --example free_pages`: a user speaks and is deleted; then others write, and every
-//! [`EVERY`] rounds it is counted how often the words are still in the files. Half-way the node is stopped and started again.
+//! `cargo run --release -p rollcall-cluster --example free_pages`: a user sets a status text and is deleted. Then other users write, and the
+//! copies of the text in the files are counted every [`EVERY`] iterations. The node is restarted halfway through.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::print_stdout,
-    reason = "a measuring program prints, and fails by panicking"
+    reason = "a benchmark prints its results and panics on failure"
 )]
 
 #[allow(unreachable_pub, reason = "a module of its own in each test file")]
@@ -18,11 +18,11 @@ use rollcall_cluster::Cluster;
 use rollcall_presence::{Intent, ManualStatus, Meta, PartitionId, UserId};
 use std::path::Path;
 
-/// What only the deleted user ever said.
+/// A status text that only the deleted user sets.
 const MARKER: &[u8] = b"what-only-alice-said";
-/// Rounds of eight writes.
+/// Iterations, of eight writes each.
 const WRITES: u64 = 4_000;
-/// Rounds between two counts.
+/// Iterations between two counts.
 const EVERY: u64 = 100;
 
 async fn speak_and_go(bench: &Bench, cluster: &Cluster) {
@@ -85,5 +85,5 @@ async fn main() {
         }
     }
     cluster.stop().await;
-    println!("in the end: {} copies in {} bytes", in_files(&data_dir), size_of(&data_dir));
+    println!("final: {} copies in {} bytes", in_files(&data_dir), size_of(&data_dir));
 }

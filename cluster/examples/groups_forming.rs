@@ -1,8 +1,8 @@
-//! How long three nodes take from empty to everything in three copies, and what they cost when nothing happens.
+//! Measures how long three empty nodes take to replicate every partition three times, and their idle CPU use.
 //!
-//! `cargo run --release -p rollcall-cluster --example groups_forming -- 32 30`: 32 partitions, three nodes in one process, linked
-//! over sockets of this machine, at default timers; then 30 seconds of nothing.
-#![allow(clippy::print_stdout, reason = "its figures are its purpose")]
+//! `cargo run --release -p rollcall-cluster --example groups_forming -- 32 30`: 32 partitions on three nodes in one process, connected over
+//! loopback with default timers, then 30 idle seconds.
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 mod processor;
 
@@ -57,16 +57,16 @@ async fn main() -> Result<(), Box<dyn Error>> {
             break led;
         }
         if begun.elapsed() > PATIENCE {
-            return Err("they did not form in time".into());
+            return Err("timed out waiting for the cluster to form".into());
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     };
-    println!("{partitions} partitions on three nodes, led {led:?}: after {:.1?}", begun.elapsed());
+    println!("{partitions} partitions on three nodes, leaders per node {led:?}: formed in {:.1?}", begun.elapsed());
     tokio::time::sleep(SETTLE).await;
     let before = cpu_seconds()?;
     tokio::time::sleep(Duration::from_secs(seconds)).await;
     let percent = (cpu_seconds()? - before) / seconds as f64 * 100.0;
-    println!("idle for {seconds} s: {:.2} % of a core a node", percent / 3.0);
+    println!("idle for {seconds} s: {:.2} % of a core per node", percent / 3.0);
     for node in nodes {
         node.stop().await;
     }

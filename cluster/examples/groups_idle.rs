@@ -1,8 +1,8 @@
-//! What a node costs that does nothing: CPU and memory of N groups.
+//! Measures the CPU and memory use of an idle node with N groups.
 //!
 //! `cargo run --release -p rollcall-cluster --example groups_idle -- 32 30` starts 32 groups, lets them settle, and measures for 30
 //! seconds.
-#![allow(clippy::print_stdout, reason = "its figures are its purpose")]
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 mod processor;
 
@@ -17,7 +17,7 @@ const SETTLE: Duration = Duration::from_secs(5);
 fn resident_mib() -> Result<f64, Box<dyn Error>> {
     let status = std::fs::read_to_string("/proc/self/status")?;
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).ok_or("no VmRSS in /proc/self/status")?;
-    let kib: f64 = line.split_whitespace().nth(1).ok_or("no figure after VmRSS")?.parse()?;
+    let kib: f64 = line.split_whitespace().nth(1).ok_or("no value after VmRSS")?.parse()?;
     Ok(kib / 1_024.0)
 }
 
@@ -36,14 +36,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for id in (0..partitions).map(PartitionId) {
         cluster.partition(id).role().wait_for(|role| matches!(role, Role::Leader { .. })).await?;
     }
-    println!("{partitions} groups: started in {started:.1?}, all at home after {:.1?}", began.elapsed());
+    println!("{partitions} groups: started in {started:.1?}, all had a leader after {:.1?}", began.elapsed());
     tokio::time::sleep(SETTLE).await;
     let (before, rounds) = (cpu_seconds()?, cluster.rounds());
     tokio::time::sleep(Duration::from_secs(seconds)).await;
     let percent = (cpu_seconds()? - before) / seconds as f64 * 100.0;
     println!(
-        "{partitions} groups idle for {seconds} s: {percent:.2} % of a core, {:.1} MiB resident ({bare_mib:.1} before), \
-         {} rounds written",
+        "{partitions} groups idle for {seconds} s: {percent:.2} % of a core, {:.1} MiB resident ({bare_mib:.1} \
+         before), {} batches written",
         resident_mib()?,
         cluster.rounds() - rounds
     );

@@ -1,7 +1,7 @@
-//! How many durable status changes a second the partitions take, and how long one takes.
+//! Measures the throughput and latency of durable status changes.
 //!
 //! `cargo run --release -p rollcall-cluster --example throughput -- 32 512 10`: 32 groups, 512 clients, 10 seconds.
-#![allow(clippy::print_stdout, reason = "its figures are its purpose")]
+#![allow(clippy::print_stdout, reason = "a benchmark prints its results")]
 
 use futures::future::join_all;
 use rollcall_cluster::{Cluster, NoObserver, Options, Role};
@@ -52,7 +52,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     took.sort_unstable();
     let at = |part: f64| took.get((took.len() as f64 * part) as usize).copied().unwrap_or_default();
     println!(
-        "{clients} clients on {partitions} groups: {} durable changes/s, p50 {:.2?}, p99 {:.2?}, {} rounds/s",
+        "{clients} clients on {partitions} groups: {} durable writes/s, p50 {:.2?}, p99 {:.2?}, {} batches/s",
         took.len() as u64 / seconds,
         at(0.5),
         at(0.99),

@@ -8,5 +8,5 @@ pub(crate) const PLACEMENT: PartitionId = PartitionId(u16::MAX);
 /// The name of a group in errors and logs.
 #[must_use]
 pub(crate) fn name_of(id: PartitionId) -> String {
-    if id == PLACEMENT { "the placement".to_owned() } else { format!("partition {id}") }
+    if id == PLACEMENT { "the placement group".to_owned() } else { format!("partition {id}") }
 }

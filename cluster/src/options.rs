@@ -99,7 +99,7 @@ impl Options {
     pub(crate) fn check(&self) -> Result<(), StartError> {
         let refuse = |text: String| Err(StartError::Setting(text));
         if self.partitions == 0 || self.partitions > PARTITIONS_MAX {
-            return refuse(format!("cluster.partitions ({}) must be 1 to {PARTITIONS_MAX}", self.partitions));
+            return refuse(format!("cluster.partitions ({}) must be between 1 and {PARTITIONS_MAX}", self.partitions));
         }
         if self.heartbeat_ms == 0 || self.election_ms < 3 * self.heartbeat_ms {
             let (election, heartbeat) = (self.election_ms, self.heartbeat_ms);

@@ -127,11 +127,11 @@ async fn take_over(data_dir: &Path) -> Result<Remains, StartError> {
 async fn open(data_dir: &Path) -> Result<OpenedDir, StartError> {
     let path = data_dir.to_owned();
     if !path.join("watermark").exists() {
-        return Err(damaged(data_dir, "no node has kept anything here"));
+        return Err(damaged(data_dir, "the directory contains no node data"));
     }
     let journaled = |path: &Path| journaled::open(path, RECOVER_CACHE_BYTES);
     let opening = tokio::task::spawn_blocking(move || opening::open(&path, Box::new(journaled), None));
-    opening.await.unwrap_or_else(|panic| Err(damaged(data_dir, &format!("reading it panicked: {panic}"))))
+    opening.await.unwrap_or_else(|panic| Err(damaged(data_dir, &format!("panic while reading it: {panic}"))))
 }
 
 fn damaged(data_dir: &Path, why: &str) -> StartError {
@@ -151,7 +151,7 @@ fn look(data_dir: &Path, opened: &OpenedDir) -> Result<Remains, StartError> {
     if !known.members.contains_key(&identity.node) {
         return Err(damaged(
             data_dir,
-            "the node never heard who belongs to its cluster: another one must be recovered",
+            "this node never received the cluster's member list, so recover from a different node",
         ));
     }
     let state = |id: PartitionId| opened.states.get(&id).and_then(|state| state.applied);
@@ -270,7 +270,7 @@ async fn salvage(
     // A home has applied its whole log.
     let homes = hosting.partitions().iter().map(|partition| at_home(partition.id(), partition.role()));
     try_join_all(homes).await?;
-    let group = hosting.placement_group().ok_or_else(|| damaged(data_dir, "the placement is missing"))?;
+    let group = hosting.placement_group().ok_or_else(|| damaged(data_dir, "the placement group is missing"))?;
     at_home(PLACEMENT, hosting.placement_role_watch()).await?;
     let not_told = |why: String| StartError::Group { group: name_of(PLACEMENT), why };
     let cluster_id = draw_cluster_id();
@@ -288,13 +288,13 @@ async fn at_home(id: PartitionId, mut role: watch::Receiver<Role>) -> Result<(),
     let leads = role.wait_for(|role| matches!(role, Role::Leader { .. }));
     let led = timeout(Duration::from_millis(FOUND_MS), leads).await;
     let failed = |why: String| StartError::Group { group: name_of(id), why };
-    led.map_err(|_| failed("it has no leader in time".into()))?.map_err(|error| failed(error.to_string()))?;
+    led.map_err(|_| failed("timed out waiting for a leader".into()))?.map_err(|error| failed(error.to_string()))?;
     Ok(())
 }
 
 /// The recovery notices a failed disk at the writes that it waits for, so this only logs the reason.
 fn fatal() -> OnFatal {
-    Arc::new(|reason| tracing::error!(reason, "the disk failed"))
+    Arc::new(|reason| tracing::error!(reason, "disk failure"))
 }
 
 async fn close(writer: &Arc<Writer>, disk: &Arc<dyn Disk>) {

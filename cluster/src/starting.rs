@@ -127,7 +127,7 @@ pub(crate) async fn start(
     open_groups(&hosting, identity.founder).await?;
     let watched = (Arc::clone(&writer), failed_read);
     let mut tasks = look_after(watched, &hosting, health_says, &on_fatal, &options, surroundings.snapshot_entries);
-    tasks.push(spawn_vital("lowering the vote promise", &on_fatal, lowering));
+    tasks.push(spawn_vital("the read lease task", &on_fatal, lowering));
     let control = Control::start(Foundation {
         about,
         data_dir: options.data_dir.clone(),
@@ -245,10 +245,10 @@ fn look_after(
     let heartbeat = Duration::from_millis(options.heartbeat_ms);
     let pacing = pace_groups(Arc::clone(hosting), heartbeat, Duration::from_millis(options.election_ms));
     vec![
-        spawn_vital("pacing the groups", on_fatal, pacing),
-        spawn_vital("watching the disk", on_fatal, watching),
-        spawn_vital("taking snapshots", on_fatal, upkeep::take_snapshots(Arc::clone(hosting), snapshot_entries)),
-        spawn_vital("erasing", on_fatal, erasing),
+        spawn_vital("the Raft ticker", on_fatal, pacing),
+        spawn_vital("the disk monitor", on_fatal, watching),
+        spawn_vital("the snapshot task", on_fatal, upkeep::take_snapshots(Arc::clone(hosting), snapshot_entries)),
+        spawn_vital("the log erasure task", on_fatal, erasing),
     ]
 }
 
@@ -269,7 +269,7 @@ async fn remember_founding(
     let mut placement = control.placement();
     let founded = placement.wait_for(|placement| placement.is_founded());
     if timeout(Duration::from_millis(FOUND_MS), founded).await.is_err() {
-        tracing::warn!("the cluster is not founded yet");
+        tracing::warn!("cluster bootstrap has not completed yet");
         return Ok(());
     }
     write_identity(writer, &StoredIdentity { founder: false, ..identity.clone() }, options).await
@@ -407,14 +407,14 @@ async fn be_let_in(
             (store.identity.cluster_id, store.identity.founder) = (draw_cluster_id(), true);
             tracing::info!(
                 cluster = store.identity.cluster_id,
-                "this node founds the cluster: all listed nodes wait for one"
+                "bootstrapping a new cluster: all nodes in cluster.join are waiting for one"
             );
             write_identity(&store.writer, &store.identity, options).await?;
             links.link.know(&store.identity.cluster_id, Vec::new());
             return Ok(());
         }
     };
-    tracing::info!(cluster = welcome.cluster_id, members = welcome.members.len(), "this node was let in");
+    tracing::info!(cluster = welcome.cluster_id, members = welcome.members.len(), "joined the cluster");
     store.identity.cluster_id = welcome.cluster_id;
     write_identity(&store.writer, &store.identity, options).await?;
     links.side.introduce(&welcome.members);
@@ -447,7 +447,7 @@ async fn be_taken_back(
 #[must_use]
 pub fn end_process() -> OnFatal {
     Arc::new(|reason| {
-        tracing::error!(reason, "this node ends");
+        tracing::error!(reason, "fatal error, exiting");
         std::process::exit(1);
     })
 }
@@ -484,7 +484,7 @@ async fn open(
         }
     });
     opening.await.unwrap_or_else(|panic| {
-        let why = format!("reading it panicked: {panic}");
+        let why = format!("panic while reading it: {panic}");
         Err(StartError::Damaged { path: options.data_dir.clone(), why })
     })
 }

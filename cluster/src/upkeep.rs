@@ -63,11 +63,13 @@ pub(crate) async fn watch_store(
         let since = std::mem::replace(&mut looked, Instant::now()).elapsed();
         let busy_ms = stall.waited(writer.busy_ms(), u64::try_from(since.as_millis()).unwrap_or(u64::MAX));
         if busy_ms >= STALL_FATAL_MS {
-            on_fatal(&format!("the disk has not answered for {busy_ms} ms"));
+            on_fatal(&format!("the disk has not responded for {busy_ms} ms"));
             return;
         }
         if let Some(why) = failed_read.get() {
-            on_fatal(&format!("what is stored cannot be read: {why}. The next start says what to do"));
+            on_fatal(&format!(
+                "cannot read stored data: {why}. Restart the node: the startup check reports what to do"
+            ));
             return;
         }
         // A writer that failed has reported that itself, and its groups fail with it.
@@ -80,9 +82,9 @@ pub(crate) async fn watch_store(
         if *healthy.borrow() != well {
             healthy.send_replace(well);
             if well {
-                tracing::warn!("the disk answers again");
+                tracing::warn!("the disk is responding again");
             } else {
-                tracing::error!(busy_ms, "the disk does not answer: leaderships are given up");
+                tracing::error!(busy_ms, "the disk is not responding; giving up all leaderships");
                 hand_over(&hosting).await;
                 looked = Instant::now(); // waiting for the hand-over was no pause of the process
             }
@@ -95,12 +97,12 @@ pub(crate) fn fallen(id: PartitionId, replica: &Replica) -> Option<String> {
     let is_gone = is_gone(replica.group());
     let metrics = replica.group().metrics();
     match &metrics.borrow_watched().running_state {
-        Ok(()) if is_gone => Some(format!("{} cannot go on: it panicked", name_of(id))),
+        Ok(()) if is_gone => Some(format!("{} stopped: its Raft task panicked", name_of(id))),
         Ok(()) if !replica.proposer().is_running() => {
-            Some(format!("{} cannot go on: the task that proposes its writes panicked", name_of(id)))
+            Some(format!("{} stopped: the task that proposes its writes panicked", name_of(id)))
         }
         Ok(()) | Err(Fatal::Stopped) => None,
-        Err(fatal) => Some(format!("{} cannot go on: {fatal}", name_of(id))),
+        Err(fatal) => Some(format!("{} stopped: {fatal}", name_of(id))),
     }
 }
 
@@ -133,9 +135,9 @@ async fn hand_over(hosting: &Hosting) {
         let trigger = replica.group().trigger();
         match timeout(Duration::from_millis(STALL_CHECK_MS), trigger.transfer_leader(to)).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(group = name_of(id), %error, "leadership could not be handed over"),
+            Ok(Err(error)) => tracing::warn!(group = name_of(id), %error, "leadership transfer failed"),
             Err(_) => {
-                tracing::warn!(group = name_of(id), "leadership could not be handed over: the group does not hear")
+                tracing::warn!(group = name_of(id), "leadership transfer failed: the Raft group is not responding")
             }
         }
     });
@@ -165,7 +167,7 @@ where
         loop {
             let running = AssertUnwindSafe(run()).catch_unwind();
             let Err(panic) = running.await else { return };
-            tracing::error!(what, panic = panic_text(&*panic), "a task panicked; it starts again after a pause");
+            tracing::error!(what, panic = panic_text(&*panic), "a task panicked; restarting it after a delay");
             sleep(Duration::from_millis(RESTART_PAUSE_MS)).await;
         }
     })
@@ -191,7 +193,7 @@ pub(crate) async fn take_snapshots(hosting: Arc<Hosting>, most_entries: Option<u
             turn = Some(*id);
             replica.log().reset_growth();
             if let Err(error) = replica.group().trigger().snapshot().await {
-                tracing::warn!(group = name_of(*id), %error, "a snapshot could not be taken");
+                tracing::warn!(group = name_of(*id), %error, "failed to take a snapshot");
             }
         }
     }
@@ -210,7 +212,7 @@ pub(crate) async fn erase(hosting: Arc<Hosting>, within: Duration) {
             // A replica can only end when no caller holds it.
             drop(replica);
             if let Err(error) = erase_log(&group, upto).await {
-                tracing::warn!(group = name_of(id), %error, "a log could not be given up; it is tried again");
+                tracing::warn!(group = name_of(id), %error, "failed to purge a Raft log; retrying later");
             }
         }
     }
@@ -232,7 +234,7 @@ async fn erase_log(group: &Group, upto: u64) -> Result<(), Fatal<TypeConfig>> {
         let patience = Some(Duration::from_millis(ERASE_STEP_MS));
         if group
             .wait(patience)
-            .metrics(|metrics| reached(metrics.snapshot), "a snapshot to erase behind")
+            .metrics(|metrics| reached(metrics.snapshot), "a snapshot that allows the purge")
             .await
             .is_err()
         {

@@ -342,7 +342,7 @@ async fn starts_after_a_failed_write(volume: &Volume) -> bool {
     let started = missing(volume, &acknowledged).await;
     match &started {
         Ok(missing) => assert_eq!(*missing, 0, "of {}", acknowledged.len()),
-        Err(error) => assert!(error.to_string().contains("mount it again"), "{error}"),
+        Err(error) => assert!(error.to_string().contains("remount it"), "{error}"),
     }
     volume.cut_power();
     volume.remount().unwrap();

@@ -55,18 +55,18 @@ impl Check {
         let from = self.bytes;
         self.bytes += len as u64;
         if self.has_ended {
-            return Err(BackupError::OutOfOrder("something follows the end mark"));
+            return Err(BackupError::OutOfOrder("data follows the end marker"));
         }
         if self.begin.is_none() && !matches!(item, Item::Begin { .. }) {
-            return Err(BackupError::OutOfOrder("it does not begin as a backup does"));
+            return Err(BackupError::OutOfOrder("the header is missing"));
         }
         if self.user.is_some() && !matches!(item, Item::User { .. } | Item::Void | Item::Failed(_)) {
-            return Err(BackupError::OutOfOrder("a user is not all there"));
+            return Err(BackupError::OutOfOrder("a user's data is incomplete"));
         }
         match item {
             Item::Begin { backup, cluster_id, taken_at } => {
                 if self.begin.is_some() {
-                    return Err(BackupError::OutOfOrder("it begins twice"));
+                    return Err(BackupError::OutOfOrder("the header appears twice"));
                 }
                 self.begin = Some((*backup, cluster_id.clone(), *taken_at));
             }
@@ -76,16 +76,20 @@ impl Check {
             }
             Item::User { user, part } => {
                 if self.begin.as_ref().is_none_or(|(backup, ..)| *backup != part.backup) {
-                    return Err(BackupError::OutOfOrder("a user is of another backup"));
+                    return Err(BackupError::OutOfOrder("a user belongs to a different backup"));
                 }
                 let is_last = part.last.is_some();
                 self.user(user, part.part, is_last)?;
-                let section = self.section.as_mut().ok_or(BackupError::OutOfOrder("a user is of no partition"))?;
+                let section =
+                    self.section.as_mut().ok_or(BackupError::OutOfOrder("a user appears outside any partition"))?;
                 let held = BackupTotals { users: u64::from(is_last), history: part.history.len() as u64 };
                 section.held = section.held.plus(held);
             }
             Item::Void => {
-                let section = self.section.take().ok_or(BackupError::OutOfOrder("no partition is there to be void"))?;
+                let section = self
+                    .section
+                    .take()
+                    .ok_or(BackupError::OutOfOrder("a cancellation marker appears outside any partition"))?;
                 self.user = None;
                 self.void.push(section.from..self.bytes);
             }
@@ -108,7 +112,7 @@ impl Check {
             None => part == 0,
         };
         if !fits {
-            return Err(BackupError::OutOfOrder("a user is not all there"));
+            return Err(BackupError::OutOfOrder("a user's data is incomplete"));
         }
         self.user = (!is_last).then(|| IncompleteUser { user: user.clone(), next: part.saturating_add(1) });
         Ok(())

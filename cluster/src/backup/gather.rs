@@ -151,7 +151,7 @@ impl GatheredUser {
 }
 
 fn damaged(why: impl std::fmt::Display) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("a row is damaged: {why}"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("corrupt row: {why}"))
 }
 
 fn opened<T: bincode::Decode<()>>(sealed: &[u8]) -> io::Result<T> {

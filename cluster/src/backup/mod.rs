@@ -75,29 +75,29 @@ impl BackupTotals {
 #[derive(Debug, Error)]
 pub enum BackupError {
     /// The data cannot be read.
-    #[error("it cannot be read: {0}")]
+    #[error("read failed: {0}")]
     Io(#[from] io::Error),
     /// An item is damaged.
-    #[error("an item is damaged: {0}")]
+    #[error("an item is corrupt: {0}")]
     Envelope(#[from] EnvelopeError),
     /// An item claims to be longer than any item can be.
-    #[error("an item says that it has {bytes} bytes; none has more than {ITEM_MAX_BYTES}")]
+    #[error("an item declares a length of {bytes} bytes, above the limit of {ITEM_MAX_BYTES}")]
     TooLong {
         /// The claimed length.
         bytes: usize,
     },
     /// An item does not decode.
-    #[error("an item does not decode: {0}; it was written by another version of the program")]
+    #[error("cannot decode an item: {0}; it was written by a different version of Rollcall")]
     Undecodable(codec::CodecError),
     /// The items are in the wrong order.
-    #[error("its items are out of order: {0}")]
+    #[error("items are out of order: {0}")]
     OutOfOrder(&'static str),
     /// The end mark is missing.
-    #[error("it ends before its end mark: it was cut short")]
+    #[error("the data is truncated: the end marker is missing")]
     Unfinished,
     /// The end mark has other counts than the backup.
     #[error(
-        "its end mark counts {} users and {} history entries, and it holds {} and {}",
+        "the end marker records {} users and {} history entries, but the backup contains {} and {}",
         marked.users, marked.history, held.users, held.history
     )]
     Counts {
@@ -107,7 +107,7 @@ pub enum BackupError {
         held: BackupTotals,
     },
     /// The cluster could not finish it.
-    #[error("the cluster could not finish it: {0}")]
+    #[error("the cluster could not finish the backup: {0}")]
     Failed(String),
 }
 

@@ -34,11 +34,11 @@ pub(crate) struct Accepted {
 impl Acceptor for LinkContext {
     fn opened(self: Arc<Self>, incoming: Incoming, origin: ConnectionOrigin) -> Result<OutboxStream, Status> {
         let room = Arc::clone(&self.strangers).try_acquire_owned();
-        let room = room.map_err(|_| Status::resource_exhausted("too many handshakes at once"))?;
+        let room = room.map_err(|_| Status::resource_exhausted("too many concurrent handshakes"))?;
         let (outbox, stream) = LaneOutbox::new(PRESENCE_QUEUE_MAX_MESSAGES, PRESENCE_QUEUE_MAX_BYTES);
         let context = Arc::clone(&self);
         let accepted = self.tasks.spawn(async move { accept(context, (incoming, origin), outbox, room).await });
-        accepted.ok_or_else(|| Status::unavailable("this node is leaving"))?;
+        accepted.ok_or_else(|| Status::unavailable("this node is shutting down"))?;
         Ok(stream)
     }
 }
@@ -69,7 +69,7 @@ async fn accept(
         Lane::Raft | Lane::Presence => {
             let _entered = context.enter(&peer, lane, &outbox);
             let why = Answering::new(&context, &peer, lane).run(&mut incoming, &outbox).await;
-            tracing::debug!(peer = %peer.name, ?lane, "a peer's lane ended: {why}");
+            tracing::debug!(peer = %peer.name, ?lane, "incoming lane closed: {why}");
         }
     }
     finish(incoming, cut).await;
@@ -111,7 +111,7 @@ impl LinkContext {
         let key = admitted.map_err(|why| {
             // If it lasts, the node that dials says so.
             if !why.is_for_a_moment() && self.newly_refused(&peer.name, &why) {
-                tracing::warn!(peer = %peer.name, raft_id = peer.raft_id, "refused a link from a node: it is told that {why}");
+                tracing::warn!(peer = %peer.name, raft_id = peer.raft_id, "rejected a peer connection; error sent to the peer: {why}");
             }
             DialFailure::Refused(why)
         })?;

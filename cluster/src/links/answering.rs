@@ -50,25 +50,25 @@ impl<'a> Answering<'a> {
         loop {
             tokio::select! {
                 biased;
-                () = outbox.over() => return "it was cut",
+                () = outbox.over() => return "closed locally",
                 Some(answer) = answers.next(), if !answers.is_empty() => {
                     let id = answer.id;
                     let pushed = match outbox.push(answer) {
                         Err(NotTaken::TooLong) => {
-                            tracing::error!(peer = %self.peer.name, lane = ?self.lane, "an answer is longer than a message");
+                            tracing::error!(peer = %self.peer.name, lane = ?self.lane, "response exceeds the maximum message size");
                             outbox.push(LaneMessage::new(FrameKind::NoAnswer, id, Bytes::new()))
                         }
                         pushed => pushed,
                     };
                     // A peer that does not read its answers must not ask more.
                     if pushed.is_err() {
-                        return "no more answers fit";
+                        return "the response queue is full";
                     }
                 }
                 frame = incoming.message() => {
-                    let Ok(Some(frame)) = frame else { return "it was lost" };
+                    let Ok(Some(frame)) = frame else { return "connection lost" };
                     for message in Messages::of(frame) {
-                        let Ok(message) = message else { return "it says what makes no sense" };
+                        let Ok(message) = message else { return "malformed frame" };
                         if let Err(why) = self.take(message, &answers, outbox) {
                             return why;
                         }
@@ -87,7 +87,7 @@ impl<'a> Answering<'a> {
         match message.kind {
             FrameKind::Question if answers.len() >= ANSWERING_MAX => outbox
                 .push(LaneMessage::new(FrameKind::Busy, message.id, Bytes::new()))
-                .map_err(|_| "no more answers fit"),
+                .map_err(|_| "the response queue is full"),
             FrameKind::Question => {
                 answers.push(self.question(message)?);
                 Ok(())
@@ -100,19 +100,19 @@ impl<'a> Answering<'a> {
                 }
                 Ok(())
             }
-            FrameKind::Goodbye => Err("it said goodbye"),
-            _ => Err("it says what makes no sense"),
+            FrameKind::Goodbye => Err("closed by the peer"),
+            _ => Err("unexpected message kind"),
         }
     }
 
     fn tell(&mut self, message: LaneMessage) -> Result<(), &'static str> {
         self.told += 1;
         if message.id != self.told {
-            return Err("something told is missing");
+            return Err("gap in the sequence of notifications");
         }
-        let paired = self.paired.as_ref().ok_or("it tells before it is ready")?;
+        let paired = self.paired.as_ref().ok_or("notification received before the lane was ready")?;
         let delivered = paired.deliver(|presence| presence.told(self.peer, message.body.into()));
-        delivered.then_some(()).ok_or("another one replaced it")
+        delivered.then_some(()).ok_or("replaced by a newer lane")
     }
 
     fn question(&self, message: LaneMessage) -> Result<BoxFuture<'a, LaneMessage>, &'static str> {
@@ -122,7 +122,7 @@ impl<'a> Answering<'a> {
             let asked = context.side.presence().asked(peer, message.body.into());
             return Ok(within_time(id, within.min(ANSWER_MAX_MS), asked));
         }
-        match RaftQuestion::decoded(&message.body).map_err(|_| "it asks what makes no sense")? {
+        match RaftQuestion::decoded(&message.body).map_err(|_| "malformed request")? {
             RaftQuestion::Control(question) => {
                 Ok(within_time(id, within.min(ANSWER_MAX_MS), context.side.control(peer, question)))
             }

@@ -37,18 +37,19 @@ pub(crate) enum DialFailure {
     #[error("{0}")]
     Unreachable(String),
     /// The other side refused, or is not the node that was meant.
-    #[error("refused: {0}")]
+    #[error("handshake rejected: {0}")]
     Refused(HandshakeRefusal),
     /// The TLS handshake failed.
     #[error("TLS handshake failed: {0}")]
     Tls(String),
     /// The other side broke the protocol.
-    #[error("it does not speak the links' protocol")]
+    #[error("the remote side does not speak the peer protocol")]
     Confused,
     /// A server accepts connections there, but it is probably not a node.
     #[error(
-        "what is there does not answer as a node ({0}): the address must be the one in the other node's peer.listen, not in http.listen, \
-         and both have peer.certificate or neither, with certificates that are valid now and of the same authorities"
+        "the server at this address did not respond as a Rollcall peer ({0}); use the other node's peer.listen \
+         address, not its http.listen address, and set peer.certificate on both nodes or on neither, with \
+         currently valid certificates from the same CA"
     )]
     Foreign(String),
 }
@@ -59,7 +60,7 @@ pub(crate) enum DialFailure {
 /// [`DialFailure`], also when the other side refuses.
 pub(crate) async fn next_greeting(incoming: &mut Incoming) -> Result<Greeting, DialFailure> {
     let frame = incoming.message().await.map_err(|status| DialFailure::Unreachable(status.message().to_owned()))?;
-    let frame = frame.ok_or_else(|| DialFailure::Unreachable("the stream ended".into()))?;
+    let frame = frame.ok_or_else(|| DialFailure::Unreachable("the stream closed during the handshake".into()))?;
     if frame.len() > GREETING_MAX_BYTES {
         return Err(DialFailure::Confused);
     }
@@ -119,7 +120,7 @@ pub(crate) async fn greet(
     (outbox, stream): (&LaneOutbox, OutboxStream),
     key: &ClusterKey,
 ) -> Result<(Incoming, Peer), DialFailure> {
-    let no_nonce = || DialFailure::Unreachable("the system gives no randomness".into());
+    let no_nonce = || DialFailure::Unreachable("the system's random number generator failed".into());
     let cluster_id = if lane == Lane::Join { String::new() } else { context.cluster_id() };
     let nonce = nonce().ok_or_else(no_nonce)?;
     let hello = Hello { protocol: PROTOCOL, lane, cluster_id, to: to.cloned(), from: (&context.me).into(), nonce };
@@ -199,16 +200,16 @@ impl OpenLane {
         loop {
             let frame = tokio::select! {
                 frame = incoming.message() => frame,
-                () = self.taken.live.outbox.over() => return "dropped",
+                () = self.taken.live.outbox.over() => return "closed locally",
             };
-            let Ok(Some(frame)) = frame else { return "lost" };
+            let Ok(Some(frame)) = frame else { return "connection lost" };
             for message in Messages::of(frame) {
-                let Ok(message) = message else { return "dropped: it says what makes no sense" };
+                let Ok(message) = message else { return "malformed frame" };
                 if message.kind == FrameKind::Goodbye {
-                    return "ended by its goodbye";
+                    return "closed by the peer";
                 }
                 if !self.taken.live.questions.answered(message) {
-                    return "dropped: it answers what makes no sense";
+                    return "unexpected message kind";
                 }
             }
         }
@@ -233,7 +234,8 @@ async fn notice_one_way(context: &LinkContext, member: &DialedMember, lane: Lane
         tokio::time::sleep(Duration::from_millis(ONE_WAY_MS)).await;
         let is_one_way = lane == Lane::Raft && member.raft.lane().is_some() && !reaches_back();
         if is_one_way && !was_one_way {
-            tracing::warn!(peer = %name, "a peer does not reach this node: check that it can, at the address in this node's peer.advertise");
+            tracing::warn!(peer = %name, "a peer has no connection back to this node; check that it can reach the address in this node's \
+             peer.advertise");
         }
         was_one_way = is_one_way;
     }
@@ -251,12 +253,12 @@ pub(crate) async fn keep(context: Arc<LinkContext>, member: Arc<DialedMember>, l
         };
         match ended {
             Ok(ended) => {
-                tracing::info!(peer = %member.at.name, ?lane, "the link to a peer is {ended}");
+                tracing::info!(peer = %member.at.name, ?lane, "disconnected from a peer: {ended}");
                 (wait_ms, refused, missed) = (BACKOFF_MIN_MS, None, UnreachableSince::default());
             }
             Err(DialFailure::Refused(why)) if !why.is_for_a_moment() && refused.as_ref() != Some(&why) => {
                 let (address, advice) = (&member.at.address, advice(context.address, &member.at.address));
-                tracing::warn!(peer = %member.at.name, %address, ?lane, "no link to a peer: {why}{advice}");
+                tracing::warn!(peer = %member.at.name, %address, ?lane, "cannot connect to a peer: {why}{advice}");
                 refused = Some(why);
             }
             Err(DialFailure::Tls(reason)) => {
@@ -266,9 +268,9 @@ pub(crate) async fn keep(context: Arc<LinkContext>, member: Arc<DialedMember>, l
             }
             Err(failure) if lane == Lane::Raft && missed.is_news() => {
                 let (address, advice) = (&member.at.address, advice(context.address, &member.at.address));
-                tracing::warn!(peer = %member.at.name, %address, "a peer cannot be reached: {failure}{advice}");
+                tracing::warn!(peer = %member.at.name, %address, "a peer is unreachable: {failure}{advice}");
             }
-            Err(failure) => tracing::debug!(peer = %member.at.name, ?lane, "no link to a peer: {failure}"),
+            Err(failure) => tracing::debug!(peer = %member.at.name, ?lane, "cannot connect to a peer: {failure}"),
         }
         // There is always a short wait, even if the member keeps dialling this node. The rest of the wait ends early when it does.
         let planned = jittered(wait_ms);
@@ -310,8 +312,9 @@ async fn run_lane(context: &LinkContext, member: &Arc<DialedMember>, lane: Lane)
     let channel = member.channel.lock().clone();
     let opened = open(context, channel, lane, Some(member), room);
     let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
-    let (cut, mut incoming, peer) = opened.map_err(|_| DialFailure::Unreachable("it is silent".into()))??;
-    tracing::info!(peer = %peer.name, generation = peer.generation, ?lane, "linked to a peer");
+    let (cut, mut incoming, peer) =
+        opened.map_err(|_| DialFailure::Unreachable("the handshake timed out".into()))??;
+    tracing::info!(peer = %peer.name, generation = peer.generation, ?lane, "connected to a peer");
     let open_lane = OpenLane::new(context, member, lane, peer, Arc::clone(&cut.0));
     Ok(open_lane.read(&mut incoming).await)
 }

@@ -93,7 +93,7 @@ impl LaneMessage {
 
 /// A frame does not consist of whole messages. Nothing after the damage was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("a frame holds no messages, or half of one")]
+#[error("malformed frame: it contains an invalid or truncated message")]
 pub(crate) struct Malformed;
 
 /// The messages of a frame, in order. They end at the first damage.

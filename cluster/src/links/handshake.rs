@@ -78,28 +78,31 @@ impl From<PeerForm> for Peer {
 #[derive(Debug, Clone, PartialEq, Eq, Error, Encode, Decode)]
 pub(crate) enum HandshakeRefusal {
     /// The other node has another version of the protocol.
-    #[error("it speaks version {theirs} of the links' protocol, not {PROTOCOL}")]
+    #[error("the remote node uses link protocol version {theirs}, not {PROTOCOL}")]
     Protocol {
         /// Its version.
         theirs: u16,
     },
     /// The other node has another cluster key.
-    #[error("its cluster key is another one")]
+    #[error("the cluster keys do not match")]
     WrongKey,
     /// The other node belongs to another cluster.
-    #[error("{}", if theirs.is_empty() { "it belongs to no cluster yet".into() } else { format!("it belongs to the cluster {theirs:?}") })]
+    #[error(
+        "the remote node {}",
+        if theirs.is_empty() { "has not joined a cluster yet".into() } else { format!("belongs to cluster {theirs:?}") }
+    )]
     WrongCluster {
         /// Its cluster; empty when it belongs to none yet.
         theirs: String,
     },
     /// Another node has that address.
-    #[error("{0} lives at that address")]
+    #[error("the node at that address is {0}")]
     OtherName(NodeName),
     /// The other node does not know this node as a member with this identity.
-    #[error("it does not take this node for a member under this identity")]
+    #[error("the remote node does not recognize this node's identity as a member")]
     NotAdmitted,
     /// The other node has no room for another stream.
-    #[error("it has no room for another one")]
+    #[error("the remote node has reached its connection limit")]
     Busy,
 }
 

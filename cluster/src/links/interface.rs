@@ -45,10 +45,10 @@ pub struct PeerAt {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum LinkError {
     /// There is no link to it, or no room in the queue: the question was never sent.
-    #[error("{0} cannot be reached")]
+    #[error("{0} is unreachable")]
     Unreachable(NodeName),
     /// The question was sent, but no answer came. It may have been carried out.
-    #[error("{0} did not answer")]
+    #[error("{0} did not respond")]
     Unanswered(NodeName),
 }
 
@@ -56,7 +56,7 @@ pub enum LinkError {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum JoinFailure {
     /// No node is there, or it does not answer.
-    #[error("{address} cannot be reached: {why}")]
+    #[error("{address} is unreachable: {why}")]
     Unreachable {
         /// The address that was asked.
         address: String,
@@ -64,7 +64,7 @@ pub enum JoinFailure {
         why: String,
     },
     /// The node there has another cluster key.
-    #[error("the cluster key at {address} is another one")]
+    #[error("the node at {address} uses a different cluster key")]
     WrongKey {
         /// The address that was asked.
         address: String,
@@ -242,7 +242,7 @@ impl PeerLink for NoPeers {
     }
 
     fn join<'a>(&'a self, address: &'a str, _: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, JoinFailure>> {
-        let why = "this node has no links".to_owned();
+        let why = "peer networking is disabled on this node".to_owned();
         Box::pin(std::future::ready(Err(JoinFailure::Unreachable { address: address.to_owned(), why })))
     }
 

@@ -31,7 +31,8 @@ pub(crate) fn advice(here: SocketAddr, address: &str) -> &'static str {
     if !stays_here(address) || here.ip().is_loopback() {
         return "";
     }
-    "; that address leads to the machine that dials it: set peer.advertise there to one that others can reach"
+    "; that address is a loopback or wildcard address: set peer.advertise on that node to an address that other \
+     machines can reach"
 }
 
 #[cfg(test)]

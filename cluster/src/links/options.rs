@@ -67,7 +67,7 @@ impl PeersOptions {
 #[derive(Debug, Error)]
 pub enum PeersError {
     /// The address is in use, or does not belong to this machine.
-    #[error("cannot listen for peers at {address}: {source}")]
+    #[error("cannot listen for peers on {address}: {source}")]
     Listen {
         /// The address.
         address: SocketAddr,
@@ -75,6 +75,6 @@ pub enum PeersError {
         source: io::Error,
     },
     /// The certificates don't fit together.
-    #[error("the certificates for the links between nodes cannot be used: {0}")]
+    #[error("invalid peer TLS certificates: {0}")]
     Certificates(String),
 }

@@ -80,12 +80,12 @@ impl Peers {
         // Without this signal connections would outlive the links, and peers would go on calling a node that is gone.
         let (closing, closed) = oneshot::channel::<()>();
         let (own_context, ends_node) = (Arc::clone(&context), Arc::clone(on_fatal));
-        let task = spawn_vital("serving peers", on_fatal, async move {
+        let task = spawn_vital("the peer server", on_fatal, async move {
             let closed = async { drop(closed.await) };
             let ended = server.serve_with_incoming_shutdown(lanes, connections(listener, tls), closed).await;
             if !own_context.stopping.load(Ordering::Relaxed) {
-                let why = ended.err().map_or_else(|| "the server ended".to_owned(), |error| reason(&error));
-                ends_node(&format!("no peers are served any more: {why}"));
+                let why = ended.err().map_or_else(|| "it exited without an error".to_owned(), |error| reason(&error));
+                ends_node(&format!("the peer server stopped: {why}"));
             }
         });
         Arc::new(ServedLinks { context, serving: Mutex::new(Some(Serving { closing, task })) })
@@ -147,7 +147,7 @@ impl ServedLinks {
             })
         };
         let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
-        let silent = |_| Err(DialFailure::Foreign("it is silent".into()));
+        let silent = |_| Err(DialFailure::Foreign("the handshake timed out".into()));
         let (cut, mut incoming, peer) = match opened.unwrap_or_else(silent) {
             Ok(opened) => opened,
             Err(DialFailure::Refused(HandshakeRefusal::WrongKey)) => {
@@ -170,7 +170,7 @@ impl ServedLinks {
         };
         match answered {
             Some(Ok(answer)) => Ok(answer.into()),
-            _ => Err(failed("it did not answer".into())),
+            _ => Err(failed("no response".into())),
         }
     }
 
@@ -179,7 +179,9 @@ impl ServedLinks {
         let dialled = self.context.dialled(at);
         let endpoint = self.context.transport.endpoint(&dialled, &at.address);
         let endpoint = endpoint
-            .inspect_err(|error| tracing::error!(peer = %at.name, address = %at.address, "no such address: {error}"))
+            .inspect_err(
+                |error| tracing::error!(peer = %at.name, address = %at.address, "invalid peer address: {error}"),
+            )
             .ok()?;
         let _runtime = self.context.tasks.handle().enter();
         Some(endpoint.connect_lazy())
@@ -270,7 +272,7 @@ impl PeerLink for ServedLinks {
         match lane.outbox.push(LaneMessage::new(FrameKind::Tell, 0, message)) {
             Ok(()) => true,
             Err(why) => {
-                tracing::warn!(peer = %lane.peer.name, "the presence lane to a peer is dropped: {why:?}");
+                tracing::warn!(peer = %lane.peer.name, "closing the presence lane to a peer because a message could not be queued: {why:?}");
                 lane.outbox.cut();
                 false
             }

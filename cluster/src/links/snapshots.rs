@@ -70,7 +70,7 @@ pub(crate) async fn send(
     }
     let sending = Sending { outbox: &cut.0, incoming, stream, sent: 0, taken: 0, ended: false };
     let sent = sending.run(&header).await.inspect_err(|error| {
-        tracing::warn!(peer = %member.at.name, partition = %header.partition, "a snapshot broke off: {error}");
+        tracing::warn!(peer = %member.at.name, partition = %header.partition, "sending a snapshot failed: {error}");
     });
     drop(cut);
     sent.map_err(|_| LinkError::Unanswered(member.at.name.clone()))
@@ -91,7 +91,7 @@ struct Sending<'a> {
 
 impl Sending<'_> {
     fn push(&self, message: LaneMessage) -> io::Result<()> {
-        self.outbox.push(message).map_err(|_| broken("the other side reads nothing any more"))
+        self.outbox.push(message).map_err(|_| broken("the receiver stopped reading"))
     }
 
     async fn run(mut self, header: &SnapshotOf) -> io::Result<SnapshotAnswer> {
@@ -101,18 +101,18 @@ impl Sending<'_> {
         loop {
             while !self.ended && self.sent - self.taken < SNAPSHOT_WINDOW {
                 let chunk = tokio::time::timeout(SILENCE, self.stream.next()).await;
-                self.chunk(chunk.map_err(|_| broken("the state came to a stop"))??)?;
+                self.chunk(chunk.map_err(|_| broken("timed out reading the local state"))??)?;
             }
             tokio::select! {
                 frame = self.incoming.message() => {
-                    let frame = frame.ok().flatten().ok_or_else(|| broken("the other side is gone"))?;
+                    let frame = frame.ok().flatten().ok_or_else(|| broken("the receiver disconnected"))?;
                     heard = Instant::now();
                     if let Some(answer) = self.heard(frame)? {
-                        return decode_snapshot_answer(&answer).map_err(|_| broken("the answer makes no sense"));
+                        return decode_snapshot_answer(&answer).map_err(|_| broken("malformed response"));
                     }
                 }
                 _ = ticks.tick() => self.push(LaneMessage::bare(FrameKind::Alive))?,
-                () = tokio::time::sleep_until(heard + SILENCE) => return Err(broken("the other side fell silent")),
+                () = tokio::time::sleep_until(heard + SILENCE) => return Err(broken("the receiver timed out")),
             }
         }
     }
@@ -132,13 +132,13 @@ impl Sending<'_> {
 
     fn heard(&mut self, frame: Bytes) -> io::Result<Option<Bytes>> {
         for message in Messages::of(frame) {
-            let message = message.map_err(|_| broken("the other side says what makes no sense"))?;
+            let message = message.map_err(|_| broken("malformed frame from the receiver"))?;
             match message.kind {
                 FrameKind::Taken if self.taken < self.sent => self.taken += 1,
                 FrameKind::Alive => {}
                 FrameKind::Answer => return Ok(Some(message.body)),
-                FrameKind::NoAnswer | FrameKind::Goodbye => return Err(broken("the other side did not take it")),
-                _ => return Err(broken("the other side says what makes no sense")),
+                FrameKind::NoAnswer | FrameKind::Goodbye => return Err(broken("the receiver rejected the snapshot")),
+                _ => return Err(broken("unexpected message from the receiver")),
             }
         }
         Ok(None)
@@ -167,7 +167,7 @@ impl ChunkSource for IncomingChunks {
                     self.ended = true;
                     Ok(None)
                 }
-                None => Err(broken("the snapshot broke off on its way")),
+                None => Err(broken("the snapshot transfer was interrupted")),
             }
         })
     }
@@ -183,7 +183,7 @@ pub(crate) async fn receive(context: &LinkContext, peer: &Peer, incoming: &mut I
         Ok(Some(answer)) => LaneMessage::new(FrameKind::Answer, 0, encode_snapshot_answer(&answer)),
         Ok(None) => LaneMessage::bare(FrameKind::NoAnswer),
         Err(error) => {
-            tracing::warn!(peer = %peer.name, "a snapshot from a peer broke off: {error}");
+            tracing::warn!(peer = %peer.name, "receiving a snapshot failed: {error}");
             return outbox.cut();
         }
     };
@@ -199,14 +199,16 @@ async fn take(
     // Room for the chunks within the window, and for the end mark.
     let (sender, chunks) = mpsc::channel(SNAPSHOT_WINDOW + 1);
     let mut receiving = Receiving { sender: Some(sender), received: 0 };
-    let frame = tokio::time::timeout(SILENCE, incoming.message()).await.map_err(|_| broken("it has no header"))?;
-    let frame = frame.ok().flatten().ok_or_else(|| broken("it has no header"))?;
+    let frame = tokio::time::timeout(SILENCE, incoming.message())
+        .await
+        .map_err(|_| broken("timed out waiting for the snapshot header"))?;
+    let frame = frame.ok().flatten().ok_or_else(|| broken("the snapshot header is missing"))?;
     let mut messages = Messages::of(frame);
     let header = match messages.next() {
         Some(Ok(message)) if message.kind == FrameKind::SnapshotHeader => SnapshotOf::decoded(&message.body).ok(),
         _ => None,
     };
-    let header = header.ok_or_else(|| broken("its header makes no sense"))?;
+    let header = header.ok_or_else(|| broken("malformed snapshot header"))?;
     receiving.messages(messages)?;
     let (partition, vote) = (header.partition, header.vote);
     let stream = Box::new(IncomingChunks { chunks, outbox: Arc::clone(outbox), ended: false });
@@ -217,13 +219,13 @@ async fn take(
     loop {
         tokio::select! {
             answer = &mut installed => return Ok(answer),
-            () = outbox.over() => return Err(broken("the sender reads nothing any more")),
+            () = outbox.over() => return Err(broken("the sender stopped reading")),
             frame = incoming.message() => {
-                receiving.messages(Messages::of(frame.ok().flatten().ok_or_else(|| broken("the sender is gone"))?))?;
+                receiving.messages(Messages::of(frame.ok().flatten().ok_or_else(|| broken("the sender disconnected"))?))?;
                 heard = Instant::now();
             }
-            _ = ticks.tick() => outbox.push(LaneMessage::bare(FrameKind::Alive)).map_err(|_| broken("the sender is gone"))?,
-            () = tokio::time::sleep_until(heard + SILENCE) => return Err(broken("the sender fell silent")),
+            _ = ticks.tick() => outbox.push(LaneMessage::bare(FrameKind::Alive)).map_err(|_| broken("the sender disconnected"))?,
+            () = tokio::time::sleep_until(heard + SILENCE) => return Err(broken("the sender timed out")),
         }
     }
 }
@@ -236,7 +238,7 @@ struct Receiving {
 impl Receiving {
     fn messages(&mut self, messages: Messages) -> io::Result<()> {
         for message in messages {
-            let message = message.map_err(|_| broken("the sender says what makes no sense"))?;
+            let message = message.map_err(|_| broken("malformed frame from the sender"))?;
             match message.kind {
                 FrameKind::Alive => {}
                 FrameKind::Chunk if message.id == self.received + 1 => {
@@ -247,17 +249,17 @@ impl Receiving {
                     self.put(None)?;
                     self.sender = None;
                 }
-                _ => return Err(broken("the sender says what makes no sense")),
+                _ => return Err(broken("unexpected message from the sender")),
             }
         }
         Ok(())
     }
 
     fn put(&self, chunk: Option<Vec<u8>>) -> io::Result<()> {
-        let sender = self.sender.as_ref().ok_or_else(|| broken("something comes after its end"))?;
+        let sender = self.sender.as_ref().ok_or_else(|| broken("data follows the end of the snapshot"))?;
         match sender.try_send(chunk) {
             Ok(()) => Ok(()),
-            Err(mpsc::error::TrySendError::Full(_)) => Err(broken("the sender does not keep to the window")),
+            Err(mpsc::error::TrySendError::Full(_)) => Err(broken("the sender exceeded the flow-control window")),
             // The receiver does not want the rest. Its answer follows in a moment.
             Err(mpsc::error::TrySendError::Closed(_)) => Ok(()),
         }

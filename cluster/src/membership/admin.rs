@@ -22,16 +22,16 @@ pub enum AdminError {
     #[error("no member has this name")]
     Unknown,
     /// The node keeps the last replica of a partition, or is the only one that can hand it over.
-    #[error("the node keeps the last replica of something")]
+    #[error("the node holds the last replica of a partition, or is the only node that can transfer it")]
     LastReplica,
     /// The placement refuses it in its present state.
     #[error("{0}")]
     Refused(String),
     /// No placement leader was reached.
-    #[error("the cluster has no leader that this node reaches")]
+    #[error("this node cannot reach a placement leader")]
     NoLeader,
     /// The request may have been taken, or may still be.
-    #[error("it is not known whether it was taken; look at the status, and ask again")]
+    #[error("the outcome of the request is unknown; check `rollcall status` and retry")]
     Unsure,
 }
 
@@ -64,7 +64,7 @@ impl Control {
             return true;
         }
         if let Err(error) = self.drain(&self.me().clone()).await {
-            tracing::warn!(%error, "this node could not be drained");
+            tracing::warn!(%error, "failed to drain this node");
         }
         let mut placement = self.placement();
         loop {

@@ -96,7 +96,8 @@ impl Control {
         let (name, peer) = all.find(|(_, peer)| stays_here(peer))?;
         tracing::warn!(
             newcomer = %newcomer.name,
-            "a node of another machine was not let in: other machines cannot reach {name} at {peer}; set peer.advertise on {name}, and peer.listen if it is local"
+            "rejected a join request from another machine: other machines cannot reach {name} at {peer}; set \
+             peer.advertise on {name}, and also peer.listen if it is a loopback address"
         );
         Some(JoinRefusal::unadvertised(newcomer, name, peer))
     }
@@ -194,13 +195,13 @@ impl Control {
             MembershipAnswer::Done(Ok(applied)) => {
                 // A node asks again and again while it waits for something.
                 match applied {
-                    Applied::Changed => tracing::info!(node = %name, ?applied, "a node was let in"),
-                    Applied::Unchanged => tracing::debug!(node = %name, ?applied, "a node was let in"),
+                    Applied::Changed => tracing::info!(node = %name, ?applied, "admitted a node"),
+                    Applied::Unchanged => tracing::debug!(node = %name, ?applied, "admitted a node"),
                 }
                 self.welcome()
             }
             MembershipAnswer::Done(Err(refusal)) => {
-                tracing::warn!(node = %name, %refusal, "a node was not let in");
+                tracing::warn!(node = %name, %refusal, "rejected a join request");
                 MembershipAnswer::NotWelcome(JoinRefusal::Placement(refusal))
             }
             other => other,
@@ -252,7 +253,7 @@ impl Control {
         let Some(group) = self.placement_group() else { return MembershipAnswer::NotLeader { leader: None } };
         let admits = matches!(command, PlacementCommand::Admit(_));
         let _held = if admits { None } else { Some(self.membership.read().await) };
-        tracing::debug!(?command, "the placement is asked for");
+        tracing::debug!(?command, "proposing a placement change");
         match group.propose(command).await {
             Ok(done) => MembershipAnswer::Done(done),
             Err(ProposeError::NotLeader { leader }) => MembershipAnswer::NotLeader { leader },

@@ -42,12 +42,12 @@ pub(super) fn founds(me: &WaitingNode, peer: &str, waiting: &[Option<WaitingNode
 /// Why `me` is not let in by `other`, which waits itself.
 pub(super) fn why_it_waits(me: &WaitingNode, other: &WaitingNode) -> String {
     if other.raft_id == me.raft_id {
-        return "this node itself".into();
+        return "this node's own address".into();
     }
     if other.join != me.join {
-        return format!("it has no cluster either, and another cluster.join: {}", other.join.join(","));
+        return format!("not in a cluster either, and has a different cluster.join: {}", other.join.join(","));
     }
-    "it has no cluster either; the node that is listed first founds it, once all listed nodes answer".into()
+    "not in a cluster either; the first listed node bootstraps the cluster once all listed nodes respond".into()
 }
 
 #[cfg(test)]

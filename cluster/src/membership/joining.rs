@@ -59,7 +59,7 @@ impl JoinResults {
             sleep(Duration::from_millis(JOIN_SAY_MS)).await;
             let text = self.text();
             if text != told {
-                tracing::warn!("this node is not let into a cluster yet, and goes on asking: {text}");
+                tracing::warn!("this node has not joined a cluster yet, retrying: {text}");
                 told = text;
             }
         }
@@ -95,19 +95,19 @@ async fn ask_in_turn(
     // Nodes that found the cluster together have to wait at the same time, and may be started minutes apart.
     let is_awaited =
         asked.cluster_id.is_none() && asked.addresses.len() > 1 && asked.addresses.contains(&asked.newcomer.peer);
-    asked.addresses.iter().for_each(|address| said.note(address, "no answer yet".into()));
+    asked.addresses.iter().for_each(|address| said.note(address, "no response yet".into()));
     let mut pause_ms = JOIN_PAUSE_MS.0;
     loop {
         for address in asked.addresses {
             let why = match timeout_at(deadline, link.join(address, question.clone())).await {
-                Err(_) => "no answer in time".to_owned(),
+                Err(_) => "timed out".to_owned(),
                 Ok(Err(JoinFailure::WrongKey { address })) => return Err(StartError::WrongKey { address }),
                 Ok(Err(JoinFailure::Unreachable { why, .. })) => why,
                 Ok(Ok(answer)) => match MembershipAnswer::opened(&answer) {
                     Some(MembershipAnswer::Welcome(welcome)) => return Ok(Joined::LetIn(welcome)),
                     Some(MembershipAnswer::NotWelcome(refusal)) => return Err(refused(asked, address, refusal)),
-                    Some(_) => "it reaches no leader of its cluster just now".to_owned(),
-                    None => "its answer makes no sense; is it of another version?".to_owned(),
+                    Some(_) => "that node cannot reach its placement leader".to_owned(),
+                    None => "malformed response; check that both nodes run compatible versions".to_owned(),
                 },
             };
             said.note(address, why);

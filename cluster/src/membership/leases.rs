@@ -72,7 +72,7 @@ impl LeaseTable {
                 raft_id,
                 ahead_ms = measured.ahead_ms,
                 is_off,
-                "a node's clock left the middle of all clocks, or came back to it"
+                "a node's clock drifted away from the median of the cluster's clocks, or returned to it"
             );
         }
         is_news || is_off != clock.is_off || now.is_known() != clock.is_known()
@@ -83,7 +83,7 @@ impl LeaseTable {
     pub(crate) fn awake(&mut self, now_ms: u64) {
         let before = self.awake_ms.replace(now_ms);
         if before.is_some_and(|before| now_ms > before + AWAKE_MAX_MS) {
-            tracing::warn!("this node was not awake for a while: everybody gets a new lease");
+            tracing::warn!("this process was paused; renewing the leases of all live members");
             self.known.values_mut().filter(|known| !known.is_down).for_each(|known| known.since_ms = now_ms);
         }
     }

@@ -89,7 +89,7 @@ impl Control {
             match hosting.open(*id).await {
                 Ok(()) => drop(kept.closed.remove(id)),
                 Err(error) => {
-                    tracing::warn!(%error, "a replica could not be opened");
+                    tracing::warn!(%error, "failed to open a replica");
                     done = false;
                 }
             }
@@ -114,7 +114,7 @@ impl Control {
                     kept.closed.remove(id);
                 }
                 Err(error) => {
-                    tracing::warn!(group = name_of(*id), %error, "a replica could not be dropped");
+                    tracing::warn!(group = name_of(*id), %error, "failed to drop a replica");
                     done = false;
                 }
             }
@@ -150,7 +150,7 @@ impl Control {
 
     async fn end_for_good(&self) {
         tracing::error!(
-            "this node was removed from the cluster: it serves nothing any more. To use the machine again, move its data \
+            "this node was removed from the cluster and has stopped serving. To reuse the machine, move its data \
              directory away and start it with the address of a member in cluster.join"
         );
         self.note_removal();

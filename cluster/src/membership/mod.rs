@@ -136,14 +136,14 @@ impl Control {
         control.base.side.answer_with(&control);
         let on_fatal = &control.base.on_fatal;
         let tasks = vec![
-            spawn_vital("keeping replicas", on_fatal, Arc::clone(&control).keep_replicas()),
-            spawn_vital("heartbeats", on_fatal, Arc::clone(&control).send_heartbeats()),
-            spawn_vital("looking for the others", on_fatal, Arc::clone(&control).watch_reach()),
-            spawn_vital("watching for duplicates", on_fatal, Arc::clone(&control).watch_for_duplicates()),
-            spawn_vital("checking for a fence", on_fatal, Arc::clone(&control).watch_for_fence()),
-            spawn_vital("registration", on_fatal, Arc::clone(&control).register()),
-            spawn_vital("leading the placement", on_fatal, Arc::clone(&control).lead()),
-            spawn_vital("carrying out the placement", on_fatal, Arc::clone(&control).carry_out()),
+            spawn_vital("the replica manager", on_fatal, Arc::clone(&control).keep_replicas()),
+            spawn_vital("the heartbeat task", on_fatal, Arc::clone(&control).send_heartbeats()),
+            spawn_vital("the reachability monitor", on_fatal, Arc::clone(&control).watch_reach()),
+            spawn_vital("the duplicate node monitor", on_fatal, Arc::clone(&control).watch_for_duplicates()),
+            spawn_vital("the fence monitor", on_fatal, Arc::clone(&control).watch_for_fence()),
+            spawn_vital("the registration task", on_fatal, Arc::clone(&control).register()),
+            spawn_vital("the placement leader task", on_fatal, Arc::clone(&control).lead()),
+            spawn_vital("the placement reconciler", on_fatal, Arc::clone(&control).carry_out()),
         ];
         control.tasks.lock().extend(tasks);
         control
@@ -205,7 +205,7 @@ impl Control {
         if !self.is_removed()
             && let Err(error) = opening::mark_removed(&self.base.data_dir)
         {
-            tracing::warn!(%error, "the removal could not be noted; the next start asks the cluster again");
+            tracing::warn!(%error, "failed to record this node's removal on disk; the next startup checks with the cluster again");
         }
         self.removed.send_replace(true);
     }

@@ -34,7 +34,7 @@ impl Control {
             // for a short time.
             *self.leases.lock() = LeaseTable::default();
             self.heartbeat_now.notify_one();
-            tracing::info!(node = %self.me(), term, "this node leads the placement");
+            tracing::info!(node = %self.me(), term, "this node became the placement leader");
             tokio::select! {
                 () = self.lead_in(term, &mut role, &mut placement) => {}
                 () = self.stay_awake() => {}
@@ -150,7 +150,7 @@ impl Control {
             Ok(rollcall_presence::Applied::Changed) => {}
             Ok(rollcall_presence::Applied::Unchanged) => return true,
             Err(refusal) => {
-                tracing::debug!(?command, %refusal, "not asked for");
+                tracing::debug!(?command, %refusal, "skipping a placement change that would be rejected");
                 return true;
             }
         }
@@ -158,16 +158,19 @@ impl Control {
         *placement = self.placement_now();
         match answer {
             MembershipAnswer::Done(Ok(_)) => {
-                tracing::debug!(?command, epoch = placement.epoch, "the placement changed");
+                tracing::debug!(?command, epoch = placement.epoch, "placement changed");
                 true
             }
             // Its successor does it. Until there is one, this comes again and again.
             MembershipAnswer::NotLeader { .. } => {
-                tracing::debug!(?command, "the placement did not change: this node does not lead it any more");
+                tracing::debug!(
+                    ?command,
+                    "placement change not committed: this node is no longer the placement leader"
+                );
                 false
             }
             answer => {
-                tracing::info!(?command, ?answer, "the placement did not change");
+                tracing::info!(?command, ?answer, "placement change not applied");
                 matches!(answer, MembershipAnswer::Done(_))
             }
         }

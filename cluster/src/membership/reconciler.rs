@@ -152,7 +152,7 @@ impl Control {
                     group = name_of(group_task.id),
                     epoch = now.epoch,
                     ?freshness,
-                    "waits for the placement"
+                    "waiting for an up-to-date placement"
                 );
                 if freshness == Freshness::Unconfirmed {
                     self.heartbeat_now.notify_one();
@@ -175,7 +175,7 @@ impl Control {
                 desired.leader = None;
             }
             let step = next_step(&desired, &observed);
-            tracing::debug!(group = name_of(group_task.id), ?step, ?desired, ?observed, "the next step");
+            tracing::debug!(group = name_of(group_task.id), ?step, ?desired, ?observed, "next reconciliation step");
             if step == Step::Rest || (step == Step::Report && group_task.id == PLACEMENT) {
                 if group_task.stays_until > Instant::now() {
                     let _ = timeout(Duration::from_millis(SWEEP_MS), placement.changed()).await;
@@ -232,7 +232,7 @@ impl Control {
             }
         };
         if let Err(why) = done {
-            tracing::debug!(group = name_of(group_task.id), why, "a step was not taken");
+            tracing::debug!(group = name_of(group_task.id), why, "reconciliation step failed");
             tokio::time::sleep(Duration::from_millis(SWEEP_MS / 10)).await;
             return false;
         }
@@ -251,7 +251,7 @@ impl Control {
         let answer = self.ask_leader(&question, Duration::from_millis(ASK_LEADER_MS)).await;
         match answer {
             Ok(MembershipAnswer::Done(Ok(_))) => {}
-            answer => tracing::debug!(partition = %id, ?answer, "a report was not taken"),
+            answer => tracing::debug!(partition = %id, ?answer, "failed to report a completed membership change"),
         }
         // Whether the report was taken or not, the placement as applied here will show it soon.
         false
@@ -262,16 +262,16 @@ impl Control {
         if let Some(hook) = self.base.handing_over.as_ref().filter(|_| id != PLACEMENT) {
             let prepared = hook(id, name.clone());
             if timeout(Duration::from_millis(HANDING_OVER_MS), prepared).await.is_err() {
-                tracing::warn!(group = name_of(id), "the next home is not told when sessions were last heard");
+                tracing::warn!(group = name_of(id), "timed out sending the sessions' last-seen times to the next home");
             }
         }
         match transfer(group, to).await {
             Ok(()) => {
-                tracing::debug!(group = name_of(id), to = %name, "leadership was handed over");
+                tracing::debug!(group = name_of(id), to = %name, "transferred leadership");
                 true
             }
             Err(error) => {
-                tracing::info!(group = name_of(id), to = %name, %error, "leadership was not handed over");
+                tracing::info!(group = name_of(id), to = %name, %error, "leadership transfer failed");
                 false
             }
         }
@@ -401,6 +401,6 @@ async fn within<T, E: std::fmt::Display>(change: impl Future<Output = Result<T, 
     match timeout(Duration::from_millis(STEP_MS), change).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("not in time".to_owned()),
+        Err(_) => Err("timed out".to_owned()),
     }
 }

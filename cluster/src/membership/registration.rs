@@ -57,7 +57,7 @@ impl Control {
         let question = MembershipQuestion::Propose(PlacementCommand::SetZone { name: self.me().clone(), zone });
         let answer = self.ask_leader(&question, Duration::from_millis(ASK_LEADER_MS)).await;
         if !matches!(answer, Ok(MembershipAnswer::Done(Ok(_)))) {
-            tracing::debug!(?answer, "the zone is not recorded yet");
+            tracing::debug!(?answer, "this node's zone is not recorded yet");
         }
     }
 
@@ -83,8 +83,10 @@ impl Control {
             first: self.base.about.clone(),
         };
         match self.commit(command).await {
-            MembershipAnswer::Done(Ok(_)) => tracing::info!(cluster = self.base.cluster_id, "a cluster was founded"),
-            answer => tracing::warn!(?answer, "the cluster is not founded yet"),
+            MembershipAnswer::Done(Ok(_)) => {
+                tracing::info!(cluster = self.base.cluster_id, "bootstrapped a new cluster")
+            }
+            answer => tracing::warn!(?answer, "cluster bootstrap has not completed yet"),
         }
     }
 
@@ -117,10 +119,11 @@ impl Control {
             Some(MembershipAnswer::NotWelcome(refusal)) => {
                 tracing::error!(
                     ?refusal,
-                    "the cluster does not take this node back; its groups run, and are given nothing"
+                    "the cluster rejected this node's registration; its Raft groups keep running, but it gets no \
+                     new assignments"
                 );
             }
-            answer => tracing::debug!(?answer, "this start is not recorded yet"),
+            answer => tracing::debug!(?answer, "this node's restart is not registered yet"),
         }
         false
     }
@@ -143,9 +146,9 @@ impl Control {
                     Some(answer @ (MembershipAnswer::Welcome(_) | MembershipAnswer::NotWelcome(_))) => {
                         return Some(answer);
                     }
-                    answer => tracing::debug!(address, ?answer, "no answer from the placement leader"),
+                    answer => tracing::debug!(address, ?answer, "no response from the placement leader"),
                 },
-                Ok(Err(error)) => tracing::debug!(%error, "no answer by address"),
+                Ok(Err(error)) => tracing::debug!(%error, "no response from a known address"),
                 Err(_) => {}
             }
         }

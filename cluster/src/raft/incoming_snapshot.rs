@@ -58,7 +58,7 @@ pub(crate) async fn land(cell: &StateCell, writer: &Writer, mut stream: Snapshot
         write(writer, rows.into_iter().map(absolute).collect()).await?;
     }
     if received.digest != header.digest {
-        return Err(damaged("the snapshot's rows do not add up to what its header says"));
+        return Err(damaged("the snapshot's rows do not match the digest in its header"));
     }
     // openraft says which entry and members the snapshot belongs to.
     Ok(Box::new(Landed(StateHeader { epoch, applied: None, members: Arc::default(), ..header })))
@@ -83,5 +83,5 @@ pub(crate) async fn sweep(writer: &Writer, from: Vec<u8>, to: Vec<u8>) -> io::Re
 
 /// The error of a task that waited for a writer which has ended.
 pub(super) fn writer_ended() -> io::Error {
-    io::Error::new(io::ErrorKind::BrokenPipe, "the writer has ended")
+    io::Error::new(io::ErrorKind::BrokenPipe, "the store's writer has stopped")
 }

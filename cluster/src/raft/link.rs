@@ -112,7 +112,7 @@ impl MemberLink {
     fn check(&self) -> Result<(), Unreachable<TypeConfig>> {
         match self.link.reaches(&self.peer, self.raft_id) {
             true => Ok(()),
-            false => Err(unreachable(format_args!("there is no link to {} of this identity", self.peer))),
+            false => Err(unreachable(format_args!("no link to {} with the expected Raft id", self.peer))),
         }
     }
 
@@ -122,12 +122,12 @@ impl MemberLink {
         match tokio::time::timeout(patience, asked).await {
             Ok(Ok(told)) => Ok(told),
             Ok(Err(error)) => Err(RPCError::Unreachable(unreachable(error))),
-            Err(_) => Err(RPCError::Unreachable(unreachable(format_args!("{} does not answer", self.peer)))),
+            Err(_) => Err(RPCError::Unreachable(unreachable(format_args!("request to {} timed out", self.peer)))),
         }
     }
 
     fn confused(&self) -> RPCError<TypeConfig> {
-        RPCError::Unreachable(unreachable(format_args!("{} answers another question", self.peer)))
+        RPCError::Unreachable(unreachable(format_args!("unexpected response type from {}", self.peer)))
     }
 }
 

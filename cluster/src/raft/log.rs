@@ -228,7 +228,7 @@ impl LogCell {
     }
 
     fn damaged(&self, why: &dyn std::fmt::Display) -> io::Error {
-        let text = format!("an entry of the log of partition {} is damaged: {why}", self.partition);
+        let text = format!("corrupt log entry in partition {}: {why}", self.partition);
         io::Error::new(io::ErrorKind::InvalidData, text)
     }
 }
@@ -267,7 +267,7 @@ impl LogStore {
     async fn durably(&self, work: impl FnOnce(Done) -> LogWork) -> io::Result<()> {
         let (done, wait) = promise();
         self.writer.queue().log(work(done));
-        wait.await.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the writer has ended"))
+        wait.await.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the store's writer has stopped"))
     }
 }
 

@@ -279,7 +279,7 @@ async fn a_gap_in_a_log_and_an_old_vote_are_refused() {
     replica.append(vec![RaftEntry::new_blank(id(0))]).await;
     replica.close();
     drop(replica);
-    assert!(refused(dir.path()).contains("its vote is of term 0, its last entry of term 1"));
+    assert!(refused(dir.path()).contains("its vote has term 0, but its last entry has term 1"));
 }
 
 #[tokio::test]

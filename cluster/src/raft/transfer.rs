@@ -19,19 +19,19 @@ use tokio::time::Instant;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum TransferError {
     /// This node does not lead the group.
-    #[error("this node does not lead the group")]
+    #[error("this node is not the group's leader")]
     NotLeader,
     /// The target has no vote, or is this node.
-    #[error("the group has no other voter of this identity")]
+    #[error("the target is not another voter of the group")]
     NotAnotherVoter,
     /// The group has ended here.
-    #[error("the group has ended")]
+    #[error("the group has stopped")]
     Ended,
     /// The target does not answer. Its group may not run yet, and writes would stop until the next election.
-    #[error("the other voter does not answer")]
+    #[error("the target voter is not responding")]
     Silent,
     /// The target did not take over in time, but still may.
-    #[error("the other voter did not take over in time")]
+    #[error("timed out waiting for the target voter to become leader")]
     Late,
 }
 

@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 /// Held by every part of a group that writes.
 #[derive(Clone)]
-pub(crate) struct WriterGuard(#[allow(dead_code, reason = "being held is all it is for")] watch::Receiver<()>);
+pub(crate) struct WriterGuard(#[allow(dead_code, reason = "only its lifetime matters")] watch::Receiver<()>);
 
 /// The side that waits for the guards.
 pub(crate) struct WriterTracker(watch::Sender<()>);

@@ -40,7 +40,7 @@ pub(super) async fn leap(data_dir: &Path, opened: OpenedDir) -> Result<(), Start
 /// and not the entries before, which do not contain the raised versions.
 async fn leap_one(writer: &Writer, disk: &Arc<dyn Disk>, id: PartitionId, header: StateHeader) -> io::Result<()> {
     let failed = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the disk failed");
-    let applied = header.applied.ok_or_else(|| io::Error::other("a partition was not founded"))?;
+    let applied = header.applied.ok_or_else(|| io::Error::other("a partition was never initialized"))?;
     writer.queue().log(LogWork::Purge(id, applied));
     let (done, purged) = promise();
     writer.queue().log(LogWork::Probation(id, false, done));

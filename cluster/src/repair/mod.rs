@@ -54,7 +54,8 @@ pub enum RepairError {
     Unknown(NodeName),
     /// A node that is said to be lost is running.
     #[error(
-        "{lost} still answers (seen by {witness}), so it is not lost; use `rollcall remove {lost}`, or stop it for good first"
+        "{lost} is still responding (seen by {witness}), so it is not lost; use `rollcall remove {lost}`, or stop \
+         it permanently first"
     )]
     StillAnswers {
         /// The node that is said to be lost.
@@ -63,7 +64,7 @@ pub enum RepairError {
         witness: NodeName,
     },
     /// A member neither answers nor is said to be lost.
-    #[error("{0} does not answer and is not listed as lost; start it, or add it to --lost if it is gone for good")]
+    #[error("{0} is not responding and is not listed as lost; start it, or add it to --lost if it is permanently gone")]
     Unreachable(NodeName),
     /// A survivor runs an older version.
     #[error(

@@ -61,10 +61,10 @@ pub(crate) struct ReplicaContext {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum DropError {
     /// There is no such partition, or this node is stopping.
-    #[error("this node keeps no such partition, or is stopping")]
+    #[error("the partition does not exist, or this node is stopping")]
     Gone,
     /// The group still uses its store. Nothing was removed.
-    #[error("the group has not ended in time")]
+    #[error("timed out waiting for the group to stop")]
     StillRunning,
     /// The disk failed, which ends the process.
     #[error("the disk failed")]
@@ -272,7 +272,7 @@ impl Hosting {
             sweep(&self.context.writer, from, to).await.map_err(|_| DropError::Disk)?;
         }
         *seat.leaving.lock() = None;
-        tracing::info!(group = name_of(id), "a replica was dropped");
+        tracing::info!(group = name_of(id), "dropped a replica");
         Ok(())
     }
 
@@ -432,7 +432,7 @@ impl Hosting {
                     landing.replica.group().install_full_snapshot(vote, snapshot).await.ok()
                 }
                 Err(error) => {
-                    tracing::warn!(group = name_of(id), %error, "a snapshot did not arrive");
+                    tracing::warn!(group = name_of(id), %error, "receiving a snapshot failed");
                     None
                 }
             }
@@ -447,7 +447,7 @@ impl Hosting {
             if let Some(replica) = seat.shell.replica()
                 && let Err(error) = replica.group().shutdown().await
             {
-                tracing::warn!(group = name_of(*id), %error, "a group did not end cleanly");
+                tracing::warn!(group = name_of(*id), %error, "a Raft group did not shut down cleanly");
             }
             seat.turn.close();
             drop(turn);
@@ -461,5 +461,5 @@ fn failed(id: PartitionId, why: &dyn std::fmt::Display) -> StartError {
 }
 
 fn stopping(id: PartitionId) -> StartError {
-    failed(id, &"there is no such partition, or this node is stopping")
+    failed(id, &"the partition does not exist, or this node is stopping")
 }

@@ -71,7 +71,7 @@ impl PartitionTime {
     fn log(&self, time: UnixMs, present: UnixMs) {
         if self.logged.swap(time, Ordering::Relaxed) != time {
             let (partition, ahead_ms) = (self.state.partition(), time - present);
-            tracing::warn!(%partition, ahead_ms, "a clock that was wrong had put this partition's time ahead; it is put right");
+            tracing::warn!(%partition, ahead_ms, "correcting the partition's time, which a wrong clock had moved into the future");
         }
     }
 }

@@ -342,7 +342,7 @@ impl Replica {
     pub(crate) async fn end(&self) {
         self.ending.send_replace(true);
         if let Err(error) = self.group.shutdown().await {
-            tracing::warn!(%error, "a group did not end cleanly");
+            tracing::warn!(%error, "a Raft group did not shut down cleanly");
         }
         self.writers.all_gone().await;
     }

@@ -72,7 +72,8 @@ pub(crate) async fn lower(disk: Arc<dyn Disk>, writer: Arc<Writer>, config: Arc<
     if earlier_ms > promised_ms(&config) {
         tracing::info!(
             earlier_ms,
-            "cluster.election_ms was lowered: this node withholds its vote for its earlier promise"
+            "cluster.election_ms was lowered; this node withholds its vote until leases granted under the \
+             previous value expire"
         );
         tokio::time::sleep(Duration::from_millis(earlier_ms)).await;
         let _ = store(&writer, promised_ms(&config)).await;

@@ -7,20 +7,23 @@ use thiserror::Error;
 
 /// No replica of the partition is kept on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error("no replica of the partition is kept on this node")]
+#[error("this node holds no replica of the partition")]
 pub struct NotHeld;
 
 /// Why a row cannot be read.
 #[derive(Debug, Error)]
 pub enum ReadError {
     /// The disk failed.
-    #[error("the store cannot be read: {0}")]
+    #[error("cannot read the store: {0}")]
     Disk(#[from] io::Error),
     /// This node has no replica of the partition, or no longer.
     #[error(transparent)]
     NotHeld(#[from] NotHeld),
     /// The envelope is damaged or not the right one.
-    #[error("a row of partition {partition} is damaged: {why}; take this node out and let it join again as a new one")]
+    #[error(
+        "a row of partition {partition} is corrupt: {why}; remove this node from the cluster and rejoin it with an \
+     empty data directory"
+    )]
     Damaged {
         /// The partition of the row.
         partition: PartitionId,
@@ -28,7 +31,7 @@ pub enum ReadError {
         why: EnvelopeError,
     },
     /// The content does not decode.
-    #[error("a row of partition {partition} does not decode: {why}; it was written by another version of the program")]
+    #[error("cannot decode a row of partition {partition}: {why}; it was written by a different version of Rollcall")]
     Undecodable {
         /// The partition of the row.
         partition: PartitionId,

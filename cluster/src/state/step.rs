@@ -33,7 +33,9 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
     if entry.rules > RULES_VERSION {
         // If this node went on, it would silently miss changes that the other replicas have.
         let (needed, known) = (entry.rules, RULES_VERSION);
-        let why = format!("the cluster follows rules {needed}, this program knows {known}: start a newer version");
+        let why = format!(
+            "the cluster uses protocol version {needed}, but this binary supports up to {known}; upgrade this node"
+        );
         return Err(io::Error::new(io::ErrorKind::Unsupported, why));
     }
     state.correct(entry.correction)?;

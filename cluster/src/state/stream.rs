@@ -53,7 +53,7 @@ pub trait ChunkSource: Send {
     fn next(&mut self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>>;
 
     /// The header of the rows, if all of them are on this disk already and no chunks are left.
-    #[allow(private_interfaces, reason = "only what lands here has landed; nobody else implements it")]
+    #[allow(private_interfaces, reason = "only this crate's local snapshots override it")]
     fn landed(&self) -> Option<&StateHeader> {
         None
     }
@@ -132,7 +132,9 @@ impl StateStream {
         self.cell.with_rows(|rows| {
             let mut kept = self.kept.0.lock();
             if kept.broken {
-                return Err(io::Error::other("the state changed faster than it was streamed; start afresh"));
+                return Err(io::Error::other(
+                    "the state changed faster than it could be streamed; the transfer must restart",
+                ));
             }
             if kept.ended {
                 return Ok(None);

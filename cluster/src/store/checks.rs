@@ -43,7 +43,7 @@ impl From<io::Error> for StoreRefusal {
 /// The refusal for a disk that cannot be read.
 #[must_use]
 pub(crate) fn unreadable(error: &io::Error) -> StoreRefusal {
-    StoreRefusal::Damaged(format!("it cannot be read: {error}"))
+    StoreRefusal::Damaged(format!("read failed: {error}"))
 }
 
 /// The refusal for a description row that cannot be read. `what` names the row.
@@ -152,7 +152,7 @@ pub(crate) fn read_groups(
         if let (Some(vote), Some(last)) = (log.vote, log.last)
             && vote.term < last.term
         {
-            let text = format!("its vote is of term {}, its last entry of term {}", vote.term, last.term);
+            let text = format!("its vote has term {}, but its last entry has term {}", vote.term, last.term);
             return Err(StoreRefusal::Damaged(format!("{}: {text}", what("log"))));
         }
         if state.applied.map(|id| id.index) < log.purged.map(|id| id.index) {
@@ -219,7 +219,7 @@ fn check_log(
         let entry = open_entry(&sealed).map_err(|e| format!("entry {index}: {e}"))?;
         let id = StoredLogId::from(entry.log_id);
         if id.index != index || last.is_some_and(|last| id.term < last.term) {
-            return Err(format!("entry {index} is in the wrong place"));
+            return Err(format!("entry {index} is out of order"));
         }
         if deletes(&entry) {
             extent.last_deletion = Some(index);
@@ -229,12 +229,12 @@ fn check_log(
         sealed.clear();
     }
     if !sealed.is_empty() {
-        return Err(format!("entry {next} is cut short"));
+        return Err(format!("entry {next} is truncated"));
     }
     if last != ledger.last {
         return Err(format!("it ends with entry {next}, but should end with {:?}", ledger.last));
     }
-    if digest != ledger.digest { Err("its rows do not add up".into()) } else { Ok(extent) }
+    if digest != ledger.digest { Err("digest mismatch".into()) } else { Ok(extent) }
 }
 
 /// Reads a group's state, which must match its header. Ranges of rows of other epochs go to the leftovers.
@@ -259,5 +259,5 @@ fn check_state(
             other = Some(front.to_vec());
         }
     }
-    if digest != header.digest { Err("its rows do not add up".into()) } else { Ok(()) }
+    if digest != header.digest { Err("digest mismatch".into()) } else { Ok(()) }
 }

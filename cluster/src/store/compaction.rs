@@ -60,13 +60,14 @@ pub(crate) struct Compaction {
 /// Why a database stays as it is.
 #[derive(Debug, Error)]
 enum Kept {
-    #[error("a copy needs {} MB of free disk, and there are {}; make room, then start this node again", mb(*needed), mb(*free))]
+    #[error("compaction needs {} MB of free disk space, but only {} MB are available; free up space, then restart this node", mb(*needed), mb(*free))]
     NoRoom { needed: u64, free: u64 },
-    #[error("a copy would take about {} s, and may take {} (limits.compaction_s, half of cluster.replace_after_ms)", .expected.as_secs(), .patience.as_secs())]
+    #[error("compaction would take about {} s, above the limit of {} s (the smaller of limits.compaction_s and half of \
+     cluster.replace_after_ms)", .expected.as_secs(), .patience.as_secs())]
     TooSlow { expected: Duration, patience: Duration },
-    #[error("a copy is no smaller; limits.compaction_s = 0 saves the time for trying")]
+    #[error("the compacted copy is not smaller; set limits.compaction_s = 0 to skip the attempt")]
     NotSmaller,
-    #[error("the copy is not whole: {0}")]
+    #[error("the compacted copy failed verification: {0}")]
     NotWhole(String),
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -101,23 +102,23 @@ impl Compaction {
             return Ok(opened);
         }
         tracing::info!(
-            "the database takes {} MB of disk and needs about {}; it is copied, and the node serves after that",
+            "compacting the database from {} MB to about {} MB; the node starts serving afterward",
             mb(before),
             mb(after)
         );
         if let Err(why) = self.copy(&store, &opened, after) {
-            tracing::warn!("the database goes on taking {} MB of disk: {why}", mb(before));
+            tracing::warn!("compaction abandoned, the database stays at {} MB: {why}", mb(before));
             remove_unfinished(&store);
             return Ok(opened);
         }
         opened.disk.close();
         if let Err(error) = self.replace(&store) {
-            tracing::warn!("the database's copy did not take its place as it should: {error}");
+            tracing::warn!("failed to replace the database with its compacted copy: {error}");
         }
         remove_unfinished(&store);
         let disk = opening::open_database(path, &store, |path| journaled::open(path, self.cache_bytes))?;
         let (after, took) = (mb(size_of(&store)), since.elapsed().as_millis());
-        tracing::info!("the database takes {after} MB of disk now, after {took} ms");
+        tracing::info!("compaction finished in {took} ms; the database size is {after} MB");
         Ok(OpenedDir { disk, ..opened })
     }
 
@@ -143,11 +144,11 @@ impl Compaction {
         let round = opening::check_copy(&copy);
         copy.close();
         if round.map_err(Kept::NotWhole)? != opened.position.round {
-            return Err(Kept::NotWhole("it ends with another round".into()));
+            return Err(Kept::NotWhole("its last batch differs from the original's".into()));
         }
         // Only the one file takes the place of the old one.
         if !SledDisk::blobs(&folder)?.is_empty() {
-            return Err(Kept::NotWhole("it has pages in other files".into()));
+            return Err(Kept::NotWhole("it has pages in blob files".into()));
         }
         self.done(CompactionStep::Checked);
         Ok(())
@@ -216,7 +217,7 @@ impl Compaction {
 pub(crate) fn remove_unfinished(store: &Path) {
     match fs::remove_dir_all(store.join(COPY)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::warn!("{} is of no use and cannot be removed: {error}", store.join(COPY).display());
+            tracing::warn!("cannot remove the leftover compaction directory {}: {error}", store.join(COPY).display());
         }
         _ => {}
     }

@@ -61,11 +61,11 @@ async fn a_node_that_cannot_copy_its_database_says_why_and_goes_on() {
     stopped(dir.path()).await;
     let eager = || Compaction { min_bytes: 0, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
     let said = run(dir.path(), &Compaction { spare_bytes: u64::MAX, ..eager() });
-    assert!(said.contains("make room, then start this node again"), "{said}");
+    assert!(said.contains("free up space, then restart this node"), "{said}");
     assert_eq!(run(dir.path(), &Compaction::new(Duration::from_secs(60), 1 << 22)), "", "it is small");
     assert_eq!(run(dir.path(), &Compaction { patience: Duration::ZERO, ..eager() }), "", "it is turned off");
     let said = run(dir.path(), &eager());
-    assert!(said.contains("MB of disk now"), "{said}");
+    assert!(said.contains("compaction finished in"), "{said}");
 }
 
 #[tokio::test]
@@ -82,7 +82,7 @@ async fn a_copy_that_is_no_smaller_does_not_take_the_place_of_the_database() {
     };
     let eager = Compaction { min_bytes: 0, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
     let said = run(dir.path(), &Compaction { after: Some(Arc::new(lengthen)), ..eager });
-    assert!(said.contains("a copy is no smaller"), "{said}");
+    assert!(said.contains("the compacted copy is not smaller"), "{said}");
     assert_eq!(inode(), before);
 }
 
@@ -106,5 +106,5 @@ fn a_copy_that_would_take_too_long_is_given_up_early() {
     assert!(compaction.check_pace(soon, 1, 1_000).is_ok());
     assert!(compaction.check_pace(judged, 500, 1_000).is_ok());
     let refused = compaction.check_pace(judged, 100, 1_000).unwrap_err().to_string();
-    assert!(refused.contains("about 20 s, and may take 10"), "{refused}");
+    assert!(refused.contains("about 20 s, above the limit of 10 s"), "{refused}");
 }

@@ -136,7 +136,7 @@ fn io_error(error: sled::Error) -> io::Error {
 /// hard to read.
 pub(crate) fn failure(error: &io::Error) -> String {
     match error.kind() {
-        io::ErrorKind::StorageFull => "the disk is full: make room, then start this node again".into(),
+        io::ErrorKind::StorageFull => "the disk is full: free up space, then restart this node".into(),
         _ => format!("the disk failed: {error}"),
     }
 }

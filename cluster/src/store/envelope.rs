@@ -56,10 +56,10 @@ pub(crate) enum ContentKind {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum EnvelopeError {
     /// The bytes are too short, or magic or length are wrong.
-    #[error("stored value is cut short or not ours")]
+    #[error("stored value is truncated or has an unknown format")]
     Malformed,
     /// An envelope of another kind.
-    #[error("stored value is of kind {found}, not {wanted}")]
+    #[error("stored value is of kind {found}, expected {wanted}")]
     OtherKind {
         /// The kind that was found.
         found: u8,
@@ -67,13 +67,13 @@ pub enum EnvelopeError {
         wanted: u8,
     },
     /// Written by a newer program.
-    #[error("stored value has format version {found}, this program reads up to {VERSION}")]
+    #[error("stored value has format version {found}, but this binary supports up to {VERSION}")]
     Newer {
         /// The version that was found.
         found: u8,
     },
     /// The checksum is wrong.
-    #[error("stored value has a bad checksum")]
+    #[error("stored value has an invalid checksum")]
     Checksum,
 }
 

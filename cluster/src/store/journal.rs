@@ -115,12 +115,13 @@ impl<F: JournalFile> Journal<F> {
         let contents = [files[0].content()?, files[1].content()?];
         let records = records_after(&contents, after.number)?;
         if records.first().is_some_and(|record| record.before != after.digest) {
-            return Err(damaged("its journal belongs to another copy of it"));
+            return Err(damaged("the write-ahead log belongs to a different copy of the database"));
         }
         let before = records.last().map_or(Ok(after), |record| round_of(&record.rows))?.digest;
         let lens = contents.map(|content| content.len() as u64);
         let turns = files.into_iter().zip(lens).map(|(file, len)| Turn { file, len, end: 0 });
-        let turns: [Turn<F>; 2] = turns.collect::<Vec<_>>().try_into().map_err(|_| io::Error::other("two files"))?;
+        let turns: [Turn<F>; 2] =
+            turns.collect::<Vec<_>>().try_into().map_err(|_| io::Error::other("expected two WAL files"))?;
         let opening = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
         Ok((Self { turns, now: 0, opening, before, unwritten: Vec::new(), is_synced: true }, records))
     }
@@ -191,7 +192,9 @@ fn records_after(contents: &[Vec<u8>; 2], after: u64) -> io::Result<Vec<JournalR
         Some((later, round + 1))
     });
     match gap {
-        Some((found, wanted)) => Err(damaged(format!("its journal goes on with round {found} instead of {wanted}"))),
+        Some((found, wanted)) => {
+            Err(damaged(format!("gap in the write-ahead log: expected batch {wanted}, found {found}")))
+        }
         None => Ok(records),
     }
 }
@@ -236,7 +239,7 @@ fn first_record(content: &[u8]) -> Option<(u64, JournalRecord, &[u8])> {
 pub(super) fn round_of(rows: &Rows) -> io::Result<RoundRow> {
     let row = rows.iter().rev().find(|(key, _)| **key == *key::ROUND).and_then(|(_, value)| value.as_ref());
     let round = row.and_then(|sealed| RoundRow::opened(sealed).ok());
-    round.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "changes without a round"))
+    round.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "the batch has no batch number"))
 }
 
 #[cfg(test)]
@@ -304,7 +307,7 @@ mod tests {
         add(&mut journal, 2..=5);
         let refused = |what| {
             let Err(error) = Journal::open(files(folder.path()), at(0)) else { panic!("{what} is not missed") };
-            assert!(error.to_string().contains("its journal goes on with round"), "{what}: {error}");
+            assert!(error.to_string().contains("gap in the write-ahead log"), "{what}: {error}");
         };
         let [first, second] = files(folder.path());
         flip(&first, 2 * len + 20);
@@ -333,7 +336,7 @@ mod tests {
         add(&mut journal, 1..=9);
         let other = RoundRow { digest: Digest(1), ..at(4) };
         let Err(error) = Journal::open(files(folder.path()), other) else { panic!("round 4 was another one") };
-        assert!(error.to_string().contains("another copy"), "{error}");
+        assert!(error.to_string().contains("a different copy"), "{error}");
         assert_eq!(numbers(&Journal::open(files(folder.path()), at(4)).unwrap().1), [5, 6, 7, 8, 9]);
     }
 }

@@ -425,7 +425,9 @@ impl<F: JournalFile> Disk for JournaledDisk<F> {
             shared.make_room(&mut journal, false)
         });
         if let Err(error) = stored {
-            tracing::warn!("the last changes are only in the journal, from where the next start takes them: {error}");
+            tracing::warn!(
+                "final checkpoint failed; the next startup replays the last changes from the write-ahead log: {error}"
+            );
         }
         shared.checkpoints.lock().failed.get_or_insert((io::ErrorKind::NotConnected, "the store is closed".into()));
         shared.stored.close();

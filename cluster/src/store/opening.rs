@@ -35,8 +35,8 @@ const REMOVED: &str = "removed";
 const DUPLICATE: &str = "duplicate";
 
 /// What to do with a directory that is damaged.
-const WAY_OUT: &str = "restore this directory from a backup, or move it away and start the node as a new one, \
-                       which joins and gets everything from its peers";
+const WAY_OUT: &str = "restore this directory from a backup, or move it away and start the node as a new member, which replicates all \
+ data from its peers";
 
 /// Why a node does not start from a data directory. Unless the error says otherwise, nothing in the directory was
 /// changed.
@@ -46,10 +46,10 @@ pub enum StartError {
     #[error(transparent)]
     Peers(#[from] PeersError),
     /// Another process uses the directory.
-    #[error("{} is used by another process; stop that one, or give this one another --data-dir", .0.display())]
+    #[error("{} is in use by another process; stop that process, or use a different --data-dir", .0.display())]
     Held(PathBuf),
     /// The directory cannot be used.
-    #[error("{} cannot be used: {source}", path.display())]
+    #[error("cannot use {}: {source}", path.display())]
     Io {
         /// The directory, or a file in it.
         path: PathBuf,
@@ -57,7 +57,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// The database or its watermark is missing, damaged, or lacks data that was acknowledged.
-    #[error("the store in {} is not what was acknowledged: {why}. Nothing was started. To go on, {WAY_OUT}", path.display())]
+    #[error("the store in {} is corrupt or incomplete: {why}. The node was not started. To continue, {WAY_OUT}", path.display())]
     Damaged {
         /// The directory.
         path: PathBuf,
@@ -65,17 +65,18 @@ pub enum StartError {
         why: String,
     },
     /// `rollcall recover` did not finish. The node might serve data that is older than what clients have seen.
-    #[error("a recovery of {} was not finished; run `rollcall recover` on it again", .0.display())]
+    #[error("recovery of {} did not finish; run `rollcall recover` on it again", .0.display())]
     Unrecovered(PathBuf),
     /// The node is no member of its cluster any more. What is left here is not what the cluster has.
     #[error(
-        "this node was removed from its cluster: {path} is of no use any more. To use the machine again, move that directory away, and \
-         start the node with the address of a member in cluster.join. If all other nodes are lost for good, delete the file \
-         {path}/{REMOVED}; `rollcall recover` then says whether anything is left here", path = .0.display()
+        "this node was removed from its cluster, so {path} can no longer be used. To reuse the machine, move that \
+         directory away and start the node with the address of a member in cluster.join. If all other nodes are \
+         permanently lost, delete the file {path}/{REMOVED} and run `rollcall recover` to see whether any data \
+         remains", path = .0.display()
     )]
     Removed(PathBuf),
     /// A newer program wrote the store.
-    #[error("the store in {} was written by a newer version of this program ({why}); start that version", path.display())]
+    #[error("the store in {} was written by a newer version of Rollcall ({why}); run that version", path.display())]
     Newer {
         /// The directory.
         path: PathBuf,
@@ -84,7 +85,8 @@ pub enum StartError {
     },
     /// The cluster was created with another number of partitions.
     #[error(
-        "cluster.partitions is {asked}, but the cluster was made with {founded}; it cannot be changed, set {founded}"
+        "cluster.partitions is {asked}, but the cluster was created with {founded} and the count cannot be \
+         changed; set it to {founded}"
     )]
     Partitions {
         /// The cluster's number.
@@ -93,7 +95,9 @@ pub enum StartError {
         asked: u16,
     },
     /// The directory belongs to a node of another name.
-    #[error("node.name is {asked}, but this directory belongs to {founded}; use that name, or another --data-dir")]
+    #[error(
+        "node.name is {asked}, but this data directory belongs to {founded}; use that name, or a different --data-dir"
+    )]
     Name {
         /// The name of the directory's node.
         founded: NodeName,
@@ -101,15 +105,15 @@ pub enum StartError {
         asked: NodeName,
     },
     /// The node that was asked to let this one join has another cluster key.
-    #[error("the node at {address} has another cluster key; give this one the same (cluster.key_file)")]
+    #[error("the node at {address} uses a different cluster key; give this node the same key (cluster.key_file)")]
     WrongKey {
         /// The address of the node that was asked.
         address: String,
     },
     /// The node that was asked to let this one join belongs to another cluster.
     #[error(
-        "this node belongs to the cluster {ours}, but {address} to {theirs}; set cluster.join to nodes of its own cluster, or \
-         give it another --data-dir"
+        "this node belongs to cluster {ours}, but {address} belongs to cluster {theirs}; set cluster.join to \
+         nodes of this node's cluster, or use a different --data-dir"
     )]
     WrongCluster {
         /// The address of the node that was asked.
@@ -121,8 +125,9 @@ pub enum StartError {
     },
     /// Another node has the name. It may be this machine before its data was wiped.
     #[error(
-        "the name {name} belongs to another node of the cluster at {address}, also if this is the same machine with its data \
-         wiped; remove the old member first (`rollcall remove {name}`), or choose another name (node.name)"
+        "the name {name} is already used by a member of the cluster at {address} (a node whose data directory was \
+         wiped counts as a different node); remove the old member first (`rollcall remove {name}`), or choose a \
+         different node.name"
     )]
     NameInUse {
         /// The address of the node that was asked.
@@ -156,7 +161,8 @@ pub enum StartError {
     },
     /// The program is too old or too new for the cluster.
     #[error(
-        "this program does not run beside the cluster at {address}: {why}; use the version that the other nodes run"
+        "this version of Rollcall is incompatible with the cluster at {address}: {why}; use the version that the \
+         other nodes run"
     )]
     Incompatible {
         /// The address of the node that was asked.
@@ -165,7 +171,7 @@ pub enum StartError {
         why: String,
     },
     /// The cluster refused this node for another reason.
-    #[error("the cluster at {address} does not let this node in: {why}")]
+    #[error("the cluster at {address} rejected this node: {why}")]
     Refused {
         /// The address of the node that was asked.
         address: String,
@@ -174,8 +180,9 @@ pub enum StartError {
     },
     /// A node gives others an address at which other machines cannot reach it.
     #[error(
-        "the cluster at {address} does not let this node in: other machines cannot reach {name} at {peer}; set peer.advertise on \
-         {name} to an address that they can, and peer.listen there if it is a local one, start it again, and then this node"
+        "the cluster at {address} rejected this node: other machines cannot reach {name} at {peer}; set \
+         peer.advertise on {name} to a reachable address (and peer.listen too, if it is a loopback address), \
+         restart {name}, then start this node again"
     )]
     Unadvertised {
         /// The address of the node that was asked.
@@ -187,8 +194,8 @@ pub enum StartError {
     },
     /// No node let this one join in time.
     #[error(
-        "no cluster was joined in {} s ({said}); check the addresses in cluster.join and that a node there runs and has a \
-         leader",
+        "could not join a cluster within {} s ({said}); check the addresses in cluster.join, and that a node is \
+         running there and its cluster has a leader",
         patience.as_secs()
     )]
     NeverJoined {
@@ -204,7 +211,7 @@ pub enum StartError {
     #[error("{0}")]
     Setting(String),
     /// A Raft group did not start.
-    #[error("{group} did not start: {why}")]
+    #[error("failed to start {group}: {why}")]
     Group {
         /// The group: a partition, or the placement.
         group: String,
@@ -216,9 +223,9 @@ pub enum StartError {
 /// What to do with the directory of a node that exited as a duplicate.
 fn duplicate_advice(path: &Path) -> String {
     format!(
-        "Check which directory is the original. If {path} is the copy, delete it; to add a node, use an empty data directory and \
-         another node.name. If it is the original and the other process is gone for good, delete the file {path}/{DUPLICATE} and \
-         start again",
+        "Check which directory is the original. If {path} is the copy, delete it; to add a node, use an empty \
+         data directory and another node.name. If it is the original and the other process is permanently gone, \
+         delete the file {path}/{DUPLICATE} and start again",
         path = path.display()
     )
 }
@@ -300,7 +307,7 @@ pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&Expected>
     let disk = open_database(path, &store_path, open_disk)?;
     if SledDisk::blobs(&store_path).is_ok_and(|files| !files.is_empty()) {
         // No value that this program stores is long enough for these files. The checks below still cover every row.
-        tracing::error!(path = %store_path.display(), "the database put pages into files that it never syncs");
+        tracing::error!(path = %store_path.display(), "the database wrote pages to blob files, which it never syncs");
     }
     if promised == 0 {
         sync_directories(path, &store_path).map_err(io(path))?;
@@ -364,13 +371,13 @@ pub(super) fn open_database<T>(
         kind if is_of_surroundings(kind) => StartError::Io { path: store.to_owned(), source },
         // After a failed write, ext4 may refuse to read a file's new blocks until it is mounted again. No acknowledged change is in them.
         _ if Errno::from_io_error(&source) == Some(Errno::IO) => {
-            let text = format!("{source}; see to the disk, mount it again, then start this node again");
+            let text = format!("{source}; check the disk, remount it, then restart this node");
             StartError::Io { path: store.to_owned(), source: io::Error::other(text) }
         }
         _ => {
             let is_of_journal = source.get_ref().is_some_and(|error| error.is::<DamagedJournal>());
             let hint = if is_of_journal { String::new() } else { index_hint(store) };
-            let why = format!("it cannot be opened: {source}{hint}");
+            let why = format!("cannot open it: {source}{hint}");
             StartError::Damaged { path: path.to_owned(), why }
         }
     })
@@ -476,7 +483,7 @@ fn index_hint(store_path: &Path) -> String {
         indexes(store_path).unwrap_or_default().iter().map(|path| path.display().to_string()).collect();
     match indexes.is_empty() {
         true => String::new(),
-        false => format!(" (the index alone may be torn: move {} away, and start again)", indexes.join(", ")),
+        false => format!(" (only the page index may be corrupt: move {} away and start again)", indexes.join(", ")),
     }
 }
 
@@ -493,13 +500,13 @@ fn recover(disk: &dyn Disk, promised: u64, expected: Option<&Expected>) -> Resul
     };
     if round.number < promised {
         return Err(checks::StoreRefusal::Damaged(format!(
-            "it ends with round {}, below the watermark {promised}: what came after is lost",
+            "its last batch is {}, below the watermark {promised}, so later writes are lost",
             round.number
         )));
     }
     let described = checks::read_described(disk)?;
     if described_digest(&described) != round.digest {
-        return Err(checks::StoreRefusal::Damaged("the rows that describe it do not add up".into()));
+        return Err(checks::StoreRefusal::Damaged("the digest of its metadata rows does not match".into()));
     }
     let identity = described.get(key::IDENTITY).map(|sealed| StoredIdentity::opened(sealed)).transpose();
     let identity = identity.map_err(|e| checks::described("the identity", &e))?;
@@ -510,7 +517,7 @@ fn recover(disk: &dyn Disk, promised: u64, expected: Option<&Expected>) -> Resul
             return Err(checks::StoreRefusal::Damaged("the node's identity is missing".into()));
         }
         (None, Some(_)) => {}
-        (None, None) => return Err(checks::StoreRefusal::Damaged("there is nothing in it".into())),
+        (None, None) => return Err(checks::StoreRefusal::Damaged("it is empty".into())),
     }
     let partitions = identity.as_ref().map(|identity| identity.partitions);
     let partitions = partitions.or(expected.map(|expected| expected.partitions)).unwrap_or(0);

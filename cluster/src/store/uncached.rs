@@ -47,7 +47,7 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
 
 fn unwritten(error: &io::Error) -> io::Error {
     let text =
-        format!("what was written last did not get to the disk ({error}); see to the disk, then start this node again");
+        format!("the most recent writes did not reach the disk ({error}); check the disk, then restart this node");
     io::Error::new(error.kind(), text)
 }
 

@@ -77,7 +77,7 @@ impl Writer {
             if let Err(error) = ran.unwrap_or_else(|_| Err(io::Error::other("the writer panicked"))) {
                 own_queue.kill();
                 own_clock.rest();
-                on_fatal(&format!("{}; what was not acknowledged may be lost", disk::failure(&error)));
+                on_fatal(&format!("{}; unacknowledged writes may be lost", disk::failure(&error)));
             }
         })?;
         *writer.thread.lock() = Some(thread);
@@ -101,7 +101,7 @@ impl Writer {
             if let Err(error) = rounds.run_paced(&queue, &clock, &pace).await {
                 queue.kill();
                 clock.rest();
-                on_fatal(&format!("{}; what was not acknowledged may be lost", disk::failure(&error)));
+                on_fatal(&format!("{}; unacknowledged writes may be lost", disk::failure(&error)));
             }
             drop(rounds);
             ended.send_replace(true);

@@ -42,7 +42,9 @@ pub(crate) fn kept() -> io::Result<Vec<u64>> {
     let text = std::fs::read_to_string(&path)?;
     let lines = text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
     let number = |line: &str| line.split_whitespace().next().and_then(|word| word.parse().ok());
-    lines.map(|line| number(line).ok_or_else(|| io::Error::other(format!("{line:?} begins with no seed")))).collect()
+    lines
+        .map(|line| number(line).ok_or_else(|| io::Error::other(format!("{line:?} does not begin with a seed"))))
+        .collect()
 }
 
 /// The first of the fresh seeds, taken from the clock.
@@ -139,10 +141,10 @@ pub(crate) fn run_apart(program: &Path, seed: u64, plant: Option<&str>) -> io::R
         }
         thread::sleep(LOOK);
     };
-    let said = reading.join().map_err(|_| io::Error::other("reading panicked"))??;
+    let said = reading.join().map_err(|_| io::Error::other("the output reader panicked"))??;
     match status {
         Some(status) => Ok((status.success(), said)),
-        None => Ok((false, format!("{said}\nit did not end within {} s", RUN_MAX.as_secs()))),
+        None => Ok((false, format!("{said}\ntimed out after {} s", RUN_MAX.as_secs()))),
     }
 }
 

@@ -51,12 +51,12 @@ fn put_status(text: &str) -> Intent {
     Intent::PutStatus { status, text, meta: Meta::empty(), expires_in_s: None }
 }
 
-#[allow(clippy::expect_used, reason = "the text is made here")]
+#[allow(clippy::expect_used, reason = "the input is a valid constant format")]
 fn session(user: &UserId) -> SessionId {
     SessionId::new(&format!("session-{}", user.as_str())).expect("a session id")
 }
 
-#[allow(clippy::expect_used, reason = "the text is made here")]
+#[allow(clippy::expect_used, reason = "the input is a valid constant format")]
 fn open_session(user: &UserId) -> Intent {
     Intent::OpenSession {
         session: session(user),
@@ -152,7 +152,7 @@ impl Client {
         self.wrote(user, &text, began, fate);
     }
 
-    #[allow(clippy::expect_used, reason = "the text is made here")]
+    #[allow(clippy::expect_used, reason = "the input is a valid constant format")]
     async fn add_contact(&mut self, user: &UserId) {
         let friend = UserId::new(&self.text()).expect("a user id");
         let add = vec![friend.clone()];

@@ -51,7 +51,7 @@ async fn one(world: &Arc<World>, number: u64) -> u64 {
     sleep(Duration::from_millis(world.chance.within(LASTS_MS))).await;
     world.net.heal(number);
     all.iter().for_each(|n| world.start(*n));
-    world.note(format_args!("cut {number} is over"));
+    world.note(format_args!("cut {number} ended"));
     if within(READY_WITHIN, || unready(world).is_empty()).await.is_none() {
         let (unready, within_s) = (unready(world), READY_WITHIN.as_secs());
         world.blame("heals-without-help", format!("{unready:?} are not ready {within_s} s after a cut"));
@@ -67,12 +67,18 @@ async fn judge(world: &World, reach: &Reach) {
     for (id, at) in placement.assignments() {
         let voters: Vec<u64> = at.voters.iter().map(number).collect();
         if reach.serves(&voters) && !is_served(world, id).await {
-            world.blame("serves-in-a-cut", format!("{id}: nobody is home though most of {voters:?} reach one another"));
+            world.blame(
+                "serves-in-a-cut",
+                format!("{id} has no home although a majority of {voters:?} can reach each other"),
+            );
         }
     }
     let running = world.running();
     if reach.leads_placement() && !running.iter().any(|(_, _, cluster)| cluster.quorum_contact().borrow().confirmed) {
-        world.blame("serves-in-a-cut", "nobody leads the placement though most of its voters reach one another".into());
+        world.blame(
+            "serves-in-a-cut",
+            "the placement group has no leader although a majority of its voters can reach each other".into(),
+        );
     }
     for (n, _, cluster) in running {
         let knows = cluster.quorum_contact().borrow().reaches_majority;

@@ -170,7 +170,7 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
     } else if world.all().contains(&victim) {
         world.start(victim);
     }
-    world.note(format_args!("fault {number} is over"));
+    world.note(format_args!("fault {number} ended"));
     struck
 }
 
@@ -201,7 +201,7 @@ async fn suspend(world: &Arc<World>, victim: u64, lasts: Duration) -> bool {
     life.suspend(true);
     sleep(lasts).await;
     life.suspend(false);
-    world.note(format_args!("n{victim} wakes"));
+    world.note(format_args!("n{victim} resumes"));
     true
 }
 
@@ -209,7 +209,7 @@ async fn suspend(world: &Arc<World>, victim: u64, lasts: Duration) -> bool {
 async fn drain(world: &Arc<World>, victim: u64) -> bool {
     let Some((n, _, cluster)) = world.chance.one(&world.running()) else { return false };
     let asked = cluster.drain(&name(victim)).await;
-    world.note(format_args!("n{n} was asked to drain n{victim}: {asked:?}"));
+    world.note(format_args!("request to n{n} to drain n{victim}: {asked:?}"));
     sleep(Duration::from_secs(2)).await;
     world.kill(victim, false);
     true

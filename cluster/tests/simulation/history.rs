@@ -51,12 +51,12 @@ pub(crate) fn judge(committed: &[String], writes: &[Write], reads: &[Read]) -> V
             (Fate::Acknowledged(_), None) => {
                 wrong.push(("acknowledged-is-kept", format!("{} was acknowledged and is lost", write.text)));
             }
-            (Fate::Refused, Some(_)) => wrong.push(("once", format!("{} was refused and took effect", write.text))),
+            (Fate::Refused, Some(_)) => wrong.push(("once", format!("{} was rejected but took effect", write.text))),
             _ => {}
         }
     }
     for text in committed.iter().filter(|text| !by_text.contains_key(text.as_str())) {
-        wrong.push(("once", format!("{text} was committed, and nobody asked for it")));
+        wrong.push(("once", format!("{text} was committed but never requested")));
     }
     // For each time, the positions in the history that were certainly reached by then. Everything that starts later must not be at an
     // earlier position.
@@ -77,7 +77,7 @@ pub(crate) fn judge(committed: &[String], writes: &[Write], reads: &[Read]) -> V
         if let (Some(place), Some((at, later, text))) = (place.get(write.text.as_str()), latest(write.began))
             && place < later
         {
-            let text = format!("{} began at {} µs, after {text} was there at {at} µs", write.text, write.began);
+            let text = format!("{} began at {} µs, after {text} was visible at {at} µs", write.text, write.began);
             wrong.push(("linearizable", format!("{text}, and was committed before it")));
         }
     }
@@ -87,10 +87,10 @@ pub(crate) fn judge(committed: &[String], writes: &[Write], reads: &[Read]) -> V
             && place < later
         {
             let seen = format!("{} was read from {} to {} µs", read.text, read.began, read.ended);
-            wrong.push(("linearizable", format!("{seen}, after {text} was there at {at} µs")));
+            wrong.push(("linearizable", format!("{seen}, after {text} was visible at {at} µs")));
         }
         if by_text.get(read.text.as_str()).is_some_and(|write| write.began > read.ended) {
-            wrong.push(("linearizable", format!("{} was read before it was asked for", read.text)));
+            wrong.push(("linearizable", format!("{} was read before its write began", read.text)));
         }
     }
     wrong
@@ -122,7 +122,7 @@ pub(crate) fn prove() -> Result<(), String> {
         let found = judge(&committed, &writes, &reads);
         let fits = if wanted.is_empty() { found.is_empty() } else { found.iter().any(|(name, _)| *name == wanted) };
         if !fits {
-            return Err(format!("{committed:?} {reads:?}: wanted {wanted:?}, found {found:?}"));
+            return Err(format!("{committed:?} {reads:?}: expected {wanted:?}, found {found:?}"));
         }
     }
     Ok(())

@@ -63,7 +63,7 @@ impl Seen {
     }
 
     /// Adds a line to the log. `at` is the time since the start in microseconds.
-    #[allow(clippy::print_stdout, reason = "it was asked for")]
+    #[allow(clippy::print_stdout, reason = "--verbose prints the log")]
     pub(crate) fn note(&mut self, at: u64, what: std::fmt::Arguments<'_>) {
         let mut line = String::new();
         // Writing to a string cannot fail.
@@ -84,7 +84,7 @@ impl Seen {
 
     /// Records a violation.
     pub(crate) fn blame(&mut self, at: u64, check: &'static str, why: String) {
-        self.note(at, format_args!("WRONG {check}: {why}"));
+        self.note(at, format_args!("VIOLATION {check}: {why}"));
         if self.wrong.len() < FINDINGS_MAX {
             self.wrong.push((check, why));
         }
@@ -131,7 +131,7 @@ impl Observer for Witness {
                 seen.blame(
                     at,
                     "one-home",
-                    format!("{text} was made in term {made} and applied in term {term} of {id}"),
+                    format!("{text} was proposed in term {made} but applied in term {term} of {id}"),
                 );
             }
             let Some(presence) = &outcome.presence else { continue };

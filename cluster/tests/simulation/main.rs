@@ -6,7 +6,7 @@
 //!
 //! A seed is only valid for the code that it was run with. Changes here, or to the use of random numbers in `cluster`, give it another
 //! schedule.
-#![allow(clippy::print_stdout, reason = "it says which seeds it ran")]
+#![allow(clippy::print_stdout, reason = "the simulation prints its results")]
 
 mod batch;
 mod chance;
@@ -23,7 +23,7 @@ mod net;
 mod plug;
 mod program;
 #[path = "../../../tests/src/reach.rs"]
-#[allow(dead_code, unreachable_pub, reason = "the runs of real processes are judged by it, too")]
+#[allow(dead_code, unreachable_pub, reason = "shared with the checker for real processes")]
 mod reach;
 mod repairs;
 mod run;

@@ -21,7 +21,7 @@ fn asked() -> Result<Asked, String> {
     let (mut asked, mut words) = (Asked::default(), std::env::args().skip(1));
     while let Some(word) = words.next() {
         let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
-        let number = |text: String| text.parse().map_err(|_| format!("{text:?} is no number"));
+        let number = |text: String| text.parse().map_err(|_| format!("{text:?} is not a number"));
         match word.as_str() {
             "--seeds" => asked.seeds = Some(number(value()?)?),
             "--from" => asked.from = Some(number(value()?)?),
@@ -49,7 +49,7 @@ fn program(fresh: u64) -> ExitCode {
 }
 
 fn act(asked: &Asked, fresh: u64) -> Result<bool, String> {
-    history::prove().map_err(|why| format!("the judge does not see what it should: {why}"))?;
+    history::prove().map_err(|why| format!("checker self-test failed: {why}"))?;
     if let Some(seed) = asked.seed {
         return one(asked, seed);
     }
@@ -59,7 +59,7 @@ fn act(asked: &Asked, fresh: u64) -> Result<bool, String> {
         None => kept().map_err(|error| error.to_string())?,
     };
     let count = asked.seeds.unwrap_or(fresh);
-    println!("{} kept seeds, and {count} from {from} on", seeds.len());
+    println!("{} regression seeds, and {count} new seeds starting at {from}", seeds.len());
     seeds.extend((0..count).map(|n| from.wrapping_add(n)));
     many(asked, &seeds)
 }
@@ -69,7 +69,7 @@ fn one(asked: &Asked, seed: u64) -> Result<bool, String> {
     if let Some(plant) = &asked.plant
         && !rollcall_cluster::planted::plant(plant)
     {
-        return Err(format!("{plant} cannot be planted: unknown, or this is no debug build"));
+        return Err(format!("cannot inject {plant}: unknown bug, or not a debug build"));
     }
     if asked.verbose && std::env::var_os("RUST_LOG").is_some() {
         // Prints the nodes' logs between the lines of the run. They have no time, since only the simulated time would make sense.
@@ -147,7 +147,7 @@ fn twice(seed: u64) -> Result<bool, String> {
     let run = || run_apart(&program, seed, None).map_err(|error| error.to_string());
     let (first, second) = (run()?, run()?);
     if first != second {
-        println!("seed {seed} gave two runs:\n{}\n{}", first.1, second.1);
+        println!("seed {seed} is not deterministic:\n{}\n{}", first.1, second.1);
     }
     Ok(first == second)
 }
@@ -160,7 +160,7 @@ fn caught((plant, checks, seeds_max): &(&str, &[&str], u64)) -> Result<bool, Str
     let seeds: Vec<u64> = (1..=*seeds_max).filter(|seed| !needs_repair || super::repairs::is_drawn(*seed)).collect();
     let done = batch(&program, &seeds, Some(plant), 1).map_err(|error| error.to_string())?;
     let Some((seed, said)) = done.failed.iter().min_by_key(|(seed, _)| *seed) else {
-        println!("{plant}: not caught by {seeds_max} seeds");
+        println!("{plant}: not caught within {seeds_max} seeds");
         return Ok(false);
     };
     let found = checks.iter().find(|check| said.lines().any(|line| line.starts_with(&format!("{check}: "))));
@@ -179,9 +179,9 @@ fn many(asked: &Asked, seeds: &[u64]) -> Result<bool, String> {
         println!("seed {seed} failed:\n{said}\nreplay: {}", usage(*seed, plant));
     }
     let (run, failed, took) = (done.run, done.failed.len(), began.elapsed().as_secs_f64());
-    println!("{run} seeds, {failed} failed, {took:.1} s, {:.2} s a seed", took / run.max(1) as f64);
-    println!("sums: {:?}, healed within {} ms at worst", done.sums, done.worst_healed_ms);
-    println!("{} of them without a fault that took effect", done.idle);
+    println!("{run} seeds, {failed} failed, {took:.1} s, {:.2} s per seed", took / run.max(1) as f64);
+    println!("totals: {:?}, slowest recovery: {} ms", done.sums, done.worst_healed_ms);
+    println!("{} seeds had no fault that took effect", done.idle);
     // If too many seeds had no effective fault, the run proves nothing.
     Ok(done.failed.is_empty() && done.idle * IDLE_SHARE <= run)
 }

@@ -56,7 +56,7 @@ pub(crate) async fn lose_and_repair(world: &Arc<World>, seed: u64, users: &[User
         world.kill(*n, true);
     }
     world.net.heal(FAULT);
-    world.note(format_args!("lost for good: {lost:?}"));
+    world.note(format_args!("permanently lost: {lost:?}"));
     sleep(ELECTION).await;
     let (held, spared) = (scenario.held_by_survivors(), scenario.with_quorum(&lost).await);
     super::held(&world.seen).forked =
@@ -271,7 +271,7 @@ impl Scenario<'_> {
         for (n, ..) in
             self.world.running().into_iter().filter(|(n, _, cluster)| lost.contains(n) && !cluster.is_removed())
         {
-            self.world.blame("lost-stay-fenced", format!("n{n} runs again"));
+            self.world.blame("lost-stay-fenced", format!("n{n} is running again"));
         }
     }
 }

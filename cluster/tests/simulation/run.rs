@@ -75,7 +75,7 @@ async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
         world.blame("forms", format!("{:?}", unrest(&world)));
     } else {
         if !Client::new(&world, 0, users.clone()).settle().await {
-            world.blame("forms", "nothing had gone wrong, and a write was not acknowledged".into());
+            world.blame("forms", "a write was not acknowledged before any fault was injected".into());
         }
         let readers = timeouts::test_leases(&world, &users).await;
         let working: Vec<_> =
@@ -223,7 +223,7 @@ pub(crate) fn differences(world: &World, users: &[UserId]) -> Option<String> {
         let users = of_partition(users, id, world.partitions);
         let held = world.running().into_iter();
         let mut held = held.filter_map(|(n, _, cluster)| Some((n, everything(&cluster, id, &users)?)));
-        let Some((first, wanted)) = held.next() else { return Some(format!("nobody keeps {id}")) };
+        let Some((first, wanted)) = held.next() else { return Some(format!("no node holds {id}")) };
         if let Some((other, found)) = held.find(|(_, found)| *found != wanted) {
             return Some(format!("{id} at n{first} and n{other}:\n{wanted}\n{found}"));
         }

@@ -68,7 +68,7 @@ const NODES_MAX: usize = 5;
 
 pub(crate) fn name(n: u64) -> NodeName {
     // A letter followed by digits is a valid name.
-    #[allow(clippy::expect_used, reason = "the text is made here")]
+    #[allow(clippy::expect_used, reason = "the input is a valid constant format")]
     NodeName::new(&format!("n{n}")).expect("a name")
 }
 
@@ -169,7 +169,7 @@ impl World {
             self.kill(n, false);
             held(&self.leaving).remove(&n);
             held(&self.hosts).remove(&n);
-            self.note(format_args!("n{n} is no member any more"));
+            self.note(format_args!("n{n} is no longer a member"));
         }
     }
 
@@ -185,7 +185,7 @@ impl World {
                 Cluster::start_within(options, witness, Arc::new(NoPresence), world.surroundings(&life)).await;
             match started {
                 Ok(cluster) if life.is_alive() => {
-                    world.note(format_args!("n{n} runs"));
+                    world.note(format_args!("n{n} is running"));
                     if let Some(host) = held(&world.hosts).get_mut(&n) {
                         host.cluster = Some(cluster);
                     }
@@ -196,7 +196,7 @@ impl World {
                     let is_expected = matches!(error, StartError::NeverJoined { .. });
                     // A node that is being removed may be refused when it starts.
                     if !is_expected && !held(&world.leaving).contains(&n) {
-                        world.blame("starts-again", format!("n{n} does not start: {error}"));
+                        world.blame("starts-again", format!("n{n} failed to start: {error}"));
                     }
                     world.end(n, &life, None);
                     sleep(Duration::from_secs(1)).await;
@@ -285,7 +285,7 @@ impl World {
         let own = Arc::clone(life);
         let on_fatal = move |reason: &str| {
             if own.is_alive() {
-                dying.blame("runs-on", format!("n{n} ends itself: {reason}"));
+                dying.blame("runs-on", format!("n{n} exited with a fatal error: {reason}"));
                 dying.end(n, &own, Some(false));
             }
         };
@@ -328,7 +328,7 @@ impl World {
             Some(false) | None => life.disk.kill(),
         };
         self.note(format_args!(
-            "n{n} is dead, power cut: {power:?}, {unsynced} unsynced batches, {kept} kept by a cut"
+            "n{n} is dead, power cut: {power:?}, {unsynced} unsynced batches, {kept} would survive a power cut"
         ));
         let gone = {
             let mut hosts = held(&self.hosts);
@@ -343,7 +343,7 @@ impl World {
                 Ok(_) => {}
                 // It died before the file existed.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => drop(std::fs::remove_dir_all(&next)),
-                Err(error) => panic!("the watermark cannot be kept: {error}"),
+                Err(error) => panic!("cannot copy the watermark: {error}"),
             }
             host.cluster.take()
         };
