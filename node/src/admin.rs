@@ -17,10 +17,10 @@ pub enum AdminRefusal {
     #[error("{0}")]
     Refused(String),
     /// No majority can be reached to decide.
-    #[error("no majority of the cluster can be reached")]
+    #[error("a majority of the cluster is unreachable")]
     NoLeader,
     /// The request was sent, but no answer came.
-    #[error("the outcome is not known; it may take effect later")]
+    #[error("the outcome is unknown: the request may still take effect")]
     Unsure,
 }
 
@@ -31,9 +31,9 @@ impl From<AdminRefusal> for ServiceError {
             AdminRefusal::Unknown => Self::UnknownNode,
             AdminRefusal::LastReplica => Self::Conflict(AdminRefusal::LastReplica.to_string()),
             AdminRefusal::Refused(why) => Self::Conflict(why),
-            AdminRefusal::NoLeader => Self::Unavailable { why: "no majority of the cluster can be reached", after_ms },
+            AdminRefusal::NoLeader => Self::Unavailable { why: "a majority of the cluster is unreachable", after_ms },
             AdminRefusal::Unsure => {
-                Self::Unavailable { why: "the outcome is not known; it may take effect later", after_ms }
+                Self::Unavailable { why: "the outcome is unknown: the request may still take effect", after_ms }
             }
         }
     }

@@ -73,8 +73,8 @@ pub(crate) async fn monitor(data_dir: PathBuf, warnings: Warnings) {
         match full.await.ok().flatten() {
             Some(path) => {
                 let detail = format!(
-                    "less than {AVAILABLE_MIN_PERCENT} % of the disk that holds {} (node.data_dir) is free, and the node exits when \
-                     it is full: free up space or grow the disk",
+                    "less than {AVAILABLE_MIN_PERCENT}% of the disk that holds {} (node.data_dir) is free, and \
+                     the node exits when it is full: free up space or grow the disk",
                     path.display()
                 );
                 warnings.raise(WarningCode::DiskNearlyFull, "node.data_dir", detail);

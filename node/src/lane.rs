@@ -63,7 +63,7 @@ impl LaneServer {
             let handed = PeerQuestion::HandOver { partition, heard };
             let deadline = Duration::from_millis(crate::bounds::HAND_OVER_MS);
             if peers.ask(next, &handed, deadline).await.is_err() {
-                tracing::warn!(%partition, %next, "timers were not handed over; sessions get a full TTL there");
+                tracing::warn!(%partition, %next, "failed to transfer session timers to the next leader; their TTLs restart there");
                 return;
             }
         }
@@ -132,10 +132,12 @@ impl PresenceLane for LaneServer {
                     partition,
                     asked_by,
                     is_home,
-                    "a request that another node sent here failed"
+                    "a request forwarded by another node failed"
                 );
             }
-            Some(_) => tracing::warn!(from = %from.name, "a node sent a message that only another one may send"),
+            Some(_) => {
+                tracing::warn!(from = %from.name, "ignored a message that a peer sent on behalf of another node")
+            }
             None => {}
         }
     }

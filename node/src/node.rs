@@ -235,11 +235,13 @@ impl From<HomeError> for ServiceError {
             HomeError::Refused(Refusal::UnknownSession | Refusal::OldAttachment) => Self::UnknownSession,
             HomeError::Refused(Refusal::KeyReused) => Self::KeyReused,
             HomeError::Refused(Refusal::LimitExceeded { what, max }) => Self::capacity(what, max),
-            HomeError::Refused(Refusal::Fenced { .. }) => unavailable("the user's home has just changed"),
+            HomeError::Refused(Refusal::Fenced { .. }) => {
+                unavailable("the leader of the user's partition has just changed")
+            }
             HomeError::Refused(Refusal::UnknownRules(_)) => Self::Internal,
             HomeError::Busy => unavailable("too many requests in flight"),
-            HomeError::NoHome => unavailable("the home of this user or room is not reachable"),
-            HomeError::Unknown => unavailable("the outcome is not known; it may take effect later"),
+            HomeError::NoHome => unavailable("the partition leader for this user or room is unreachable"),
+            HomeError::Unknown => unavailable("the outcome is unknown: the request may still take effect"),
             HomeError::Storage => Self::Internal,
         }
     }

@@ -366,21 +366,21 @@ impl PresenceService for NodeService {
             return Err("this node was removed from the cluster");
         }
         if !*homes.peers().links().reaches_majority().borrow() {
-            return Err("this node does not reach a majority of the cluster");
+            return Err("this node cannot reach a majority of the cluster");
         }
         let placement = homes.peers().placement();
         match placement.members.get(homes.peers().this().node.as_str()).map(|member| member.state) {
             Some(MemberState::Up) => {}
             None if placement.members.is_empty() => {}
             Some(MemberState::Draining | MemberState::Drained | MemberState::Removing) => {
-                return Err("this node is being emptied");
+                return Err("this node is draining");
             }
             Some(MemberState::Joining | MemberState::Down(_)) | None => return Err("this node is joining the cluster"),
         }
         // Partitions without a home do not count here: the other nodes find no home for them either, so sending clients there would not
         // help.
         let led = homes.partitions().iter().any(|p| !matches!(p.role(), Role::Follower { leader: None }));
-        if led { Ok(()) } else { Err("no partition has a home") }
+        if led { Ok(()) } else { Err("no partition has a leader") }
     }
 }
 
@@ -447,7 +447,7 @@ async fn connect(
         Ok(_) => return Err(ServiceError::Internal),
         Err(HomeError::Unknown) if holds => {
             tokio::spawn(end_session(node, user, LostSession::HeldBy(at), Ending::Lost { heard_at: lost_at }));
-            let why = "the session may have opened; it ends by itself if so";
+            let why = "the outcome is unknown: if the session was opened, it will expire automatically";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }
         Err(error) => return Err(error.into()),

@@ -1,5 +1,5 @@
 //! History entries that are too old are not shown, and are deleted from the disk even if their user does nothing more.
-#![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use crate::single_home::{self, DEADLINE, SingleHome, open, write};
 use rollcall_node::{

@@ -20,7 +20,7 @@ impl Admin for OnlyNode {
         if *node != self.0 {
             return Err(AdminRefusal::Unknown);
         }
-        Err(AdminRefusal::Refused("this cluster has one node: there is nowhere to move to".into()))
+        Err(AdminRefusal::Refused("cannot drain the only node of a cluster: add another node first".into()))
     }
 
     async fn remove(&self, node: &NodeName) -> Result<(), AdminRefusal> {

@@ -3,7 +3,7 @@
 //!
 //! `update_path.rs` is a binary of its own, because it reads the log of its process.
 
-#![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 #[allow(unreachable_pub, reason = "shared by the modules below")]
 mod single_home;

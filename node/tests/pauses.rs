@@ -1,5 +1,5 @@
 //! A pause of the process does not count as silence of its clients, and does not delay the expiry of a status.
-#![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use crate::single_home::{DEADLINE, SingleHome, open, write};
 use rollcall_node::{

@@ -1,6 +1,6 @@
 //! Requests to open a session whose outcome is unknown. The session, if it opened, ends after its grace period, and no other session
 //! does.
-#![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use crate::alone::{NoLinks, OnlyNode};
 use rollcall_api::service::{

@@ -2,7 +2,7 @@
 //!
 //! Each of these functions writes its name to the log, except `apply`: `presence/` cannot log, so the fan-out does it after the entry is
 //! applied. The test reads that log and a friend's socket.
-#![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 
 use futures::{SinkExt, StreamExt};
 use rollcall_api::mint;

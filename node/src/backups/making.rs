@@ -50,7 +50,7 @@ impl BackupMaker {
     /// `Unavailable` when this node already makes as many backups as it may.
     pub(crate) fn begin(&self, node: &Arc<Node>, cluster_id: &str) -> Result<BoxStream<'static, Bytes>, ServiceError> {
         let room = Arc::clone(&self.0).try_acquire_owned().map_err(|_| ServiceError::Unavailable {
-            why: "another backup is being made by this node",
+            why: "this node is already creating a backup; retry when it has finished",
             after_ms: RETRY_AFTER_MS,
         })?;
         let mut drawn = [0; 8];
@@ -62,7 +62,7 @@ impl BackupMaker {
         tokio::spawn(async move {
             let _room = room;
             if make(&homes, backup, begin, &out).await.is_err() {
-                tracing::info!("a backup was not taken to its end");
+                tracing::info!("backup aborted: the client stopped reading");
             }
         });
         let pages = futures::stream::unfold(taken, |mut taken| async move { Some((taken.recv().await?, taken)) });
@@ -78,11 +78,11 @@ async fn make(homes: &Homes, backup: u64, begin: Item, out: &mpsc::Sender<Bytes>
             Ok(of_section) => held = held.plus(of_section),
             Err(BackupStop::Unreadable { .. }) => {
                 let why = format!(
-                    "partition {} could not be read in {BACKUP_TRIES} tries: it has no home, or its users change faster than \
-                     they are taken",
+                    "partition {} could not be read in {BACKUP_TRIES} attempts: it has no leader, or its users \
+                     change faster than the client downloads them",
                     home.id()
                 );
-                tracing::warn!(why, "a backup failed");
+                tracing::warn!(why, "backup failed");
                 out.send(Item::Failed(why).sealed().into()).await?;
                 return Ok(());
             }

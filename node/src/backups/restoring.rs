@@ -27,14 +27,13 @@ pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result
     let rules = node.homes.peers().rules();
     if let Some(id) = users.iter().flat_map(ids).find(|id| id.since_rules() > rules) {
         let why = format!(
-            "{id}: a node of this cluster runs an older version that cannot read this id; restore once every node is renewed"
+            "{id}: a node runs an older version that does not support this user id; upgrade all nodes, then restore"
         );
         return Err(ServiceError::Malformed(why));
     }
     let is_newer = |entry: &HistoryEntry| entry.reason == Reason::SessionStatus && rules < RULES_WITH_SESSION_STATUS;
     if rules < RULES_WITH_RESTORE || users.iter().flat_map(|user| &user.parts).flat_map(|p| &p.history).any(is_newer) {
-        let why =
-            "a node of this cluster runs an older version that cannot restore; restore once every node is renewed";
+        let why = "a node runs an older version that cannot restore this backup; upgrade all nodes, then restore";
         return Err(ServiceError::Conflict(why.into()));
     }
     let tasks = users.into_iter().map(|user| restore_user(&node.homes, user));
@@ -63,7 +62,8 @@ fn ids(RestoredUser { user, parts }: &RestoredUser) -> impl Iterator<Item = &Use
 fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUser>, String> {
     let mut users: Vec<RestoredUser> = Vec::new();
     while !body.is_empty() {
-        let (len, item) = Item::split_off(body).map_err(|e| e.to_string())?.ok_or("the last item is cut short")?;
+        let (len, item) =
+            Item::split_off(body).map_err(|e| e.to_string())?.ok_or("the last backup item is truncated")?;
         body = &body[len..];
         let Item::User { user, part } = item else { return Err("only users can be restored".into()) };
         if let Some(fault) = part.fault(now) {
@@ -73,7 +73,7 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
             [Some(&kept.setting.meta), kept.profile.as_ref().map(|profile| &profile.meta)].into_iter().flatten()
         });
         if metas.into_iter().any(|meta| serde_json::from_str::<serde_json::Map<_, _>>(meta.as_json()).is_err()) {
-            return Err(format!("{user}: an object is no JSON"));
+            return Err(format!("{user}: `meta` is not a JSON object"));
         }
         let part = RestorePart { overwrite, ..part };
         match users.last_mut().filter(|last| last.user == user) {
@@ -96,7 +96,8 @@ async fn restore_user(homes: &Homes, restored: RestoredUser) -> Result<Option<Re
             Ok(HomeReply::Written(Answer::Restored(as_what))) => done = is_last.then_some(as_what),
             Ok(_) => return Err(ServiceError::Internal),
             Err(HomeError::Unknown) => {
-                let why = "a home did not answer; some users may be restored, and the same again is safe";
+                let why =
+                    "a partition leader did not respond; some users may have been restored, and it is safe to retry";
                 return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
             }
             Err(error) => return Err(error.into()),

@@ -108,9 +108,9 @@ fn advice(name: &str) -> &'static str {
             "The highest value applies until all nodes have the same one"
         }
         _ if name.starts_with("auth.") => {
-            "A token may be accepted by one node and rejected by another: configure all nodes alike"
+            "A token may be accepted by one node and rejected by another: use the same value on all nodes"
         }
-        _ => "Each node uses its own value: configure all nodes alike",
+        _ => "Each node uses its own value: set the same value on all nodes",
     }
 }
 

@@ -87,7 +87,7 @@ impl HomePartition {
                     connections.extend(what.into_iter().map(|w| ConnectionCorrection { number: entry.number, what: w }))
                 }
                 Ok(None) => return None,
-                Err(error) => tracing::error!(%error, "an announced connection could not be looked up"),
+                Err(error) => tracing::error!(%error, "failed to look up an announced connection"),
             }
         }
         if !self.watching.add(instance, page.subjects.iter().map(|entry| &entry.user)) {
@@ -105,7 +105,7 @@ impl HomePartition {
                 Some(PeerReply::Corrected(Corrections { connections, subjects, revision, stale }))
             }
             Err(error) => {
-                tracing::error!(%error, "announced watches could not be looked up");
+                tracing::error!(%error, "failed to look up announced watches");
                 None
             }
         }

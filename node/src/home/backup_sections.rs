@@ -80,7 +80,7 @@ impl BackupSections {
         let read = reader.and_then(|mut reader| match home.group().read_backup(&mut reader) {
             Ok(page) => Ok((page, reader)),
             Err(error) => {
-                tracing::warn!(partition = %home.id(), %error, "a partition could not be read for a backup");
+                tracing::warn!(partition = %home.id(), %error, "failed to read a partition for a backup");
                 Err(if matches!(error, ReadBackupError::NotHeld(_)) {
                     SectionFault::NoHome
                 } else {

@@ -51,7 +51,7 @@ pub async fn drop_expired(partitions: Vec<Arc<HomePartition>>) {
     loop {
         ticks.tick().await;
         for (partition, pass) in &mut passes {
-            partition.guard_async("dropping what has expired", partition.drop_some_expired(pass)).await;
+            partition.guard_async("deleting expired data", partition.drop_some_expired(pass)).await;
         }
     }
 }
@@ -95,7 +95,7 @@ impl HomePartition {
         let read = self.group.read(|view| view.expired(pass.after.as_ref(), EXPIRED_LOOK_USERS, now, age_ms));
         let found = match read {
             Ok(Ok(found)) => found,
-            Ok(Err(error)) => return tracing::error!(partition = %self.id(), %error, "expired rows could not be read"),
+            Ok(Err(error)) => return tracing::error!(partition = %self.id(), %error, "failed to read expired rows"),
             Err(_) => return, // the replica was dropped, and the home with it
         };
         let drops = found.users.into_iter().map(|user| {

@@ -271,7 +271,9 @@ impl HomePartition {
                 self.tell_actor(&user, UserMsg::Heard { session, at });
             }
             HomeRequest::Unsubscribe { instance, subjects } => self.watching.remove(&instance, &subjects),
-            other => tracing::debug!(partition = %self.id(), ?other, "this request needs an answer and got none"),
+            other => {
+                tracing::debug!(partition = %self.id(), ?other, "dropped a request that needs a response but arrived as a one-way message")
+            }
         }
     }
 

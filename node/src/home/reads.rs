@@ -18,7 +18,7 @@ impl From<NotHeld> for HomeError {
 
 impl From<ReadError> for HomeError {
     fn from(error: ReadError) -> Self {
-        tracing::error!(%error, "a read failed");
+        tracing::error!(%error, "store read failed");
         Self::Storage
     }
 }

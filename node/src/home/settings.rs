@@ -68,7 +68,7 @@ impl HomePartition {
                 told.into_iter().map(|(instance, numbers)| (instance, update(numbers))).collect()
             }
             Ok(Err(error)) => {
-                tracing::error!(partition = %self.id(), %error, "a changed status setting could not be read");
+                tracing::error!(partition = %self.id(), %error, "failed to read a changed manual status");
                 Vec::new()
             }
             Err(_) => Vec::new(), // the replica was dropped, and the home with it

@@ -66,7 +66,7 @@ pub(super) struct HomeLost;
 async fn unless_it_panics<T>(partition: PartitionId, work: impl Future<Output = T>) -> Option<T> {
     let done = AssertUnwindSafe(work).catch_unwind().await;
     done.inspect_err(|panic| {
-        tracing::error!(%partition, why = panic_text(&**panic), "telling a home about connections and watches panicked; it is tried again");
+        tracing::error!(%partition, why = panic_text(&**panic), "sync of connections and watches with a partition leader panicked; retrying");
     })
     .ok()
 }
@@ -216,7 +216,9 @@ impl HomeSync {
     fn look_for_death(&self) {
         let deaths = self.homes.peers().links().deaths();
         if self.deaths.swap(deaths, Ordering::AcqRel) != deaths {
-            tracing::warn!("this node was taken for dead; clients whose sessions ended by that are told to come back");
+            tracing::warn!(
+                "this node was declared dead; clients that lost their sessions will be instructed to reconnect"
+            );
             self.wakes(self.clock.monotonic_ms());
         }
     }
@@ -239,7 +241,7 @@ impl HomeSync {
     fn carry_out(self: &Arc<Self>, partition: PartitionId, effect: SyncEffect) {
         match effect {
             SyncEffect::Stale(stale) => {
-                tracing::debug!(%partition, stale, "the partition's home is lost, or back");
+                tracing::debug!(%partition, stale, "partition staleness changed");
                 self.sockets.set_stale(partition, stale);
             }
             SyncEffect::Decided => self.sockets.complete_decisions(partition),

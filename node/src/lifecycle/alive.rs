@@ -28,7 +28,7 @@ pub fn read(path: &Path) -> AliveUntil {
     match fs::read(path).map(|bytes| serde_json::from_slice(&bytes)) {
         Ok(Ok(noted)) => noted,
         Ok(Err(error)) => {
-            tracing::warn!(path = %path.display(), %error, "the time until which users were online cannot be read");
+            tracing::warn!(path = %path.display(), %error, "cannot read the alive-until file; last_seen may be less accurate");
             AliveUntil::new()
         }
         Err(_) => AliveUntil::new(),
@@ -51,7 +51,9 @@ pub async fn keep(path: PathBuf, homes: Arc<Homes>) {
         let writing = tokio::task::spawn_blocking(move || write(&path, &written)).await;
         match writing.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
             Ok(()) => noted = now,
-            Err(error) => tracing::warn!(%error, "the time until which users were online could not be stored"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot write the alive-until file; last_seen may be less accurate after a power loss")
+            }
         }
     }
 }

@@ -139,29 +139,25 @@ impl AssembledNode {
         let (supervisor, ended) = Supervisor::spawn(None, Supervisor, partitions.clone()).await?;
         let supervising = async move {
             let _ = ended.await;
-            panic!("it ended by itself");
+            panic!("the supervisor exited unexpectedly");
         };
         let of_rooms = node.clone();
         let looking_after_rooms = move || look_after_rooms(of_rooms.clone());
         let (for_grace, for_losses) = (node.clone(), node.clone());
         let tasks = vec![
             spawn_vital("supervising partitions", &on_fatal, supervising),
-            spawn_vital("letting time pass", &on_fatal, tick(node.clone(), home_sync.clone())),
-            spawn_restarted("looking after rooms", looking_after_rooms),
+            spawn_vital("advancing timers", &on_fatal, tick(node.clone(), home_sync.clone())),
+            spawn_restarted("maintaining rooms", looking_after_rooms),
             spawn_restarted("polling members in their grace period", move || for_grace.clone().poll_grace_members()),
             spawn_restarted("tracking lost nodes", move || for_losses.clone().track_node_losses()),
-            spawn_vital("taking figures", &on_fatal, recent_figures::keep(node.clone())),
-            spawn_vital("confirming homes", &on_fatal, look_for_quorums(node.clone())),
-            spawn_vital("following the placement", &on_fatal, follow_placement(node.clone(), peers.clone())),
-            spawn_vital(
-                "following the contact with a majority",
-                &on_fatal,
-                follow_majority(home_sync.clone(), peers.clone()),
-            ),
+            spawn_vital("sampling statistics", &on_fatal, recent_figures::keep(node.clone())),
+            spawn_vital("checking leader leases", &on_fatal, look_for_quorums(node.clone())),
+            spawn_vital("watching the placement", &on_fatal, follow_placement(node.clone(), peers.clone())),
+            spawn_vital("watching quorum connectivity", &on_fatal, follow_majority(home_sync.clone(), peers.clone())),
             spawn_vital("watching for isolation", &on_fatal, draining::watch_isolation(node.clone(), peers.clone())),
             spawn_vital("watching for a drain", &on_fatal, draining::watch_drain(node.clone(), peers)),
-            spawn_vital("telling replicas of sessions", &on_fatal, tell_heard(node.clone())),
-            spawn_vital("dropping what has expired", &on_fatal, expiring::drop_expired(partitions)),
+            spawn_vital("replicating last-seen times", &on_fatal, tell_heard(node.clone())),
+            spawn_vital("deleting expired data", &on_fatal, expiring::drop_expired(partitions)),
         ];
         Ok(Self { node, home_sync, nodes, on_fatal, supervisor, tasks: Mutex::new(tasks) })
     }
@@ -182,7 +178,8 @@ async fn look_for_quorums(node: Arc<Node>) {
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         looks.tick().await;
-        let looking = node.homes.partitions().iter().map(|p| p.guard_async("confirming its home", p.look_for_quorum()));
+        let looking =
+            node.homes.partitions().iter().map(|p| p.guard_async("checking the leader lease", p.look_for_quorum()));
         join_all(looking).await;
     }
 }
@@ -193,7 +190,7 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        node.homes.partitions().iter().for_each(|p| p.guard("letting time pass", || p.tick()));
+        node.homes.partitions().iter().for_each(|p| p.guard("advancing timers", || p.tick()));
         node.homes.backup_sections().drop_idle();
         node.apply_visibility_changes();
         home_sync.tick();

@@ -77,7 +77,7 @@ impl CertificatesInUse {
     /// never gets as far as raising warnings.
     pub(crate) fn start_with<T>(&self, Loaded { tls, validity }: Loaded<T>) -> T {
         for outside in validity.iter().filter_map(|validity| validity.check(now_s()).err()) {
-            tracing::warn!("starting with a certificate that is not valid, so TLS handshakes may fail: {outside}");
+            tracing::warn!("starting with an invalid certificate, so TLS handshakes may fail: {outside}");
         }
         self.record(validity);
         tls

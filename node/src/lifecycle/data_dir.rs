@@ -94,7 +94,7 @@ fn prepare_for(path: &Path, is_ours: impl Fn(&str) -> bool) -> io::Result<Option
     }
     Ok(close(path, is_ours).unwrap_or_else(|error| {
         Some(format!(
-            "other accounts of this machine may read what is in {}: {error}; close it{}",
+            "other users of this machine may be able to read {}: {error}; restrict access{}",
             path.display(),
             fs::metadata(path).map_or("", |metadata| how_to_close(&metadata))
         ))
@@ -123,18 +123,20 @@ fn close_directory(path: &Path, foreign: Option<&str>) -> io::Result<Option<Stri
         return Ok(None);
     }
     let why = match foreign {
-        _ if !is_own(&metadata) => "belongs to another account".to_owned(),
-        _ if mode & SHARED != 0 => "is made to be shared".to_owned(),
-        Some(name) => format!("holds what is not Rollcall's ({name})"),
+        _ if !is_own(&metadata) => "is owned by another user".to_owned(),
+        _ if mode & SHARED != 0 => "is a shared directory (sticky bit)".to_owned(),
+        Some(name) => format!("contains files that are not Rollcall's ({name})"),
         None => {
             take_away(path, &metadata)?;
-            tracing::info!("{shown} was open to other accounts of this machine (mode {mode:o}), and is no more");
+            tracing::info!(
+                "tightened the permissions of {shown}, which was accessible to other users of this machine (mode {mode:o})"
+            );
             return Ok(None);
         }
     };
     Ok(Some(format!(
-        "{shown} is open to other accounts of this machine (mode {mode:o}), and stays so, since it {why}: give Rollcall a directory of its \
-         own (node.data_dir), or close this one{}",
+        "{shown} is accessible to other users of this machine (mode {mode:o}) and was left unchanged because it \
+         {why}: give Rollcall a dedicated directory (node.data_dir), or restrict access{}",
         how_to_close(&metadata)
     )))
 }
@@ -175,9 +177,9 @@ pub(crate) fn open_to(metadata: &Metadata) -> u32 {
 /// What an operator should do, as the continuation of "close it". The advice must not take Rollcall's own access away.
 pub(crate) fn how_to_close(metadata: &Metadata) -> &'static str {
     if is_own(metadata) {
-        " to all but its owner (chmod go-rwx)"
+        " to its owner (chmod go-rwx)"
     } else {
-        " to all but its owner and its group (chmod o-rwx), once Rollcall's account is in that group"
+        " to its owner and group (chmod o-rwx) after adding Rollcall's user to that group"
     }
 }
 

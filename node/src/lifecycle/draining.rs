@@ -39,13 +39,16 @@ pub async fn watch_isolation(node: Arc<Node>, peers: Arc<PeerNodes>) {
             }
             continue;
         }
-        tracing::warn!(connections = node.sockets.count(), "cut off from the cluster; clients are sent elsewhere");
+        tracing::warn!(
+            connections = node.sockets.count(),
+            "isolated from the cluster; disconnecting clients so that they reconnect to other nodes"
+        );
         node.admission.set_isolated(true);
         node.sockets.goodbye_all(GoodbyeReason::Isolated, crate::token::jitter(RETURN_SPREAD_MS));
         if reaches_majority.wait_for(|reaches_majority| *reaches_majority).await.is_err() {
             return;
         }
-        tracing::info!("back in the cluster");
+        tracing::info!("reconnected to the cluster");
         node.admission.set_isolated(false);
     }
 }
@@ -80,7 +83,7 @@ pub async fn watch_drain(node: Arc<Node>, peers: Arc<PeerNodes>) {
             Ok(Err(_)) => return,
             Err(_) => {}
         }
-        tracing::info!(connections = node.sockets.count(), "this node is being emptied; clients are sent elsewhere");
+        tracing::info!(connections = node.sockets.count(), "this node is draining; moving clients to other nodes");
         node.admission.set_draining(true);
         let leads_nothing = async {
             while node.homes.partitions().iter().any(|p| matches!(p.role(), Role::Leader { .. })) {
@@ -88,7 +91,7 @@ pub async fn watch_drain(node: Arc<Node>, peers: Arc<PeerNodes>) {
             }
         };
         if timeout(Duration::from_millis(DRAIN_WAIT_MS), leads_nothing).await.is_err() {
-            tracing::warn!("this node still leads partitions; its clients are sent elsewhere anyway");
+            tracing::warn!("this node still leads partitions; moving its clients to other nodes anyway");
         }
         for batch in node.sockets.outboxes().chunks(DRAIN_BATCH) {
             let after = crate::token::jitter(RETURN_SPREAD_MS);

@@ -21,8 +21,8 @@ pub enum ClusterKeyError {
     File(#[from] KeyFileError),
     /// The key file is empty.
     #[error(
-        "the cluster key {} is empty, and would let in anybody from the peer port: write the key of the other nodes into it, or \
-         remove the file of a first node, which then makes one",
+        "the cluster key {} is empty, so anyone who can reach the peer port could join: copy the key of the other \
+         nodes into it or, on the first node, delete the file to generate a new key",
         .0.display()
     )]
     Empty(PathBuf),
@@ -51,7 +51,7 @@ impl ClusterSecrets {
         let file = file(settings);
         if !settings.cluster.join.is_empty() && !file.exists() {
             tracing::info!(
-                "there was no cluster key {}, so one is made: nodes that join each other need the same",
+                "cluster key {} not found; generating one. All nodes of a cluster need the same key",
                 file.display()
             );
         }
@@ -124,15 +124,15 @@ pub(crate) fn key_weaknesses(settings: &Settings, keys: &ClusterSecrets) -> Vec<
     let bytes = keys.key.iter().map(Vec::len).min().unwrap_or(0);
     if bytes < KEY_GOOD_BYTES {
         weak.push(format!(
-            "the cluster key {} has {bytes} bytes and may be guessed: change it for one of at least {KEY_GOOD_BYTES} random bytes, with \
-             cluster.old_key_file while nodes have the old one",
+            "the cluster key {} has only {bytes} bytes and could be guessed: rotate to a key of at least \
+             {KEY_GOOD_BYTES} random bytes, and set cluster.old_key_file until all nodes have it",
             file.display()
         ));
     }
     if keys.key.len() > 1 {
         weak.push(format!(
-            "the cluster key {} has more than the key in it: quotes, spaces or a byte-order mark, or it is saved as UTF-16. Nodes are linked \
-             whether their files have that or not; save it as plain text",
+            "the cluster key {} contains quotes, spaces or a byte-order mark, or is encoded as UTF-16. Nodes \
+             connect whether or not their files have these; save it as plain text",
             file.display()
         ));
     }
@@ -145,8 +145,8 @@ pub(crate) fn weaknesses(settings: &Settings, keys: &ClusterSecrets, listen: Soc
     let others = !listen.ip().to_canonical().is_loopback() || settings.cluster.join.iter().any(|at| !stays_here(at));
     if others && settings.peer.certificate.is_none() {
         weak.push(
-            "links to nodes on other machines are not encrypted: what they say can be read and changed on the way; set \
-             peer.certificate, peer.private_key and peer.authorities"
+            "peer connections to other machines are not encrypted, so their traffic can be read and modified in \
+             transit: set peer.certificate, peer.private_key and peer.authorities"
                 .into(),
         );
     }

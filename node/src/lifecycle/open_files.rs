@@ -29,8 +29,8 @@ pub(crate) fn fit(limits: &mut Limits) -> u32 {
     let (fit, asked) = (rollcall_api::streams_among(sockets), limits.connections);
     if fit < asked {
         tracing::info!(
-            "this process may hold {files} files open, which is enough for {fit} clients and not for {asked} (limits.connections); \
-             raise the limit if there will be more (ulimit -n, or LimitNOFILE in systemd)"
+            "the open file limit of {files} allows {fit} clients, not {asked} (limits.connections); raise it if \
+             you expect more (ulimit -n, or LimitNOFILE in systemd)"
         );
         limits.connections = fit;
     }

@@ -178,14 +178,14 @@ impl Reloader {
         warn_of_open_ones(&self.settings);
         match self.reload_keys() {
             Ok(()) => {
-                tracing::info!(kids = ?self.keys, "keys were read anew");
+                tracing::info!(kids = ?self.keys, "reloaded the token keys");
                 self.update_key_warning();
             }
             Err(error) => complain("keys", &error),
         }
         self.reload_certificates();
         match self.reload_cluster_keys() {
-            Ok(true) => tracing::info!("the cluster key was read anew"),
+            Ok(true) => tracing::info!("reloaded the cluster key"),
             Ok(false) => {}
             Err(error) => complain("cluster key", &error),
         }
@@ -226,7 +226,7 @@ impl Reloader {
         match replace(tls) {
             Ok(()) => {
                 self.in_use.record(validity);
-                tracing::info!("the {what} was read anew");
+                tracing::info!("reloaded the {what}");
             }
             Err(error) => complain(what, &error),
         }
@@ -263,9 +263,11 @@ impl Reloader {
             return Ok(false);
         }
         if !now.follow(&self.cluster_keys) {
-            return Err("no node that has the old one would be linked with; name the old one in cluster.old_key_file until all nodes \
-                        have the new one"
-                .into());
+            return Err(
+                "nodes that have the old key could not connect; set cluster.old_key_file to the old key until all \
+             nodes have the new one"
+                    .into(),
+            );
         }
         self.cluster.take_keys(&now.all());
         self.cluster_settings.set_cluster_keys(now.all());
@@ -288,12 +290,13 @@ fn stamp(file: &Path) -> Option<FileStamp> {
 
 fn complain(what: &str, error: &dyn Display) {
     tracing::error!(
-        "the new {what} cannot be used, and what was in use before stays: {error}; repair it, then save it again or send SIGHUP"
+        "cannot reload the {what}, keeping the previous state: {error}; fix the file, then save it again or send \
+         SIGHUP"
     );
 }
 
 #[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "a test that cannot go on may panic")]
+#[allow(clippy::unwrap_used, reason = "tests may panic")]
 mod tests {
     use super::*;
 

@@ -64,7 +64,7 @@ pub fn remove(path: &Path) {
     for path in [path, &unfinished(path)] {
         match fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(path = %path.display(), %error, "what was remembered of sessions cannot be removed");
+                tracing::warn!(path = %path.display(), %error, "cannot remove the last-heard file");
             }
             _ => {}
         }
@@ -81,7 +81,7 @@ fn parse(mut bytes: &[u8]) -> RememberedSessions {
         bytes = rest;
     }
     if !bytes.is_empty() {
-        tracing::warn!(left = bytes.len(), "a part of what was remembered of sessions cannot be read");
+        tracing::warn!(left = bytes.len(), "the last-heard file is partly unreadable; last_seen may be less accurate");
     }
     remembered
 }

@@ -71,11 +71,11 @@ fn is_in_closed_folder(file: &Path) -> bool {
 fn why_open(file: &Path, metadata: &Metadata) -> Option<String> {
     let (file, mode, how) = (file.display(), metadata.mode() & 0o777, how_to_close(metadata));
     // By default, Kubernetes mounts a Secret as a file of root that all accounts can read.
-    let secret = if is_own(metadata) { "" } else { "; a Secret of Kubernetes needs `defaultMode: 0440` and `fsGroup`" };
+    let secret = if is_own(metadata) { "" } else { "; a Kubernetes Secret needs `defaultMode: 0440` and `fsGroup`" };
     (open_to(metadata) & USABLE != 0).then(|| {
         format!(
-            "the key file {file} can be read or changed by other accounts of this machine (mode {mode:o}): close it{how}{secret}. Replace the \
-             key if others may have seen it"
+            "the key file {file} can be read or modified by other users of this machine (mode {mode:o}): restrict \
+             access{how}{secret}. Rotate the key if it may have been exposed"
         )
     })
 }

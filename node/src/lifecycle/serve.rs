@@ -77,7 +77,7 @@ pub enum ServeError {
     #[error(transparent)]
     Start(#[from] StartError),
     /// The node cannot listen on an address.
-    #[error("cannot listen on {address}: {source}; is another program using it?")]
+    #[error("cannot listen on {address}: {source}; is another process using it?")]
     Listen {
         /// The address.
         address: String,
@@ -85,10 +85,10 @@ pub enum ServeError {
         source: io::Error,
     },
     /// The actors do not start.
-    #[error("the actors do not start: {0}")]
+    #[error("cannot start the actors: {0}")]
     Actors(#[from] ractor::SpawnErr),
     /// The process cannot receive signals.
-    #[error("signals cannot be received: {0}")]
+    #[error("cannot install signal handlers: {0}")]
     Signals(io::Error),
 }
 
@@ -288,7 +288,7 @@ async fn start_from(
         seen,
         warnings: node.warnings.clone(),
     };
-    let mut tending = vec![spawn_restarted("reading keys anew", move || reloading.clone().run())];
+    let mut tending = vec![spawn_restarted("reloading keys and certificates", move || reloading.clone().run())];
     tending.push(cluster_settings.spawn());
     if !settled(&node, &cluster, &cluster_settings).await {
         tending.iter().for_each(JoinHandle::abort);
@@ -311,7 +311,7 @@ fn tend_data_dir(data_dir: &std::path::Path, node: &Node) -> [JoinHandle<()>; 2]
     let (alive, homes) = (data_dir.join(alive::FILE), node.homes.clone());
     let (data_dir, warnings) = (data_dir.to_owned(), node.warnings.clone());
     [
-        spawn_restarted("noting who is alive", move || alive::keep(alive.clone(), homes.clone())),
+        spawn_restarted("updating the alive-until file", move || alive::keep(alive.clone(), homes.clone())),
         spawn_restarted("monitoring disk space", move || disk_space::monitor(data_dir.clone(), warnings.clone())),
     ]
 }
@@ -484,7 +484,7 @@ async fn settled(node: &Node, cluster: &Cluster, cluster_settings: &ClusterSetti
     tokio::select! {
         _ = removal.wait_for(|removed| *removed) => return false,
         found = tokio::time::timeout(Duration::from_millis(HOMES_WAIT_MS), found) => if found.is_err() {
-            tracing::warn!("some partitions have no home yet, or nobody leads the placement");
+            tracing::warn!("some partitions or the placement group have no leader yet");
         },
     }
     true

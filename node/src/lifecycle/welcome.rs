@@ -46,7 +46,7 @@ impl WelcomeText<'_> {
         format!(
             "rollcall {version} · node {name} · data in {data}\n\
              listening on {url}\n\n\
-             Try it: two friends, each in a terminal of its own\n  \
+             Try it: run each command in its own terminal\n  \
              {program} connect{options} alice bob\n  \
              {program} connect{options} bob alice\n\n",
             version = env!("CARGO_PKG_VERSION"),

@@ -339,10 +339,10 @@ fn seal(kind: EnvelopeKind, mut body: Vec<u8>) -> Vec<u8> {
 fn open<T: Decode<()>>(kind: EnvelopeKind, bytes: &[u8]) -> Option<T> {
     let [body @ .., kind_found, version] = bytes else { return None };
     if *version != VERSION || *kind_found != kind as u8 {
-        tracing::warn!(version, kind_found, "a message between nodes is of another version or kind");
+        tracing::warn!(version, kind_found, "received a peer message of an unexpected version or kind");
         return None;
     }
-    codec::decode(body).map_err(|error| tracing::warn!(%error, "a message between nodes is malformed")).ok()
+    codec::decode(body).map_err(|error| tracing::warn!(%error, "received a malformed peer message")).ok()
 }
 
 /// Encodes a question: the value, then its kind and the version.

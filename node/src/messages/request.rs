@@ -333,13 +333,13 @@ pub enum HomeError {
     #[error("too many requests in flight")]
     Busy,
     /// No home is known, or it cannot be reached. Nothing has changed.
-    #[error("the home of this user or room is not reachable")]
+    #[error("the partition leader for this user or room is unreachable")]
     NoHome,
     /// The outcome is unknown: the write may still take effect.
-    #[error("the outcome is not known")]
+    #[error("the outcome is unknown")]
     Unknown,
     /// The home's store cannot be read.
-    #[error("the home's store cannot be read")]
+    #[error("the partition leader cannot read its store")]
     Storage,
 }
 

@@ -97,11 +97,11 @@ impl From<AdminError> for AdminRefusal {
 fn no_way_out(placement: &Placement, node: &NodeName) -> Option<&'static str> {
     let member = placement.members.get(node)?;
     if placement.members.len() == 1 {
-        return Some("this cluster has one node: there is nowhere to move to");
+        return Some("cannot drain the only node of a cluster: add another node first");
     }
     let has_other = placement.members.iter().any(|(name, other)| name != node && other.takes());
     (member.takes() && !has_other).then_some(
-        "no other node accepts clients: there is nowhere to move to. Start another node, or restart one that was drained",
+        "cannot drain the last node that accepts clients: start another node, or restart one that was drained",
     )
 }
 

@@ -66,13 +66,13 @@ pub trait PeerLinks: Send + Sync + 'static {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
     /// Too many questions to this node are in flight. Nothing was sent.
-    #[error("too many questions in flight to the node")]
+    #[error("too many requests in flight to the node")]
     Busy,
     /// There is no link to it. Nothing was sent.
-    #[error("the node cannot be reached")]
+    #[error("the node is unreachable")]
     Unreachable,
     /// The question was sent, and may have taken effect.
-    #[error("the node did not answer")]
+    #[error("the node did not respond")]
     Unanswered,
 }
 

@@ -13,7 +13,7 @@ use tracing_subscriber::filter::ParseError;
 /// What to show of the settings.
 #[derive(Debug, Args)]
 pub struct ConfigOptions {
-    /// Only say whether the settings are valid
+    /// Only validate the settings and the files that they refer to
     #[arg(long)]
     pub check: bool,
     /// Where the settings come from.

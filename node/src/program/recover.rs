@@ -21,14 +21,15 @@ const NAMED_MAX: usize = 20;
 /// Which node recovers its cluster, and whether to ask first.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Prefer `rollcall repair`, which keeps the data of all surviving nodes. This command keeps the data of one node \
-    only. Stop this node first. It is shown what is left and what may be lost, and asked; nothing is touched before."
+    after_help = "Prefer `rollcall repair`, which keeps the data of all surviving nodes. This command keeps the data of one \
+     node only. Stop that node first. The command shows what remains and what may be lost, and changes nothing \
+     until you confirm."
 )]
 pub struct RecoverOptions {
-    /// The data directory of the node that is left
+    /// Data directory of the surviving node
     #[arg(long, value_name = "DIR", default_value = "rollcall-data")]
     pub data_dir: PathBuf,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub yes: bool,
 }
@@ -70,7 +71,7 @@ pub enum RecoverError {
     #[error("{0}")]
     Inspect(String),
     /// Nothing was changed.
-    #[error("{typed:?} is not {node:?}: nothing was touched")]
+    #[error("{typed:?} does not match the node name {node:?}: nothing was changed")]
     Declined {
         /// The answer.
         typed: String,
@@ -78,10 +79,10 @@ pub enum RecoverError {
         node: String,
     },
     /// Nothing was changed.
-    #[error("nobody is there to ask: run it on a terminal, or give --yes; nothing was touched")]
+    #[error("cannot prompt for confirmation: run the command in a terminal, or pass --yes; nothing was changed")]
     Nobody,
     /// Nothing was changed.
-    #[error("standard input: {0}; nothing was touched")]
+    #[error("standard input: {0}; nothing was changed")]
     Input(io::Error),
     /// Standard output cannot be written. Everything is done if only the last lines are missing.
     #[error("standard output: {0}")]
@@ -115,7 +116,7 @@ fn talk<R: Recovery>(
     write!(out, "{}", account(&remains)).map_err(RecoverError::Output)?;
     if !options.yes {
         let input = input.ok_or(RecoverError::Nobody)?;
-        write!(out, "\nType the node's name to go on: ").and_then(|()| out.flush()).map_err(RecoverError::Output)?;
+        write!(out, "\nType the node's name to continue: ").and_then(|()| out.flush()).map_err(RecoverError::Output)?;
         let mut typed = String::new();
         input.read_line(&mut typed).map_err(RecoverError::Input)?;
         let typed = typed.trim().to_owned();
@@ -131,35 +132,35 @@ fn talk<R: Recovery>(
 fn account(remains: &Remains) -> String {
     let Remains { cluster_id, node, others, users, partitions } = remains;
     let others: Vec<&str> = others.iter().map(NodeName::as_str).collect();
-    let gone = if others.is_empty() { "nobody".into() } else { others.join(", ") };
+    let gone = if others.is_empty() { "none".into() } else { others.join(", ") };
     let mut text = format!(
         "This is node {node} of cluster {cluster_id}.\n\
-         {node} becomes the only node; given up for good: {gone}. None of them may ever be started again with what it has.\n\n"
+         {node} becomes the only node. Permanently removed: {gone}. Never start a removed node with its existing data.\n\n"
     );
     let of = |wanted: fn(&Completeness) -> bool| partitions.iter().filter(|p| wanted(&p.kept)).collect::<Vec<_>>();
     let whole = of(|k| matches!(k, Completeness::Upto(_)));
     let partly = of(|k| matches!(k, Completeness::Partly(_)));
     let nothing = of(|k| matches!(k, Completeness::Nothing));
     text.push_str(&format!(
-        "What is left: {users} users in {} of {} partitions.\n",
+        "Remaining data: {users} users in {} of {} partitions.\n",
         whole.len() + partly.len(),
         partitions.len()
     ));
-    text.push_str("What may be lost:\n");
+    text.push_str("Data that may be lost:\n");
     if !whole.is_empty() {
         text.push_str(&format!(
-            "  in {} partitions, writes that the other nodes acknowledged and this one had not heard of yet\n",
+            "  in {} partitions, acknowledged writes that had not been replicated to this node yet\n",
             whole.len()
         ));
     }
     if !partly.is_empty() {
         text.push_str(&format!(
-            "  users and writes in partitions that were still being copied here: {}\n",
+            "  users and writes in partitions that were still being copied to this node: {}\n",
             named(&partly)
         ));
     }
     if !nothing.is_empty() {
-        text.push_str(&format!("  everything of partitions that were not kept here: {}\n", named(&nothing)));
+        text.push_str(&format!("  all data of partitions without a replica on this node: {}\n", named(&nothing)));
     }
     if !others.is_empty() {
         text.push_str(&format!(
@@ -181,8 +182,9 @@ fn named(partitions: &[&PartitionRemains]) -> String {
 
 fn next(remains: &Remains, data_dir: &Path) -> String {
     format!(
-        "Done. Start the node as before: it serves alone. Then start others with empty data directories and --join; they \
-         get everything from it.\nKeep a copy of {} until you are sure.\n",
+        "Done. Start the node as before; it runs as a single-node cluster. Then start other nodes with empty data \
+         directories and --join; they replicate everything from it.\nKeep a copy of {} until you have verified \
+         the result.\n",
         data_dir.display(),
     ) + if remains.others.is_empty() {
         ""
@@ -239,7 +241,7 @@ mod tests {
         let (text, failure, forced) = told(false, Some("n3\n"), &plain());
         let question = text.find("Type the node's name").unwrap();
         for part in
-            ["node n3 of cluster c", "n1, n2", "7 users in 2 of 3", "still being copied here: 1", "not kept here: 2"]
+            ["node n3 of cluster c", "n1, n2", "7 users in 2 of 3", "copied to this node: 1", "replica on this node: 2"]
         {
             assert!(text.find(part).is_some_and(|at| at < question), "{part} in {text}");
         }
@@ -253,7 +255,7 @@ mod tests {
     fn any_other_word_and_an_end_of_input_touch_nothing() {
         for typed in ["yes\n", "n1\n", "\n", ""] {
             let (_, failure, forced) = told(false, Some(typed), &plain());
-            assert!(failure.is_some_and(|f| f.contains("nothing was touched")) && !forced, "{typed:?}");
+            assert!(failure.is_some_and(|f| f.contains("nothing was changed")) && !forced, "{typed:?}");
         }
     }
 

@@ -18,28 +18,28 @@ use tracing_subscriber::filter::ParseError;
 /// The settings file, and the settings that have an option of their own.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ServeOptions {
-    /// Settings in TOML
+    /// Configuration file (TOML)
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Where everything durable is kept [default: rollcall-data]
+    /// Data directory [default: rollcall-data]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// This node's name, unique in its cluster [default: n1]
+    /// Node name, unique in the cluster [default: n1]
     #[arg(long)]
     pub name: Option<String>,
-    /// Address for clients [default: 127.0.0.1:7700]
+    /// Listen address for clients [default: 127.0.0.1:7700]
     #[arg(long, value_name = "ADDR")]
     pub http: Option<String>,
-    /// Address for other nodes [default: 127.0.0.1:7701]
+    /// Listen address for other nodes [default: 127.0.0.1:7701]
     #[arg(long, value_name = "ADDR")]
     pub peer: Option<String>,
-    /// Nodes of the cluster to join, by their peer addresses
+    /// Peer addresses of the cluster to join
     #[arg(long, value_name = "ADDR", value_delimiter = ',')]
     pub join: Vec<String>,
-    /// Key that signs tokens [default: auth.key in the data directory, made if missing]
+    /// Token signing key [default: auth.key in the data directory, generated if missing]
     #[arg(long, value_name = "FILE")]
     pub auth_key: Option<PathBuf>,
-    /// Key that nodes prove membership with [default: cluster.key in the data directory]
+    /// Shared key that authenticates nodes to each other [default: cluster.key in the data directory]
     #[arg(long, value_name = "FILE")]
     pub cluster_key: Option<PathBuf>,
 }

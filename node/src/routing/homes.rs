@@ -420,7 +420,7 @@ impl Homes {
     /// Tells the replicas of the partitions led here when sessions were last heard, if that is new for them.
     pub fn tell_heard(&self) {
         for home in self.partitions.iter().filter(|home| home.tenure().is_some()) {
-            home.guard("telling its replicas", || self.tell_heard_of(home));
+            home.guard("replicating last-seen times", || self.tell_heard_of(home));
         }
     }
 

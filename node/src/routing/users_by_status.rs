@@ -25,7 +25,7 @@ impl Homes {
     /// `Unavailable` if a home does not answer, and while a node runs a version that cannot list users.
     pub async fn users_by_status(&self, wanted: ByStatus) -> Result<Page<PublicPresence, UserPlace>, ServiceError> {
         if self.peers().rules() < RULES_WITH_USERS_BY_STATUS {
-            let why = "users are listed once every node of the cluster runs a version that can";
+            let why = "a node runs an older version that cannot list users by status; upgrade all nodes";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }
         let ByStatus { statuses, limit, after } = wanted;

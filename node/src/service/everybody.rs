@@ -91,7 +91,7 @@ impl Node {
         cluster: u64,
     ) -> Result<BoxStream<'static, EverybodyNews>, ServiceError> {
         if self.homes.peers().rules() < RULES_WITH_DELETIONS {
-            let why = "everybody can be followed once every node runs a version that knows how";
+            let why = "a node runs an older version that does not support the change feed; upgrade all nodes";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }
         let (now, partitions) = (self.clock.unix_ms(), self.homes.partitions().len());

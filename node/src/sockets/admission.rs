@@ -71,10 +71,10 @@ impl Admission {
         self.ask()?;
         let refused = |why| Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         if self.isolated.load(Ordering::Acquire) {
-            return refused("this node has lost the cluster; connect to another one");
+            return refused("this node is isolated from the cluster; connect to another node");
         }
         if self.draining.load(Ordering::Acquire) {
-            return refused("this node is being emptied; connect to another one");
+            return refused("this node is draining; connect to another node");
         }
         Ok(())
     }

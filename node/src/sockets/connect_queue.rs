@@ -97,7 +97,7 @@ impl ConnectQueue {
         match self.queue.lock().enter(self.now_ms()) {
             Ok(()) => Ok(ConnectPermit(self)),
             Err(after_ms) => {
-                let why = "too many connections are being opened; come back when it is your turn";
+                let why = "too many connections are being opened; retry after the indicated delay";
                 Err(ServiceError::Unavailable { why, after_ms })
             }
         }

@@ -151,7 +151,7 @@ impl Sockets {
     pub fn admit(&self, outbox: &Arc<Outbox>, now: UnixMs) -> Result<ConnectionAt, ServiceError> {
         let mut table = self.table.lock();
         if table.by_number.len() >= self.limits.node as usize {
-            let why = "this node serves as many connections as it may";
+            let why = "this node has reached its connection limit (limits.connections)";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }
         let user = &outbox.viewer().user;

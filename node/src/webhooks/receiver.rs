@@ -101,7 +101,7 @@ impl Receiver {
         let moment = self.moment(clock);
         if moment.held_until > moment.now {
             log.error =
-                format!("the receiver has asked to wait another {} s", (moment.held_until - moment.now) / 1_000);
+                format!("the receiver requested a delay; {} s remaining", (moment.held_until - moment.now) / 1_000);
             return Response::Deferred;
         }
         // Read each time, so that a changed secret takes effect.

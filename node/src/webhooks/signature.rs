@@ -28,7 +28,8 @@ pub enum SecretError {
         source: std::io::Error,
     },
     /// It holds something else.
-    #[error("{} must hold one secret, or two while it is changed, each on its line: {PREFIX} and at least {SECRET_MIN_BYTES} bytes in base64", .0.display())]
+    #[error("{} must contain one secret (two during a rotation), one per line: {PREFIX} followed by at least \
+     {SECRET_MIN_BYTES} bytes in base64", .0.display())]
     Malformed(PathBuf),
 }
 

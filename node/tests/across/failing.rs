@@ -110,7 +110,7 @@ async fn a_panic_in_what_all_partitions_need_ends_the_node_with_the_reason() {
     let stage = Stage::new().await;
     stage.nodes[0].clock.is_broken.store(true, Ordering::Relaxed);
     let reasons = || stage.nodes[0].fatal.lock().unwrap().clone();
-    let is_told = || reasons().iter().any(|why| why.contains("letting time pass") && why.contains("planned"));
+    let is_told = || reasons().iter().any(|why| why.contains("advancing timers") && why.contains("planned"));
     stage.until("the node ends", is_told).await;
     stage.nodes[0].clock.is_broken.store(false, Ordering::Relaxed);
     stage.end().await;

@@ -1,5 +1,5 @@
 //! Several nodes in one process, in all combinations: connections and homes on different nodes, links that fail, and homes that move.
-#![allow(clippy::unwrap_used, reason = "a test may fail where it stands")]
+#![allow(clippy::unwrap_used, reason = "tests may panic")]
 #![allow(unreachable_pub, reason = "modules of one test")]
 
 mod client;

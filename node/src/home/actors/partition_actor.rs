@@ -50,7 +50,7 @@ impl Actor for PartitionActor {
     ) -> Result<(), ActorProcessingErr> {
         match message {
             PartitionMsg::Role(Role::Leader { term }) => {
-                tracing::debug!(partition = %partition.id(), term, "home of the partition");
+                tracing::debug!(partition = %partition.id(), term, "became the partition leader");
                 if partition.take_up(term) {
                     partition.clone().visit(HomePartition::recover_user).await;
                     partition.recalled();
@@ -58,7 +58,7 @@ impl Actor for PartitionActor {
                 }
             }
             PartitionMsg::Role(Role::Follower { leader }) => {
-                tracing::debug!(partition = %partition.id(), ?leader, "not the home of the partition");
+                tracing::debug!(partition = %partition.id(), ?leader, "became a follower of the partition");
                 partition.retire();
             }
             PartitionMsg::Due(due) => partition.come_due(due),
@@ -77,7 +77,7 @@ impl Actor for PartitionActor {
     ) -> Result<(), ActorProcessingErr> {
         // An actor that stops normally has removed itself from the table. One that fails leaves a broken entry behind.
         if let SupervisionEvent::ActorFailed(who, error) = event {
-            tracing::error!(partition = %partition.id(), %error, "a user's actor failed and is started again");
+            tracing::error!(partition = %partition.id(), %error, "user actor failed; restarting it");
             partition.restart(who.get_id());
         }
         Ok(())
@@ -147,7 +147,7 @@ impl HomePartition {
         let live = self.nodes.live();
         match self.visit_all(each).await {
             Ok(()) => self.lost_sessions.lock().checked_against = live,
-            Err(error) => tracing::error!(partition = %self.id(), %error, "live sessions could not be read"),
+            Err(error) => tracing::error!(partition = %self.id(), %error, "failed to read live sessions"),
         }
     }
 
@@ -162,7 +162,7 @@ impl HomePartition {
                         // with it.
                         Ok(Some(record)) => each(self, user, &record),
                         Ok(None) => {}
-                        Err(error) => tracing::error!(partition = %self.id(), %error, "a user cannot be read"),
+                        Err(error) => tracing::error!(partition = %self.id(), %error, "failed to read a user"),
                     }
                 }
                 Ok::<_, ReadError>(users.into_iter().next_back())

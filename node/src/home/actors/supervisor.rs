@@ -46,7 +46,7 @@ impl Actor for Supervisor {
         let Some(partition) = partitions.iter().find(|partition| partition.id() == id) else { return Ok(()) };
         // The message may have been sent twice.
         if partition.failures.is_given_up.swap(false, Ordering::AcqRel) {
-            tracing::info!(partition = %id, "the partition is taken up again");
+            tracing::info!(partition = %id, "restarting the suspended partition");
             if let Err(error) = start(partition, &myself).await {
                 start_anew(partition, &myself, error.to_string()).await;
             }
@@ -78,7 +78,7 @@ async fn start(partition: &Arc<HomePartition>, above: &ActorRef<SupervisorMsg>) 
 async fn start_anew(partition: &Arc<HomePartition>, above: &ActorRef<SupervisorMsg>, mut error: String) {
     let id = partition.id();
     while partition.failures.another(partition.clock.monotonic_ms()) {
-        tracing::error!(partition = %id, %error, "the partition's actor failed and is started anew");
+        tracing::error!(partition = %id, %error, "partition actor failed; restarting it");
         partition.abandon();
         match start(partition, above).await {
             Ok(()) => return,
@@ -89,7 +89,8 @@ async fn start_anew(partition: &Arc<HomePartition>, above: &ActorRef<SupervisorM
     partition.disappoint();
     tracing::error!(
         partition = %id, %error,
-        "the partition's actor failed {FAILURES_MAX} times within a minute: its users are not served for a minute, all others are"
+        "partition actor failed {FAILURES_MAX} times within a minute; suspending the partition for one minute \
+         (other partitions are not affected)"
     );
 }
 
@@ -143,7 +144,7 @@ impl HomePartition {
         match self.supervisor() {
             // If the actor is gone, it has failed itself, and the restart covers this failure too.
             Some(actor) => drop(actor.send_message(PartitionMsg::Fail(why))),
-            None => tracing::error!(partition = %self.id(), why, "the partition failed while it had no actor"),
+            None => tracing::error!(partition = %self.id(), why, "partition failed while its actor was not running"),
         }
     }
 }

@@ -29,7 +29,7 @@ impl RunningNode {
         while !self.serving.iter().any(JoinHandle::is_finished) {
             sleep(Duration::from_millis(LEAVE_MS)).await;
         }
-        tracing::error!("a part of the node ended by itself; stopping");
+        tracing::error!("an HTTP listener exited unexpectedly; stopping");
     }
 
     /// Reports that the node is no longer ready, and returns when load balancers had time to notice. The node serves as usual in the
@@ -38,7 +38,7 @@ impl RunningNode {
         if self.api.announce_shutdown() && !self.shutdown_delay.is_zero() {
             tracing::info!(
                 for_ms = self.shutdown_delay.as_millis(),
-                "stopping soon: balancers are told by /readyz first"
+                "shutdown requested; failing /readyz first so that load balancers can react"
             );
             sleep(self.shutdown_delay).await;
         }
@@ -49,7 +49,7 @@ impl RunningNode {
         tracing::info!("stopping");
         let _ = self.api.announce_shutdown();
         if !self.cluster.leave(Duration::from_millis(HAND_OVER_MS)).await {
-            tracing::warn!("this node still leads partitions; others take over soon");
+            tracing::warn!("this node still leads partitions; other nodes will elect new leaders");
         }
         self.stopping.send_replace(true);
         // If there are other nodes, clients can go there at once. Otherwise they must wait until this node is back.
@@ -63,13 +63,16 @@ impl RunningNode {
             }
         };
         if timeout(Duration::from_millis(LEAVE_MS), left).await.is_err() {
-            tracing::warn!(connections = self.node.sockets.count(), "connections that did not leave are cut");
+            tracing::warn!(
+                connections = self.node.sockets.count(),
+                "closing connections that did not disconnect in time"
+            );
         }
         // No time limit here, since the API has its own. Requests in flight still need the actors.
         let known_elsewhere = sleep(Duration::from_millis(if is_alone { 0 } else { KNOWN_ELSEWHERE_MS }));
         tokio::join!(join_all(self.serving), known_elsewhere);
         if let Err(error) = remembered::keep(&self.remembered, &self.node.homes) {
-            tracing::warn!(%error, "when sessions were last heard could not be kept");
+            tracing::warn!(%error, "cannot write the last-heard file; last_seen may be less accurate");
         }
         self.assembled.stop();
         self.tending.iter().for_each(JoinHandle::abort);

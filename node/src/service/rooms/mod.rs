@@ -55,7 +55,7 @@ fn unavailable(why: &'static str) -> ServiceError {
 }
 
 fn unexpected(reply: &RoomReply) -> ServiceError {
-    tracing::error!(?reply, "a room's home gave an answer to another question");
+    tracing::error!(?reply, "unexpected response from a room's partition leader");
     ServiceError::Internal
 }
 
@@ -63,7 +63,9 @@ impl Node {
     /// Whether every node of the cluster knows rooms.
     fn knows_rooms(&self) -> Result<(), ServiceError> {
         let is_known = self.homes.peers().rules() >= RULES_WITH_ROOMS;
-        is_known.then_some(()).ok_or(unavailable("rooms are there once every node runs a version that knows them"))
+        is_known
+            .then_some(())
+            .ok_or(unavailable("a node runs an older version that does not support rooms; upgrade all nodes"))
     }
 
     /// Takes a connection into a room, or changes how it is there. Returns the list that answers the client.
@@ -286,7 +288,7 @@ impl Node {
                 }
             }
             if began.elapsed() >= Duration::from_millis(HOME_WAIT_MS) {
-                return Err(unavailable("the room's new home does not know yet who is there"));
+                return Err(unavailable("the room's new partition leader is still rebuilding the member list"));
             }
             // Without holding up the announcement that the home waits for.
             tokio::time::sleep(Duration::from_millis(HOME_LOOK_MS)).await;

@@ -42,7 +42,9 @@ impl Node {
                 RoomReply::NotReady if began.elapsed() < Duration::from_millis(HOME_WAIT_MS) => {
                     tokio::time::sleep(Duration::from_millis(HOME_LOOK_MS)).await;
                 }
-                RoomReply::NotReady => return Err(unavailable("the room's new home does not know yet who is there")),
+                RoomReply::NotReady => {
+                    return Err(unavailable("the room's new partition leader is still rebuilding the member list"));
+                }
                 reply => return Ok((reply, stale)),
             }
         }
