@@ -1,10 +1,10 @@
-//! mimalloc as the program's allocator.
+//! mimalloc as the global allocator.
 //!
 //! Every connection makes many small, long-lived allocations. mimalloc keeps them close together and returns free pages to the system.
 //!
-//! The crate `mimalloc` asks for aligned memory each time. Then mimalloc often takes a larger block than it needs, and frees it the slow way,
-//! although it aligns all blocks to 16 bytes anyway.
-#![allow(unsafe_code, reason = "an allocator hands out raw memory")]
+//! The `mimalloc` crate always requests aligned memory. mimalloc then often picks a larger block than necessary and frees it on the
+//! slow path, even though it aligns all blocks to 16 bytes anyway.
+#![allow(unsafe_code, reason = "an allocator manages raw memory")]
 
 use libmimalloc_sys::{
     mi_free, mi_malloc, mi_malloc_aligned, mi_realloc, mi_realloc_aligned, mi_zalloc, mi_zalloc_aligned,
@@ -20,7 +20,7 @@ const fn is_always_aligned(size: usize, align: usize) -> bool {
     align <= ALWAYS_ALIGNED && align <= size
 }
 
-// SAFETY: mimalloc's functions keep the promises of `GlobalAlloc`. `mi_free` and both ways to reallocate take any of its blocks.
+// SAFETY: mimalloc's functions uphold the contract of `GlobalAlloc`. `mi_free` and both realloc functions accept any of its blocks.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {

@@ -1,4 +1,4 @@
-//! A file that appears under its name only once all of it is on disk.
+//! Atomic file creation: a file appears under its final name only once it is completely on disk.
 //!
 //! It is written next to its final place, readable only by its owner. An existing file of that name stays unchanged until
 //! the new one is complete. Dropping an unfinished file deletes it.
@@ -41,7 +41,7 @@ impl Partial {
     /// Appends `bytes`.
     ///
     /// # Errors
-    /// If the disk does not take them.
+    /// If the write fails.
     pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all(bytes)
     }
@@ -49,7 +49,7 @@ impl Partial {
     /// Syncs the file to disk and gives it its name.
     ///
     /// # Errors
-    /// If the disk does not take it, or if `name` has come into existence meanwhile and `overwrite` is false.
+    /// If the sync or the rename fails, or if `name` has been created in the meantime and `overwrite` is false.
     pub(crate) fn keep(self) -> io::Result<()> {
         self.file.sync_all()?;
         if self.overwrite {

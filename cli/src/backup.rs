@@ -20,11 +20,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long the server may send nothing during a backup. Leaves it time to start a partition again several times.
+/// Read timeout during a backup. Long enough for the server to restart a partition's transfer several times.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
-/// Most bytes of users in one request. The contract limits the size of a body.
+/// Maximum size of the users in one request, below the API's limit on request bodies.
 const BATCH_MAX_BYTES: usize = 240 * 1_024;
-/// How often a failed request is repeated, and the pause before each repeat. Together they outlast a failover.
+/// How many times a failed request is retried, and the delay before each retry. Together they outlast a failover.
 const TRIES: u32 = 20;
 const AGAIN: Duration = Duration::from_secs(1);
 
@@ -32,26 +32,28 @@ const AGAIN: Duration = Duration::from_secs(1);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FileError {
     /// Nothing was changed.
-    #[error("{} is there already; --overwrite replaces it", .0.display())]
+    #[error("{} already exists; use --overwrite to replace it", .0.display())]
     Exists(PathBuf),
     /// No backup was made, or nothing was sent.
     #[error("{}: {source}", .file.display())]
     File { file: PathBuf, source: std::io::Error },
     /// Nothing was sent.
-    #[error("{} is no whole backup: {why}; nothing was restored", .file.display())]
+    #[error("{} is not a complete backup: {why}; nothing was restored", .file.display())]
     NotWhole { file: PathBuf, why: BackupError },
     /// No backup was made.
-    #[error("the backup was not finished: {0}; no file was made")]
+    #[error("backup failed: {0}; no file was written")]
     Unfinished(String),
     /// Some users are restored. Running the command again restores the rest.
     #[error(
-        "{}; {restored} users are restored so far, and the same command again does the rest (with --overwrite, all anew)",
+        "{}; {restored} users restored so far. Rerun the command to restore the rest (with --overwrite, it starts \
+         over)",
         .source.advised()
     )]
     Stopped { restored: u64, source: ClientError },
     /// Some users are restored. Running the command again restores the rest.
     #[error(
-        "interrupted; {restored} users are restored so far, and the same command again does the rest (with --overwrite, all anew)"
+        "interrupted; {restored} users restored so far. Rerun the command to restore the rest (with --overwrite, \
+         it starts over)"
     )]
     Interrupted { restored: u64 },
 }
@@ -74,7 +76,7 @@ pub(crate) async fn back_up(options: &BackupOptions) -> Result<(), Failure> {
     partial.keep().map_err(file)?;
     let Checked { cluster_id, totals, bytes, .. } = whole;
     let text = format!(
-        "{} users and {} history entries of cluster {cluster_id} in {}, {bytes} bytes, in {:.1} s",
+        "backed up {} users and {} history entries from cluster {cluster_id} to {} ({bytes} bytes) in {:.1} s",
         totals.users,
         totals.history,
         options.file.display(),
@@ -94,7 +96,7 @@ async fn receive(client: &Client, partial: &mut Partial, name: &Path) -> Result<
             Ok(Ok(Some(bytes))) => bytes,
             Ok(Ok(None)) => break,
             Ok(Err(error)) => return Err(FileError::Unfinished(error.to_string()).into()),
-            Err(_) => return Err(FileError::Unfinished("the server has fallen silent".into()).into()),
+            Err(_) => return Err(FileError::Unfinished("timed out waiting for data from the server".into()).into()),
         };
         partial.write(&bytes).map_err(|source| FileError::File { file: name.to_owned(), source })?;
         pending.extend_from_slice(&bytes);
@@ -131,8 +133,8 @@ pub(crate) async fn restore(options: &RestoreOptions) -> Result<(), Failure> {
     sent.ok_or(FileError::Interrupted { restored: sending.done.restored })??;
     let RestoreAnswer { restored, left_alone } = sending.done;
     let text = format!(
-        "{restored} users restored and {left_alone} left alone that were there, of {} users and {} history entries in {}, in \
-         {:.1} s",
+        "{restored} users restored and {left_alone} skipped (already present), of {} users and {} history entries \
+         in {}; took {:.1} s",
         whole.totals.users,
         whole.totals.history,
         name.display(),
@@ -150,7 +152,7 @@ fn check(items: &mut BufReader<File>) -> Result<Checked, BackupError> {
     check.finish()
 }
 
-/// The server's answer to a restore request.
+/// The response to a restore request.
 #[derive(Debug, Default, Deserialize)]
 struct RestoreAnswer {
     restored: u64,
@@ -183,8 +185,8 @@ impl Sending {
         if batch.is_empty() { Ok(()) } else { self.send(batch).await }
     }
 
-    /// Sends a batch of users, and repeats it after errors that may pass. A repeat is harmless: users that are restored
-    /// already are skipped or overwritten with the same data.
+    /// Sends a batch of users, and retries after transient errors. A retry is harmless: users that were already restored are
+    /// skipped or overwritten with the same data.
     async fn send(&mut self, batch: Vec<u8>) -> Result<(), FileError> {
         let stopped = |restored, source: ClientError| FileError::Stopped { restored, source };
         let restored = self.done.restored;

@@ -1,6 +1,6 @@
 //! How the client commands reach a server.
 //!
-//! Owns their credentials, and what to do about an error: start a server, name a key, or ask for another scope.
+//! Owns their credentials, and the hints added to errors: start a server, pass a key, or use another scope.
 
 use super::{
     command_line::ClientOptions,
@@ -12,7 +12,7 @@ use futures::future::{BoxFuture, ready};
 use rollcall_client::{Authorities, Client, ClientError, Server, ServerError, SocketError, TokenError, TokenSource};
 use std::{collections::BTreeMap, time::Duration};
 
-/// The user in this program's service tokens. It has no contacts and is never online.
+/// The subject of the CLI's service tokens. It has no contacts and is never online.
 const SERVICE_USER: &str = "rollcall-program";
 
 /// The server that `options` name.
@@ -108,7 +108,7 @@ impl From<MintError> for ClientError {
     }
 }
 
-/// Errors of the client, which knows nothing of this program's options.
+/// Adds hints to the errors of the client library, which does not know the CLI's options.
 pub(crate) trait Advise {
     /// The error, and the option that helps.
     fn advised(&self) -> String;
@@ -127,11 +127,16 @@ impl Advise for ServerError {
 impl Advise for ClientError {
     fn advised(&self) -> String {
         let advice = match self {
-            Self::Unreachable { .. } => ": is it running? (`rollcall` starts one; --url or ROLLCALL_URL name another)",
-            Self::Unbelieved { .. } => "; if it is yours, name the authority of its certificate with --ca-file FILE",
+            Self::Unreachable { .. } => {
+                ": is the server running? Start one with `rollcall`, or set --url or ROLLCALL_URL"
+            }
+            Self::Unbelieved { .. } => {
+                "; if it was issued by a private CA, pass the CA certificate with --ca-file FILE"
+            }
             Self::Unauthenticated { .. } => {
-                ": use the key of that server (--auth-key FILE, by default ./rollcall-data/auth.key), or a token that has not \
-                 expired; if its settings have auth.keys, auth.issuer or auth.audience, name them with --config FILE"
+                ": use the server's key (--auth-key FILE, default ./rollcall-data/auth.key) or a token that has \
+                 not expired; if the server sets auth.keys, auth.issuer or auth.audience, pass its configuration \
+                 with --config FILE"
             }
             _ => "",
         };

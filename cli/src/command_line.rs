@@ -1,7 +1,7 @@
-//! The command line, as section 11 of the contract describes it.
+//! The command-line interface.
 //!
-//! Owns the names, defaults and help texts of commands and options. The modules beside it do the work. The commands that need
-//! a node's own parts have their options beside them, in the crate `node/`. `rollcall` without a command takes the options of
+//! Owns the names, defaults and help texts of commands and options. The sibling modules implement them. Commands that need the
+//! server's internals define their options in the crate `node/`. `rollcall` without a command accepts the options of
 //! `rollcall serve`.
 //!
 //! The `///` comments on commands and options are their help texts: `clap` prints them.
@@ -12,10 +12,10 @@ use rollcall_node::program::{configuration::ConfigOptions, recover::RecoverOptio
 use rollcall_presence::NodeName;
 use std::{path::PathBuf, time::Duration};
 
-/// Who is online, told to their friends the moment it changes.
+/// A clustered presence server: tracks who is online and notifies their contacts in real time.
 #[derive(Debug, Parser)]
 #[command(name = "rollcall", version, args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
-#[command(after_help = "Without a command a node is served, with its data in ./rollcall-data.")]
+#[command(after_help = "Without a command, rollcall runs a node and stores its data in ./rollcall-data.")]
 pub(crate) struct CommandLine {
     #[command(subcommand)]
     pub(crate) command: Option<Command>,
@@ -25,64 +25,64 @@ pub(crate) struct CommandLine {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Serve a node; what `rollcall` does without a command
+    /// Run a node (the default command)
     Serve(ServeOptions),
-    /// Be online in this terminal, and see friends come, change and go
+    /// Go online as a user and print the status changes of the user's contacts
     Connect(ConnectOptions),
-    /// Follow users without being online
+    /// Watch users or rooms without going online
     Watch(WatchOptions),
-    /// Show the cluster as a table
+    /// Show the health of the cluster and its nodes
     Status(StatusOptions),
-    /// Move all leaderships and clients of a node to others, before it is stopped or removed
+    /// Move partition leadership and clients off a node before stopping or removing it
     Drain(NodeOptions),
-    /// Take a node out of the cluster for good: its replicas are rebuilt on others, then it is forgotten
+    /// Permanently remove a node, after rebuilding its replicas on other nodes
     Remove(RemoveOptions),
-    /// Print a token for a user
+    /// Print a signed token (JWT) for a user
     Token(TokenOptions),
-    /// Show the effective configuration, and where each value came from
+    /// Show the effective configuration and the source of each value
     Config(ConfigOptions),
-    /// Play a recorded trace against a server, and check what watchers saw
+    /// Replay a trace against a cluster and verify the notifications that watchers receive
     Replay(ReplayOptions),
-    /// Connect invented people, let them change their status, and measure how soon friends see it
+    /// Run a load test and report throughput and latency
     Bench(BenchOptions),
-    /// Run a cluster of several nodes on this machine, to try things out
+    /// Run a local multi-node cluster for development
     Dev(DevOptions),
-    /// Restore the quorum after nodes were lost for good, keeping the data of all survivors; asks first
+    /// Restore quorum after permanent node loss, keeping the data of all surviving nodes (prompts for confirmation)
     Repair(RepairOptions),
-    /// Force a cluster that lost its quorum for good back to work, from what one node has left; asks first
+    /// Rebuild a cluster that has permanently lost quorum from the data of a single node (prompts for confirmation)
     Recover(RecoverOptions),
-    /// Write all users of a running cluster to a file
+    /// Back up all users of a running cluster to a file
     Backup(BackupOptions),
-    /// Put the users of a backup back into a running cluster
+    /// Restore a backup into a running cluster
     Restore(RestoreOptions),
-    /// Print what makes a shell complete this program's commands and options
+    /// Print a shell completion script
     Completions(CompletionsOptions),
-    /// Write the manual pages to a folder
+    /// Generate the man pages
     Manual(ManualOptions),
 }
 
 #[derive(Debug, Args)]
 #[command(after_help = "For bash: rollcall completions bash > ~/.local/share/bash-completion/completions/rollcall")]
 pub(crate) struct CompletionsOptions {
-    /// The shell
+    /// Shell to generate the script for
     pub(crate) shell: Shell,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ManualOptions {
-    /// Where to write them; made if it is not there
+    /// Output directory; created if it does not exist
     pub(crate) folder: PathBuf,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct DevOptions {
-    /// How many nodes
+    /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=64))]
     pub(crate) nodes: u16,
-    /// Port of the first node for clients; the next one is for other nodes, and each further node starts 10 higher. 0 takes free ones
+    /// HTTP port of the first node; its peer port is one higher, and each further node adds 10. Use 0 to pick free ports
     #[arg(long, default_value_t = 7_700)]
     pub(crate) port: u16,
-    /// A directory for each node, and the keys; kept between runs
+    /// Directory for the keys and the data of all nodes; kept between runs
     #[arg(long, value_name = "DIR", default_value = "rollcall-dev")]
     pub(crate) data_dir: PathBuf,
 }
@@ -90,42 +90,45 @@ pub(crate) struct DevOptions {
 /// How a client command reaches a server.
 #[derive(Debug, Args)]
 pub(crate) struct ClientOptions {
-    /// The server
+    /// Base URL of the server
     #[arg(long, env = "ROLLCALL_URL", default_value = "http://127.0.0.1:7700")]
     pub(crate) url: String,
-    /// The authorities to believe, PEM, instead of the system's, where the server is spoken to by https
+    /// CA certificates (PEM) to trust for HTTPS, instead of the system trust store
     #[arg(long, env = "ROLLCALL_CA_FILE", value_name = "FILE")]
     pub(crate) ca_file: Option<PathBuf>,
-    /// A token to use as it is, instead of minting one
+    /// Use this token instead of signing one with a key
     #[arg(long, env = "ROLLCALL_TOKEN", hide_env_values = true, value_name = "JWT")]
     pub(crate) token: Option<String>,
     #[command(flatten)]
     pub(crate) signing: SigningOptions,
 }
 
-/// Which keys and settings tokens are minted with.
+/// The keys and settings that tokens are signed with.
 #[derive(Debug, Default, Args)]
 pub(crate) struct SigningOptions {
-    /// The key to mint tokens with [default: ./rollcall-data/auth.key]
+    /// Key file for signing tokens [default: ./rollcall-data/auth.key]
     #[arg(long, value_name = "FILE")]
     pub(crate) auth_key: Option<PathBuf>,
-    /// The settings of the node, in TOML, where it has keys, an issuer or an audience of its own
+    /// Configuration file (TOML) of the node; required if it sets auth.keys, auth.issuer or auth.audience
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
-#[command(after_help = "On standard input: online, away, dnd TEXT, invisible, join ROOM, typing, leave ROOM, quit. \
-    End of input ends it on a terminal; in a pipe it stays online until it is interrupted.\n\nExamples:\n  rollcall connect alice bob\n  echo \"dnd in a call\" | rollcall connect alice")]
+#[command(
+    after_help = "Commands on standard input: online, away, dnd TEXT, invisible, join ROOM, typing, leave ROOM, quit. In a \
+ terminal, end of input (Ctrl-D) ends the session. With piped input, the user stays online until the process is \
+ interrupted.\n\nExamples:\n  rollcall connect alice bob\n  echo \"dnd in a call\" | rollcall connect alice"
+)]
 pub(crate) struct ConnectOptions {
-    /// The user that is online here
+    /// User to connect as
     pub(crate) user: String,
-    /// Users that become contacts of USER, and USER theirs
+    /// Users to add as mutual contacts of USER
     pub(crate) friend: Vec<String>,
-    /// The device that friends see
+    /// Device name shown to contacts
     #[arg(long, default_value = "terminal")]
     pub(crate) device: String,
-    /// Nodes of the cluster, instead of --url: if one is lost, the next one is taken
+    /// Comma-separated node URLs to use instead of --url; fails over to the next one if the connection is lost
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub(crate) nodes: Vec<String>,
     #[command(flatten)]
@@ -135,18 +138,19 @@ pub(crate) struct ConnectOptions {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("watched").args(["user", "room", "all"]).required(true).multiple(true))]
 #[command(
-    after_help = "With --all --json, {\"reset\":true} means: every user that is not listed after it is offline.\n\nExamples:\n  rollcall watch alice bob\n  rollcall watch --room chat-42 --json\n  rollcall watch --all"
+    after_help = "With --all --json, {\"reset\":true} means that every user not listed after it is offline.\n\nExamples:\n  \
+     rollcall watch alice bob\n  rollcall watch --room chat-42 --json\n  rollcall watch --all"
 )]
 pub(crate) struct WatchOptions {
-    /// The users to follow
+    /// Users to watch
     pub(crate) user: Vec<String>,
-    /// A room to look into, without being in it; can be given several times
+    /// Watch a room without joining it; can be repeated
     #[arg(long, value_name = "ROOM")]
     pub(crate) room: Vec<String>,
-    /// Follow everybody
+    /// Watch all users (the change feed)
     #[arg(long, conflicts_with_all = ["user", "room"])]
     pub(crate) all: bool,
-    /// Print one presence, or one change of a room, a line, in JSON
+    /// Print each presence or room change as one line of JSON
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -155,20 +159,22 @@ pub(crate) struct WatchOptions {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "healthy: all users are served, and nothing is missing. degraded: all users are served, but a node or a \
-    replica is missing. down: some users cannot be served. no spare: healthy, but the loss of one node would stop somebody.\n\nExamples:\n  rollcall status --watch\n  rollcall status --wait 5m && echo whole again"
+    after_help = "Health states:\n  healthy   all partitions are available and no node or replica is missing\n  degraded  all \
+     partitions are available, but a node or a replica is missing\n  down      some users cannot be served\n\"no \
+     spare\" means that the loss of one more node would cause an outage for some users.\n\nExamples:\n  rollcall \
+     status --watch\n  rollcall status --wait 5m && echo healthy"
 )]
 pub(crate) struct StatusOptions {
-    /// Print the server's answer in JSON
+    /// Print the status as JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// Repeat every two seconds
+    /// Refresh every two seconds
     #[arg(long)]
     pub(crate) watch: bool,
-    /// Exit with 0 if the cluster is healthy, 3 if it is degraded, 4 if it is down, and 1 if nobody answers
+    /// Exit with 0 if the cluster is healthy, 3 if it is degraded, 4 if it is down, and 1 if the request fails
     #[arg(long)]
     pub(crate) check: bool,
-    /// Wait until the cluster is healthy, for this long at most: 30s, 5m; then exit as with --check
+    /// Wait up to this long (such as 30s or 5m) for the cluster to become healthy, then exit as with --check
     #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "watch")]
     pub(crate) wait: Option<Duration>,
     #[command(flatten)]
@@ -178,10 +184,10 @@ pub(crate) struct StatusOptions {
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:\n  rollcall drain n3 && rollcall remove n3")]
 pub(crate) struct NodeOptions {
-    /// Its name, as `rollcall status` shows it
+    /// Node name, as shown by `rollcall status`
     #[arg(value_parser = node_name)]
     pub(crate) node: NodeName,
-    /// Do not wait until it is done
+    /// Return immediately instead of waiting for completion
     #[arg(long)]
     pub(crate) no_wait: bool,
     #[command(flatten)]
@@ -190,14 +196,15 @@ pub(crate) struct NodeOptions {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Run it against any survivor while all survivors are running. It prints what may be lost and asks before it changes \
-    anything. It is safe to run again after an interruption.\n\nExamples:\n  rollcall repair --lost n4,n5"
+    after_help = "Run it against any surviving node while all survivors are running. It lists the data that may be lost and \
+     prompts for confirmation before it changes anything. It is safe to rerun after an \
+     interruption.\n\nExamples:\n  rollcall repair --lost n4,n5"
 )]
 pub(crate) struct RepairOptions {
-    /// The nodes that are lost for good, separated by commas. They can never rejoin with their data
+    /// Comma-separated names of the permanently lost nodes. They can never rejoin with their data
     #[arg(long, required = true, value_name = "NODES", value_delimiter = ',', value_parser = node_name)]
     pub(crate) lost: Vec<NodeName>,
-    /// Do not ask for confirmation
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub(crate) yes: bool,
     #[command(flatten)]
@@ -208,19 +215,20 @@ pub(crate) struct RepairOptions {
 pub(crate) struct RemoveOptions {
     #[command(flatten)]
     pub(crate) node: NodeOptions,
-    /// Also while another node is not reached: users may be left with one copy, or none
+    /// Remove the node even if another node is unreachable; partitions may be left with one replica or none
     #[arg(long)]
     pub(crate) force: bool,
 }
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The file holds personal data and is readable by its owner alone. It has its name once it is whole.\n\nExamples:\n  rollcall backup users.backup"
+    after_help = "The backup contains personal data and is readable only by its owner. The file is created atomically, once \
+     the backup is complete.\n\nExamples:\n  rollcall backup users.backup"
 )]
 pub(crate) struct BackupOptions {
-    /// The file to write
+    /// Backup file to write
     pub(crate) file: PathBuf,
-    /// Replace the file if it is there
+    /// Overwrite the file if it exists
     #[arg(long)]
     pub(crate) overwrite: bool,
     #[command(flatten)]
@@ -229,13 +237,13 @@ pub(crate) struct BackupOptions {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The whole file is checked before anything is sent. Users that the cluster knows are left alone; \
-    doing it again is safe. Any number of nodes and partitions will do.\n\nExamples:\n  rollcall restore users.backup"
+    after_help = "The whole file is verified before anything is sent. Existing users are skipped, so it is safe to rerun. The \
+     target cluster can have any number of nodes and partitions.\n\nExamples:\n  rollcall restore users.backup"
 )]
 pub(crate) struct RestoreOptions {
-    /// The file to read
+    /// Backup file to read
     pub(crate) file: PathBuf,
-    /// Replace what the cluster has of the users in the file
+    /// Overwrite existing users with the data in the backup
     #[arg(long)]
     pub(crate) overwrite: bool,
     #[command(flatten)]
@@ -247,15 +255,15 @@ pub(crate) struct RestoreOptions {
     after_help = "Examples:\n  rollcall token alice --ttl 1d --rooms chat-42,match-*\n  curl -H \"Authorization: Bearer $(rollcall token alice)\" http://127.0.0.1:7700/v1/users/me/presence"
 )]
 pub(crate) struct TokenOptions {
-    /// Whose token (`sub`)
+    /// User ID (the `sub` claim)
     pub(crate) user: String,
-    /// What it may do: user, service, admin; several with spaces between
+    /// Space-separated scopes: user, service, admin
     #[arg(long, default_value = "user")]
     pub(crate) scope: String,
-    /// How long it is good for: 90s, 15m, 1h, 7d
+    /// Token lifetime, such as 90s, 15m, 1h or 7d
     #[arg(long, default_value = "1h", value_parser = duration)]
     pub(crate) ttl: Duration,
-    /// The rooms that the user may join: chat-42, or match-* for all that begin so; several with commas between
+    /// Comma-separated rooms that the user may join: a name such as chat-42, or a prefix pattern such as match-*
     #[arg(long, value_name = "ROOM", value_delimiter = ',')]
     pub(crate) rooms: Vec<String>,
     #[command(flatten)]
@@ -269,95 +277,97 @@ pub(crate) struct TokenOptions {
 #[command(group = ArgGroup::new("input").args(["file", "synthetic"]).required(true))]
 #[command(group = ArgGroup::new("pace").args(["lockstep", "fast", "speed"]))]
 pub(crate) struct ReplayOptions {
-    /// Messages, one a line: source, target and seconds, with tabs, spaces, commas or semicolons between; `#` starts a comment
+    /// Trace file with one message per line: source, target, seconds (tab, space, comma or semicolon separated); `#` starts a comment
     pub(crate) file: Option<PathBuf>,
-    /// Instead of a file: this many invented people, all online at once at midday
+    /// Generate a one-day trace for this many users instead of reading a file; all are online at midday
     #[arg(long, value_name = "USERS")]
     pub(crate) synthetic: Option<u32>,
-    /// What the invented people are drawn from
+    /// Random seed for --synthetic
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,
-    /// Write the invented people's messages to a file, and play nothing
+    /// Write the synthetic trace to a file instead of replaying it
     #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "pace"])]
     pub(crate) write: Option<PathBuf>,
-    /// Each transition waits until every connected friend has seen the last one (default)
+    /// Start each transition only after all connected contacts have received the previous one (default)
     #[arg(long)]
     pub(crate) lockstep: bool,
-    /// As fast as the server takes it
+    /// Replay as fast as the server allows
     #[arg(long)]
     pub(crate) fast: bool,
-    /// This many times faster than it was recorded
+    /// Replay at N times the recorded speed
     #[arg(long, value_name = "N", value_parser = speed)]
     pub(crate) speed: Option<f64>,
-    /// Nodes may be killed and restarted meanwhile: connections are taken up again, steps without an answer are repeated,
-    /// and the histories at the end tell what was done. Needs --fast or --speed
+    /// Tolerate node failures during the replay: reconnect, retry unacknowledged steps, and verify against the users'
+    /// histories at the end. Requires --fast or --speed
     #[arg(long, requires = "pace", conflicts_with = "lockstep")]
     pub(crate) through_faults: bool,
-    /// How long after a fault everything may take to be equal again: 30s, 2m
+    /// Maximum time for watchers to converge after a fault, such as 30s or 2m
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration, requires = "through_faults")]
     pub(crate) convergence_max: Duration,
-    /// What user ids start with; a new one every run unless given
+    /// Prefix for user IDs [default: unique per run]
     #[arg(long)]
     pub(crate) prefix: Option<String>,
-    /// Nodes to spread connections over, instead of --url
+    /// Comma-separated node URLs to spread connections over, instead of --url
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub(crate) nodes: Vec<String>,
     #[command(flatten)]
     pub(crate) client: ClientOptions,
 }
 
-/// What `bench` does to a cluster.
+/// The workload of `bench`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum BenchLoad {
-    /// People change their status, and friends are told
+    /// Users change their status and their friends are notified
     Friends,
-    /// People connect, and nothing else
+    /// Users only connect
     Connects,
-    /// Each HTTP connection changes a user's status, one request after the other
+    /// Each HTTP connection updates one user's status, one request at a time
     Writes,
-    /// Each HTTP connection reads a presence, one request after the other
+    /// Each HTTP connection reads one user's presence, one request at a time
     Reads,
 }
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The people are deleted at the end; node and load on one machine share its cores.\n\nExamples:\n  rollcall bench --users 5000 --changes-per-s 500\n  rollcall bench --load writes --connections 256"
+    after_help = "The simulated users are deleted at the end. A node on the same machine competes with the load generator for \
+     CPU.\n\nExamples:\n  rollcall bench --users 5000 --changes-per-s 500\n  rollcall bench --load writes \
+     --connections 256"
 )]
 pub(crate) struct BenchOptions {
-    /// What the people do
+    /// Workload to run
     #[arg(long, value_enum, default_value = "friends")]
     pub(crate) load: BenchLoad,
-    /// How many people, each with a socket
+    /// Number of users, each with one WebSocket connection
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(3..=1_000_000))]
     pub(crate) users: u32,
-    /// Friends of each, half of them on each side of a ring; an even number below --users
+    /// Friends per user, half on each side in a ring; must be even and less than --users
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(2..=5_000))]
     pub(crate) friends: u32,
-    /// Who is whose friend, instead of a ring: two names on each line, such as the graphs of snap.stanford.edu
+    /// Read the friend graph from an edge list instead of using a ring: two names per line, as in the snap.stanford.edu datasets
     #[arg(long, value_name = "FILE", conflicts_with_all = ["users", "friends"])]
     pub(crate) graph: Option<PathBuf>,
-    /// One person with this many friends, who alone changes, instead of a ring
+    /// Fan-out test instead of a ring: one user changes status and N friends watch
     #[arg(long, value_name = "N", conflicts_with_all = ["users", "friends", "graph"], value_parser = clap::value_parser!(u32).range(2..=5_000))]
     pub(crate) watchers: Option<u32>,
-    /// Changes or reads a second, over all; 0 is as many as are answered [default: 200, with writes and reads 0]
+    /// Total changes or reads per second; 0 means unlimited [default: 200, or 0 for writes and reads]
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     pub(crate) changes_per_s: Option<u32>,
-    /// Changes under way at once at most
+    /// Maximum number of changes in flight
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) in_flight: u32,
-    /// With writes and reads: HTTP connections, each with a user and one request under way
+    /// Number of HTTP connections for writes and reads, each with its own user and one request in flight
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: u32,
-    /// How long: 10s, 2m
+    /// Duration of the test, such as 10s or 2m
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = duration)]
     pub(crate) duration: Duration,
-    /// What user ids start with; a new one every run unless given
+    /// Prefix for user IDs [default: unique per run]
     #[arg(long)]
     pub(crate) prefix: Option<String>,
-    /// Nodes to spread connections over; requests go to --url
+    /// Comma-separated node URLs to spread connections over; setup and cleanup requests go to --url
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub(crate) nodes: Vec<String>,
-    /// Print the figures as one JSON object
+    /// Print the results as one JSON object
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -376,12 +386,12 @@ fn duration(text: &str) -> Result<Duration, String> {
         "m" => 60,
         "h" => 3_600,
         "d" => 86_400,
-        unit => return Err(format!("{unit:?} is not a unit of time: use s, m, h or d")),
+        unit => return Err(format!("invalid time unit {unit:?}: use s, m, h or d")),
     };
-    let count: u64 = digits.parse().map_err(|_| format!("{digits:?} is not a whole number"))?;
+    let count: u64 = digits.parse().map_err(|_| format!("{digits:?} is not an integer"))?;
     match count.checked_mul(factor) {
-        Some(0) => Err("must be longer than nothing".into()),
-        // More than a century is a mistake. The bound also keeps every later sum within 64 bits.
+        Some(0) => Err("must be greater than zero".into()),
+        // More than a century is a mistake. The limit also keeps every later sum within 64 bits.
         Some(seconds) if seconds <= 3_153_600_000 => Ok(Duration::from_secs(seconds)),
         _ => Err("must be at most 100 years".into()),
     }
@@ -390,7 +400,7 @@ fn duration(text: &str) -> Result<Duration, String> {
 fn speed(text: &str) -> Result<f64, String> {
     match text.parse::<f64>() {
         Ok(times) if times.is_finite() && times > 0.0 => Ok(times),
-        _ => Err("must be a number above zero".into()),
+        _ => Err("must be a number greater than zero".into()),
     }
 }
 

@@ -1,7 +1,7 @@
 //! `rollcall connect`: keeps a user online in a terminal.
 //!
 //! Owns the commands on standard input and what is printed. On a terminal, the end of input (Ctrl-D) ends the session. In a
-//! pipe it does not: after `echo away | rollcall connect bob`, bob stays away until the program is interrupted. `quit` ends
+//! pipe it does not: after `echo away | rollcall connect bob`, bob stays away until the process is interrupted. `quit` ends
 //! the session in both cases.
 
 use super::{
@@ -27,14 +27,14 @@ const COMMANDS: &str = "online, away, dnd TEXT, invisible, join ROOM, typing, le
 /// Lines that are read ahead of their handling. The reader of standard input waits when this many are queued.
 const TYPED_AHEAD_MAX: usize = 16;
 
-/// Why the session could not start, or why it ended without being asked to.
+/// Why the session could not start, or why it ended unexpectedly.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConnectError {
-    /// An argument is no valid id. Nothing was changed.
+    /// An argument is not a valid id. Nothing was changed.
     #[error(transparent)]
     Id(#[from] InvalidId),
     /// Some contacts may have been added.
-    #[error("{0} cannot be made a contact of {1}: {why}", why = .2.advised())]
+    #[error("cannot add {0} to the contacts of {1}: {why}", why = .2.advised())]
     Contacts(String, String, ClientError),
     /// The session is over.
     #[error("the server ended this session: {0}")]
@@ -83,14 +83,14 @@ pub(crate) async fn run(options: &ConnectOptions) -> Result<(), Failure> {
     let friends = friends.map_err(|e| Failure::usage(ConnectError::Id(e)))?;
     let servers = client::servers(&options.nodes, &options.client)?;
     let credentials = Credentials::of(&options.client)?;
-    let [first, others @ ..] = &servers[..] else { return Err(Failure::usage("--nodes needs an address")) };
+    let [first, others @ ..] = &servers[..] else { return Err(Failure::usage("--nodes requires at least one URL")) };
     befriend(&servers, &credentials, &user, &friends).await?;
 
     let following = Following::contacts(first.clone(), credentials.tokens(&user, "user"));
     let following = following.or_at(others.iter().cloned()).online_on(&options.device);
     let mut follower = Follower::start(following).await?;
     if std::io::stdin().is_terminal() {
-        note(&format!("you are {user} now; say {COMMANDS}"));
+        note(&format!("connected as {user}; type {COMMANDS}"));
     }
     let (sender, mut lines) = mpsc::channel(TYPED_AHEAD_MAX);
     read_input(sender);
@@ -107,13 +107,13 @@ pub(crate) async fn run(options: &ConnectOptions) -> Result<(), Failure> {
                 Some(Some(Typed::Quit)) => break Ok(()),
                 Some(Some(Typed::Frame(frame))) => {
                     if !follower.send(frame).await {
-                        note("not connected just now: say it again later");
+                        note("not connected: try again after reconnecting");
                     }
                 }
                 Some(Some(Typed::Join(room))) => rooms.join(&room, &mut follower).await,
                 Some(Some(Typed::Typing)) => rooms.switch_typing(&mut follower).await,
                 Some(Some(Typed::Leave(room))) => rooms.leave(&room, &mut follower).await,
-                Some(Some(Typed::Unknown(line))) => note(&format!("{line:?} is no command: say {COMMANDS}")),
+                Some(Some(Typed::Unknown(line))) => note(&format!("unknown command {line:?}: type {COMMANDS}")),
             },
             event = follower.recv() => match event {
                 Event::Ended(why) => break Err(ConnectError::Ended(reason(why)).into()),
@@ -148,10 +148,10 @@ impl Rooms {
     }
 
     async fn switch_typing(&mut self, follower: &mut Follower) {
-        // The server may have refused some of them.
+        // The server may have rejected some of the joins.
         self.typing.retain(|room, _| follower.room(room).is_some());
         if self.typing.is_empty() {
-            note("you are in no room: say join ROOM first");
+            note("you are not in a room: type join ROOM first");
         }
         let is_typing = !self.typing.values().any(|typing| *typing);
         for (room, typing) in self.typing.iter_mut().filter(|(_, typing)| **typing != is_typing) {
@@ -174,7 +174,7 @@ fn typing_state(is_typing: bool) -> Map<String, serde_json::Value> {
     Map::from_iter([("typing".to_owned(), json!(is_typing))])
 }
 
-/// Makes the user and each friend contacts of one another, at the first server that answers.
+/// Makes the user and each friend mutual contacts, using the first reachable server.
 async fn befriend(
     servers: &[Server],
     credentials: &Credentials,
@@ -205,7 +205,7 @@ async fn befriend(
     Ok(())
 }
 
-/// Reads standard input on its own thread, because an asynchronous read of it cannot be cancelled.
+/// Reads standard input on its own thread, because an asynchronous read of it cannot be canceled.
 fn read_input(lines: mpsc::Sender<String>) {
     std::thread::spawn(move || {
         for line in std::io::stdin().lock().lines() {
@@ -217,7 +217,7 @@ fn read_input(lines: mpsc::Sender<String>) {
     });
 }
 
-/// Why a follower has given up, and what helps.
+/// Why a follower has given up, with a hint on how to fix it.
 pub(crate) fn reason(ending: Ending) -> String {
     match ending {
         Ending::Goodbye(reason) => reason,
@@ -235,16 +235,16 @@ pub(crate) fn print(event: &Event, user: &str) -> Result<(), Failure> {
             }
         }
         Event::Removed(room) => {
-            note(&format!("you are not in {room} any more: the user was removed, or may not be there"))
+            note(&format!("removed from {room}: the user was removed from the room or has lost access to it"))
         }
-        Event::Unwatched(users) => note(&format!("no contact of {user} any more: {}", users.join(", "))),
-        Event::Refused(code, detail) => note(&format!("the server refused that ({code}): {detail}")),
+        Event::Unwatched(users) => note(&format!("no longer in the contacts of {user}: {}", users.join(", "))),
+        Event::Refused(code, detail) => note(&format!("request rejected ({code}): {detail}")),
         Event::Lost(wait) => {
-            note(&format!("the connection is lost; trying again in {:.1} s", wait.as_secs_f64()));
+            note(&format!("connection lost; reconnecting in {:.1} s", wait.as_secs_f64()));
         }
-        Event::Back(true) => note("connected again"),
-        Event::Back(false) => note("connected again, with a new session"),
-        Event::Ended(why) => note(&format!("the server ended this: {why}")),
+        Event::Back(true) => note("reconnected"),
+        Event::Back(false) => note("reconnected with a new session"),
+        Event::Ended(why) => note(&format!("the server closed the connection: {why}")),
     }
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! `rollcall dev`: runs a whole cluster on this machine, in one terminal.
 //!
 //! Owns the nodes as child processes. Each has its own directory and ports, and its name before every line that it logs.
-//! The nodes stop with this program: by SIGTERM, and by SIGKILL if that takes too long. A node that ends by itself is not
-//! restarted, since the user may have killed it to see what the others do. The command that restarts it is printed.
+//! The nodes stop with this process: by SIGTERM, and by SIGKILL if that takes too long. A node that exits on its own is not
+//! restarted, since the user may have killed it to test failover. The command that restarts it is printed.
 
 use super::{command_line::DevOptions, connect::note, failure::Failure, stop};
 use anstyle::{AnsiColor, Style};
@@ -25,11 +25,11 @@ use tokio::{
 /// Distance between the ports of two nodes. It leaves room for further listeners.
 const PORTS_A_NODE: u16 = 10;
 /// The setting for how long a stopping node waits until load balancers notice. There are none here, so it is 0 unless
-/// the user sets it. Only this program asks `/readyz`.
+/// the user sets it. Only this process polls `/readyz`.
 const SHUTDOWN_DELAY: &str = "ROLLCALL_HTTP__SHUTDOWN_DELAY_MS";
-/// How long the nodes may take to hand over their partitions and stop.
+/// How long the nodes may take to transfer leadership and stop.
 const STOP_MAX: Duration = Duration::from_secs(20);
-/// How often a starting node is asked whether it is ready.
+/// How often a starting node is polled for readiness.
 const READY_EVERY: Duration = Duration::from_millis(100);
 /// How long the cluster may take to start. Enough for a slow disk and a few elections.
 const READY_MAX: Duration = Duration::from_secs(60);
@@ -37,23 +37,26 @@ const READY_MAX: Duration = Duration::from_secs(60);
 /// Why there is no cluster. Directories and keys that were created stay.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DevError {
-    #[error("{} cannot be made: {source}", path.display())]
+    #[error("cannot create {}: {source}", path.display())]
     Directory { path: PathBuf, source: std::io::Error },
     #[error(transparent)]
     Key(#[from] key_file::KeyFileError),
-    #[error("{nodes} nodes from port {first} on need ports up to {last}, and there are none above 65535")]
+    #[error(
+        "{nodes} nodes starting at port {first} need ports up to {last}, but the maximum is 65535: use a lower --port"
+    )]
     Ports { nodes: u16, first: u16, last: u32 },
     #[error(
-        "{name} needs {address}, where something listens already: end it, or take other ports with --port; --port 0 takes free ones"
+        "{name} needs {address}, which is already in use: stop the process that uses it, or change --port (0 \
+         picks free ports)"
     )]
     Taken { name: String, address: String },
-    #[error("no free port: {0}")]
+    #[error("cannot find a free port: {0}")]
     NoPort(std::io::Error),
-    #[error("this program cannot be started again: {0}")]
+    #[error("cannot start a node process: {0}")]
     Program(std::io::Error),
-    #[error("{0} ended before it could serve; its last lines say why")]
+    #[error("{0} exited during startup; see its log above")]
     Ended(String),
-    #[error("the nodes did not come up within {} s", READY_MAX.as_secs())]
+    #[error("the nodes did not become ready within {} s", READY_MAX.as_secs())]
     NotReady,
 }
 
@@ -75,7 +78,7 @@ struct Running {
     child: Child,
 }
 
-/// Runs a cluster until it is told to stop.
+/// Runs a cluster until a signal stops it.
 pub(crate) async fn run(options: &DevOptions) -> Result<(), Failure> {
     let plans = plans(options)?;
     are_free(&plans)?;
@@ -87,7 +90,7 @@ pub(crate) async fn run(options: &DevOptions) -> Result<(), Failure> {
     for key in &keys {
         key_file::read_or_make(key).map_err(DevError::from)?;
     }
-    // The nodes have their own process groups, so only this program hears that the terminal is closed.
+    // The nodes have their own process groups, so only this process receives SIGHUP when the terminal closes.
     let stopped = async {
         tokio::select! { () = stop::signalled() => {}, () = stop::hung_up() => {} }
     };
@@ -150,7 +153,7 @@ fn free_ports(nodes: u16) -> Result<Vec<[u16; 2]>, DevError> {
     (0..nodes).map(|_| Ok([port()?, port()?])).collect()
 }
 
-/// Fails if something listens where a node will. Otherwise the node that ends for it need not be the one that is blamed.
+/// Fails if a node's port is in use. Without this check, the error could blame the wrong node.
 fn are_free(plans: &[Plan]) -> Result<(), DevError> {
     for plan in plans {
         for address in [&plan.http, &plan.peer] {
@@ -162,13 +165,13 @@ fn are_free(plans: &[Plan]) -> Result<(), DevError> {
     Ok(())
 }
 
-/// Whether the node at `index` founds the cluster. Only the first node does, and not if its directory is missing while
-/// others exist: it would found a second cluster beside theirs.
+/// Whether the node at `index` bootstraps the cluster. Only the first node does, and not if its directory is missing while
+/// others exist: it would bootstrap a second cluster.
 fn founds(index: usize, all: &[Plan]) -> bool {
     index == 0 && (all[0].directory.exists() || !all.iter().any(|plan| plan.directory.exists()))
 }
 
-/// The arguments of a node. One node founds the cluster, the others join it.
+/// The arguments of a node. One node bootstraps the cluster, and the others join it.
 fn arguments(plan: &Plan, founds: bool, all: &[Plan], [auth, cluster]: &[PathBuf; 2]) -> Vec<String> {
     let path = |path: &Path| path.display().to_string();
     let mut arguments: Vec<String> =
@@ -209,7 +212,7 @@ fn start(plan: &Plan, index: usize, arguments: Vec<String>) -> Result<Running, D
 async fn relay(lines: impl AsyncRead + Unpin, name: String, style: Style) {
     let mut lines = BufReader::new(lines).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        // A write fails if the terminal is closed. That also sends a signal, which ends the program.
+        // A write fails if the terminal is closed. That also raises a signal, which ends the process.
         let _ = say(&format!("{style}{name} |{style:#} {line}\n"));
     }
 }
@@ -244,7 +247,7 @@ async fn up(nodes: &mut [Running]) -> Result<(), DevError> {
     }
 }
 
-/// Waits until every node has ended, and reports each one.
+/// Waits until every node has exited, and reports each one.
 async fn all_end(nodes: &mut [Running]) -> &'static str {
     let endings = nodes.iter_mut().map(|node| async {
         let how = node.child.wait().await;
@@ -258,32 +261,33 @@ async fn all_end(nodes: &mut [Running]) -> &'static str {
             true => "it was removed from the cluster".into(),
             false => {
                 format!(
-                    "the others go on without it; in another terminal this brings it back:\n  {program} {arguments}"
+                    "the other nodes keep running. To restart it, run this in another terminal:\n  {program} \
+                     {arguments}"
                 )
             }
         };
         let _ = say(&format!("{style}{name} |{style:#} {}; {back}\n", ending(how)));
     }
-    "every node that this command started has ended"
+    "all nodes have exited"
 }
 
 fn ending(how: std::io::Result<ExitStatus>) -> String {
     match how {
-        Ok(status) => format!("ended ({status})"),
-        Err(error) => format!("ended ({error})"),
+        Ok(status) => format!("exited ({status})"),
+        Err(error) => format!("exited ({error})"),
     }
 }
 
-/// Asks every node to stop, and waits until it has.
+/// Sends SIGTERM to every node, and waits until it has exited.
 async fn end(nodes: Vec<Running>) {
     join_all(nodes.into_iter().map(|mut node| async move {
         let asked = node.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         if let Some(process) = asked {
-            // Fails if the node has just ended, which is fine.
+            // Fails if the node has just exited, which is fine.
             let _ = kill_process(process, Signal::TERM);
         }
         if timeout(STOP_MAX, node.child.wait()).await.is_err() {
-            let _ = say(&format!("{} does not stop and is killed\n", node.plan.name));
+            let _ = say(&format!("{} did not stop in time; killing it\n", node.plan.name));
             let _ = node.child.kill().await;
         }
     }))
@@ -301,25 +305,25 @@ fn welcome(nodes: &[Running], options: &DevOptions) -> String {
     }
     let key = options.data_dir.join("auth.key");
     let key = key.display();
-    // Each friend begins at another node, and goes on at the next one if that is killed.
+    // Each user starts on a different node, and fails over to the next one if it is killed.
     let from = |first: usize| {
         let urls = nodes.iter().cycle().skip(first).take(nodes.len()).map(|node| format!("http://{}", node.plan.http));
         format!("--auth-key {key} --nodes {}", urls.collect::<Vec<_>>().join(","))
     };
     text.push_str(&format!(
-        "\nTry it: two friends, each on another node, and the cluster, each in a terminal of its own\n  \
+        "\nTry it: connect two users to different nodes and watch the cluster, each in its own terminal:\n  \
          {program} connect {} alice bob\n  {program} connect {} bob alice\n  \
          {program} status --watch --auth-key {key} --url http://{}\n",
         from(0),
         from(1),
         nodes[0].plan.http,
     ));
-    // Of two nodes none may be lost.
+    // A two-node cluster cannot tolerate the loss of a node.
     if let Some(victim) = nodes.get(1).filter(|_| nodes.len() > 2).and_then(|node| node.child.id()) {
-        text.push_str(&format!("and then `kill -9 {victim}`: nobody alive is shown offline.\n"));
+        text.push_str(&format!("Then run `kill -9 {victim}` to test failover: both users stay online.\n"));
     }
     text.push_str(&format!(
-        "\nCtrl-C stops all nodes. What they know stays in {data} for the next run; remove it to start anew.\n\n"
+        "\nCtrl-C stops all nodes. Their data stays in {data} for the next run; delete it to start over.\n\n"
     ));
     text
 }

@@ -2,9 +2,9 @@
 
 use std::fmt::Display;
 
-/// Exit code of bad usage or configuration. Contract, section 11.
+/// Exit code for a usage or configuration error.
 pub(crate) const USAGE: u8 = 2;
-/// Exit code of anything else that went wrong. Contract, section 11.
+/// Exit code for any other failure.
 pub(crate) const FAILED: u8 = 1;
 
 /// Why a command failed: the message to print, if any, and the exit code.

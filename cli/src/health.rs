@@ -1,6 +1,6 @@
-//! The status of a cluster as a client command reads it, and whether all is well.
+//! Parses the status of a cluster, and classifies its health.
 //!
-//! Owns the three words for an operator: healthy, degraded, down. A value that the server does not know is `None`.
+//! Owns the three health states: healthy, degraded, down. A value that the server does not know is `None`.
 
 use serde::Deserialize;
 use std::{
@@ -8,10 +8,10 @@ use std::{
     fmt,
 };
 
-/// How many entries a replica may lack. Nodes report at different moments, and apply thousands of entries a second.
+/// How many entries a replica may lag. Nodes report at different moments, and apply thousands of entries per second.
 const BEHIND_MAX_ENTRIES: u64 = 10_000;
 
-/// The answer of `GET /v1/cluster/status`.
+/// The response of `GET /v1/cluster/status`.
 #[derive(Deserialize)]
 pub(crate) struct ClusterHealth {
     pub(crate) cluster_id: String,
@@ -45,7 +45,7 @@ pub(crate) struct RingSettings {
 #[derive(Deserialize)]
 pub(crate) struct NodeHealth {
     pub(crate) name: String,
-    /// Older servers know of no zones.
+    /// Older servers do not report zones.
     #[serde(default)]
     pub(crate) zone: Option<String>,
     pub(crate) state: String,
@@ -83,12 +83,12 @@ pub(crate) struct ReplicaMove {
     pub(crate) done_percent: Option<u32>,
 }
 
-/// How a cluster is.
+/// The health state of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Health {
-    /// Everybody is served, and nothing is missing.
+    /// All users are served, and nothing is missing.
     Healthy,
-    /// Everybody is served, but a node or a replica is missing.
+    /// All users are served, but a node or a replica is missing.
     Degraded,
     /// Some users cannot be served.
     Down,
@@ -126,12 +126,12 @@ impl ClusterHealth {
         if is_whole { Health::Healthy } else { Health::Degraded }
     }
 
-    /// Whether the loss of some node would stop somebody: users have too few replicas, or only one node takes clients.
+    /// Whether the loss of one node could cause an outage: there are too few replicas, or only one node accepts clients.
     pub(crate) fn has_no_spare(&self) -> bool {
         self.ring.replication < 3 || self.nodes.iter().filter(|node| node.state == "up").count() < 2
     }
 
-    /// The nodes that an operator has drained. They take no clients until they are restarted.
+    /// The nodes that an operator has drained. They accept no clients until they are restarted.
     pub(crate) fn drained(&self) -> Vec<&str> {
         self.nodes.iter().filter(|node| is_drained(node)).map(|node| node.name.as_str()).collect()
     }
@@ -140,50 +140,52 @@ impl ClusterHealth {
     pub(crate) fn troubles(&self) -> Vec<String> {
         if let Some(NodeHealth { name, .. }) = self.removed() {
             return vec![format!(
-                "{name} was removed from the cluster, and hears no more of it: stop it, and ask another node with --url"
+                "{name} was removed from the cluster and receives no updates: stop it, and query another node \
+                 with --url"
             )];
         }
         let mut troubles = Vec::new();
         let unled = self.unled();
         if self.nodes_up.is_none() {
             troubles.push(match unled {
-                0 => "nobody leads the cluster: until somebody does, no node joins, moves or is replaced".into(),
-                _ => "this node does not reach most of the others: ask another one with --url. If most are lost for good, see \
-                      `rollcall repair --help`"
+                0 => "the placement group has no leader: until one is elected, nodes cannot join or be replaced, and \
+                 replicas cannot move"
+                    .into(),
+                _ => "this node cannot reach a majority of the nodes: query another node with --url. If a majority is \
+                 permanently lost, see `rollcall repair --help`"
                     .into(),
             });
         }
         if self.refuses_clients() {
-            troubles.push(
-                "every node that is left was drained, and refuses new clients: restart one to end its drain".into(),
-            );
+            troubles
+                .push("all remaining nodes are drained and reject new clients: restart one to end its drain".into());
         }
         let missing: Vec<&str> = self.missing().map(|node| node.name.as_str()).collect();
         if !missing.is_empty() {
             let names = missing.join(", ");
-            // Without a majority no node can be taken out.
+            // Removing a node requires a majority.
             let or = match self.nodes_up {
-                _ if self.needs_repair() => format!("; if they are lost for good, run `{}`", self.repair_command()),
+                _ if self.needs_repair() => format!("; if they are permanently lost, run `{}`", self.repair_command()),
                 Some(_) if missing.len() * 2 < self.nodes.len() => {
-                    format!("; take out what is lost for good with `rollcall remove {}`", missing[0])
+                    format!("; if a node is permanently lost, remove it with `rollcall remove {}`", missing[0])
                 }
                 _ => String::new(),
             };
-            troubles.push(format!("not reached: {names}. Start what does not run{or}"));
+            troubles.push(format!("unreachable: {names}. Start any stopped nodes{or}"));
         }
         if unled > 0 && self.nodes_up.is_some() {
             troubles.push(format!(
-                "partitions that cannot serve their users: {unled}. They go on once most of their replicas run; `rollcall repair \
-                 --help` says what to do if those are lost"
+                "unavailable partitions: {unled}. They recover once a majority of their replicas is running; if \
+                 those are permanently lost, see `rollcall repair --help`"
             ));
         }
         let joining: Vec<&str> = self.joining().map(|node| node.name.as_str()).collect();
         if !joining.is_empty() {
-            troubles.push(format!("joining: {}. Replicas are spread to it by themselves", joining.join(", ")));
+            troubles.push(format!("joining: {}. Replicas are rebalanced automatically", joining.join(", ")));
         }
         let short = self.short_of_replicas();
         if short > 0 {
-            troubles.push(format!("partitions short of replicas: {short}. They are rebuilt by themselves"));
+            troubles.push(format!("under-replicated partitions: {short}. Replicas are rebuilt automatically"));
         }
         let behind = self.behind();
         if behind > 0 {
@@ -213,7 +215,7 @@ impl ClusterHealth {
         format!("rollcall repair --lost {}", missing.join(","))
     }
 
-    /// The zones whose loss would stop partitions, each with how many.
+    /// The zones whose loss would make partitions unavailable, each with the number of partitions.
     pub(crate) fn weak_zones(&self) -> Vec<(&str, usize)> {
         let zone_of = |name: &str| self.node(name).and_then(|node| node.zone.as_deref());
         let zones: BTreeSet<&str> = self.nodes.iter().filter_map(|node| node.zone.as_deref()).collect();
@@ -238,28 +240,28 @@ impl ClusterHealth {
         self.nodes.iter().find(|node| node.name == name)
     }
 
-    /// The node that was asked, if it was removed from the cluster.
+    /// The queried node, if it was removed from the cluster.
     pub(crate) fn removed(&self) -> Option<&NodeHealth> {
         self.nodes.iter().find(|node| self.nodes_up.is_none() && node.state == "removed")
     }
 
-    /// Whether the cluster goes on, and other nodes may be taking over the partitions that have no leader.
+    /// Whether a failover may be in progress: the cluster has a quorum, but some partitions have no leader.
     pub(crate) fn hands_over(&self) -> bool {
         self.nodes_up.is_some() && self.unled() > 0
     }
 
-    /// Whether no node takes new clients, because all that run were drained.
+    /// Whether no node accepts new clients, because all running nodes are drained.
     fn refuses_clients(&self) -> bool {
         self.nodes.iter().any(is_drained)
             && !self.nodes.iter().any(|node| matches!(node.state.as_str(), "up" | "joining"))
     }
 
-    /// Nodes that should serve and are not reached.
+    /// Nodes that should be serving but are unreachable.
     pub(crate) fn missing(&self) -> impl Iterator<Item = &NodeHealth> {
         self.nodes.iter().filter(|node| matches!(node.state.as_str(), "unreachable" | "unknown"))
     }
 
-    /// Nodes that were let in and are not ready yet.
+    /// Nodes that were admitted but are not ready yet.
     fn joining(&self) -> impl Iterator<Item = &NodeHealth> {
         self.nodes.iter().filter(|node| node.state == "joining")
     }
@@ -269,7 +271,7 @@ impl ClusterHealth {
         self.partitions.iter().filter(|partition| !partition.healthy).count()
     }
 
-    /// How many partitions have a replica that lacks much of what was committed: it could not stand in for another one at once.
+    /// How many partitions have a replica that lags too far behind the commit index to replace another one immediately.
     fn behind(&self) -> usize {
         let is_behind = |partition: &&PartitionHealth| {
             let applied = |node: &String| partition.applied.get(node).copied().flatten();

@@ -1,15 +1,15 @@
-//! How long requests and notifications took.
+//! The latency of requests and notifications.
 //!
 //! Owns a histogram of fixed size: times up to a minute, with three significant digits.
 
 use hdrhistogram::Histogram;
 
-/// Longest time, µs. Longer ones are counted as this one.
+/// The largest value, in µs. Larger ones are clamped to it.
 const MAX_US: u64 = 60_000_000;
 /// Significant digits kept of each value.
 const DIGITS: u8 = 3;
 
-/// The histogram. Without memory for it, there is none, and nothing is counted.
+/// The histogram. If it cannot be allocated, nothing is recorded.
 #[derive(Debug)]
 pub(crate) struct Latency(Option<Histogram<u64>>);
 
@@ -30,7 +30,7 @@ impl Latency {
         self.0.as_ref().map_or(0, Histogram::len)
     }
 
-    /// The time in ms that `percent` of all recorded times do not exceed.
+    /// The latency in ms at the percentile `percent`.
     pub(crate) fn percentile_ms(&self, percent: f64) -> f64 {
         self.0.as_ref().map_or(0.0, |h| h.value_at_percentile(percent) as f64 / 1_000.0)
     }

@@ -1,6 +1,6 @@
-//! `rollcall drain` and `rollcall remove`: take a node out of the cluster, and wait until that is done.
+//! `rollcall drain` and `rollcall remove`: start the operation on the cluster, and wait until it completes.
 //!
-//! The cluster does the work, so it goes on if the command is interrupted.
+//! The cluster does the work, so it continues if the command is interrupted.
 
 use super::{
     client::{self, Advise as _, Credentials},
@@ -17,8 +17,9 @@ use tokio::time::{Instant, sleep};
 
 /// How often the status is read.
 const REPEAT: Duration = Duration::from_secs(1);
-const CUT_OFF: &str = "this server does not reach the cluster any more; it may be the node that was taken out. Ask another one with --url";
-/// How long no server may answer. A node that is removed stops answering, and so does one that is restarted meanwhile.
+const CUT_OFF: &str =
+    "this node has lost contact with the cluster; it may be the node that was removed. Query another node with --url";
+/// How long status requests may fail. A node stops responding when it is removed, and also while it restarts.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// How long a group may lack a quorum while the command waits. A node that is only restarting is back by then.
 const NO_QUORUM_MAX: Duration = Duration::from_secs(10);
@@ -31,7 +32,8 @@ pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
     let cluster: ClusterHealth = client.read(&text)?;
     if cluster.node(node).is_some_and(|node| node.state == "unreachable") {
         return Err(Failure::failed(format!(
-            "{node} is not reached, and leads nothing: start it, or take it out with `rollcall remove {node}` if it is lost for good"
+            "{node} is unreachable and leads no partitions: start it or, if it is permanently lost, run `rollcall \
+             remove {node}`"
         )));
     }
     client.post(&format!("/v1/cluster/nodes/{node}/drain"), &json!({})).await?;
@@ -41,27 +43,31 @@ pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
         let held = match cluster.without_successor(node) {
             0 => String::new(),
             stuck => {
-                format!("; nobody can take over {stuck} of them: start a node that has them, or one that was drained")
+                format!(
+                    "; {stuck} of the partitions have no available successor: start a node with a replica of them, or \
+                 restart a drained node"
+                )
             }
         };
         Some(format!("leads {led} partitions, has {connections} connections{held}"))
     };
     if wait(options, &client, drained, left).await? {
         note(&format!(
-            "{node} is drained: stop it, or take it out for good with `rollcall remove {node}`. A restart ends the drain"
+            "{node} is drained: stop it, or remove it permanently with `rollcall remove {node}`. Restarting it \
+             ends the drain"
         ));
     }
     Ok(())
 }
 
-/// Takes the node out of the cluster for good.
+/// Removes the node from the cluster permanently.
 pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
     let RemoveOptions { node: options, force } = options;
     let client = connect(options)?;
     let node = options.node.as_str();
     let cluster: ClusterHealth = client.read(&client.get("/v1/cluster/status").await?)?;
     let names: Vec<&str> = cluster.nodes.iter().map(|node| node.name.as_str()).collect();
-    // The server refuses a name that it does not know.
+    // The server rejects an unknown name.
     let is_known = names.contains(&node);
     let missing: Vec<&str> = cluster.missing().map(|node| node.name.as_str()).collect();
     if is_known && cluster.needs_repair() && !force {
@@ -69,30 +75,32 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
     }
     if is_known && cluster.nodes_up.is_some() && !missing.is_empty() && !missing.contains(&node) && !force {
         return Err(Failure::failed(format!(
-            "{} is not reached. Without {node}, too, users may be left with one copy, or none: start what is missing, or remove it first. \
-             --force removes {node} all the same",
+            "unreachable: {}. Removing {node} now could leave partitions with one replica or none: start or \
+             remove the unreachable nodes first, or use --force to remove {node} anyway",
             missing.join(", ")
         )));
     }
     let left = names.iter().filter(|other| **other != node && !missing.contains(other)).count();
     if is_known && (1..3).contains(&left) {
-        let nodes = if left == 1 { "1 node is" } else { "2 nodes are" };
-        note(&format!("{nodes} left then: the loss of another one would stop somebody (no spare)"));
+        let nodes = if left == 1 { "1 node" } else { "2 nodes" };
+        note(&format!("only {nodes} will remain: another node failure would cause an outage (no spare)"));
     }
     match client.delete(&format!("/v1/cluster/nodes/{node}")).await {
         Err(error @ ClientError::Refused { status: 409 | 503, .. }) if !missing.is_empty() => {
             let (error, repair) = (error.advised(), cluster.repair_command());
-            return Err(Failure::failed(format!("{error}\nIf the missing nodes are lost for good, run `{repair}`")));
+            return Err(Failure::failed(format!("{error}\nIf the missing nodes are permanently lost, run `{repair}`")));
         }
         response => response?,
     };
     let gone = |cluster: &ClusterHealth| cluster.node(node).is_none();
     let left = |cluster: &ClusterHealth| {
         let held = cluster.partitions.iter().filter(|partition| partition.replicas.iter().any(|at| at == node)).count();
-        Some(format!("{held} partitions have a replica there"))
+        Some(format!("{held} partitions still have a replica on this node"))
     };
     if wait(options, &client, gone, left).await? {
-        note(&format!("{node} has left the cluster: stop it. Its disk still has both keys of the cluster"));
+        note(&format!(
+            "{node} has left the cluster: stop it. Its disk still contains the auth key and the cluster key"
+        ));
     }
     Ok(())
 }
@@ -100,8 +108,8 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
 /// A drain or a removal cannot finish while a group has no quorum.
 fn no_quorum(cluster: &ClusterHealth) -> Failure {
     Failure::failed(format!(
-        "this cannot finish: too many replicas are unreachable, so some groups have no quorum. Start the missing nodes or, if they are \
-         lost for good, run `{}`",
+        "cannot complete: too many replicas are unreachable, so some groups have no quorum. Start the missing \
+         nodes or, if they are permanently lost, run `{}`",
         cluster.repair_command()
     ))
 }
@@ -134,7 +142,7 @@ async fn wait(
                 if cluster.removed().is_some_and(|removed| removed.name == options.node.as_str()) {
                     return Ok(true); // the server that was asked is the one that is gone
                 }
-                // A server that reaches no majority may know of members that are gone, and miss others.
+                // A node without a quorum may have an outdated member list.
                 if cluster.nodes_up.is_some() {
                     heard = Instant::now();
                     if is_done(&cluster) {
@@ -145,7 +153,7 @@ async fn wait(
                     } else if !cluster.needs_repair() {
                         quorate_at = Instant::now();
                     }
-                    let news = left(&cluster).unwrap_or_else(|| "is not reached".into());
+                    let news = left(&cluster).unwrap_or_else(|| "unreachable".into());
                     if news != told {
                         note(&format!("{}: {news}", options.node));
                         told = news;
@@ -157,7 +165,7 @@ async fn wait(
             Err(error) if is_passing(&error) && heard.elapsed() < SILENCE_MAX => {}
             Err(error) => {
                 return Err(Failure::failed(format!(
-                    "{}\nThe cluster goes on with it; ask another node with --url",
+                    "{}\nThe operation continues in the cluster; query another node with --url",
                     error.advised()
                 )));
             }
@@ -169,12 +177,15 @@ async fn wait(
     }
 }
 
-/// What was waited for is not done, so the command has not succeeded.
+/// The failure for an interrupted wait: the operation has not completed yet.
 fn stopped(options: &NodeOptions) -> Failure {
-    Failure::failed(format!("the cluster goes on with it; `rollcall status` shows {}", options.node))
+    Failure::failed(format!(
+        "interrupted; the operation continues in the cluster. Check {} with `rollcall status`",
+        options.node
+    ))
 }
 
-/// Whether the server may answer soon.
+/// Whether the error is transient.
 pub(crate) fn is_passing(error: &ClientError) -> bool {
     matches!(
         error,

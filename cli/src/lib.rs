@@ -1,8 +1,8 @@
-//! The program `rollcall`: runs one command and ends with its exit code.
+//! The `rollcall` binary: runs one command and returns its exit code.
 //!
 //! Owns the command line, the client commands and the exit codes: 0 for a clean stop, 2 for bad usage or configuration, 1
-//! for anything else. Client commands use the server only through the contract, as any client does. The commands that need a
-//! node's own parts are in `rollcall_node::program`.
+//! for anything else. Client commands use only the server's public API, like any other client. The commands that need the
+//! server's internals are in `rollcall_node::program`.
 
 mod atomic_file;
 mod backup;
@@ -95,7 +95,7 @@ impl From<RecoverError> for Failure {
     }
 }
 
-/// Runs the program with the process's arguments.
+/// Runs the command given by the process's arguments.
 #[must_use]
 pub fn run() -> ExitCode {
     let line = CommandLine::parse();

@@ -1,4 +1,4 @@
-//! The program `rollcall`.
+//! The `rollcall` binary.
 
 mod allocator;
 

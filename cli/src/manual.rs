@@ -1,4 +1,4 @@
-//! `rollcall completions` and `rollcall manual`: what packages install beside the program.
+//! `rollcall completions` and `rollcall manual`: the files that packages install along with the binary.
 
 use super::{
     command_line::{CommandLine, CompletionsOptions, ManualOptions},
@@ -15,7 +15,7 @@ pub(crate) fn complete(options: &CompletionsOptions) -> Result<(), Failure> {
     std::io::stdout().write_all(&script).map_err(Failure::output)
 }
 
-/// Writes a manual page for the program, and one for each command.
+/// Writes a man page for `rollcall`, and one for each command.
 pub(crate) fn write(options: &ManualOptions) -> Result<(), Failure> {
     let failed = |error| Failure::failed(format!("{}: {error}", options.folder.display()));
     fs::create_dir_all(&options.folder).map_err(failed)?;

@@ -1,3 +1,3 @@
-//! How many files this process may open. A load needs one for each connection.
+//! The open file limit of this process. A load test needs one file descriptor per connection.
 
 pub(crate) use rollcall_node::lifecycle::open_files::raise;

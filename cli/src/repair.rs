@@ -1,4 +1,4 @@
-//! `rollcall repair`: restarts the groups that lost their quorum with nodes that are gone for good.
+//! `rollcall repair`: restarts the groups that lost their quorum because nodes are permanently lost.
 //!
 //! Owns the dialog with the operator. Nothing changes before the plan is printed and confirmed. Each request then takes one step, so the
 //! command can be interrupted and run again.
@@ -102,7 +102,7 @@ async fn finish(client: &Client, lost: &[&str]) -> Result<(), Failure> {
     }
 }
 
-/// Asks the operator on `terminal`.
+/// Prompts the operator on `terminal`.
 fn confirm(terminal: Option<impl BufRead>) -> Result<(), Failure> {
     let Some(mut terminal) = terminal else {
         return Err(Failure::failed(

@@ -1,7 +1,8 @@
-//! Which key signs the tokens of the program's own commands, according to a node's settings.
+//! Selects the key that signs the tokens of CLI commands, according to a node's settings.
 //!
 //! Owns the reading of key files. As for the server, the secret is the content of a key file, byte for byte, without its
-//! trailing newline. What an editor or a spreadsheet has put around it is left out, too: servers take both, and may have a clean copy. A key is used with the `kid` and within the scopes that the server's settings give it.
+//! trailing newline. Anything that an editor or a spreadsheet has added around it is stripped too: servers accept both forms, and
+//! may have a clean copy. A key is used with the `kid` and within the scopes that the server's settings give it.
 
 use super::{command_line::SigningOptions, connect::note};
 use rollcall_api::keys::{HMAC_MIN_BYTES, LOCAL_KID, bare_secret_of, secret_of};
@@ -14,10 +15,10 @@ const DEFAULT_DATA_DIR: &str = "rollcall-data";
 /// The settings of a node that was installed as a package.
 const PACKAGED: &str = "/etc/rollcall/rollcall.toml";
 
-/// Says that the settings of the installed package were not read, if `given` names no others: `serve` reads only what it is given.
+/// Warns that the packaged configuration file is not read if `given` is `None`: `serve` reads only the file that it is given.
 pub(crate) fn note_packaged(given: Option<&Path>) {
     if given.is_none() && Path::new(PACKAGED).exists() {
-        note(&format!("{PACKAGED} is not read here: name it with --config"));
+        note(&format!("{PACKAGED} is not read by default: pass it with --config"));
     }
 }
 
@@ -25,25 +26,25 @@ pub(crate) fn note_packaged(given: Option<&Path>) {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SigningError {
     #[error(
-        "there is no key at {}: start a node from this directory first, or give --auth-key FILE or --token JWT; where the node \
-         has auth.keys, name its settings with --config FILE",
+        "key file {} not found: start a node from this directory first, or pass --auth-key FILE or --token JWT; \
+         if the node uses auth.keys, pass its configuration with --config FILE",
         .0.display()
     )]
     NoKey(PathBuf),
-    #[error("there is no key at {}, which {by} names; a relative path starts at the working directory", file.display())]
+    #[error("key file {} (set in {by}) not found; relative paths are resolved from the working directory", file.display())]
     Missing { file: PathBuf, by: &'static str },
-    #[error("the key {} cannot be read: {source}", file.display())]
+    #[error("cannot read key file {}: {source}", file.display())]
     Unreadable { file: PathBuf, source: std::io::Error },
-    #[error("the key {} has {bytes} bytes; a key has at least {HMAC_MIN_BYTES}", file.display())]
+    #[error("the key in {} is too short: {bytes} bytes, but the minimum is {HMAC_MIN_BYTES}", file.display())]
     Short { file: PathBuf, bytes: usize },
     #[error(
-        "tokens of the keys in auth.keys ({kids}) are signed by their owner alone: give one with --token JWT or ROLLCALL_TOKEN, or \
-         set auth.key_file on the nodes to a key for the program's own commands"
+        "cannot sign tokens with the public keys in auth.keys ({kids}): pass a token with --token JWT or \
+         ROLLCALL_TOKEN, or set auth.key_file on the nodes to a key for the CLI"
     )]
     Foreign { kids: String },
     #[error(
-        "no key in auth.keys that this program can sign with may grant {scope:?}: add it to the `scopes` of one, set auth.key_file \
-         on the nodes to a key for the program's own commands, or give a token with --token JWT or ROLLCALL_TOKEN"
+        "no signing key in auth.keys may grant the scope {scope:?}: add it to the `scopes` of a key, set \
+         auth.key_file on the nodes to a key for the CLI, or pass a token with --token JWT or ROLLCALL_TOKEN"
     )]
     Narrow { scope: String },
     #[error(transparent)]
@@ -137,12 +138,12 @@ fn widest(scopes: &[Scope]) -> u8 {
     widths.max().unwrap_or_default()
 }
 
-/// The key for local commands, which a node makes or `auth.key_file` names. It may grant every scope.
+/// The key for local commands, which a node generates or `auth.key_file` names. It may grant every scope.
 fn local(file: &Path) -> Result<Signer, SigningError> {
     Ok(Signer { kid: LOCAL_KID.into(), secret: read(file)?, widest: widest(&[Scope::Admin]) })
 }
 
-/// The key that a node has made: in the configured data directory, or else in the default one below the current directory.
+/// The key that a node generated: in the configured data directory, or else in the default one below the current directory.
 fn made(data_dir: &Path) -> Result<Signer, SigningError> {
     let [file, here] = [data_dir, Path::new(DEFAULT_DATA_DIR)].map(|directory| directory.join("auth.key"));
     local(if !file.exists() && here.exists() { &here } else { &file })

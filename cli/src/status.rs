@@ -20,18 +20,18 @@ use std::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long a server may take to answer. It asks the other nodes for two seconds at most.
+/// The request timeout. The server waits at most two seconds for the other nodes.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// How often `--watch` asks the server.
+/// How often `--watch` polls the server.
 const REPEAT: Duration = Duration::from_secs(2);
-/// How long partitions may be without a leader while other nodes take over. Only after that somebody is not served.
+/// How long to wait for a failover before reporting partitions without a leader as down.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 /// How often the status is read meanwhile.
 const HAND_OVER_LOOK: Duration = Duration::from_millis(200);
 /// Clears a terminal and moves to its first line.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
-/// Prints the status: once, with `--watch` until it is told to stop, and with `--wait` once all is well or the time is over.
+/// Prints the status: once, with `--watch` until interrupted, and with `--wait` once the cluster is healthy or the time is up.
 pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
     let credentials = Credentials::of(&options.client)?;
@@ -46,7 +46,8 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
         };
         let Ok(answer) = answer else {
             let silent = format!(
-                "{} does not answer: it hangs, or this is no address for clients. Ask another node with --url",
+                "request to {} timed out: the node is hung, or this is not its HTTP address. Query another node \
+                 with --url",
                 options.client.url
             );
             if ends && !options.watch {
@@ -72,7 +73,7 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
                 }
             }
             Err(error @ ClientError::Token(_)) => return Err(error.into()),
-            // `--watch` goes on: its user may be waiting for exactly this node to come back.
+            // `--watch` continues: its user may be waiting for exactly this node to come back.
             Err(error) if options.watch => note(&error.advised()),
             Err(error) if ends || !is_passing(&error) => return Err(error.into()),
             Err(_) => {}
@@ -85,7 +86,7 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
 }
 
 impl StatusOptions {
-    /// The outcome of a command that was told to stop. What it waited for has not come.
+    /// The outcome of an interrupted command. With `--wait` it is a failure.
     fn stopped(&self) -> Result<(), Failure> {
         if self.wait.is_some() { Err(Failure { code: FAILED, message: None }) } else { Ok(()) }
     }
@@ -98,7 +99,7 @@ impl StatusOptions {
         }
     }
 
-    /// With `--check` or `--wait` the exit code says how the cluster is.
+    /// With `--check` or `--wait`, the exit code reports the cluster's health.
     fn verdict(&self, health: Health) -> Result<(), Failure> {
         let says_so = self.check || self.wait.is_some();
         if says_so && health != Health::Healthy { Err(Failure { code: health.code(), message: None }) } else { Ok(()) }
@@ -115,13 +116,13 @@ fn print(options: &StatusOptions, text: &str, cluster: &ClusterHealth) -> Result
     options.printed(writeln!(out, "{home}{}", table(cluster)))
 }
 
-/// The server's answer with the word that the table begins with. Its own `healthy` is about the leaders of partitions alone.
+/// The server's response with a `health` field added. Its own `healthy` field covers only the leaders of partitions.
 fn with_health(answer: &str, health: Health) -> String {
     let fields = answer.trim_end().strip_suffix('}');
     fields.map_or_else(|| answer.to_owned(), |fields| format!("{fields},\"health\":\"{health}\"}}"))
 }
 
-/// The colours of a good state, a change in progress, and a bad state.
+/// The colors of a good state, a change in progress, and a bad state.
 const WELL: Style = AnsiColor::Green.on_default();
 const UNDER_WAY: Style = AnsiColor::Yellow.on_default();
 const ILL: Style = AnsiColor::Red.on_default().bold();
@@ -152,11 +153,18 @@ fn table(cluster: &ClusterHealth) -> String {
         let _ = writeln!(text, "{style}-{style:#} {trouble}"); // writing to a string cannot fail
     }
     for (zone, stopped) in cluster.weak_zones() {
-        let _ = writeln!(text, "- the loss of zone {zone} would stop partitions: {stopped}. Run nodes in three zones");
+        let _ = writeln!(
+            text,
+            "- losing zone {zone} would make {stopped} of the partitions unavailable. Spread the nodes over three zones"
+        );
     }
     let drained = cluster.drained();
     if !drained.is_empty() && health != Health::Down {
-        let _ = writeln!(text, "- drained: {}. They take no clients until they are restarted", drained.join(", "));
+        let _ = writeln!(
+            text,
+            "- drained: {}. Drained nodes accept no clients until they are restarted",
+            drained.join(", ")
+        );
     }
     for Warning { code, detail, nodes } in &cluster.warnings {
         let _ = writeln!(text, "{UNDER_WAY}warning{UNDER_WAY:#} {code} ({}): {detail}", nodes.join(", "));
@@ -191,7 +199,7 @@ fn table(cluster: &ClusterHealth) -> String {
     text
 }
 
-/// Lists the partitions that are not healthy, one a line.
+/// Lists the unhealthy partitions, one per line.
 fn unhealthy(text: &mut String, cluster: &ClusterHealth) {
     let mut rows =
         vec![(Style::new().dimmed(), ["partition", "leader", "term", "replicas", "users", "online"].map(String::from))];
@@ -211,9 +219,9 @@ fn unhealthy(text: &mut String, cluster: &ClusterHealth) {
     }
 }
 
-/// Lists the moves of partitions, one a line.
+/// Lists the replica moves, one per line.
 fn under_way(text: &mut String, cluster: &ClusterHealth) {
-    let mut rows = vec![(Style::new().dimmed(), ["move of", "from", "to", "state", "done"].map(String::from))];
+    let mut rows = vec![(Style::new().dimmed(), ["move", "from", "to", "state", "done"].map(String::from))];
     let name = |node: &Option<String>| node.clone().unwrap_or_else(|| "-".into());
     rows.extend(cluster.moves.iter().map(|m| {
         let done = m.done_percent.map_or_else(|| "?".into(), |percent| format!("{percent} %"));
@@ -242,7 +250,7 @@ fn known(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "?".into(), |v| v.to_string())
 }
 
-/// Aligns rows in columns. The second column has its row's colour, because it names the state.
+/// Aligns rows in columns. The second column has its row's color, because it names the state.
 fn columns<const N: usize>(text: &mut String, rows: &[(Style, [String; N])]) {
     for (style, row) in rows {
         let mut line = String::new();

@@ -1,8 +1,8 @@
-//! The signals that ask the program to stop: Ctrl-C, SIGTERM, and the loss of its terminal.
+//! The signals that stop the process: SIGINT (Ctrl-C), SIGTERM and SIGHUP.
 
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Returns when the program is asked to stop. Never returns if the signals cannot be listened to.
+/// Returns on SIGINT or SIGTERM. Never returns if the signal handlers cannot be installed.
 pub(crate) async fn signalled() {
     let (Ok(mut interrupt), Ok(mut terminate)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
     else {
@@ -14,7 +14,7 @@ pub(crate) async fn signalled() {
     }
 }
 
-/// Returns when the program's terminal is closed.
+/// Returns on SIGHUP, which means that the terminal was closed.
 pub(crate) async fn hung_up() {
     let Ok(mut hangup) = signal(SignalKind::hangup()) else { return std::future::pending().await };
     hangup.recv().await;

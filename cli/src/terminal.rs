@@ -1,6 +1,6 @@
-//! What people see: a presence as one coloured line, and progress bars.
+//! Terminal output: a presence as one colored line, and progress bars.
 //!
-//! Owns the words, colours and bars. `anstream` removes the colours in a pipe. `indicatif` draws bars only on standard
+//! Owns the wording, colors and bars. `anstream` removes the colors in a pipe. `indicatif` draws bars only on standard
 //! error, and only if it is a terminal.
 
 use super::connect::note;
@@ -24,11 +24,11 @@ fn word(status: Status) -> &'static str {
         Status::Away => "away",
         Status::Dnd => "dnd",
         Status::Offline => "offline",
-        Status::Other => "something newer than this program",
+        Status::Other => "in an unknown status",
     }
 }
 
-/// Formats a presence with colours: `bob is away: lunch (mobile, web)`.
+/// Formats a presence with colors: `bob is away: lunch (mobile, web)`.
 pub(crate) fn line(presence: &Presence<'_>, now_ms: u64) -> String {
     let (style, word) = (style(presence.status), word(presence.status));
     let mut line = format!("{} is {style}{word}{style:#}", presence.user);
@@ -43,12 +43,12 @@ pub(crate) fn line(presence: &Presence<'_>, now_ms: u64) -> String {
         line.push_str(&format!(", last seen {}", ago(now_ms.saturating_sub(seen))));
     }
     if presence.stale {
-        line.push_str(" (as last known: the server cannot confirm it now)");
+        line.push_str(" (stale: last known state)");
     }
     line
 }
 
-/// Formats a change of a room, one line a member: `bob is in chat-42 (web)`.
+/// Formats a change of a room, one line per member: `bob is in chat-42 (web)`.
 pub(crate) fn room_lines(change: &RoomChange) -> Vec<String> {
     let (green, grey, room) = (AnsiColor::Green.on_default(), Style::new().dimmed(), &change.room);
     let line = |member: &Member, verb: &str, state: String| {
@@ -64,7 +64,7 @@ pub(crate) fn room_lines(change: &RoomChange) -> Vec<String> {
     lines
 }
 
-/// What a member does there, from the fields of its state that say something: `, typing, cursor 7`.
+/// Formats a member's state, omitting null and false fields: `, typing, cursor 7`.
 fn state(member: &Member) -> String {
     let mut text = String::new();
     for (name, value) in &member.state {
@@ -120,7 +120,7 @@ mod tests {
             r#"{"user":"bob","status":"away","text":"lunch","devices":["mobile","web"],"version":3,"stale":false}"#;
         assert_eq!(plain(away), "bob is away: lunch (mobile, web)");
         let gone = r#"{"user":"bob","status":"offline","last_seen":9700000,"devices":[],"version":3,"stale":true}"#;
-        let wanted = "bob is offline, last seen 5 minutes ago (as last known: the server cannot confirm it now)";
+        let wanted = "bob is offline, last seen 5 minutes ago (stale: last known state)";
         assert_eq!(plain(gone), wanted);
     }
 

@@ -24,13 +24,13 @@ pub(crate) const MINTED_TTL: Duration = Duration::from_secs(3_600);
 pub(crate) enum MintError {
     #[error(transparent)]
     Signing(#[from] SigningError),
-    #[error("{0:?} is not a scope: user, service and admin are")]
+    #[error("unknown scope {0:?}: expected user, service or admin")]
     Scope(String),
     #[error("--rooms is not a valid rooms claim: {0}")]
     Rooms(RoomsClaimError),
     #[error(transparent)]
     User(#[from] InvalidId),
-    #[error("the token could not be signed: {0}")]
+    #[error("cannot sign the token: {0}")]
     Sign(#[from] jsonwebtoken::errors::Error),
 }
 

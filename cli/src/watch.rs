@@ -1,6 +1,6 @@
-//! `rollcall watch`: follows users and rooms, or everybody, without being online.
+//! `rollcall watch`: watches users, rooms or the change feed without going online.
 //!
-//! Owns what is printed: a sentence for each change, or with `--json` one presence or one change of a room a line.
+//! Owns the output: one line per presence or room change, as text or, with `--json`, as JSON.
 
 use super::{
     client::{self, Credentials},
@@ -13,20 +13,20 @@ use rollcall_client::{Client, Event, Everybody, EverybodyEvent, Follower, Follow
 use rollcall_presence::{InvalidId, RoomId, UserId, limits::WATCHES_MAX};
 use std::io::Write as _;
 
-/// Why the users could not be followed, or why that ended without being asked to.
+/// Why watching could not start, or why it ended unexpectedly.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WatchError {
     /// Nothing was sent.
     #[error(transparent)]
     Id(#[from] InvalidId),
     /// Nothing was sent.
-    #[error("at most {WATCHES_MAX} users can be followed at once, not {0}")]
+    #[error("too many users to watch: {0} exceeds the limit of {WATCHES_MAX}")]
     TooMany(usize),
     /// The connection is closed.
-    #[error("the server refused ({0}): {1}")]
+    #[error("request rejected ({0}): {1}")]
     Refused(String, String),
     /// The connection is closed.
-    #[error("the server ended this: {0}")]
+    #[error("the server closed the connection: {0}")]
     Ended(String),
 }
 
@@ -62,7 +62,7 @@ pub(crate) async fn run(options: &WatchOptions) -> Result<(), Failure> {
                 Event::Room(change) if options.json => {
                     print_json(&serde_json::to_string(&*change).map_err(Failure::failed)?)?;
                 }
-                event => print(&event, "the watched")?,
+                event => print(&event, "the watcher")?,
             },
         }
     };
@@ -82,9 +82,9 @@ async fn follow_everybody(server: Server, credentials: &Credentials, json: bool)
                 EverybodyEvent::Presence(update) if json => print_json(&update.json)?,
                 EverybodyEvent::Presence(update) => print_presence(&update.presence)?,
                 EverybodyEvent::Reset if json => print_json(r#"{"reset":true}"#)?,
-                EverybodyEvent::Reset => note("every user that is not listed from here on is offline"),
+                EverybodyEvent::Reset => note("reset: every user not listed after this line is offline"),
                 EverybodyEvent::Lost(wait) => print(&Event::Lost(wait), "")?,
-                EverybodyEvent::Back => note("connected again"),
+                EverybodyEvent::Back => note("reconnected"),
             },
         }
     }

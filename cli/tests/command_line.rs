@@ -1,7 +1,7 @@
-//! The command line of the program without a server: what it accepts, what it refuses, and its exit codes.
+//! The command line without a server: what it accepts, what it rejects, and its exit codes.
 //!
-//! Cargo builds a package's program only together with its integration tests, and with the features of the whole run. Other tests in the
-//! workspace start this program, and find it because this file exists.
+//! Cargo builds a package's binary only together with its integration tests, and with the features of the whole run. Other tests in the
+//! workspace start this binary, and find it because this file exists.
 
 use std::process::{Command, Output};
 

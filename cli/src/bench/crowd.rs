@@ -1,7 +1,7 @@
-//! Connected people who change their status, and friends who are told.
+//! The WebSocket workloads: connected users change their status, and their friends are notified.
 //!
-//! A notification is timed from when the change was due to the frame that a friend receives, so that waiting for a slow server
-//! counts. Without a rate, changes are due when they are sent.
+//! Notification latency runs from the scheduled time of the change to the frame that a friend receives, which avoids coordinated
+//! omission. Without a rate, it runs from the time the change is sent.
 
 use super::{
     Bench, BenchError, IN_FLIGHT,
@@ -24,20 +24,20 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep, timeout},
 };
 
-/// How long the people may take to receive the latest states after the last change.
+/// How long the users may take to receive the latest states after the last change.
 const SETTLING_MAX: Duration = Duration::from_secs(30);
-/// Turns on their way to one person: a change, and the request to settle.
+/// Capacity of a user's command channel: one change, and the request to settle.
 const TURNS_MAX: usize = 2;
-/// Changes a second, unless another rate is asked for.
+/// The default rate of changes per second.
 const CHANGES_PER_S: u32 = 200;
-/// Nothing is received for this long: everybody has heard that the others are online.
+/// If nothing is received for this long, all users have been notified that their friends are online.
 const QUIET: Duration = Duration::from_millis(250);
-/// How often [`QUIET`] is waited for. People on a busy cluster are never quiet.
+/// How many times to wait for [`QUIET`]. A busy cluster never goes quiet.
 const QUIET_TRIES: usize = 40;
 
 impl Bench<'_> {
     pub(super) async fn measure_friends(&self) -> Result<FriendsReport, BenchError> {
-        note("making contacts");
+        note("adding contacts");
         self.make_contacts().await?;
         let empty = self.memory().await?;
         note("connecting");
@@ -64,15 +64,15 @@ impl Bench<'_> {
             changed: None,
         };
         if self.options.load == BenchLoad::Friends {
-            note("changing");
+            note("changing statuses");
             let changing = Instant::now();
             self.change(&turns, &tally).await;
             let changed = changing.elapsed();
-            note("settling");
+            note("waiting for notifications");
             let complete = settle(&turns, settling).await;
             report.changed = Some(ChangesReport::of(&tally, changed, complete));
         }
-        note("leaving");
+        note("disconnecting");
         drop(turns);
         while let Some(life) = lives.join_next().await {
             life??;
@@ -112,7 +112,7 @@ impl Bench<'_> {
         Ok(turns.into_iter().flatten().collect())
     }
 
-    /// Opens a person's socket, and reads the snapshot of the contacts.
+    /// Opens a user's socket, and reads the snapshot of the contacts.
     async fn open(&self, index: usize, nodes: Arc<[Server]>) -> Result<(Entrance, Socket), BenchError> {
         let token =
             self.credentials.token(&self.names[index], "user", self.options.duration + Duration::from_secs(3_600));
@@ -134,11 +134,11 @@ impl Bench<'_> {
         }
     }
 
-    /// Gives turns to change until the time is over. The stride is a prime number, so that neighbours do not change in a row.
+    /// Schedules changes until the time is up. The stride is a prime number, so that neighbors do not change consecutively.
     async fn change(&self, turns: &[mpsc::Sender<Turn>], tally: &Tally) {
         const STRIDE: usize = 7_919;
         let changing = self.friends.changing;
-        // A multiple of the stride would give every turn to the same person.
+        // With a multiple of the stride, the same user would make every change.
         let stride = if changing.is_multiple_of(STRIDE) { 1 } else { STRIDE };
         let under_way = Arc::new(Semaphore::new(self.options.in_flight as usize));
         let rate = self.options.changes_per_s.unwrap_or(CHANGES_PER_S);
@@ -150,7 +150,7 @@ impl Bench<'_> {
             let mut person = 0;
             loop {
                 let due_us = match &mut paced {
-                    // A tick that comes late still says when it was due.
+                    // A late tick still reports its scheduled time.
                     Some(ticks) => Some(tally.us_at(ticks.tick().await.into_std())),
                     None => None,
                 };
@@ -162,7 +162,7 @@ impl Bench<'_> {
             }
         };
         let _ = timeout(self.options.duration, giving).await;
-        // Waits for the last answers, so that all acknowledged changes are known before the people settle.
+        // Waits for the last responses, so that all acknowledged changes are known before the users settle.
         let _ = timeout(SETTLING_MAX, under_way.acquire_many(self.options.in_flight)).await;
     }
 
@@ -174,7 +174,7 @@ impl Bench<'_> {
     }
 }
 
-/// Whether every person receives the latest acknowledged state of all friends.
+/// Whether every user receives the latest acknowledged state of all friends.
 async fn settle(turns: &[mpsc::Sender<Turn>], mut settling: mpsc::Receiver<usize>) -> bool {
     for turn in turns {
         let _ = turn.send(Turn::Settle).await;

@@ -1,18 +1,18 @@
-//! How a person of a benchmark gets in: at one node after the other, again and again if the connection is lost.
+//! Connects a simulated user, and fails over to the next node when the connection is lost.
 
 use rollcall_client::{Server, Socket, SocketError, SocketOptions};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
-/// How long no node may let somebody in again. A node that is restarted is back sooner.
+/// How long to keep trying to reconnect. A node restart takes less.
 const AWAY_MAX: Duration = Duration::from_secs(60);
-/// The pause between two tries.
+/// The delay between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The nodes, and a person's token.
+/// The nodes, and a user's token.
 pub(super) struct Entrance {
     pub(super) nodes: Arc<[Server]>,
-    /// The number of the node that is tried next.
+    /// The index of the node to try next.
     pub(super) next: usize,
     pub(super) token: String,
 }
@@ -27,7 +27,7 @@ impl Entrance {
         Ok(Socket::open(&options).await?.0)
     }
 
-    /// Opens a socket once a node takes one.
+    /// Retries until a node accepts the connection.
     pub(super) async fn open_again(&mut self) -> Result<Socket, SocketError> {
         let until = Instant::now() + AWAY_MAX;
         loop {

@@ -1,7 +1,7 @@
-//! Who is whose friend in a benchmark.
+//! The friend graph of a benchmark.
 //!
-//! Owns the three shapes: a ring, a graph from a file, and one person with many watchers. People are numbered from 0. Friendship
-//! is mutual, and nobody is their own friend.
+//! Owns the three shapes: a ring, a graph from a file, and one user with many watchers. Users are numbered from 0. The graph is
+//! undirected and has no self-loops.
 
 use std::{
     collections::HashMap,
@@ -10,29 +10,29 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Most people in a file, as many as `--users` allows.
+/// Maximum number of users in a file, the same as for `--users`.
 const PEOPLE_MAX: usize = 1_000_000;
 
-/// Why a file says nothing about friends.
+/// Why a graph file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum GraphError {
     #[error("--graph {}: {source}", file.display())]
     Unreadable { file: PathBuf, source: std::io::Error },
-    #[error("--graph {}, line {line}: two names with a blank or a tab between them belong here", file.display())]
+    #[error("--graph {}, line {line}: expected two names separated by a space or a tab", file.display())]
     Line { file: PathBuf, line: usize },
-    #[error("--graph {}: it has {people} people, and 2 to {PEOPLE_MAX} can take part", file.display())]
+    #[error("--graph {}: the graph has {people} users, but must have 2 to {PEOPLE_MAX}", file.display())]
     People { file: PathBuf, people: usize },
 }
 
-/// The friends of each person, and who changes.
+/// The friends of each user, and which users change their status.
 pub(super) struct FriendGraph {
     of: Vec<Vec<usize>>,
-    /// People with lower numbers than this change their status.
+    /// Users with an index below this change their status.
     pub(super) changing: usize,
 }
 
 impl FriendGraph {
-    /// Neighbours on a ring, half of them on each side.
+    /// Neighbors on a ring, half of them on each side.
     pub(super) fn ring(people: usize, friends: usize) -> Self {
         let near = |person: usize| {
             (1..=friends / 2).flat_map(|n| [(person + n) % people, (person + people - n) % people]).collect()
@@ -40,7 +40,7 @@ impl FriendGraph {
         Self { of: (0..people).map(near).collect(), changing: people }
     }
 
-    /// One person, who alone changes, and the friends who watch.
+    /// One user who changes status, and the friends who watch.
     pub(super) fn star(watchers: usize) -> Self {
         let mut of = vec![vec![0]; watchers + 1];
         of[0] = (1..=watchers).collect();
@@ -90,7 +90,7 @@ impl FriendGraph {
         &self.of[person]
     }
 
-    /// How many friends a person has on average, to one decimal place.
+    /// The mean number of friends per user, to one decimal place.
     pub(super) fn each(&self) -> f64 {
         let all: usize = self.of.iter().map(Vec::len).sum();
         (all as f64 / self.people().max(1) as f64 * 10.0).round() / 10.0

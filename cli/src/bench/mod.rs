@@ -1,11 +1,10 @@
-//! `rollcall bench`: simulated people use a cluster, and what they wait for is measured.
+//! `rollcall bench`: a load generator that measures throughput and latency.
 //!
-//! By default they form a ring, connect, and change their status, and each one's friends are the neighbours on both sides.
-//! Other options take the friends from a file, or send requests over HTTP.
+//! By default the simulated users form a ring, connect, and change their status. Each user's friends are the neighbors on both
+//! sides. Other options read the friend graph from a file, or send requests over HTTP.
 //!
-//! Owns the people of a run. It uses only the contract, so that it can measure any cluster from anywhere. The people are
-//! deleted at the end, also of a run that is interrupted. The exit code is 1 if a friend does not receive the latest
-//! acknowledged states.
+//! Owns the users of a run. It uses only the public API, so it can measure any cluster from anywhere. The users are deleted at
+//! the end, even if the run is interrupted. The exit code is 1 if a friend does not receive the latest acknowledged states.
 
 mod crowd;
 mod entrance;
@@ -33,21 +32,22 @@ use std::{
 
 /// Requests and connection attempts in flight. Enough to fill the server's commits, and few enough to be admitted.
 const IN_FLIGHT: usize = 64;
-/// Files that the program needs besides the sockets.
+/// File descriptors that the process needs besides the sockets.
 const OWN_FILES: u64 = 64;
 
 /// Why nothing could be measured.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum BenchError {
     #[error(
-        "{sockets} sockets and {OWN_FILES} other files are more than this process may open ({limit}): see `ulimit -n`"
+        "{sockets} sockets and {OWN_FILES} other files exceed the open file limit ({limit}): raise it with \
+         `ulimit -n`"
     )]
     Files { sockets: usize, limit: u64 },
     #[error("{}", .0.advised())]
     Client(#[from] ClientError),
     #[error("{}", .0.advised())]
     Socket(#[from] SocketError),
-    #[error("a person's task ended: {0}")]
+    #[error("the task of a simulated user failed: {0}")]
     Ended(#[from] tokio::task::JoinError),
 }
 
@@ -63,12 +63,12 @@ struct Bench<'a> {
     names: Vec<String>,
 }
 
-/// Runs the benchmark. Returns whether every person received the latest acknowledged states.
+/// Runs the benchmark. Returns whether every user received the latest acknowledged states.
 pub(crate) async fn run(options: &BenchOptions) -> Result<bool, Failure> {
     let friends = friends(options)?;
     let credentials = Credentials::of(&options.client)?;
     if !credentials.mints() {
-        return Err(Failure::usage("a bench acts for many users: give it the key (--auth-key) instead of a token"));
+        return Err(Failure::usage("bench signs a token for each simulated user: use --auth-key instead of --token"));
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let prefix = options.prefix.clone().unwrap_or_else(|| format!("bench-{}-", now.as_millis()));
@@ -88,7 +88,7 @@ pub(crate) async fn run(options: &BenchOptions) -> Result<bool, Failure> {
     Ok(complete)
 }
 
-/// The people that the options ask for. People that only send requests have no friends.
+/// The friend graph that the options select. The users of the HTTP workloads have no friends.
 fn friends(options: &BenchOptions) -> Result<FriendGraph, Failure> {
     let BenchOptions { users, friends, .. } = options;
     if matches!(options.load, BenchLoad::Writes | BenchLoad::Reads) {
@@ -102,14 +102,14 @@ fn friends(options: &BenchOptions) -> Result<FriendGraph, Failure> {
     }
     if friends >= users || friends % 2 == 1 {
         return Err(Failure::usage(format_args!(
-            "--friends ({friends}) must be an even number below --users ({users})"
+            "--friends ({friends}) must be an even number less than --users ({users})"
         )));
     }
     Ok(FriendGraph::ring(*users as usize, *friends as usize))
 }
 
 impl Bench<'_> {
-    /// The report, and whether every person received the latest acknowledged states.
+    /// The report, and whether every user received the latest acknowledged states.
     async fn measure(&self) -> Result<(String, bool), BenchError> {
         let (sockets, limit) = (self.names.len(), open_files::raise());
         if sockets as u64 + OWN_FILES > limit {
@@ -130,15 +130,15 @@ impl Bench<'_> {
         if self.nodes.is_empty() { vec![self.client.server().clone()] } else { self.nodes.clone() }
     }
 
-    /// Deletes the simulated people, and reports how many could not be deleted.
+    /// Deletes the simulated users, and reports how many could not be deleted.
     async fn delete_people(&self) {
-        note("deleting the people");
+        note("deleting users");
         let calls = self.names.iter().map(|name| async move { self.client.delete(&format!("/v1/users/{name}")).await });
         let outcomes: Vec<Result<String, ClientError>> =
             stream::iter(calls).buffer_unordered(IN_FLIGHT).collect().await;
         let failed: Vec<ClientError> = outcomes.into_iter().filter_map(Result::err).collect();
         if let Some(first) = failed.first() {
-            note(&format!("{} of the people could not be deleted: {}", failed.len(), first.advised()));
+            note(&format!("failed to delete {} users: {}", failed.len(), first.advised()));
         }
     }
 }

@@ -1,6 +1,6 @@
-//! One person of a benchmark: changes the status when told to, and receives the changes of friends.
+//! One simulated user: changes status on command, and receives the changes of friends.
 //!
-//! A person has at most one change in flight; the next ones wait. The task ends when the channel of turns closes.
+//! A user has at most one change in flight; further ones are queued. The task ends when the command channel closes.
 
 use super::{
     entrance::Entrance,
@@ -13,7 +13,7 @@ use std::{
 };
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
-/// What a person is told to do.
+/// A command for a simulated user.
 pub(super) enum Turn {
     /// Change the status.
     Change(Due),
@@ -21,15 +21,15 @@ pub(super) enum Turn {
     Settle,
 }
 
-/// A change that a person has to make.
+/// A scheduled status change.
 pub(super) struct Due {
     /// When, on the clock of the [`Tally`]. `None` is as soon as possible.
     pub(super) at_us: Option<u64>,
-    /// Kept until the change is answered. As there are only so many permits, so many changes wait at most.
+    /// Held until the response arrives. The number of permits limits the changes in flight.
     pub(super) permit: OwnedSemaphorePermit,
 }
 
-/// A simulated person with a socket.
+/// A simulated user with a socket.
 pub(super) struct Person {
     pub(super) index: usize,
     pub(super) socket: Socket,
@@ -37,12 +37,12 @@ pub(super) struct Person {
     pub(super) friends: HashMap<String, usize>,
     pub(super) tally: Arc<Tally>,
     pub(super) turns: mpsc::Receiver<Turn>,
-    /// Receives the person's index once, after [`Turn::Settle`].
+    /// Receives the user's index once, after [`Turn::Settle`].
     pub(super) settled: mpsc::Sender<usize>,
 }
 
 impl Person {
-    /// Runs until the channel of turns closes, and then closes the socket.
+    /// Runs until the command channel closes, and then closes the socket.
     pub(super) async fn live(mut self) -> Result<(), SocketError> {
         let mut held: HashMap<usize, u64> = HashMap::new();
         let mut under_way: Option<(Mark, OwnedSemaphorePermit)> = None;
@@ -70,7 +70,7 @@ impl Person {
                 event = self.socket.recv() => match event {
                     SocketEvent::Text(text) => self.take(&text, &mut held, &mut under_way)?,
                     SocketEvent::Ping => {}
-                    // A node that stops or is lost ends no measurement: the person goes on at the next one, which tells what was missed.
+                    // A lost node does not end the run: the user reconnects to the next one, which sends what was missed.
                     SocketEvent::Over(_) => {
                         self.socket = self.entrance.open_again().await?;
                         if let Some((mark, _)) = &under_way {

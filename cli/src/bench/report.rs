@@ -1,4 +1,4 @@
-//! What a benchmark found out, as text and as JSON. Both contain only what was measured.
+//! The results of a benchmark, as text and as JSON. Both contain only what was measured.
 
 use super::tally::Tally;
 use crate::latency::Latency;
@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-/// How many were answered, and how long that took.
+/// The count, throughput and latency of one kind of operation.
 #[derive(Debug, Serialize)]
 pub(super) struct Times {
     count: u64,
@@ -29,32 +29,32 @@ impl Times {
 impl fmt::Display for Times {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { per_s, p50_ms, p99_ms, worst_ms, .. } = self;
-        write!(f, "{per_s:.0} a second; p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms, worst {worst_ms:.1} ms")
+        write!(f, "throughput {per_s:.0}/s; latency p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms, max {worst_ms:.1} ms")
     }
 }
 
-/// What came of people with sockets.
+/// The results of a WebSocket workload.
 #[derive(Debug, Serialize)]
 pub(super) struct FriendsReport {
     pub(super) people: usize,
     pub(super) friends_each: f64,
     pub(super) connected_per_s: f64,
-    /// Resident memory of all nodes that the connections have taken, for each person.
+    /// The increase in the resident memory of all nodes, per connected user.
     pub(super) bytes_each: f64,
-    /// Only if anybody has changed.
+    /// Only if the workload changes statuses.
     #[serde(flatten)]
     pub(super) changed: Option<ChangesReport>,
 }
 
-/// What came of changes of status.
+/// The results of the status changes.
 #[derive(Debug, Serialize)]
 pub(super) struct ChangesReport {
     acknowledged: Times,
     refused: u64,
     notifications: Times,
-    /// Notifications that a later one of the same person has replaced. They are in no other figure.
+    /// Notifications superseded by a later change of the same user. No other statistic includes them.
     covered: u64,
-    /// How many frames brought the notifications.
+    /// How many frames carried the notifications.
     frames: u64,
     /// Whether all friends hold the latest acknowledged states at the end.
     pub(super) complete: bool,
@@ -72,26 +72,23 @@ impl fmt::Display for FriendsReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { people, friends_each, connected_per_s, bytes_each, changed } = self;
         let kib = bytes_each / 1_024.0;
-        writeln!(f, "people         {people}, {friends_each} friends each, {connected_per_s:.0} connected a second")?;
-        writeln!(
-            f,
-            "memory         {kib:.1} KiB a connected person (resident memory of all nodes, after less before)"
-        )?;
+        writeln!(f, "users          {people}, {friends_each} friends each, {connected_per_s:.0} connections/s")?;
+        writeln!(f, "memory         {kib:.1} KiB per connected user (increase in resident memory of all nodes)")?;
         let Some(changed) = changed else { return Ok(()) };
         let ChangesReport { acknowledged, refused, notifications, covered, frames, complete } = changed;
-        let mut end = String::from("everybody holds what was acknowledged");
+        let mut end = String::from("all users received the latest acknowledged state");
         if !complete {
-            end = String::from("some do NOT hold what was acknowledged");
+            end = String::from("FAILED: some users did not receive the latest acknowledged state");
         }
-        writeln!(f, "changes        {} acknowledged, {refused} refused, {acknowledged}", acknowledged.count)?;
-        writeln!(f, "notifications  {} seen, {covered} covered by a later one, {notifications}", notifications.count)?;
+        writeln!(f, "changes        {} acknowledged, {refused} rejected; {acknowledged}", acknowledged.count)?;
+        writeln!(f, "notifications  {} received, {covered} superseded; {notifications}", notifications.count)?;
         let in_each = notifications.count as f64 / (*frames).max(1) as f64;
-        writeln!(f, "frames         {frames}, {in_each:.1} notifications in each")?;
-        writeln!(f, "at the end     {end}")
+        writeln!(f, "frames         {frames}, {in_each:.1} notifications per frame")?;
+        writeln!(f, "result         {end}")
     }
 }
 
-/// What came of requests over HTTP.
+/// The results of an HTTP workload.
 #[derive(Debug, Serialize)]
 pub(super) struct RequestsReport {
     pub(super) connections: usize,
@@ -102,8 +99,8 @@ pub(super) struct RequestsReport {
 impl fmt::Display for RequestsReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { connections, answered, refused } = self;
-        writeln!(f, "connections    {connections}, one request under way on each")?;
-        writeln!(f, "requests       {} answered, {refused} refused, {answered}", answered.count)
+        writeln!(f, "connections    {connections}, one request in flight on each")?;
+        writeln!(f, "requests       {} succeeded, {refused} failed; {answered}", answered.count)
     }
 }
 

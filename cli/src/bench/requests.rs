@@ -1,8 +1,7 @@
-//! Requests over HTTP: on each connection one after the other, for a user of its own.
+//! The HTTP workloads: each connection sends one request at a time, for its own user.
 //!
-//! Owns the writes and the reads. With a rate, each connection has a timetable, and an answer's time counts from when its
-//! request was due, also if the answer before came too late. Each user has a session, so that a change of status is one that
-//! friends would see.
+//! Owns the writes and the reads. With a rate, each connection follows a schedule, and latency is measured from the scheduled
+//! time even if the previous response was late. Each user has a session, so that a status change is visible to friends.
 
 use super::{
     Bench, BenchError, IN_FLIGHT,
@@ -26,22 +25,22 @@ use tokio::{
     time::{Instant, interval, sleep, sleep_until},
 };
 
-/// How often sessions get a heartbeat, as the server asks by default.
+/// The heartbeat interval of sessions: the server's default.
 const HEARTBEAT: Duration = Duration::from_secs(30);
 
 /// How long a lost connection waits before it tries the next node.
 const RECONNECT_AFTER: Duration = Duration::from_millis(100);
 
-/// One connection and its timetable.
+/// One connection and its schedule.
 struct Requester {
     connection: HttpConnection,
     nodes: Arc<[Server]>,
-    /// The node that it uses, by its place in `nodes`.
+    /// The current node, as an index into `nodes`.
     node: usize,
     token: Arc<str>,
     user: String,
     writes: bool,
-    /// When the first request is due, and the time between two. Without it, each request follows the answer before.
+    /// When the first request is due, and the interval. If `None`, each request follows the previous response.
     due: Option<(Instant, Duration)>,
     until: Instant,
     counted: Arc<Counted>,
@@ -63,7 +62,7 @@ impl Bench<'_> {
         let (nodes, token): (Arc<[Server]>, Arc<str>) = (self.servers().into(), token.into());
         let opened = (0..self.names.len()).map(|at| HttpConnection::open(&nodes[at % nodes.len()], &token));
         let connections: Vec<HttpConnection> = stream::iter(opened).buffered(IN_FLIGHT).try_collect().await?;
-        note(if writes { "changing" } else { "reading" });
+        note(if writes { "changing statuses" } else { "reading" });
         let (begun, counted) = (Instant::now(), Arc::new(Counted::default()));
         let count = connections.len();
         let rate = self.options.changes_per_s.filter(|rate| *rate > 0);
@@ -104,7 +103,7 @@ impl Bench<'_> {
         stream::iter(opened).buffered(IN_FLIGHT).try_collect().await
     }
 
-    /// Sends heartbeats for ever. A session that is lost all the same changes nothing but what others see of the user.
+    /// Sends heartbeats forever. Losing a session anyway only affects how the user appears to others.
     async fn keep_alive(&self, sessions: &[String]) {
         let mut beats = interval(HEARTBEAT);
         beats.tick().await;

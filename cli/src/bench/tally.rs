@@ -1,7 +1,7 @@
-//! Counts the acknowledgements and notifications of a benchmark, and how long they took.
+//! Counts the acknowledgments and notifications of a benchmark, and records their latency.
 //!
-//! Owns the counters that all people of a run share. One clock is enough, because changes are sent and received in this
-//! process. Each friend counts each change once: as seen, or as covered by a later one that was seen.
+//! Owns the counters that all users of a run share. One clock is enough, because changes are sent and received in this
+//! process. Each friend counts each change once: as received, or as superseded by a later one that was received.
 
 use crate::latency::Latency;
 use parking_lot::Mutex;
@@ -19,13 +19,13 @@ pub(super) struct Tally {
     refused: AtomicU64,
     /// All frames with presences.
     received: AtomicU64,
-    /// Those that brought a notification.
+    /// Frames that carried a notification.
     frames: AtomicU64,
-    /// For each person, the number of the last acknowledged change.
+    /// For each user, the number of the last acknowledged change.
     latest: Vec<AtomicU64>,
 }
 
-/// Identifies a change, and is sent as its text: the person's change number, and when it was sent, or was due.
+/// Identifies a change, and is sent as its status text: the user's sequence number, and the send time or scheduled time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Mark {
     pub(super) number: u64,
@@ -72,7 +72,7 @@ impl Tally {
         self.latest[person].store(mark.number, Ordering::Relaxed);
     }
 
-    /// Counts a refused change, which is counted nowhere else.
+    /// Counts a rejected change, which is counted nowhere else.
     pub(super) fn refuse(&self) {
         self.refused.fetch_add(1, Ordering::Relaxed);
     }
@@ -109,7 +109,7 @@ impl Tally {
         self.covered.load(Ordering::Relaxed)
     }
 
-    /// Applies `read` to the times of acknowledgements and to those of notifications.
+    /// Applies `read` to the latencies of acknowledgments and of notifications.
     pub(super) fn times<T>(&self, read: impl Fn(&Latency) -> T) -> [T; 2] {
         [read(&self.acknowledged.lock()), read(&self.seen.lock())]
     }

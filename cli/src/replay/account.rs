@@ -8,7 +8,7 @@ use super::chain::Shown;
 use rollcall_client::Status;
 use serde::Deserialize;
 
-/// How long the session of an unanswered opening may keep its user online, µs. With default settings, the grace period,
+/// How long the session of an unacknowledged open may keep its user online, in µs. With default settings, the grace period,
 /// the detection of a dead node and a failover take half of it.
 const ORPHAN_MAX_US: u64 = 60_000_000;
 /// Entries that one fault explains: an ending and an opening, as when a session could not be resumed.
@@ -45,7 +45,7 @@ pub(crate) struct History {
 /// A fault, as the user's client noticed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Disturbance {
-    /// A connection ended by itself. Its session waits to be resumed.
+    /// A connection ended unexpectedly. Its session waits to be resumed.
     Lost,
     /// It is unknown whether a request took effect. It may have left an orphan: a session that no client holds.
     Unknown,
@@ -99,16 +99,16 @@ impl Account {
         }
     }
 
-    /// Records that the server acknowledged a transition to `asked`, and that a later read answers `truth`. Returns an
-    /// error if these do not fit together.
+    /// Records that the server acknowledged a transition to `asked`, and that a later read returned `truth`. Returns an
+    /// error if they are inconsistent.
     pub(crate) fn acknowledge(&mut self, asked: Status, truth: Shown, base: u64, now_us: u64) -> Result<(), String> {
         let known = self.acknowledged.last().copied().unwrap_or((base, Status::Offline));
         if truth.version < known.0 {
-            return Err(format!("a read answers version {} after {}", truth.version, known.0));
+            return Err(format!("a read returned version {} after version {}", truth.version, known.0));
         }
         self.acknowledged.push((truth.version, truth.status));
         if truth.status != asked && !(asked == Status::Offline && self.may_have_orphans(now_us)) {
-            return Err(format!("{asked:?} was acknowledged, but a read answers {:?}", truth.status));
+            return Err(format!("{asked:?} was acknowledged, but a read returned {:?}", truth.status));
         }
         if truth.version == known.0 && truth.status != known.1 {
             return Err(format!("{asked:?} was acknowledged, but the version stayed {}", truth.version));
@@ -120,7 +120,7 @@ impl Account {
     /// explain. Everything that is wrong goes to `wrong`.
     pub(crate) fn settle(&self, base: u64, history: &History, mut wrong: impl FnMut(String)) -> u64 {
         let entries = &history.entries;
-        // If old entries were dropped, nothing before the oldest remaining one can be judged.
+        // If old entries were dropped, nothing before the oldest remaining one can be checked.
         let oldest = if history.complete { 0 } else { entries.first().map_or(0, |e| e.version) };
         for pair in entries.windows(2) {
             if pair[1].version <= pair[0].version || pair[1].status == pair[0].status {
@@ -130,7 +130,7 @@ impl Account {
         for (version, status) in self.acknowledged.iter().filter(|(v, _)| *v > base && *v >= oldest) {
             let found = entries.iter().find(|e| e.version == *version);
             if found.is_none_or(|e| e.status != *status) {
-                wrong(format!("{status:?} was acknowledged as version {version}, the history has {found:?}"));
+                wrong(format!("{status:?} was acknowledged as version {version}, but the history has {found:?}"));
             }
         }
         for ended in self.ended.iter().filter(|e| e.after >= oldest) {
@@ -139,7 +139,9 @@ impl Account {
             let after = same().map(|e| e.after).min().unwrap_or(ended.after);
             let between = |e: &&Entry| e.version > after && e.version < next && e.status == Status::Offline;
             if entries.iter().filter(between).count() < same().count() {
-                wrong(format!("after version {after} a session was not resumed, though the history has no end of it"));
+                wrong(format!(
+                    "a session was not resumed after version {after}, but the history does not show that it ended"
+                ));
             }
         }
         self.explained(entries, wrong)
@@ -153,7 +155,7 @@ impl Account {
             if explained < room && entry.reason != Reason::Other {
                 explained += 1;
             } else {
-                wrong(format!("no transition and no fault explains {entry:?} of the history"));
+                wrong(format!("history entry {entry:?} matches no transition and no fault"));
             }
         }
         explained as u64

@@ -1,13 +1,13 @@
-//! Sends the requests besides the play: to one node or, through faults, to any node that answers.
+//! Sends the control requests of a replay: to one node or, with `--through-faults`, to any available node.
 //!
-//! Owns a client for each node, and the repeats. A repeat is safe, because every request is a read or an idempotent write.
+//! Owns a client for each node, and the retries. A retry is safe, because every request is a read or an idempotent write.
 
 use super::patience::{Patience, may_pass};
 use rollcall_client::{Answer, Client, ClientError, Server};
 use serde::Serialize;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Sends requests that are not part of the play, such as reads of the final presences.
+/// Sends requests that are not steps of the script, such as reads of the final presences.
 pub(crate) struct ApiClient {
     clients: Vec<Client>,
     next: AtomicUsize,
@@ -15,29 +15,29 @@ pub(crate) struct ApiClient {
 }
 
 impl ApiClient {
-    /// Needs at least one node, and a token that may act for every user. Without `through_faults`, only the first node is asked,
-    /// and only once.
+    /// Needs at least one node, and a token that may act for every user. Without `through_faults`, requests go to the first node
+    /// and are not retried.
     pub(crate) fn new(nodes: &[Server], service: &str, through_faults: bool) -> Result<Self, ClientError> {
         let clients = nodes.iter().map(|node| Client::new(node.clone(), service.to_owned()));
         Ok(Self { clients: clients.collect::<Result<_, _>>()?, next: AtomicUsize::new(0), through_faults })
     }
 
-    /// The first node's client, which also reads answers.
+    /// The first node's client, which also parses responses.
     pub(crate) fn first(&self) -> &Client {
         self.client(0)
     }
 
-    /// Sends a GET, and returns the answer.
+    /// Sends a GET, and returns the response body.
     pub(crate) async fn get(&self, path: &str) -> Result<String, ClientError> {
         self.ask(&|client| client.get(path)).await
     }
 
-    /// Sends a GET with another token, and returns the answer.
+    /// Sends a GET with another token, and returns the response body.
     pub(crate) async fn get_with(&self, token: &str, path: &str) -> Result<String, ClientError> {
         self.ask(&|client| client.with_tokens(token.to_owned()).get(path)).await
     }
 
-    /// Sends a POST that changes nothing, and returns the answer.
+    /// Sends a POST that changes nothing, and returns the response body.
     pub(crate) async fn post(&self, path: &str, body: &(impl Serialize + Sync)) -> Result<String, ClientError> {
         self.ask(&|client| client.post(path, body)).await
     }
@@ -47,7 +47,7 @@ impl ApiClient {
         self.ask(&|client| client.add_contacts(user, others)).await
     }
 
-    /// Deletes a user. Doing so twice changes nothing. This goes on through faults in any case: nobody is to be left behind.
+    /// Deletes a user. Idempotent. Always retries, even without `through_faults`, so that no user is left behind.
     pub(crate) async fn delete_user(&self, user: &str) -> Result<(), ClientError> {
         let path = format!("/v1/users/{user}");
         self.ask_with(Patience::new(true), &|client| client.delete(&path)).await.map(drop)
@@ -57,7 +57,7 @@ impl ApiClient {
         self.ask_with(Patience::new(self.through_faults), request).await
     }
 
-    /// Repeats a request at the next node if that may help.
+    /// Retries a request on the next node after a transient error.
     async fn ask_with<T>(
         &self,
         mut patience: Patience,
@@ -71,7 +71,7 @@ impl ApiClient {
         }
     }
 
-    /// The node to ask. It stays the same until a request fails.
+    /// The current node. It stays the same until a request fails.
     fn any(&self) -> &Client {
         self.client(self.next.load(Ordering::Relaxed))
     }

@@ -28,7 +28,7 @@ pub(crate) struct Chain {
     offline_requested_us: u64,
     /// Only used in a replay through faults.
     account: Account,
-    /// Versions below this one cannot be judged, because the server no longer has their history.
+    /// Versions below this one cannot be checked, because the server has dropped their history.
     oldest: u64,
 }
 
@@ -57,7 +57,7 @@ impl Chain {
     pub(crate) fn done(&mut self, truth: Shown) -> Result<(), String> {
         let latest = self.latest();
         let Some(asked) = self.begun.get(self.done.len()).copied() else {
-            return Err("a transition ended that never began".into());
+            return Err("a transition completed that was never started".into());
         };
         if truth.version <= latest {
             self.cancel();
@@ -65,7 +65,7 @@ impl Chain {
         }
         self.done.push(truth.version);
         if truth.status != asked {
-            return Err(format!("{asked:?} was acknowledged, but a read answers {:?}", truth.status));
+            return Err(format!("{asked:?} was acknowledged, but a read returned {:?}", truth.status));
         }
         self.observe(truth)
     }
@@ -77,13 +77,13 @@ impl Chain {
             Some(known) if known.version == seen.version => {
                 if known.status != seen.status {
                     return Err(format!(
-                        "version {} is {:?} here and {:?} there",
+                        "version {} was observed as both {:?} and {:?}",
                         seen.version, seen.status, known.status
                     ));
                 }
                 match (known.digest, seen.digest) {
                     (Some(a), Some(b)) if a != b => {
-                        return Err(format!("version {} has not the same bytes everywhere", seen.version));
+                        return Err(format!("version {} was observed with different contents", seen.version));
                     }
                     (None, Some(_)) => known.digest = seen.digest,
                     _ => {}

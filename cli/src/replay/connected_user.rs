@@ -1,4 +1,4 @@
-//! A connected user of a replay: the task that reads the socket until it is told to leave.
+//! A connected user of a replay: the task that reads the socket until the player disconnects it.
 //!
 //! Owns the socket from the upgrade to the close. Through faults, a new socket replaces a lost one. Before the session is
 //! closed, everything acknowledged must have been seen, or the wait for it must be over.
@@ -44,15 +44,15 @@ impl ConnectedUser {
         Ok(Self { leave, task })
     }
 
-    /// Ends the connection. The returned resumable_session can connect again.
+    /// Ends the connection. The returned session can connect again.
     pub(crate) async fn leave(self, how: Leave) -> Option<ResumableSession> {
-        // Fails if the task has ended already. Then it has told the judge why.
+        // Fails if the task has already ended. In that case it has reported the cause to the checker.
         let _ = self.leave.send(how);
         self.task.await.ok()
     }
 }
 
-/// Reads the socket until told to leave.
+/// Reads the socket until the order to leave arrives.
 async fn run(
     stage: Arc<Stage>,
     mut resumable_session: ResumableSession,
@@ -88,7 +88,7 @@ async fn run(
     }
 }
 
-/// Reports an event to the judge. Returns whether the connection can still be used.
+/// Reports an event to the checker. Returns whether the connection can still be used.
 fn heard(stage: &Stage, connection: ConnectionId, event: SocketEvent) -> bool {
     let (fault, expected) = match event {
         SocketEvent::Ping => return true,
@@ -96,7 +96,7 @@ fn heard(stage: &Stage, connection: ConnectionId, event: SocketEvent) -> bool {
             Ok(_) => return true,
             Err(e) => (e.advised(), connection_may_pass(&e)),
         },
-        SocketEvent::Over(code) => (format!("the connection ended by itself, code {code:?}"), true),
+        SocketEvent::Over(code) => (format!("the connection closed unexpectedly, code {code:?}"), true),
     };
     if !(stage.through_faults() && expected) {
         stage.judge().report(Fault::Lost, || format!("user #{}: {fault}", connection.user));
@@ -104,7 +104,7 @@ fn heard(stage: &Stage, connection: ConnectionId, event: SocketEvent) -> bool {
     false
 }
 
-/// Handles a connection that ended by itself. Through faults, its user connects again.
+/// Handles a connection that ended unexpectedly. With `--through-faults`, its user reconnects.
 async fn recover(
     stage: &Stage,
     resumable_session: &mut ResumableSession,
@@ -121,7 +121,7 @@ async fn recover(
     let came = resumable_session.connect(stage).await;
     stage.disruptions.found(started.elapsed(), came.is_ok());
     if let Err(e) = &came {
-        stage.judge().report(Fault::Lost, || format!("user #{} could not come back: {}", connection.user, e.advised()));
+        stage.judge().report(Fault::Lost, || format!("user #{} failed to reconnect: {}", connection.user, e.advised()));
     }
     came.ok()
 }
@@ -150,6 +150,8 @@ async fn close(
     stage.judge().left(connection, Some(&due));
     stage.judge().begin(connection.user, Status::Offline, stage.now_us());
     if !resumable_session.close(stage, socket).await {
-        stage.judge().report(Fault::Lost, || format!("user #{}: the close was not answered", connection.user));
+        stage
+            .judge()
+            .report(Fault::Lost, || format!("user #{}: the server did not acknowledge the close", connection.user));
     }
 }

@@ -1,6 +1,6 @@
-//! Counts the lost connections, resumes and repeated steps of a replay, and how long they took.
+//! Counts the lost connections, resumes and retried steps of a replay, and how long they took.
 //!
-//! These are no faults of the server. Only the judge decides what is one.
+//! These are not violations. Only the checker decides what is one.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -23,7 +23,7 @@ pub(crate) struct Disruptions {
 /// The counts at one moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
-    /// Connections that ended by themselves and were replaced.
+    /// Connections that ended unexpectedly and were replaced.
     pub(crate) reconnects: u64,
     /// Sessions that were resumed.
     pub(crate) resumed: u64,
@@ -33,7 +33,7 @@ pub(crate) struct Counts {
     pub(crate) closes_repeated: u64,
     /// The longest time without a connection.
     pub(crate) longest_away_ms: u64,
-    /// The longest time until a step that had to be repeated was acknowledged.
+    /// The longest time until a retried step was acknowledged.
     pub(crate) longest_repeated_ms: u64,
 }
 
@@ -42,7 +42,7 @@ fn ms(time: Duration) -> u64 {
 }
 
 impl Disruptions {
-    /// Counts a connection that ended by itself.
+    /// Counts a connection that ended unexpectedly.
     pub(crate) fn lost(&self) {
         self.away.fetch_add(1, Relaxed);
     }
@@ -65,13 +65,13 @@ impl Disruptions {
         counter.fetch_add(1, Relaxed);
     }
 
-    /// Counts an opening that had to be repeated and took `time`.
+    /// Counts an open that was retried and took `time`.
     pub(crate) fn opening_repeated(&self, time: Duration) {
         self.openings_repeated.fetch_add(1, Relaxed);
         self.longest_repeated_ms.fetch_max(ms(time), Relaxed);
     }
 
-    /// Counts a close that had to be repeated and took `time`.
+    /// Counts a close that was retried and took `time`.
     pub(crate) fn close_repeated(&self, time: Duration) {
         self.closes_repeated.fetch_add(1, Relaxed);
         self.longest_repeated_ms.fetch_max(ms(time), Relaxed);

@@ -1,4 +1,4 @@
-//! The checks after a play: every user must be offline, and the histories must be right.
+//! The final checks of a replay: every user must be offline, and the histories must be correct.
 //!
 //! Owns the last reads from the server. All users must have left.
 
@@ -19,8 +19,8 @@ const HISTORIES_IN_FLIGHT: usize = 16;
 /// Pause between two checks whether every user is offline.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Waits until the orphaned sessions of lost connections and unanswered openings have ended. A user that stays online
-/// counts as a fault.
+/// Waits until the orphaned sessions of lost connections and unacknowledged opens have ended. A user that stays online
+/// counts as a violation.
 pub(super) async fn everybody_offline(stage: &Stage) -> Result<(), ClientError> {
     let deadline = Instant::now() + stage.sight_max();
     loop {
@@ -33,7 +33,8 @@ pub(super) async fn everybody_offline(stage: &Stage) -> Result<(), ClientError> 
         }
         if Instant::now() >= deadline {
             let report = |judge: &mut Judge, user: &usize| {
-                judge.report(Fault::Wrong, || format!("user #{user} is still online after everybody has left"));
+                judge
+                    .report(Fault::Wrong, || format!("user #{user} is still online after all users have disconnected"));
             };
             online.iter().for_each(|user| report(&mut stage.judge(), user));
             return Ok(());
@@ -66,7 +67,9 @@ pub(super) async fn check_histories(stage: &Stage, progress: impl Fn()) -> Resul
         let kept = made.len().saturating_sub(rollcall_presence::limits::PAGE_MAX);
         if !made[kept..].iter().copied().eq(history.entries.iter().map(|e| (e.version, e.status))) {
             let (made, told) = (made.len() - kept, history.entries.len());
-            judge.report(Fault::Wrong, || format!("user #{user}: {made} transitions, but another history of {told}"));
+            judge.report(Fault::Wrong, || {
+                format!("user #{user}: the history ({told} entries) does not match the {made} transitions")
+            });
         }
         drop(judge);
         progress();
@@ -82,7 +85,9 @@ pub(super) async fn check_final(stage: &Stage, played: &Played, pace: Pace) -> R
     if pace == Pace::Lockstep && played.steps == stage.script.steps.len() {
         let (expected, counted) = (stage.script.expected(), judge.verdict().expected);
         if expected != counted {
-            judge.report(Fault::Wrong, || format!("the script makes {expected} notifications, {counted} were due"));
+            judge.report(Fault::Wrong, || {
+                format!("the script implies {expected} notifications, but the checker expected {counted}")
+            });
         }
     }
     if played.steps == stage.script.steps.len() {
@@ -90,7 +95,7 @@ pub(super) async fn check_final(stage: &Stage, played: &Played, pace: Pace) -> R
             let latest = judge.chain(user).latest();
             if shown.version != latest {
                 let version = shown.version;
-                judge.report(Fault::Wrong, || format!("user #{user} ends at version {version}, not {latest}"));
+                judge.report(Fault::Wrong, || format!("user #{user} ended at version {version}, expected {latest}"));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Reads the frames of a connection, and reports them to the judge.
+//! Reads the frames of a connection, and reports them to the checker.
 //!
 //! Owns the reading of snapshots, changes and goodbyes. Every frame is reported in the order of arrival.
 
@@ -13,7 +13,7 @@ pub(crate) const SIGHT_MAX: Duration = Duration::from_secs(10);
 /// Goodbyes that no injected fault explains: no session is revoked here, and every client reads at once.
 const GOODBYES_OF_NO_FAULT: [&str; 2] = ["revoked", "slow"];
 
-/// Asks for what is newer than the versions that `connection` knows. Returns how many snapshots will answer.
+/// Requests what is newer than the versions that `connection` knows. Returns how many snapshots to expect.
 pub(crate) async fn ask_for_newer(
     stage: &Stage,
     connection: ConnectionId,
@@ -61,17 +61,19 @@ pub(crate) async fn take_snapshot(
         }
         Ok(())
     });
-    taken.await.unwrap_or_else(|_| Err(broken("no snapshot in time".into())))
+    taken.await.unwrap_or_else(|_| Err(broken("timed out waiting for the snapshot".into())))
 }
 
-/// Reports one frame to the judge. Returns whether it completed a snapshot. `others` says that further snapshots follow.
+/// Reports one frame to the checker. Returns whether it completed a snapshot. `others` means that further snapshots follow.
 pub(crate) fn take(stage: &Stage, connection: ConnectionId, text: &str, others: bool) -> Result<bool, SocketError> {
     let frame = Frame::read(text)?;
     let mut seen = Vec::with_capacity(frame.presences.len());
     for raw in &frame.presences {
         match stage.frames(raw)? {
             Some(frames) => seen.push(frames),
-            None => stage.judge().report(Fault::Wrong, || format!("user #{} was shown a stranger", connection.user)),
+            None => stage
+                .judge()
+                .report(Fault::Wrong, || format!("user #{} received the presence of an unknown user", connection.user)),
         }
     }
     match &*frame.kind {

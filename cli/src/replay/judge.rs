@@ -1,4 +1,4 @@
-//! The judge of a replay: compares what each watcher was shown with what it should have been shown.
+//! The checker of a replay: compares what each watcher received with what it should have received.
 //!
 //! Owns the version that each watcher knows of each contact, and each user's transitions. Pure: the caller provides the time.
 //! Counts every notification that is missing, repeated or out of order, or that has a version or status that the user never had.
@@ -12,14 +12,14 @@ use crate::latency::Latency;
 use rollcall_client::Status;
 use std::{collections::BTreeSet, sync::Arc};
 
-/// Which notifications the judge demands.
+/// Which notifications the checker requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Strictness {
     /// Every transition must be shown, because steps wait for one another.
     EachTransition,
     /// A newer version may replace an older one.
     LatestState,
-    /// The same, but nodes may fail: connections are lost and resumed, and the history tells which transitions happened.
+    /// The same, but nodes may fail: connections are lost and resumed, and the history shows which transitions happened.
     ThroughFaults,
 }
 
@@ -73,7 +73,7 @@ struct Awaited {
     by: BTreeSet<UserIx>,
 }
 
-/// Records what is requested and shown in a replay, and counts the faults.
+/// Records what is requested and received in a replay, and counts the violations.
 #[derive(Debug)]
 pub(crate) struct Judge {
     strictness: Strictness,
@@ -87,7 +87,7 @@ pub(crate) struct Judge {
 }
 
 impl Judge {
-    /// Creates a judge for users who are all offline, at the versions `bases`.
+    /// Creates a checker for users who are all offline, at the versions `bases`.
     pub(crate) fn new(strictness: Strictness, friends: Arc<Friends>, bases: &[u64]) -> Self {
         Self {
             strictness,
@@ -136,13 +136,13 @@ impl Judge {
         self.awaited.as_ref().is_none_or(|a| a.by.is_empty())
     }
 
-    /// Stops waiting for the last transition. Each contact that has not seen it counts as a fault, even if it sees it
+    /// Stops waiting for the last transition. Each contact that has not seen it counts as a violation, even if it sees it
     /// later. Returns the number of these contacts.
     pub(crate) fn give_up(&mut self) -> usize {
         let Some(awaited) = self.awaited.take() else { return 0 };
         for watcher in &awaited.by {
             self.verdict.add(Fault::Wrong, || {
-                format!("user #{} {:?}: contact #{watcher} did not see it in time", awaited.user, awaited.status)
+                format!("user #{} {:?}: contact #{watcher} was not notified in time", awaited.user, awaited.status)
             });
         }
         awaited.by.len()
@@ -190,7 +190,7 @@ impl Judge {
             if self.strictness == Strictness::ThroughFaults {
                 self.taken_up(connection, subject, before, shown);
             } else if before.covered && shown.version <= before.version {
-                self.fault(Fault::Duplicated, connection, subject, shown, "was in the snapshot though known");
+                self.fault(Fault::Duplicated, connection, subject, shown, "was in the snapshot although already known");
             }
         }
         if more {
@@ -211,7 +211,10 @@ impl Judge {
             if !covered || (version < *floor && self.strictness != Strictness::ThroughFaults) {
                 held.covered = true;
                 self.verdict.add(Fault::Wrong, || {
-                    format!("user #{user}: the snapshot has version {version} of contact #{subject}, not {floor}")
+                    format!(
+                        "user #{user}: the snapshot has version {version} of contact #{subject}, expected at least \
+                     {floor}"
+                    )
                 });
             }
         }
@@ -228,13 +231,13 @@ impl Judge {
                 (held.stale, held.unsaid) = (shown.stale, false);
                 // After a reconnect, a node may repeat a known version: it cannot know whether the client took it for stale.
                 if before.stale == shown.stale && !(before.unsaid && self.strictness == Strictness::ThroughFaults) {
-                    self.fault(Fault::Duplicated, connection, subject, shown, "was shown twice");
+                    self.fault(Fault::Duplicated, connection, subject, shown, "was received twice");
                 } else {
                     self.verdict.restated += 1;
                 }
             } else if !before.covered || shown.version < before.version {
                 let fault = if before.covered { Fault::OutOfOrder } else { Fault::Wrong };
-                self.fault(fault, connection, subject, shown, "was shown out of order");
+                self.fault(fault, connection, subject, shown, "was received out of order");
             } else {
                 let received = before.received + 1;
                 *held = Held { version: shown.version, stale: shown.stale, received, unsaid: false, ..before };
@@ -260,7 +263,7 @@ impl Judge {
             .as_mut()
             .is_some_and(|a| a.user == subject && a.status == shown.status && a.by.remove(&connection.user));
         if !owed {
-            self.fault(Fault::Wrong, connection, subject, shown, "was shown though nothing was due");
+            self.fault(Fault::Wrong, connection, subject, shown, "was received unexpectedly");
         }
         owed && self.all_seen()
     }
@@ -296,7 +299,7 @@ impl Judge {
 
     // --- findings ---
 
-    /// Counts a fault that only the player can see.
+    /// Counts a violation that only the player can detect.
     pub(crate) fn report(&mut self, fault: Fault, words: impl FnOnce() -> String) {
         self.verdict.add(fault, words);
     }
@@ -309,7 +312,7 @@ impl Judge {
         &self.latency
     }
 
-    /// The number of faults found so far.
+    /// The number of violations found so far.
     pub(crate) fn faults(&self) -> u64 {
         self.verdict.faults()
     }
@@ -327,7 +330,7 @@ impl Judge {
         self.friends.of(user).iter().map(|f| self.chains[*f as usize].latest()).collect()
     }
 
-    /// What `connection` knows of `subject`. `None` if the connection is over, or if `subject` is no contact, which is a fault.
+    /// What `connection` knows of `subject`. `None` if the connection is over, or if `subject` is not a contact, which is a violation.
     fn held(&mut self, connection: ConnectionId, subject: UserIx) -> Option<&mut Held> {
         let watcher = &mut self.watchers[connection.user as usize];
         if watcher.number != connection.number {
@@ -336,8 +339,9 @@ impl Judge {
         match self.friends.of(connection.user).binary_search(&subject) {
             Ok(at) => watcher.held.get_mut(at),
             Err(_) => {
-                self.verdict
-                    .add(Fault::Wrong, || format!("user #{} was shown #{subject}, no contact", connection.user));
+                self.verdict.add(Fault::Wrong, || {
+                    format!("user #{} received user #{subject}, who is not a contact", connection.user)
+                });
                 None
             }
         }

@@ -1,4 +1,4 @@
-//! The judge's counts: it compares states with reads, and adds up the notifications of whole connections.
+//! The checker's counts: it compares states with reads, and adds up the notifications of whole connections.
 //!
 //! Owns the arithmetic from versions to notifications expected, received, superseded, covered and missing. It needs the
 //! version of every transition.
@@ -31,7 +31,7 @@ impl Judge {
                 }
                 self.verdict.add(Fault::Missing, || {
                     format!(
-                        "user #{user} holds version {version} of contact #{subject}, a read answers {}",
+                        "user #{user} has version {version} of contact #{subject}, but a read returned {}",
                         shown.version
                     )
                 });
@@ -61,12 +61,14 @@ impl Judge {
                 _ => verdict.superseded += skipped,
             }
             verdict.count(Fault::Missing, missing, || {
-                format!("user #{} was not shown {missing} changes of contact #{}", stretch.watcher, stretch.subject)
+                format!("user #{} missed {missing} changes of contact #{}", stretch.watcher, stretch.subject)
             });
         }
         for (user, chain) in self.chains.iter().enumerate() {
             for shown in chain.unexplained() {
-                verdict.add(Fault::Wrong, || format!("user #{user} was shown as {shown:?}, and never did that"));
+                verdict.add(Fault::Wrong, || {
+                    format!("user #{user} was observed as {shown:?}, which matches no transition")
+                });
             }
         }
         verdict

@@ -1,4 +1,4 @@
-//! Tests the judge: each test plants an error, which the judge must find.
+//! Tests the checker: each test injects a bug, which the checker must detect.
 
 use super::*;
 use Status::{Away, Offline, Online};

@@ -1,7 +1,7 @@
-//! The judge's rules for a replay through faults: reconnects, and histories that tell what happened.
+//! The checker's rules for `--through-faults`: reconnects, and histories as the record of what happened.
 //!
 //! After a reconnect, a watcher must be shown exactly what is newer than what it knows, and never anything older. Each
-//! user's history is compared with what was acknowledged. Pure, like the rest of the judge.
+//! user's history is compared with what was acknowledged. Pure, like the rest of the checker.
 
 use super::{Chain, ConnectionId, Fault, Held, Judge, Shown, Stretch, UserIx};
 use crate::replay::account::{Disturbance, History};
@@ -72,17 +72,23 @@ impl Judge {
                 connection,
                 subject,
                 shown,
-                "was in the snapshot though something newer was known",
+                "was in the snapshot although a newer version was known",
             );
         } else if before.covered && shown.version == before.version {
             // This node cannot know whether another one has marked the presence as stale for the client.
             if shown.stale || before.stale {
                 self.verdict.restated += 1;
             } else {
-                self.fault(Fault::Duplicated, connection, subject, shown, "was in the snapshot though known");
+                self.fault(Fault::Duplicated, connection, subject, shown, "was in the snapshot although already known");
             }
         } else if shown.version < floor && !shown.stale {
-            self.fault(Fault::OutOfOrder, connection, subject, shown, "was in the snapshot, older than what was known");
+            self.fault(
+                Fault::OutOfOrder,
+                connection,
+                subject,
+                shown,
+                "was in the snapshot, but is older than the last known version",
+            );
         } else if before.covered {
             let (watcher, first, last) = (connection.user, before.version, shown.version);
             let stretch = Stretch { watcher, subject, first, last, due: 0, received: 0, covered: true };

@@ -1,4 +1,4 @@
-//! Tests the judge's rules for a replay through faults: each test plants an error, which the judge must find.
+//! Tests the checker's rules for `--through-faults`: each test injects a bug, which the checker must detect.
 
 use super::*;
 use crate::replay::{

@@ -1,8 +1,8 @@
 //! `rollcall replay`: plays the sessions of many users, recorded or generated, and checks what each of them was shown.
 //!
-//! Owns the command: input, contacts, play, checks and report. `trace` and `synthetic` provide the script, `player` plays
-//! it, and `judge`, which is pure, finds the faults: differences between what was shown and what should have been. The exit
-//! code is 1 if there is any. The people are deleted at the end, except those that were there before.
+//! Owns the command: input, contacts, playback, checks and report. `trace` and `synthetic` provide the script, `player` plays
+//! it, and the checker, which is pure, finds the violations: differences between what was received and what should have been.
+//! The exit code is 1 if there are any. The users are deleted at the end, except those that existed before.
 //!
 //! A replay *through faults* (`--through-faults`) allows nodes to fail while it runs.
 
@@ -50,39 +50,41 @@ const OTHER_FILES: u64 = 64 + 2 * STEPS_IN_FLIGHT as u64;
 /// How often the progress bar shows the new number of reconnects.
 const TICK: Duration = Duration::from_millis(200);
 
-/// Why nothing was played, or why the play did not finish.
+/// Why a replay could not start or did not finish.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReplayError {
     /// Nothing was sent.
-    #[error("{} cannot be read: {source}", file.display())]
+    #[error("cannot read {}: {source}", file.display())]
     Unreadable { file: PathBuf, source: std::io::Error },
     /// Nothing was sent.
     #[error("{}: {source}", file.display())]
     Trace { file: PathBuf, source: trace::TraceError },
     /// The file may be incomplete.
-    #[error("{} cannot be written: {source}", file.display())]
+    #[error("cannot write {}: {source}", file.display())]
     Unwritable { file: PathBuf, source: std::io::Error },
     /// Nothing was sent.
-    #[error("a replay acts as everybody in the trace, so it mints tokens: give --auth-key FILE instead of --token")]
+    #[error("replay signs a token for each user in the trace: use --auth-key FILE instead of --token")]
     NoKey,
     /// Nothing was sent.
-    #[error("the prefix {0:?} makes no valid user ids: {1}")]
+    #[error("--prefix {0:?} produces invalid user IDs: {1}")]
     Prefix(String, rollcall_presence::InvalidId),
     /// Nothing was sent.
-    #[error("{0} people are online at once, and this process may hold {1} files open: raise the limit (ulimit -n)")]
+    #[error("the trace has {0} concurrent users, but the open file limit is {1}: raise it with `ulimit -n`")]
     FewFiles(usize, u64),
     /// Nothing was sent.
-    #[error("at least two people are needed, and open files for their connections (the limit is {0})")]
+    #[error(
+        "a replay requires at least two users and a file descriptor for each connection (the open file limit is {0})"
+    )]
     TooFew(u64),
     /// Contacts may have been added. All connections are closed.
     #[error("{}", .0.advised())]
     Client(#[from] ClientError),
     /// Contacts were added, but nothing was played.
-    #[error("user {0} is online already: give another --prefix, or wait until its sessions have ended")]
+    #[error("user {0} is already online: use a different --prefix, or wait until the user's sessions have ended")]
     Busy(String),
 }
 
-/// Plays a script and prints the report. Returns `false` if there was a fault.
+/// Plays a script and prints the report. Returns `false` if there was a violation.
 pub(crate) async fn run(options: &ReplayOptions) -> Result<bool, Failure> {
     let open_files = open_files::raise();
     let (script, what) = script_of(options, open_files)?;
@@ -104,8 +106,8 @@ pub(crate) async fn run(options: &ReplayOptions) -> Result<bool, Failure> {
     if options.prefix.is_none() {
         stage.are_all_invented();
     }
-    let faults = if options.through_faults { ", through faults" } else { "" };
-    let title = format!("{what}, {}{faults}, as {prefix}*", said(pace));
+    let faults = if options.through_faults { ", tolerating faults" } else { "" };
+    let title = format!("{what}, {}{faults}, user IDs {prefix}*", said(pace));
     let played = tokio::select! {
         played = play(&stage, pace, title) => played,
         () = stop::signalled() => Err(Failure { code: FAILED, message: None }),
@@ -117,8 +119,8 @@ pub(crate) async fn run(options: &ReplayOptions) -> Result<bool, Failure> {
 fn said(pace: Pace) -> String {
     match pace {
         Pace::Lockstep => "in lockstep".into(),
-        Pace::Fast => "fast".into(),
-        Pace::Speed(times) => format!("{times} times as fast"),
+        Pace::Fast => "at full speed".into(),
+        Pace::Speed(times) => format!("at {times}x speed"),
     }
 }
 
@@ -142,9 +144,9 @@ fn script_of(options: &ReplayOptions, open_files: u64) -> Result<(Script, String
     if held < 2 {
         return Err(ReplayError::TooFew(open_files));
     }
-    let mut what = format!("replay of {held} invented people, seed {}", options.seed);
+    let mut what = format!("replay of {held} synthetic users, seed {}", options.seed);
     if held < users {
-        what = format!("{what} ({users} were asked for; {open_files} files may be open)");
+        what = format!("{what} ({users} requested, but the open file limit is {open_files})");
     }
     Ok((synthetic::script(held, options.seed), what))
 }
@@ -191,7 +193,7 @@ async fn play(stage: &Arc<Stage>, pace: Pace, title: String) -> Result<bool, Fai
     let started = Instant::now();
     let played = perform(stage, pace).await?;
     let wall = started.elapsed();
-    // Read before the checks below, which are not part of the play.
+    // Read before the checks below, which are not part of the measurement.
     let memory = stage.memory().await?;
 
     if stage.through_faults() {
@@ -212,7 +214,7 @@ async fn play(stage: &Arc<Stage>, pace: Pace, title: String) -> Result<bool, Fai
 
 /// Plays the script and shows the progress.
 async fn perform(stage: &Arc<Stage>, pace: Pace) -> Result<Played, ClientError> {
-    let shown = bar("playing", stage.script.steps.len());
+    let shown = bar("replaying", stage.script.steps.len());
     let player = Player::new(stage.clone(), pace);
     let play = player.play(|done| shown.set_position(done as u64));
     let mut tick = tokio::time::interval(TICK);
@@ -222,7 +224,7 @@ async fn perform(stage: &Arc<Stage>, pace: Pace) -> Result<Played, ClientError> 
             played = &mut play => break played,
             _ = tick.tick(), if stage.through_faults() => {
                 let (reconnects, away) = (stage.disruptions.counts().reconnects, stage.disruptions.away());
-                shown.set_message(format!("playing, {reconnects} reconnects, {away} away"));
+                shown.set_message(format!("replaying, {reconnects} reconnects, {away} disconnected"));
             }
         }
     };

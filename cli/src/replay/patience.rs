@@ -1,6 +1,6 @@
-//! Decides which failed attempts are repeated, and for how long.
+//! The retry policy: which failed attempts are retried, and for how long.
 //!
-//! Owns the time limit of all repeats and the random pauses between them. Only a replay through faults repeats anything.
+//! Owns the retry deadline and the jittered backoff. Apart from the final cleanup, only `--through-faults` retries anything.
 
 use rollcall_client::{ClientError, SocketError, fraction};
 use std::time::Duration;
@@ -8,13 +8,13 @@ use tokio::time::{Instant, sleep};
 
 /// How long a request or a connection is retried. Long enough to restart a killed node by hand.
 pub(crate) const REPEATED_MAX: Duration = Duration::from_secs(60);
-/// Upper bound of the first pause, ms. Small, because another node takes over within seconds, and pauses add to that.
+/// The limit of the first delay, in ms. Small, because another node takes over within seconds, and delays add to that.
 const FIRST_PAUSE_MAX_MS: u64 = 50;
-/// Upper bound of every pause, ms.
+/// The limit of every delay, in ms.
 const PAUSE_MAX_MS: u64 = 1_000;
 const UNAVAILABLE: u16 = 503;
 
-/// Limits the repeats of one action.
+/// Limits the retries of one action.
 #[derive(Debug)]
 pub(crate) struct Patience {
     until: Option<Instant>,
@@ -22,7 +22,7 @@ pub(crate) struct Patience {
 }
 
 impl Patience {
-    /// Allows repeats from now on if `repeats` is true, otherwise never.
+    /// Allows retries from now on if `repeats` is true, otherwise never.
     pub(crate) fn new(repeats: bool) -> Self {
         Self { until: repeats.then(|| Instant::now() + REPEATED_MAX), failures: 0 }
     }

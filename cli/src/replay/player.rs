@@ -32,13 +32,13 @@ use tokio::{
 
 /// Steps in flight unless they wait for one another. Enough to fill the server's commits without a queue.
 pub(crate) const STEPS_IN_FLIGHT: usize = 64;
-/// Faults after which the play stops, because a broken server only shows more of the same.
+/// The number of violations after which the replay stops, because a broken server only produces more of the same.
 const FAULTS_MAX: u64 = 200;
 /// Pauses between reads while an ending is not visible yet, ms.
 const READ_PAUSES_MS: [u64; 5] = [1, 2, 5, 10, 20];
 /// Pause between two checks whether all states agree after a fault.
 const CONVERGENCE_PAUSE: Duration = Duration::from_millis(100);
-/// How long to wait until an acknowledged ending is visible, if an orphaned session may hide it. Then the play goes on.
+/// How long to wait until an acknowledged ending is visible, if an orphaned session may hide it. Then the replay continues.
 const HIDDEN_MAX: Duration = Duration::from_secs(2);
 
 /// How fast the steps follow one another.
@@ -46,16 +46,16 @@ const HIDDEN_MAX: Duration = Duration::from_secs(2);
 pub(crate) enum Pace {
     /// Each step waits until every connected contact has seen the last one.
     Lockstep,
-    /// As fast as the server answers.
+    /// As fast as the server responds.
     Fast,
     /// This many times faster than recorded.
     Speed(f64),
 }
 
-/// What the play itself counted and measured.
+/// What the player counted and measured.
 #[derive(Debug, Default)]
 pub(crate) struct Played {
-    /// Steps played. Fewer than the script has if the play was stopped.
+    /// Steps played. Fewer than the script has if the replay stopped early.
     pub(crate) steps: usize,
     /// Pairs of watcher and contact whose states were compared with a read.
     pub(crate) compared: u64,
@@ -162,7 +162,7 @@ impl Player {
         let _ = room.acquire_many(STEPS_IN_FLIGHT as u32).await;
     }
 
-    /// Lets every watcher catch up, then compares what they know with the server's answers. Returns the number of pairs.
+    /// Lets every watcher catch up, then compares what they know with reads from the server. Returns the number of pairs.
     async fn compare(&self) -> Result<u64, ClientError> {
         if self.stage.through_faults() {
             return self.converge().await;
@@ -191,7 +191,7 @@ impl Player {
         }
     }
 
-    /// Disconnects the users that are still connected after a play that was stopped or has failed.
+    /// Disconnects the users that are still connected after a replay that stopped early or failed.
     async fn empty(&self) {
         for user in 0..self.seats.of.len() as UserIx {
             if let Some(connected_user) = self.seats.leave_place(user) {
@@ -272,8 +272,8 @@ async fn all_seen(stage: &Stage, deadline: Instant) -> bool {
     }
 }
 
-/// Reads `user`'s presence. An opening is durable before it is answered, so the first read must show it. An ending is
-/// answered with the close frame, and may become visible a moment later.
+/// Reads `user`'s presence. An open is durable before it is acknowledged, so the first read must show it. An ending is
+/// acknowledged with the close frame, and may become visible a moment later.
 async fn read_until(stage: &Stage, user: UserIx, status: Status, deadline: Instant) -> Result<Shown, ClientError> {
     let mut pauses_ms = READ_PAUSES_MS.iter().chain(std::iter::repeat(&READ_PAUSES_MS[4]));
     loop {
@@ -300,7 +300,7 @@ async fn read_through(stage: &Stage, user: UserIx, status: Status) -> Result<Sho
         };
         let patience = match status {
             Status::Offline if orphans => HIDDEN_MAX,
-            // The node may have failed after it answered the close, before the ending was durable. Then the session
+            // The node may have failed after it acknowledged the close, before the ending was durable. Then the session
             // ends after its grace period.
             Status::Offline => stage.sight_max(),
             _ if disturbed => REPEATED_MAX,

@@ -1,6 +1,6 @@
-//! The report of a replay, for people to read.
+//! The human-readable report of a replay.
 //!
-//! Owns the wording of its figures: sessions, transitions, notifications, faults, latency, time and memory.
+//! Owns the wording of its statistics: sessions, transitions, notifications, violations, latency, time and memory.
 
 use super::{disruptions::Counts, player::Played, script::Script, verdict::Verdict};
 use crate::latency::Latency;
@@ -33,17 +33,17 @@ impl fmt::Display for Report<'_> {
         writeln!(f, "{}", self.title)?;
         let mut line = |name: &str, value: String| writeln!(f, "  {name:<20}{value}");
         let (pairs, most) = (count(script.friends.pairs()), count(script.friends.most()));
-        line("people", format!("{}, {pairs} pairs of contacts, at most {most} of one", count(script.users.len())))?;
-        line("online at once", format!("{}, {} connections held", count(script.peak().0), count(self.played.held)))?;
+        line("users", format!("{}, {pairs} contact pairs, up to {most} contacts each", count(script.users.len())))?;
+        line("peak online", format!("{}, {} connections held", count(script.peak().0), count(self.played.held)))?;
         line("sessions", count(script.sessions()))?;
         line("transitions", count(script.transitions()))?;
-        line("flaps", format!("{} (connections lost and resumed, to be seen by nobody)", count(script.flaps())))?;
+        line("flaps", format!("{} (connections lost and resumed, invisible to contacts)", count(script.flaps())))?;
         if self.played.steps < script.steps.len() {
             let all = count(script.steps.len());
             line(
                 "stopped",
                 format!(
-                    "after {} of {all} steps, for too many differences. If nodes were restarted, play with --through-faults",
+                    "after {} of {all} steps: too many differences. If nodes were restarted, use --through-faults",
                     count(self.played.steps)
                 ),
             )?;
@@ -60,31 +60,35 @@ impl fmt::Display for Report<'_> {
         line("wrong", count(verdict.wrong))?;
         line("lost connections", count(verdict.lost))?;
         line("failed requests", count(verdict.failed))?;
-        line("restated", format!("{} (only the certainty changed)", count(verdict.restated)))?;
-        line("states compared", format!("{} pairs of watcher and contact with a read", count(self.played.compared)))?;
+        line("restated", format!("{} (only the stale flag changed)", count(verdict.restated)))?;
+        line("states compared", format!("{} watcher-contact pairs, against reads", count(self.played.compared)))?;
         line("history compared", format!("{} entries", count(self.history)))?;
         if let Some(disruptions) = &self.disruptions {
             let (away_s, repeated_s) = (seconds(disruptions.longest_away_ms), seconds(disruptions.longest_repeated_ms));
             let explained = count(verdict.explained);
-            line("reconnects", format!("{}, the longest after {away_s} s", count(disruptions.reconnects)))?;
+            line("reconnects", format!("{}, the longest took {away_s} s", count(disruptions.reconnects)))?;
             line(
                 "resumed",
-                format!("{} sessions, flaps too; {} not", count(disruptions.resumed), count(disruptions.not_resumed)),
+                format!(
+                    "{} sessions, including flaps; {} not resumed",
+                    count(disruptions.resumed),
+                    count(disruptions.not_resumed)
+                ),
             )?;
             let (openings, closes) = (count(disruptions.openings_repeated), count(disruptions.closes_repeated));
-            line("steps repeated", format!("{openings} openings, {closes} closes, the longest for {repeated_s} s"))?;
-            line("explained by faults", format!("{explained} entries of histories"))?;
+            line("steps retried", format!("{openings} opens, {closes} closes, the longest took {repeated_s} s"))?;
+            line("explained by faults", format!("{explained} history entries"))?;
         }
         let (p50_ms, p99_ms) = (self.latency.percentile_ms(50.0), self.latency.percentile_ms(99.0));
         let of = count(self.latency.count());
-        line("latency", format!("p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms from request to watcher's frame, of {of}"))?;
+        line("latency", format!("p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms from request to notification ({of} samples)"))?;
         line("wall time", format!("{:.1} s", self.wall.as_secs_f64()))?;
-        line("server memory", format!("{} at the peak, {} after", memory(&self.played.memory), memory(self.memory)))?;
+        line("server memory", format!("{} at peak, {} at the end", memory(&self.played.memory), memory(self.memory)))?;
         for note in &verdict.notes {
             writeln!(f, "  ! {note}")?;
         }
         match verdict.faults() {
-            0 => writeln!(f, "no difference"),
+            0 => writeln!(f, "no differences"),
             1 => writeln!(f, "1 difference"),
             n => writeln!(f, "{} differences", count(n)),
         }
@@ -111,7 +115,7 @@ fn seconds(ms: u64) -> String {
     format!("{:.1}", ms as f64 / 1_000.0)
 }
 
-/// Formats a number with a comma at every thousand.
+/// Formats a number with thousands separators.
 fn count(number: impl TryInto<u64>) -> String {
     let digits = number.try_into().unwrap_or(u64::MAX).to_string();
     let mut text = String::new();
@@ -150,7 +154,7 @@ mod tests {
             Report { title, script, played, verdict, disruptions, history: 0, latency: &latency, wall, memory }
                 .to_string()
         };
-        assert!(report(&verdict).ends_with("no difference\n"));
+        assert!(report(&verdict).ends_with("no differences\n"));
         assert!(report(&verdict).contains("reconnects          7, the longest"));
         assert!(report(&verdict).contains("n1 1.0 MiB, n2 unknown"));
         verdict.missing = 2;

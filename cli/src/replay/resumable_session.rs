@@ -1,7 +1,7 @@
 //! A user's session across its connections: opening, resuming and ending it.
 //!
-//! Owns the resume token, and whether the contacts' presences are known. Through faults, each of these steps is repeated
-//! until its outcome is known or the time is over. The judge is told of every unknown outcome.
+//! Owns the resume token, and whether the contacts' presences are known. With `--through-faults`, each of these steps is retried
+//! until its outcome is known or the deadline passes. Every unknown outcome is reported to the checker.
 
 use super::{
     account::Disturbance,
@@ -15,7 +15,7 @@ use super::{
 use rollcall_client::{Socket, SocketError, SocketOptions, Status, Welcome};
 use tokio::time::Instant;
 
-/// The close code that ends a session. The server answers with the same code.
+/// The close code that ends a session. The server echoes it.
 const NORMAL: u16 = 1_000;
 
 /// A user with a session, which can outlive its connection.
@@ -61,7 +61,7 @@ impl ResumableSession {
         self.known = stage.judge().chain(self.user).latest();
     }
 
-    /// Ends the session. Returns whether the server answered the close, or a read shows that the user is offline.
+    /// Ends the session. Returns whether the server acknowledged the close, or a read shows that the user is offline.
     pub(crate) async fn close(&mut self, stage: &Stage, socket: Socket) -> bool {
         let (mut patience, started) = (Patience::new(stage.through_faults()), Instant::now());
         let (mut socket, mut repeated) = (Some(socket), false);
@@ -147,7 +147,7 @@ impl ResumableSession {
         }
         if again && !welcome.resumed {
             if !stage.through_faults() {
-                stage.judge().report(Fault::Lost, || format!("user #{user} was not resumed"));
+                stage.judge().report(Fault::Lost, || format!("user #{user}: the session was not resumed"));
             } else if self.certain {
                 stage.judge().ended(user, self.known, stage.now_us());
                 stage.judge().disturb(user, Disturbance::Lost, stage.now_us());

@@ -1,6 +1,6 @@
-//! What all tasks of a replay share: the nodes, the users' names, and the judge.
+//! The state that all tasks of a replay share: the nodes, the users' names, and the checker.
 //!
-//! Owns the requests besides the play: adding contacts, and reading presences and histories. The judge's lock is held for
+//! Owns the control requests: adding contacts, and reading presences and histories. The checker's lock is held for
 //! microseconds, and never across an `await`.
 
 use super::{
@@ -33,7 +33,7 @@ use std::{
 };
 use tokio::sync::Notify;
 
-/// Requests in flight besides the play. Enough to fill the server's commits, and few enough to be admitted.
+/// Control requests in flight. Enough to fill the server's commits, and few enough to be admitted.
 const REFEREE_IN_FLIGHT: usize = 32;
 /// How long the tokens of a run are valid.
 const RUN_TTL: Duration = Duration::from_secs(7 * 86_400);
@@ -43,14 +43,14 @@ pub(crate) struct Stage {
     pub(crate) script: Script,
     pub(crate) credentials: Credentials,
     pub(crate) api_client: ApiClient,
-    /// Counts lost connections and repeated steps.
+    /// Counts lost connections and retried steps.
     pub(crate) disruptions: Disruptions,
     /// Notified when the last contact that must see a transition has seen it.
     pub(crate) seen: Notify,
     names: Vec<String>,
     index: HashMap<String, UserIx>,
     judge: Mutex<Judge>,
-    /// The people that are deleted at the end.
+    /// The users that this run creates, which are deleted at the end.
     invented: Mutex<Vec<usize>>,
     nodes: Vec<Server>,
     next_node: AtomicUsize,
@@ -100,12 +100,12 @@ impl Stage {
         })
     }
 
-    /// Nobody had these names before this run.
+    /// Marks all users as created by this run.
     pub(crate) fn are_all_invented(&self) {
         *self.invented.lock() = (0..self.names.len()).collect();
     }
 
-    /// Remembers who was never seen before the run, by the versions of all presences then.
+    /// Marks the users that did not exist before the run, given the versions of all presences at its start.
     pub(crate) fn are_invented(&self, versions: &[u64]) {
         let mut invented = self.invented.lock();
         if invented.is_empty() {
@@ -113,10 +113,10 @@ impl Stage {
         }
     }
 
-    /// Deletes the people that this run has invented, and says how many could not be deleted.
+    /// Deletes the users that this run created, and reports how many could not be deleted.
     pub(crate) async fn delete_people(&self) {
         let invented = std::mem::take(&mut *self.invented.lock());
-        let (shown, mut left) = (bar("deleting the people", invented.len()), invented.len());
+        let (shown, mut left) = (bar("deleting users", invented.len()), invented.len());
         let calls = invented.into_iter().map(|user| self.api_client.delete_user(&self.names[user]));
         let mut outcomes = stream::iter(calls).buffer_unordered(REFEREE_IN_FLIGHT);
         let (mut first, mut stopped) = (None, Box::pin(stop::signalled()));
@@ -128,7 +128,7 @@ impl Stage {
             match outcome {
                 Some(Ok(())) => left -= 1,
                 Some(Err(error)) => {
-                    // Then no server has answered for as long as a failover may take.
+                    // A transient error here means that no server responded for longer than a failover takes.
                     let is_vain = may_pass(&error);
                     first.get_or_insert(error);
                     if is_vain {
@@ -142,7 +142,7 @@ impl Stage {
         shown.finish_and_clear();
         if left > 0 {
             let why = first.map_or_else(|| "interrupted".into(), |error| error.advised());
-            note(&format!("{left} of the people could not be deleted: {why}"));
+            note(&format!("failed to delete {left} users: {why}"));
         }
     }
 
@@ -150,7 +150,7 @@ impl Stage {
         self.judge.lock()
     }
 
-    /// Sets the judge for the play, once the presences before it are known.
+    /// Installs the checker, once the initial presences are known.
     pub(crate) fn begin(&self, judge: Judge) {
         *self.judge.lock() = judge;
     }
@@ -230,7 +230,7 @@ impl Stage {
         let raw: &RawValue = self.api_client.first().read(&text)?;
         match self.frames(raw) {
             Ok(Some((found, shown))) if found == user => Ok(shown),
-            _ => Err(self.foreign("not the presence asked for")),
+            _ => Err(self.foreign("the presence does not match the requested user")),
         }
     }
 
@@ -262,7 +262,7 @@ impl Stage {
             for raw in answer.presences {
                 match self.frames(raw) {
                     Ok(Some((user, shown))) if user as usize == all.len() => all.push(shown),
-                    _ => return Err(self.foreign("not the presences asked for, in their order")),
+                    _ => return Err(self.foreign("the presences do not match the requested users and their order")),
                 }
             }
         }

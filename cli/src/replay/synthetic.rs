@@ -15,7 +15,7 @@ use std::ops::Range;
 const FRIENDS_MEAN: usize = 44;
 /// Steepness of the weights. With it, the number of friends follows a power law with an exponent of about 2.6.
 const TAIL: f64 = 0.625;
-/// Where the weights start, so that the best-known user has some hundreds of friends and not everybody.
+/// The offset of the weights, so that the most popular user has a few hundred friends rather than all users.
 const TAIL_OFFSET: f64 = 12.0;
 /// Share of users with a mobile device.
 const MOBILE: f64 = 0.4;
@@ -26,7 +26,7 @@ const FLAP_MS: Range<u64> = 1_000..6_000;
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
-/// From here on, everybody is online for half an hour.
+/// From this time on, all users are online for half an hour.
 const MIDDAY: u64 = 12 * HOUR + 30 * MINUTE;
 
 /// The script of one day of `users` users.
@@ -68,7 +68,7 @@ fn friends(users: u32, random: &mut ChaCha8Rng) -> Friends {
         pairs.sort_unstable();
         pairs.dedup();
     }
-    // Gives every user a friend: the next one, and of an odd number the last one the one before it.
+    // Ensures that every user has a friend by pairing neighbors. With an odd count, the last user pairs with the previous one.
     pairs.extend((1..users).map(|u| (u - 1, u)).step_by(2));
     pairs.extend((users > 1 && users % 2 == 1).then(|| (users - 2, users - 1)));
     Friends::of_pairs(count, &pairs)

@@ -1,8 +1,8 @@
 //! Turns recorded messages into the script of a replay.
 //!
 //! Owns the file format and the rule that derives sessions from messages. A line is `source<TAB>target<TAB>seconds`; spaces, commas or
-//! semicolons may stand for the tabs, and a line with names of columns may come first. Times may be in milliseconds where that shows: by
-//! the name of their column, or because they would be thousands of years ahead. Everything here is a pure function of the text.
+//! semicolons may replace the tabs, and a header line may come first. Times may be in milliseconds if the column's name says so, or
+//! if they would be thousands of years ahead in seconds. Everything here is a pure function of the text.
 
 use super::script::{Action, Friends, Script, Step, UserIx};
 use std::{
@@ -14,7 +14,7 @@ use std::{
 pub(crate) const AFTERGLOW_S: u64 = 300;
 /// A gap between messages longer than this starts a new session, s.
 pub(crate) const GAP_MAX_S: u64 = 900;
-/// Most messages in a trace. Limits the memory to about a gigabyte.
+/// Maximum number of messages in a trace. Limits the memory to about a gigabyte.
 const MESSAGES_MAX: usize = 20_000_000;
 
 /// What a column of times is called.
@@ -23,7 +23,7 @@ const TIMES: [&str; 6] = ["time", "timestamp", "seconds", "at", "date", "ts"];
 const MILLISECONDS: [&str; 4] = ["ms", "millis", "milliseconds", "msec"];
 /// Later times than this count milliseconds since 1970, or even smaller units: in seconds they would lie after the year 5000.
 const SECONDS_MAX: u64 = 100_000_000_000;
-/// What a spreadsheet leaves in a cell that it could not fill.
+/// The error values of spreadsheets.
 const BROKEN_CELLS: [&str; 8] = ["#REF!", "#N/A", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#SPILL!"];
 
 /// One recorded message.
@@ -39,9 +39,9 @@ pub(crate) struct Message<'a> {
 pub(crate) enum TraceError {
     #[error("line {line}: {rule}")]
     Line { line: usize, rule: &'static str },
-    #[error("the trace holds no message")]
+    #[error("the trace contains no messages")]
     Empty,
-    #[error("the trace holds more than {MESSAGES_MAX} messages")]
+    #[error("the trace contains more than {MESSAGES_MAX} messages")]
     TooLong,
 }
 
@@ -54,7 +54,7 @@ pub(crate) fn messages(text: &str) -> Result<Vec<Message<'_>>, TraceError> {
     for (index, line) in text.split(ends).enumerate() {
         // Spreadsheets add columns without a value.
         let line = line.trim_end().trim_end_matches([',', ';']).trim_end();
-        // Excel may say first what separates the columns.
+        // Excel may declare the separator in the first line.
         if index == 0 && line.to_ascii_lowercase().starts_with("sep=") {
             continue;
         }
@@ -67,7 +67,7 @@ pub(crate) fn messages(text: &str) -> Result<Vec<Message<'_>>, TraceError> {
             if names[..2].iter().any(|name| TIMES.iter().any(|time| time.eq_ignore_ascii_case(name))) {
                 return Err(TraceError::Line {
                     line: index + 1,
-                    rule: "must have the time last: source, target, seconds",
+                    rule: "the time must be the last column: source, target, seconds",
                 });
             }
             continue;
@@ -96,25 +96,25 @@ fn is_header(line: &str) -> bool {
 
 fn message(line: &str, in_ms: bool) -> Result<Message<'_>, &'static str> {
     let &[source, target, seconds] = &fields(line)[..] else {
-        return Err("must be source, target and seconds, with tabs, spaces, commas or semicolons between");
+        return Err("expected source, target and seconds, separated by tabs, spaces, commas or semicolons");
     };
     for id in [source, target] {
         // Checked with a letter before it, because a run puts its prefix there.
         if BROKEN_CELLS.contains(&id) {
-            return Err("has a cell that the spreadsheet could not fill: mend it there, or delete the line");
+            return Err("contains a spreadsheet error value: fix the cell or delete the line");
         }
         if rollcall_presence::UserId::new(&format!("x{id}")).is_err() || id.is_empty() {
-            return Err("must name people by A-Z a-z 0-9 . _ ~ : @ + - | =, within 127 bytes");
+            return Err("user names must be 1 to 127 bytes of A-Z a-z 0-9 . _ ~ : @ + - | =");
         }
     }
-    // The bound keeps every later sum of milliseconds within 64 bits.
+    // The limit keeps every later sum of milliseconds within 64 bits.
     if BROKEN_CELLS.contains(&seconds) {
-        return Err("has a cell that the spreadsheet could not fill: mend it there, or delete the line");
+        return Err("contains a spreadsheet error value: fix the cell or delete the line");
     }
     let at = seconds.parse::<u64>().map(|at| in_seconds(if in_ms { at / 1_000 } else { at }));
     match at {
         Ok(at_s) if at_s <= 1 << 40 => Ok(Message { source, target, at_s }),
-        _ => Err("must end in a whole number of seconds"),
+        _ => Err("the last column must be a whole number of seconds"),
     }
 }
 
@@ -215,7 +215,7 @@ mod tests {
         assert_eq!(messages("1 2 1700000000123456\n").unwrap()[0].at_s, 1_700_000_000, "nor one of microseconds");
         for broken in ["#REF!,2,0", "1,2,#N/A"] {
             let said = messages(broken).unwrap_err().to_string();
-            assert!(said.contains("could not fill"), "{said}");
+            assert!(said.contains("spreadsheet error value"), "{said}");
         }
         assert!(
             matches!(messages("a,b,0\nfrom,to,at\n"), Err(TraceError::Line { line: 2, .. })),

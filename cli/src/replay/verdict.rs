@@ -1,8 +1,8 @@
-//! The verdict on a replay: counts, and descriptions of the first faults.
+//! The result of a replay: counts, and descriptions of the first violations.
 //!
-//! A replay is faultless if the count of every kind of fault is zero.
+//! A replay passes if there is no violation of any kind.
 
-/// Most faults that are described. The rest are only counted.
+/// Maximum number of violations that are described. The rest are only counted.
 const NOTES_MAX: usize = 20;
 
 /// A difference between what should have been shown and what was.
@@ -16,9 +16,9 @@ pub(crate) enum Fault {
     OutOfOrder,
     /// A presence was shown that no transition explains, or that others were shown differently.
     Wrong,
-    /// A connection ended by itself, or a session was not resumed.
+    /// A connection ended unexpectedly, or a session was not resumed.
     Lost,
-    /// The server refused a request, or did not answer.
+    /// The server rejected a request, or did not respond.
     Failed,
 }
 
@@ -44,12 +44,12 @@ pub(crate) struct Verdict {
 }
 
 impl Verdict {
-    /// Counts a fault, and keeps its description if there is room.
+    /// Counts a violation, and keeps its description if there is room.
     pub(crate) fn add(&mut self, fault: Fault, words: impl FnOnce() -> String) {
         self.count(fault, 1, words);
     }
 
-    /// Counts a fault `times` times, with one description.
+    /// Counts a violation `times` times, with one description.
     pub(crate) fn count(&mut self, fault: Fault, times: u64, words: impl FnOnce() -> String) {
         if times == 0 {
             return;
@@ -67,7 +67,7 @@ impl Verdict {
         }
     }
 
-    /// The number of faults.
+    /// The number of violations.
     pub(crate) fn faults(&self) -> u64 {
         self.missing + self.duplicated + self.out_of_order + self.wrong + self.lost + self.failed
     }

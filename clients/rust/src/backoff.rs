@@ -1,28 +1,28 @@
-//! How long a client waits before it connects again.
+//! Reconnect backoff.
 //!
-//! Owns the contract's rule for a client that got no advice from the server: a random wait of up to 5 s, then up to twice as
-//! long after each failure, up to 60 s. The caller provides the randomness as a fraction, so the rule is a pure function.
+//! Implements the protocol's rule for when the server suggests no delay: a random delay of up to 5 s, with the limit doubling after
+//! each failure, up to 60 s. The caller provides the randomness as a fraction, so the rule is a pure function.
 
 use std::time::Duration;
 
-/// Upper bound of the first wait, ms. Contract, section 8.
+/// The limit of the first delay, in ms.
 const FIRST_MAX_MS: u64 = 5_000;
-/// Upper bound of every wait, ms. Contract, section 8.
+/// The limit of every delay, in ms.
 const LAST_MAX_MS: u64 = 60_000;
 
-/// Counts the failed attempts since the last connection that worked.
+/// Exponential backoff with full jitter. Counts the failed attempts since the last successful connection.
 #[derive(Debug, Default)]
 pub struct Backoff {
     failures: u32,
 }
 
 impl Backoff {
-    /// Starts again with short waits, after a connection has worked.
+    /// Resets the backoff after a successful connection.
     pub fn reset(&mut self) {
         self.failures = 0;
     }
 
-    /// Returns the next wait. `fraction` is random, from 0 up to 1.
+    /// Returns the next delay. `fraction` is a random number from 0 to 1.
     pub fn next(&mut self, fraction: f64) -> Duration {
         let longest_ms = FIRST_MAX_MS.saturating_mul(1 << self.failures.min(8)).min(LAST_MAX_MS);
         self.failures = self.failures.saturating_add(1);

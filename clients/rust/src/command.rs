@@ -1,6 +1,6 @@
 //! The frames that a client sends, as text for [`Socket::send`](crate::Socket::send) and [`Follower::send`](crate::Follower::send).
 //!
-//! Owns the writing half of section 8 of the contract. A frame with an id gets exactly one answer, with the same id.
+//! The frames are specified in `docs/reference/websocket.md`. A frame with an id gets exactly one response, with the same id.
 
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -16,21 +16,21 @@ pub enum Choice {
     Away,
     /// Do not disturb.
     Dnd,
-    /// Offline for everybody else.
+    /// Appears offline to other users.
     Invisible,
 }
 
-/// A user's own setting. It replaces the whole setting before.
+/// A user's manual status. It replaces the previous one entirely.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Setting<'a> {
     /// The status.
     pub status: Choice,
-    /// The text beside it, at most 512 bytes.
+    /// The status text, at most 512 bytes.
     pub text: Option<&'a str>,
-    /// What else an app shows, at most 2,048 bytes of JSON.
+    /// Application-defined metadata, at most 2,048 bytes of JSON.
     #[serde(skip_serializing_if = "Map::is_empty")]
     pub meta: Map<String, Value>,
-    /// Seconds until it is cleared. `None` is never.
+    /// Seconds until the manual status is cleared. With `None`, it does not expire.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_in_s: Option<u32>,
 }
@@ -41,36 +41,36 @@ impl From<Choice> for Setting<'_> {
     }
 }
 
-/// Sets the own status, as [`Client::set_status`](crate::Client::set_status) does.
+/// Sets the user's manual status, like [`Client::set_status`](crate::Client::set_status).
 #[must_use]
 pub fn set_status(id: u64, setting: &Setting<'_>) -> String {
-    // Texts, numbers and maps with text keys always serialize.
+    // Strings, numbers and maps with string keys always serialize.
     let mut frame = serde_json::to_value(setting).unwrap_or_default();
     frame["type"] = "status".into();
     frame["id"] = id.into();
     frame.to_string()
 }
 
-/// Watches users, 500 at most. `users` is a list of ids, or a map from ids to the versions that are known of them. With versions, the
-/// snapshot that answers contains only what is newer.
+/// Watches up to 500 users. `users` is a list of ids, or a map from ids to their last known versions. With versions, the
+/// resulting snapshot contains only newer presences.
 #[must_use]
 pub fn watch(id: u64, users: &impl Serialize) -> String {
     json!({"type": "watch", "id": id, "users": users}).to_string()
 }
 
-/// Replaces the connection's token by a fresh one of the same user.
+/// Replaces the connection's token with a fresh one for the same user.
 #[must_use]
 pub fn renew_token(token: &str) -> String {
     json!({"type": "token", "token": token}).to_string()
 }
 
-/// Asks for a `pong`, which shows that the server lives.
+/// Requests a `pong`, to check that the server is alive.
 #[must_use]
 pub fn ping(id: u64) -> String {
     json!({"type": "ping", "id": id}).to_string()
 }
 
-/// Joins a room with a state of one's own, or replaces that state. Without a state, others only count this session.
+/// Joins a room as a listed member with `state`, or replaces that state. Without a state, joins as a counted member.
 #[must_use]
 pub fn join(id: u64, room: &str, state: Option<&Map<String, Value>>) -> String {
     match state {
@@ -80,13 +80,13 @@ pub fn join(id: u64, room: &str, state: Option<&Map<String, Value>>) -> String {
     .to_string()
 }
 
-/// Joins a room on a connection without a session, which only watches.
+/// Watches a room from an observer connection, which has no session.
 #[must_use]
 pub fn watch_room(id: u64, room: &str) -> String {
     json!({"type": "join", "id": id, "room": room}).to_string()
 }
 
-/// Replaces the own state in a room.
+/// Replaces this session's state in a room.
 #[must_use]
 pub fn set_room_state(id: u64, room: &str, state: &Map<String, Value>) -> String {
     json!({"type": "state", "id": id, "room": room, "state": state}).to_string()

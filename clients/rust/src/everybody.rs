@@ -1,6 +1,6 @@
-//! Follows everybody, for backends, over one event stream after another.
+//! The change feed: the presence changes of all users, for backends, over server-sent events.
 //!
-//! Owns the cursor. After a lost connection, the server tells what has changed since. Contract, section 9.
+//! Owns the cursor. After a reconnect, the server sends what has changed since. See `docs/reference/sse.md`.
 
 use crate::{Answer, Backoff, Client, ClientError, Presence, PresenceUpdate, backoff::fraction};
 use futures::{StreamExt as _, future::BoxFuture};
@@ -11,23 +11,23 @@ use sse_stream::{Sse, SseStream};
 use std::{collections::VecDeque, time::Duration};
 use tokio::time::{Instant, sleep_until};
 
-/// What a follower of everybody reports.
+/// An event of the change feed.
 #[derive(Debug, PartialEq, Eq)]
 pub enum EverybodyEvent {
-    /// A user has changed. After a reconnect, the same state may be reported again.
+    /// A user's presence changed. After a reconnect, the same state may be delivered again.
     Presence(Box<PresenceUpdate>),
-    /// From here on, all users that are not offline are reported again. Every other user is offline.
+    /// The feed restarts: all users that are not offline are delivered again. Treat every other user as offline.
     Reset,
-    /// The connection was lost. The next attempt follows after this time.
+    /// The connection was lost. The next attempt follows after this delay.
     Lost(Duration),
-    /// The connection is back.
+    /// The connection was reestablished.
     Back,
 }
 
-/// A part of the stream, in the order in which it came.
+/// An item of the stream, in order of arrival.
 enum Queued {
     Event(EverybodyEvent),
-    /// All that came before is behind this cursor.
+    /// The cursor after all preceding items.
     Cursor(String),
 }
 
@@ -36,38 +36,38 @@ enum StreamState {
     Down {
         until: Instant,
     },
-    /// Kept here so that it goes on after a call of `recv` was cancelled.
+    /// Stored here so that the attempt survives a canceled call of `recv`.
     Connecting(BoxFuture<'static, Result<Response, ClientError>>),
     Over,
 }
 
-/// Reports each change of a public presence. Needs a token with the scope `service`.
+/// A consumer of the change feed, which delivers each change of a public presence. Requires a token with the `service` scope.
 pub struct Everybody {
     client: Client,
     path: &'static str,
-    /// The cursor behind all events that were received.
+    /// The cursor after all received events.
     received: Option<String>,
-    /// The cursor behind all events that were handled.
+    /// The cursor after all handled events.
     handled: Option<String>,
     queue: VecDeque<Queued>,
     state: StreamState,
     backoff: Backoff,
-    /// The server said when to come back.
+    /// The reconnect delay that the server requested.
     retry: Option<Duration>,
 }
 
 impl Everybody {
-    /// Reports the changes from now on. An error is not retried.
+    /// Subscribes to the changes from now on. The first connection is not retried.
     pub fn from_now(client: Client) -> Answer<'static, Self> {
         Self::start(client, "/v1/events?watch=all", None)
     }
 
-    /// Reports everybody who is not offline, then the changes. An error is not retried.
+    /// Delivers all users that are not offline, then the changes. The first connection is not retried.
     pub fn from_start(client: Client) -> Answer<'static, Self> {
         Self::start(client, "/v1/events?watch=all&from=start", None)
     }
 
-    /// Reports what has changed since a [`cursor`](Self::cursor), then what follows. An error is not retried.
+    /// Resumes the feed from a [`cursor`](Self::cursor). The first connection is not retried.
     pub fn after(client: Client, cursor: String) -> Answer<'static, Self> {
         Self::start(client, "/v1/events?watch=all", Some(cursor))
     }
@@ -90,13 +90,14 @@ impl Everybody {
         })
     }
 
-    /// Where to go on after a restart: behind all events before the last one that [`recv`](Self::recv) returned. Good for a day.
+    /// The position to resume from after a restart. It covers all events before the last one that [`recv`](Self::recv) returned,
+    /// and is valid for a day.
     #[must_use]
     pub fn cursor(&self) -> Option<&str> {
         self.handled.as_deref()
     }
 
-    /// Waits for the next report. Safe to cancel and call again. After an error, nothing is reported any more.
+    /// Waits for the next event. Cancel safe. After an error, no further events are delivered.
     pub fn recv(&mut self) -> Answer<'_, EverybodyEvent> {
         Box::pin(self.hear())
     }
@@ -180,7 +181,7 @@ impl Everybody {
     }
 }
 
-/// Whether another attempt would be refused too.
+/// Whether a retry would be rejected too.
 fn is_final(error: &ClientError) -> bool {
     match error {
         ClientError::Unauthenticated { .. } => true,

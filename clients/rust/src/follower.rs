@@ -1,6 +1,6 @@
-//! Follows presences over one connection after another: it reconnects after a loss.
+//! Watches presences over a WebSocket connection, and reconnects automatically.
 //!
-//! Owns the resume token, the known versions and the waits between attempts, as section 8 of the contract asks of clients.
+//! Owns the resume token, the known versions and the backoff, as `docs/reference/websocket.md` requires of clients.
 //! Reports each change once: a known version is reported again only if it is 0 or its `stale` flag has changed.
 
 use crate::{
@@ -21,43 +21,43 @@ use std::{
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-/// When to ask again for a token that did not come. Most tokens are valid for longer than this at that time.
+/// The delay before retrying a failed token fetch. Most tokens remain valid for longer than this at that point.
 const TOKEN_RETRY: Duration = Duration::from_secs(60);
-/// A server is dead after twice the ping interval plus this much silence. Contract, section 8.
+/// The connection is considered dead after twice the ping interval plus this much silence.
 const SILENCE_SLACK: Duration = Duration::from_secs(5);
 
-/// Which users to follow, and whether to be online meanwhile.
+/// The options of a [`Follower`]: which users to watch, and whether to go online.
 pub struct Following {
     /// The nodes, at least one. If a connection is lost, the next one is tried.
     servers: Vec<Server>,
     tokens: Arc<dyn TokenSource>,
     /// The device of the session. Without one, the connection is an observer and has no session.
     device: Option<String>,
-    /// The users to watch. `None` are the contacts.
+    /// The users to watch. `None` means the contacts.
     watched: Option<Vec<String>>,
 }
 
 impl Following {
-    /// Follows the contacts of the token's user, as they change.
+    /// Watches the contacts of the token's user, including later changes to the contact list.
     #[must_use]
     pub fn contacts(server: Server, tokens: impl TokenSource + 'static) -> Self {
         Self { servers: vec![server], tokens: Arc::new(tokens), device: None, watched: None }
     }
 
-    /// Follows these users.
+    /// Watches these users.
     #[must_use]
     pub fn users(server: Server, tokens: impl TokenSource + 'static, users: Vec<String>) -> Self {
         Self { servers: vec![server], tokens: Arc::new(tokens), device: None, watched: Some(users) }
     }
 
-    /// Goes on at one of these nodes of the cluster when the connection is lost.
+    /// Adds nodes of the same cluster to fail over to when the connection is lost.
     #[must_use]
     pub fn or_at(mut self, others: impl IntoIterator<Item = Server>) -> Self {
         self.servers.extend(others);
         self
     }
 
-    /// Keeps the token's user online on this device meanwhile. Otherwise the user's own presence does not change.
+    /// Opens a session on this device, which keeps the token's user online. Otherwise the user's own presence does not change.
     #[must_use]
     pub fn online_on(mut self, device: &str) -> Self {
         self.device = Some(device.to_owned());
@@ -70,43 +70,43 @@ impl Following {
 pub struct PresenceUpdate {
     /// The presence.
     pub presence: Presence<'static>,
-    /// The same in JSON, as the server sent it.
+    /// The presence as JSON, exactly as the server sent it.
     pub json: String,
 }
 
-/// What a follower reports.
+/// An event of a [`Follower`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A followed user has changed, or is reported for the first time.
+    /// A watched user's presence changed, or is delivered for the first time.
     Presence(Box<PresenceUpdate>),
-    /// These users are no longer followed.
+    /// These users are no longer watched.
     Unwatched(Vec<String>),
-    /// A room was joined, or somebody came, went or changed state there.
+    /// A room was joined, or one of its members joined, left or changed state.
     Room(Box<RoomChange>),
-    /// The user was removed from this room, or the token does not name it any more.
+    /// The user was removed from this room, or the token no longer grants access to it.
     Removed(String),
-    /// The server refused a frame: code and detail.
+    /// The server rejected a frame, with this error code and detail.
     Refused(String, String),
-    /// The connection was lost. The next attempt follows after this time.
+    /// The connection was lost. The next attempt follows after this delay.
     Lost(Duration),
-    /// The connection is back. Says whether the session was resumed.
+    /// The connection was reestablished. The value is `true` if the session was resumed.
     Back(bool),
-    /// The follower has given up. Nothing is reported any more.
+    /// The follower has stopped permanently. No further events are delivered.
     Ended(Ending),
 }
 
-/// Why a follower has given up.
+/// Why a follower has stopped.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Ending {
-    /// The server ended the connection for good, for this reason.
+    /// The server closed the connection with this reason, and the client must not reconnect.
     #[error("{0}")]
     Goodbye(String),
-    /// The server refuses the token, for this reason.
-    #[error("the server refuses this token (401: {0})")]
+    /// The server rejected the token, with this detail.
+    #[error("the server rejected the token (401: {0})")]
     Unauthenticated(String),
 }
 
-/// Keeps a connection to the server, and replaces it when it is lost.
+/// A WebSocket connection that delivers presence and room events, and reconnects automatically.
 pub struct Follower {
     following: Following,
     state: FollowerState,
@@ -122,7 +122,7 @@ pub struct Follower {
     backoff: Backoff,
     pending: VecDeque<Event>,
     goodbye: Option<(String, bool, Option<u64>)>,
-    /// The server refused a frame and asked to wait until then.
+    /// The server rejected a frame and requested a delay until this time.
     not_before: Option<Instant>,
 }
 
@@ -136,7 +136,7 @@ enum FollowerState {
     Down {
         until: Instant,
     },
-    /// Kept here so that it goes on after a call of `recv` was cancelled.
+    /// Stored here so that the attempt survives a canceled call of `recv`.
     Connecting(BoxFuture<'static, Result<Connected, SocketError>>),
     Over,
 }
@@ -149,7 +149,7 @@ struct Connected {
 }
 
 impl Follower {
-    /// Connects for the first time. Each node is tried once, because an error may be a typing mistake.
+    /// Opens the first connection. Each node is tried only once, so that a misconfiguration fails fast.
     pub fn start(following: Following) -> Answer<'static, Self, SocketError> {
         let mut follower = Self::of(following);
         Box::pin(async move {
@@ -187,9 +187,9 @@ impl Follower {
         }
     }
 
-    /// Joins a room, now and after every reconnect. With a state, this session is one of the listed members. Without, others only
-    /// count it. The token's claim `rooms` has to name the room; a service may join any. An observer is not in the room, and
-    /// its state is ignored.
+    /// Joins a room, and rejoins it after every reconnect. With a state, this session is a listed member; without one, a counted
+    /// member. The token's `rooms` claim must include the room, unless the token has the `service` scope. An observer only
+    /// watches the room, and its state is ignored.
     pub fn join(&mut self, room: &str, state: Option<Map<String, Value>>) -> BoxFuture<'_, ()> {
         let frame = self.rooms.join(room, state);
         Box::pin(async move {
@@ -197,7 +197,7 @@ impl Follower {
         })
     }
 
-    /// Replaces the own state in a room. Returns `false` if this session is none of its listed members.
+    /// Replaces this session's state in a room. Returns `false` if the session is not a listed member of the room.
     pub fn set_room_state(&mut self, room: &str, state: Map<String, Value>) -> BoxFuture<'_, bool> {
         let frame = self.rooms.set_state(room, state);
         Box::pin(async move {
@@ -220,7 +220,7 @@ impl Follower {
         })
     }
 
-    /// What is known of a room that was joined.
+    /// The last known state of a joined room.
     #[must_use]
     pub fn room(&self, room: &str) -> Option<&Room> {
         self.rooms.get(room)
@@ -236,7 +236,7 @@ impl Follower {
         })
     }
 
-    /// Waits for the next report. Safe to cancel and call again.
+    /// Waits for the next event. Cancel safe.
     pub fn recv(&mut self) -> BoxFuture<'_, Event> {
         Box::pin(self.hear())
     }
@@ -277,14 +277,14 @@ impl Follower {
                             let resumed = self.take_up(connected);
                             self.pending.push_back(Event::Back(resumed));
                         }
-                        // Another attempt would be refused too.
+                        // A retry would be rejected too.
                         Err(SocketError::Refused(ClientError::Unauthenticated { detail })) => {
                             self.state = FollowerState::Over;
                             self.pending.push_back(Event::Ended(Ending::Unauthenticated(detail)));
                         }
                         Err(SocketError::Later { after, .. }) => {
-                            // Waits as long as the server asks, and spreads clients over the second that its answer is
-                            // rounded to.
+                            // Honors `Retry-After`, and adds up to a second of jitter because the header is rounded to
+                            // seconds.
                             self.goodbye = Some((String::new(), true, Some(turn_ms(after, fraction()))));
                             self.lose();
                         }
@@ -296,7 +296,7 @@ impl Follower {
         }
     }
 
-    /// Closes the session properly.
+    /// Ends the session and closes the connection gracefully.
     pub fn leave(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             if let FollowerState::Up { socket, .. } = self.state {
@@ -340,12 +340,12 @@ impl Follower {
             return command::watch(1, &users);
         }
         // For a stale presence, the version before is sent. With the presence's own version, the server would not
-        // tell that it is no longer stale.
+        // report that it is no longer stale.
         let known: BTreeMap<&str, u64> = users.iter().map(|user| (user.as_str(), self.known(user))).collect();
         command::watch(1, &known)
     }
 
-    /// Goes on with a new connection. Returns whether the session was resumed.
+    /// Switches to a new connection. Returns whether the session was resumed.
     fn take_up(&mut self, connected: Connected) -> bool {
         let Connected { socket, welcome, token_until } = connected;
         let silence_max = Duration::from_millis(welcome.ping_ms) * 2 + SILENCE_SLACK;
@@ -380,7 +380,7 @@ impl Follower {
         self.pending.push_back(Event::Lost(wait));
     }
 
-    /// Replaces the token, if there can be another one.
+    /// Renews the token, if the source can provide a new one.
     async fn refresh(&mut self) {
         let tokens = &self.following.tokens;
         let fresh = if tokens.renews() { fetch(&**tokens).await.ok() } else { None };
@@ -433,12 +433,12 @@ impl Follower {
                 let reason = frame.reason.unwrap_or_default();
                 self.goodbye = Some((reason, frame.reconnect.unwrap_or(true), frame.after_ms));
             }
-            // Answers to requests, and frame types of newer servers.
+            // Responses to requests, and frame types of newer servers.
             _ => {}
         }
     }
 
-    /// Reports that these users are no longer followed.
+    /// Reports that these users are no longer watched.
     fn forget(&mut self, users: Vec<String>) {
         for user in &users {
             self.held.remove(user);

@@ -1,4 +1,4 @@
-//! How a follower stays connected, against servers that end connections, refuse tokens or say nothing.
+//! How a follower stays connected, against servers that close connections, reject tokens or go silent.
 
 use super::*;
 use futures::SinkExt as _;

@@ -1,6 +1,6 @@
 //! The server's frames as a client reads them, borrowed from the received text.
 //!
-//! Owns the reading half of section 8 of the contract. As the contract asks of clients, unknown fields are ignored, and an
+//! The frames are specified in `docs/reference/websocket.md`. As the protocol requires, unknown fields are ignored, and an
 //! unknown status becomes [`Status::Other`].
 
 use serde::Deserialize;
@@ -24,13 +24,13 @@ pub enum Status {
     Other,
 }
 
-/// A frame of any type. `kind` says which of the other fields have a meaning.
+/// A frame of any type. `kind` determines which of the other fields apply.
 #[derive(Debug, Deserialize)]
 pub struct Frame<'a> {
     /// The type, such as `presence`.
     #[serde(rename = "type", borrow)]
     pub kind: Cow<'a, str>,
-    /// The id of the request that this answers.
+    /// The id of the request that this frame responds to.
     #[serde(default)]
     pub id: Option<u64>,
     /// The presences of a `snapshot` or `presence`, in JSON: see [`Presence::read`].
@@ -42,33 +42,33 @@ pub struct Frame<'a> {
     /// The users of an `unwatched`.
     #[serde(default)]
     pub users: Vec<String>,
-    /// Whether the `welcome` takes up the session before.
+    /// In a `welcome`: whether the previous session was resumed.
     #[serde(default)]
     pub resumed: bool,
     /// The token in a `welcome` that resumes its session.
     #[serde(default)]
     pub resume: Option<String>,
-    /// How often the server pings, in a `welcome`, ms.
+    /// In a `welcome`: the server's ping interval, in ms.
     #[serde(default)]
     pub ping_ms: Option<u64>,
     /// The code of an `error`.
     #[serde(default)]
     pub code: Option<String>,
-    /// What the `error` is about, for people.
+    /// The human-readable description of an `error`.
     #[serde(default)]
     pub detail: Option<String>,
     /// Why a `goodbye` ends the connection.
     #[serde(default)]
     pub reason: Option<String>,
-    /// Whether to connect again after a `goodbye`.
+    /// Whether to reconnect after a `goodbye`.
     #[serde(default)]
     pub reconnect: Option<bool>,
-    /// When to connect again after a `goodbye`, ms.
+    /// The delay before reconnecting after a `goodbye`, in ms.
     #[serde(default)]
     pub after_ms: Option<u64>,
 }
 
-/// What a viewer sees of a user. Contract, section 4.
+/// A user's presence, as one viewer sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Presence<'a> {
     /// The user's id.
@@ -76,10 +76,10 @@ pub struct Presence<'a> {
     pub user: Cow<'a, str>,
     /// The status.
     pub status: Status,
-    /// The text beside the status.
+    /// The status text.
     #[serde(default, borrow)]
     pub text: Option<Cow<'a, str>>,
-    /// What else the user's app shows.
+    /// Application-defined metadata.
     #[serde(default)]
     pub meta: Map<String, Value>,
     /// When this status began, Unix ms.
@@ -91,16 +91,16 @@ pub struct Presence<'a> {
     /// The devices of the user's sessions.
     #[serde(default)]
     pub devices: Vec<String>,
-    /// Rises with each change. 0 is a user that this client may not see, or that was never there.
+    /// Increases with each change. It is 0 for a user who is unknown or not visible to this client.
     pub version: u64,
     /// Whether this is only the last known state.
     #[serde(default)]
     pub stale: bool,
 }
 
-/// A frame, or a presence in it, is not as the contract describes it.
+/// A frame, or a presence in it, could not be parsed.
 #[derive(Debug, thiserror::Error)]
-#[error("the server sent what is no frame of this contract: {0}")]
+#[error("malformed frame from the server: {0}")]
 pub struct UnreadableFrame(#[from] serde_json::Error);
 
 impl<'a> Frame<'a> {
@@ -122,7 +122,7 @@ impl<'a> Presence<'a> {
         Ok(serde_json::from_str(json.get())?)
     }
 
-    /// The same presence, independent of the text that it was read from.
+    /// Converts the presence into one that does not borrow from the frame's text.
     #[must_use]
     pub fn into_owned(self) -> Presence<'static> {
         Presence {

@@ -1,6 +1,6 @@
-//! Requests over HTTP.
+//! The HTTP client.
 //!
-//! Owns the typed calls, and the parsing of problem responses. Any other call of the contract can be made by its path.
+//! Owns the typed calls, and the parsing of problem responses. Any other endpoint of the API can be called by its path.
 
 use crate::{Answer, Presence, Server, Setting, TokenError, TokenSource, server::fault_of_tls, token::fetch};
 use futures::future::ready;
@@ -10,28 +10,28 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::{sync::Arc, time::Duration};
 
-/// Longest time for one request. The server answers within seconds, if only with 503.
+/// The request timeout. The server responds within seconds, if only with 503.
 const REQUEST_MAX: Duration = Duration::from_secs(30);
-/// Longest time for a streamed answer. Its reader has its own, shorter timeout for silence.
+/// The total timeout of a streamed response. Reads have their own, shorter timeout.
 const OPEN_MAX: Duration = Duration::from_secs(86_400);
-/// Longest silence in an answer. An event stream has a comment every 15 s.
+/// The read timeout. An event stream has a comment every 15 s.
 const SILENCE_MAX: Duration = Duration::from_secs(45);
-/// Longest time for reaching the server.
+/// The connect timeout.
 pub(crate) const CONNECT_MAX: Duration = Duration::from_secs(10);
 
-/// Why a request had no good answer. A write may have taken effect only where the variant says so.
+/// Why a request failed. A write may have taken effect only where the variant says so.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// There is no token. Nothing was sent.
+    /// The token source failed. Nothing was sent.
     #[error("{0}")]
     Token(TokenError),
-    /// Nothing was sent.
-    #[error("no server answers at {url}")]
+    /// The connection could not be established. Nothing was sent.
+    #[error("cannot connect to {url}")]
     Unreachable {
         /// The address.
         url: String,
     },
-    /// The server has no certificate of a trusted authority. Nothing was sent.
+    /// The server's TLS certificate could not be verified. Nothing was sent.
     #[error("the certificate of {url} is not trusted: {why}")]
     Unbelieved {
         /// The address.
@@ -39,32 +39,32 @@ pub enum ClientError {
         /// The cause.
         why: String,
     },
-    /// A write may have taken effect.
-    #[error("the server at {url} did not finish its answer: {source}")]
+    /// The request failed or timed out before the response was complete. A write may have taken effect.
+    #[error("incomplete response from {url}: {source}")]
     CutOff {
         /// The address.
         url: String,
         /// The cause.
         source: reqwest::Error,
     },
-    /// The token has expired, or its key is not the server's. Nothing was changed.
-    #[error("the server refuses this token (401: {detail})")]
+    /// The token has expired, or was not signed with a key of the server. Nothing was changed.
+    #[error("the server rejected the token (401: {detail})")]
     Unauthenticated {
         /// The claim that is missing or wrong.
         detail: String,
     },
-    /// Nothing was changed, unless the status is 500 or 503.
-    #[error("the server refused ({status} {code}): {detail}")]
+    /// The server responded with an error. Nothing was changed, unless the status is 500 or 503.
+    #[error("request failed ({status} {code}): {detail}")]
     Refused {
         /// The status code.
         status: u16,
-        /// The code of the problem, such as `conflict`. Contract, section 3.
+        /// The error code, such as `conflict`. See `docs/reference/errors.md`.
         code: String,
-        /// What the problem is about, for people.
+        /// The human-readable description.
         detail: String,
     },
-    /// A write may have taken effect.
-    #[error("the answer from {url} is none of Rollcall's: {detail}")]
+    /// The response is not a valid Rollcall response. A write may have taken effect.
+    #[error("unexpected response from {url}: {detail}")]
     Foreign {
         /// The address.
         url: String,
@@ -82,7 +82,7 @@ struct Problem {
     detail: String,
 }
 
-/// Sends requests to one server, with the tokens of one source. Clones share their connections.
+/// An HTTP client for one server, with one token source. Clones share the connection pool.
 #[derive(Clone)]
 pub struct Client {
     http: reqwest::Client,
@@ -91,10 +91,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that has sent nothing yet.
+    /// Creates a client. It does not connect until the first request.
     ///
     /// # Errors
-    /// [`ClientError::CutOff`] if the system provides no HTTP client.
+    /// [`ClientError::CutOff`] if the underlying HTTP client cannot be initialized.
     pub fn new(server: Server, tokens: impl TokenSource + 'static) -> Result<Self, ClientError> {
         Self::of(server, Arc::new(tokens))
     }
@@ -113,7 +113,7 @@ impl Client {
         Ok(Self { http, server, tokens })
     }
 
-    /// The same client with other tokens. Both share their connections.
+    /// Returns a client with another token source that shares this client's connection pool.
     #[must_use]
     pub fn with_tokens(&self, tokens: impl TokenSource + 'static) -> Self {
         Self { tokens: Arc::new(tokens), ..self.clone() }
@@ -125,12 +125,12 @@ impl Client {
         &self.server
     }
 
-    /// Sets the status of `user`, and returns the presence that others see now. `me` is the user of the token.
+    /// Sets the manual status of `user`, and returns the presence that others see. `me` refers to the token's user.
     pub fn set_status(&self, user: &str, setting: &Setting<'_>) -> Answer<'static, Presence<'static>> {
         self.presence_in(self.put(&format!("/v1/users/{user}/status"), setting))
     }
 
-    /// Clears the status of `user`, which is automatic then. Returns the presence that others see now.
+    /// Clears the manual status of `user`, so that the status is automatic again. Returns the presence that others see.
     pub fn clear_status(&self, user: &str) -> Answer<'static, Presence<'static>> {
         self.presence_in(self.delete(&format!("/v1/users/{user}/status")))
     }
@@ -166,7 +166,7 @@ impl Client {
         })
     }
 
-    /// Makes `others` contacts of `user`, in as many requests as the contract's limit needs. Contacts of a user see the user.
+    /// Adds `others` to the contacts of `user`, split into as many requests as the API's limit requires. Contacts can see the user.
     pub fn add_contacts(&self, user: &str, others: &[&str]) -> Answer<'static, ()> {
         #[derive(Serialize)]
         struct Changes<'a> {
@@ -182,32 +182,32 @@ impl Client {
         })
     }
 
-    /// Sends a GET to a path of the contract, and returns the answer's text.
+    /// Sends a GET to a path of the API, and returns the response body.
     pub fn get(&self, path: &str) -> Answer<'static, String> {
         self.answered(Method::GET, path, None)
     }
 
-    /// Sends a POST with `body` as JSON, and returns the answer's text.
+    /// Sends a POST with `body` as JSON, and returns the response body.
     pub fn post(&self, path: &str, body: &impl Serialize) -> Answer<'static, String> {
         self.with_json(Method::POST, path, serde_json::to_vec(body))
     }
 
-    /// Sends a PUT with `body` as JSON, and returns the answer's text.
+    /// Sends a PUT with `body` as JSON, and returns the response body.
     pub fn put(&self, path: &str, body: &impl Serialize) -> Answer<'static, String> {
         self.with_json(Method::PUT, path, serde_json::to_vec(body))
     }
 
-    /// Sends a DELETE, and returns the answer's text.
+    /// Sends a DELETE, and returns the response body.
     pub fn delete(&self, path: &str) -> Answer<'static, String> {
         self.answered(Method::DELETE, path, None)
     }
 
-    /// Sends a POST with bytes, and returns the answer's text.
+    /// Sends a POST with a binary body, and returns the response body.
     pub fn post_bytes(&self, path: &str, body: Vec<u8>) -> Answer<'static, String> {
         self.answered(Method::POST, path, Some(("application/octet-stream", body)))
     }
 
-    /// Sends a GET whose answer is streamed and may take long.
+    /// Sends a GET whose response is streamed and may take a long time.
     pub fn open(&self, path: &str) -> Answer<'static, Response> {
         self.sent(Request { path, time_max: Some(OPEN_MAX), ..Request::default() })
     }
@@ -217,7 +217,7 @@ impl Client {
         self.sent(Request { path, time_max: Some(OPEN_MAX), last_event_id, ..Request::default() })
     }
 
-    /// Parses an answer of the server.
+    /// Parses a JSON response body.
     ///
     /// # Errors
     /// [`ClientError::Foreign`].
@@ -242,7 +242,7 @@ impl Client {
         Box::pin(async move { sent.await?.text().await.map_err(|e| failed(url, e)) })
     }
 
-    /// Sends a request with a token. An answer that is no 2xx is an error.
+    /// Sends a request with a token. A status other than 2xx is an error.
     fn sent(&self, request: Request<'_>) -> Answer<'static, Response> {
         let Self { http, server, tokens } = self.clone();
         let address = format!("{}{}", server.url().trim_end_matches('/'), request.path);
@@ -269,18 +269,18 @@ impl Client {
     }
 }
 
-/// What is sent.
+/// The parts of a request.
 #[derive(Default)]
 struct Request<'a> {
     method: Method,
     path: &'a str,
     content: Option<Content>,
-    /// Longest time for the answer, if it is streamed.
+    /// The total timeout, if the response is streamed.
     time_max: Option<Duration>,
     last_event_id: Option<&'a str>,
 }
 
-/// The type of a body, and the body.
+/// A content type and a body.
 type Content = (&'static str, Vec<u8>);
 
 #[derive(Serialize)]
@@ -296,14 +296,16 @@ fn failed(url: String, source: reqwest::Error) -> ClientError {
     }
 }
 
-/// The error for an answer whose status is not 2xx.
+/// The error for a response whose status is not 2xx.
 pub(crate) fn refused(url: &str, status: u16, body: &str) -> ClientError {
     match serde_json::from_str::<Problem>(body) {
         Ok(problem) if status == StatusCode::UNAUTHORIZED.as_u16() => {
             ClientError::Unauthenticated { detail: problem.detail }
         }
         Ok(problem) => ClientError::Refused { status, code: problem.code, detail: problem.detail },
-        Err(_) => ClientError::Foreign { url: url.to_owned(), detail: format!("status {status} without a problem") },
+        Err(_) => {
+            ClientError::Foreign { url: url.to_owned(), detail: format!("status {status} without problem details") }
+        }
     }
 }
 

@@ -1,8 +1,8 @@
-//! One HTTP connection that stays open, with one request in flight.
+//! A single persistent HTTP connection, with one request in flight.
 //!
-//! For programs that send one request after another and must know on which connection: load generators, proxies. Everybody else
-//! uses [`Client`](crate::Client), which opens connections as needed. The connection is driven by the caller's task, so that an
-//! answer wakes nobody else.
+//! For applications that need to control which connection a request uses, such as load generators and proxies. Others should
+//! use [`Client`](crate::Client), which opens connections as needed. The connection is driven by the caller's task, so that a
+//! response wakes no other task.
 
 use crate::{Answer, Server, SocketError, socket::wire};
 use http_body_util::{BodyExt as _, Full};
@@ -15,7 +15,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use std::fmt;
 
-/// The connection. Once a request has failed, no other will succeed.
+/// A single persistent HTTP/1.1 connection. Once a request has failed, the connection is unusable.
 pub struct HttpConnection {
     sender: SendRequest<Full<Bytes>>,
     driver: http1::Connection<TokioIo<Box<dyn crate::socket::Wire>>, Full<Bytes>>,
@@ -45,7 +45,7 @@ impl HttpConnection {
         })
     }
 
-    /// Sends a request with JSON as its body, or with an empty one, and reads the whole answer. Returns the status code.
+    /// Sends a request with a JSON body, or with none if `json` is empty, and reads the whole response. Returns the status code.
     ///
     /// # Errors
     /// [`SocketError::Broken`] if the connection fails. A write may have taken effect.

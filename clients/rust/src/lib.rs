@@ -1,7 +1,8 @@
-//! A client of Rollcall: who is online, told the moment it changes.
+//! The Rust client for Rollcall, a presence server that tracks who is online.
 //!
-//! [`Client`] sends requests: it sets the status of a user, adds contacts and reads presences. [`Follower`] keeps a connection, and
-//! reports each change of the users that it follows. Both need a [`Server`] and a [`TokenSource`]: a token, or a function that fetches one.
+//! [`Client`] calls the HTTP API: it sets a user's status, adds contacts and reads presences. [`Follower`] maintains a WebSocket
+//! connection and delivers each change of the users that it watches. Both need a [`Server`] and a [`TokenSource`]: a token, or a
+//! function that fetches one.
 //!
 //! ```no_run
 //! use rollcall_client::{Choice, Client, Event, Follower, Following, Server, Setting};
@@ -11,7 +12,7 @@
 //! let client = Client::new(server.clone(), token.clone())?;
 //! client.set_status("me", &Setting { text: Some("lunch"), ..Choice::Away.into() }).await?;
 //!
-//! // Online as long as this runs, and told of all contacts.
+//! // Stay online while this runs, and receive the changes of all contacts.
 //! let mut follower = Follower::start(Following::contacts(server, token).online_on("desktop")).await?;
 //! loop {
 //!     match follower.recv().await {
@@ -23,11 +24,11 @@
 //! # }
 //! ```
 //!
-//! A follower also joins rooms: [`Follower::join`]. [`Everybody`] reports the changes of all users to a backend.
+//! A follower can also join rooms: see [`Follower::join`]. [`Everybody`] consumes the change feed of all users, for backends.
 //!
-//! [`Socket`] is the connection below a follower, frame by frame, for programs that decide themselves when to connect again.
+//! [`Socket`] is the low-level WebSocket connection, for applications that handle frames and reconnects themselves.
 //!
-//! The calls that wait return boxed futures. So they are compiled once, with this crate, and not in each crate that awaits them.
+//! Asynchronous calls return boxed futures, so that they are compiled once in this crate and not in each crate that awaits them.
 
 mod backoff;
 pub mod command;
@@ -55,5 +56,5 @@ pub use server::{Authorities, Server, ServerError};
 pub use socket::{Socket, SocketError, SocketEvent, SocketOptions, Text, Welcome};
 pub use token::{TokenError, TokenSource};
 
-/// What a call of this crate returns: the answer, once it is awaited.
+/// The future that the asynchronous calls of this crate return.
 pub type Answer<'a, T, E = ClientError> = futures::future::BoxFuture<'a, Result<T, E>>;

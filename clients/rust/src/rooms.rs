@@ -1,6 +1,6 @@
 //! The rooms that a follower is in.
 //!
-//! Owns the lists of members, and which rooms to join again after a reconnect, as section 12 of the contract asks of clients. The
+//! Owns the member lists, and which rooms to rejoin after a reconnect, as `docs/reference/websocket.md` requires of clients. The
 //! follower sends the frames.
 
 use crate::{Event, command};
@@ -15,27 +15,27 @@ const FIRST_ID: u64 = 1 << 32;
 /// A session in a room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// The same for the whole stay.
+    /// The member id, which is stable while the session stays in the room.
     #[serde(rename = "member")]
     pub id: String,
     /// The user's id.
     pub user: String,
     /// The session's device.
     pub device: String,
-    /// The member's own data, such as typing or a cursor.
+    /// The member's application-defined state, such as a typing indicator or a cursor.
     pub state: Map<String, Value>,
     /// When it joined, Unix ms.
     pub since: u64,
 }
 
-/// A room as it is known.
+/// The last known state of a room.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Room {
     /// The listed members, by id.
     pub members: BTreeMap<String, Member>,
-    /// The id of the own member, if it is listed.
+    /// This session's member id, if it is a listed member.
     pub me: Option<String>,
-    /// How many sessions are in the room, those that are only counted included.
+    /// The number of sessions in the room, including counted members.
     pub total: u64,
 }
 
@@ -44,11 +44,11 @@ pub struct Room {
 pub struct RoomChange {
     /// The room.
     pub room: String,
-    /// Who has come.
+    /// The members that joined.
     pub joined: Vec<Member>,
-    /// Whose state has changed.
+    /// The members whose state changed.
     pub changed: Vec<Member>,
-    /// Who has gone.
+    /// The members that left.
     pub left: Vec<Member>,
     /// How many sessions are in the room now.
     pub total: u64,
@@ -73,14 +73,14 @@ struct ChangedState {
 struct JoinedRoom {
     /// The id of the frame that joins it.
     request: u64,
-    /// The own state. A session without one is only counted.
+    /// This session's state. A session without one is a counted member.
     state: Option<Map<String, Value>>,
-    /// The frame that sets this state, and the state before. If it is refused, nothing has changed.
+    /// The id of the frame that sets this state, and the previous state, which is restored if the frame is rejected.
     setting: Option<(u64, Map<String, Value>)>,
     known: Room,
-    /// The parts of a list whose last part has not come yet.
+    /// The parts of a member list whose last part has not arrived yet.
     parts: Vec<Member>,
-    /// When to ask again, after a refusal that may pass.
+    /// When to retry the join after a transient error.
     retry_at: Option<Instant>,
 }
 
@@ -114,7 +114,7 @@ impl Rooms {
         joined.frame(room, self.has_session)
     }
 
-    /// Replaces the own state, and returns the frame that says so. `None` if the room was not joined with a state.
+    /// Replaces this session's state, and returns the frame to send. `None` if the room was not joined with a state.
     pub(crate) fn set_state(&mut self, room: &str, state: Map<String, Value>) -> Option<String> {
         let joined = self.joined.get_mut(room)?;
         let request = self.next_request;
@@ -138,7 +138,7 @@ impl Rooms {
         self.joined.iter().map(|(room, joined)| joined.frame(room, self.has_session)).collect()
     }
 
-    /// Forgets what belonged to the connection before.
+    /// Forgets what belonged to the previous connection.
     pub(crate) fn reconnected(&mut self) {
         for joined in self.joined.values_mut() {
             joined.parts.clear();
@@ -146,12 +146,12 @@ impl Rooms {
         }
     }
 
-    /// When the next room is to be asked for again.
+    /// When the next join is retried.
     pub(crate) fn next_retry(&self) -> Option<Instant> {
         self.joined.values().filter_map(|joined| joined.retry_at).min()
     }
 
-    /// The frames that are due again.
+    /// The join frames that are due for a retry.
     pub(crate) fn retries(&mut self, now: Instant) -> Vec<String> {
         let has_session = self.has_session;
         let due = self.joined.iter_mut().filter(|(_, joined)| joined.retry_at.is_some_and(|at| at <= now));
@@ -162,7 +162,7 @@ impl Rooms {
         .collect()
     }
 
-    /// Handles a refusal. Returns whether a room will be asked for again, so that nobody needs to know.
+    /// Handles an error frame. Returns whether the join will be retried, in which case the error is not reported.
     pub(crate) fn refused(&mut self, request: u64, after: Option<Duration>) -> bool {
         let set = |joined: &&mut JoinedRoom| joined.setting.as_ref().is_some_and(|(of, _)| *of == request);
         if let Some(joined) = self.joined.values_mut().find(set) {
@@ -181,7 +181,7 @@ impl Rooms {
         false
     }
 
-    /// Applies a frame about a room. Returns what it tells, once a list is complete.
+    /// Applies a frame about a room. Returns the resulting event, once a member list is complete.
     pub(crate) fn take(&mut self, text: &str) -> Option<Event> {
         match serde_json::from_str(text).ok()? {
             RoomFrame::Members { room, me, members, total, more } => {

@@ -1,7 +1,7 @@
-//! The address of a server, and the certificate authorities that a client trusts.
+//! The URL of a server, and the CA certificates that a client trusts.
 //!
-//! Owns the parsing of addresses and the loading of authorities for `https://`: those in a file, otherwise the system's.
-//! Authorities are loaded only if a server uses TLS, and only once for all servers.
+//! Owns the parsing of URLs and the loading of CA certificates for `https://`: from a file, or else from the system trust store.
+//! They are loaded only if a server uses TLS, and only once for all servers.
 
 use reqwest::Url;
 use std::{
@@ -19,25 +19,25 @@ use tokio_rustls::rustls::{
 /// Why a server cannot be contacted. Nothing was sent.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// This is no address.
-    #[error("{0:?} is not the address of a server: it looks like http://127.0.0.1:7700 or https://presence.example")]
+    /// The URL is invalid.
+    #[error("invalid server URL {0:?}: expected a URL such as http://127.0.0.1:7700 or https://presence.example")]
     Address(String),
-    /// The authorities in a file cannot be used.
-    #[error("{}: {why}; it must hold the certificates of authorities in PEM", file.display())]
+    /// The CA file cannot be used.
+    #[error("{}: {why}; the file must contain CA certificates in PEM format", file.display())]
     CaFile {
         /// The file.
         file: PathBuf,
         /// The cause.
         why: String,
     },
-    /// The system has no authorities.
-    #[error("this system has no trusted certificate authorities{why}: name a file with them")]
+    /// The system trust store is empty.
+    #[error("the system trust store has no CA certificates{why}: specify a CA file")]
     NoAuthorities {
-        /// The first thing that went wrong, in brackets, or nothing.
+        /// The first loading error in parentheses, or an empty string.
         why: String,
     },
     /// TLS cannot be configured.
-    #[error("TLS cannot be spoken: {0}")]
+    #[error("cannot configure TLS: {0}")]
     Tls(rustls::Error),
 }
 
@@ -50,7 +50,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// The server at an address such as `https://presence.example`, with the system's authorities.
+    /// The server at a URL such as `https://presence.example`, verified with the system trust store.
     ///
     /// # Errors
     /// [`ServerError`].
@@ -58,14 +58,14 @@ impl Server {
         Authorities::new(None).server(url)
     }
 
-    /// The address.
+    /// The server's URL.
     #[must_use]
     pub fn url(&self) -> &str {
         self.url.as_str()
     }
 }
 
-/// The trusted authorities, loaded when the first server needs them.
+/// A trust store: the CA certificates to trust, loaded when the first server needs them.
 #[derive(Debug)]
 pub struct Authorities {
     file: Option<PathBuf>,
@@ -73,13 +73,13 @@ pub struct Authorities {
 }
 
 impl Authorities {
-    /// The authorities in a PEM file, or the system's.
+    /// Trusts the CA certificates in a PEM file or, with `None`, those of the system.
     #[must_use]
     pub fn new(file: Option<&Path>) -> Self {
         Self { file: file.map(Path::to_owned), read: None }
     }
 
-    /// The server at this address, with these authorities.
+    /// The server at this URL, verified with this trust store.
     ///
     /// # Errors
     /// [`ServerError`].
@@ -109,7 +109,7 @@ fn configured(file: Option<&Path>) -> Result<ClientConfig, ServerError> {
     Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
-/// The authorities in a file. All of them must be usable, because the user chose them.
+/// The CA certificates in a file. All of them must be usable, because the user chose them.
 fn named(file: &Path) -> Result<RootCertStore, ServerError> {
     let unusable = |why: String| ServerError::CaFile { file: file.to_owned(), why };
     let content = std::fs::read(file).map_err(|e| unusable(e.to_string()))?;
@@ -118,10 +118,10 @@ fn named(file: &Path) -> Result<RootCertStore, ServerError> {
         let certificate = certificate.map_err(|e| unusable(e.to_string()))?;
         roots.add(certificate).map_err(|e| unusable(e.to_string()))?;
     }
-    if roots.is_empty() { Err(unusable("there is no certificate in it".into())) } else { Ok(roots) }
+    if roots.is_empty() { Err(unusable("no certificates found".into())) } else { Ok(roots) }
 }
 
-/// The system's authorities. Unusable ones are skipped.
+/// The system's CA certificates. Unusable ones are skipped.
 fn of_the_system() -> Result<RootCertStore, ServerError> {
     let found = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();

@@ -1,6 +1,6 @@
-//! The WebSocket connection, frame by frame.
+//! The low-level WebSocket connection.
 //!
-//! Owns the upgrade, the buffer sizes and the close. `tokio-tungstenite` answers pings, but only while the socket is being
+//! Owns the upgrade, the buffer sizes and the close. `tokio-tungstenite` responds to pings, but only while the socket is being
 //! read. Dropping a socket ends the connection without a close frame, as a network failure does.
 
 use crate::{
@@ -35,21 +35,21 @@ use tokio_tungstenite::{
     },
 };
 
-/// Read buffer, bytes. Small, because frames are small and a program may hold ten thousand sockets.
+/// The size of the read buffer. Small, because frames are small and a process may hold ten thousand sockets.
 const READ_BUFFER_BYTES: usize = 1_024;
-/// Most bytes waiting to be written. Commands are small.
+/// The limit of the write buffer. Commands are small.
 const WRITE_BUFFER_MAX_BYTES: usize = 256 * 1_024;
 /// Largest frame accepted, bytes: four times the server's maximum, so that the server can raise its own.
 const FRAME_MAX_BYTES: usize = 1 << 20;
 /// How long to wait for the server's close frame.
 const CLOSE_MAX: Duration = Duration::from_secs(10);
 
-/// What a connection asks the server for.
+/// The options of a connection.
 #[derive(Debug, Clone, Copy)]
 pub struct SocketOptions<'a> {
     /// The server.
     pub server: &'a Server,
-    /// The token. Its user connects.
+    /// The token of the user who connects.
     pub token: &'a str,
     /// The device that others see, such as `web`.
     pub device: Option<&'a str>,
@@ -57,25 +57,25 @@ pub struct SocketOptions<'a> {
     pub contacts: bool,
     /// Whether to open a session. An observer has none.
     pub session: bool,
-    /// The token of an earlier welcome, whose session is taken up.
+    /// The resume token from an earlier welcome, to resume its session.
     pub resume: Option<&'a str>,
 }
 
 /// Why a connection could not be opened, or why it failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SocketError {
-    /// The server was not reached, or it refused. No session was opened, unless its answer was 500 or 503.
+    /// The server was unreachable or rejected the connection. No session was opened, unless the status was 500 or 503.
     #[error(transparent)]
     Refused(#[from] ClientError),
-    /// The server refused, and says when to try again. After a 503, a session may have been opened.
+    /// The server rejected the connection with a `Retry-After` header. After a 503, a session may have been opened.
     #[error("{source}")]
     Later {
-        /// The refusal.
+        /// The underlying error.
         source: ClientError,
         /// How long to wait.
         after: Duration,
     },
-    /// A session may have been opened. The server ends it after its grace period.
+    /// The connection failed. A session may have been opened; the server ends it after its grace period.
     #[error("the connection to {url} failed: {detail}")]
     Broken {
         /// The address.
@@ -83,7 +83,7 @@ pub enum SocketError {
         /// The cause.
         detail: String,
     },
-    /// A session was opened. After the socket is dropped, the server ends it after its grace period.
+    /// A frame could not be parsed. A session was opened; once the socket is dropped, the server ends it after its grace period.
     #[error(transparent)]
     Unreadable(#[from] UnreadableFrame),
 }
@@ -91,11 +91,11 @@ pub enum SocketError {
 /// The server's first frame.
 #[derive(Debug)]
 pub struct Welcome {
-    /// Whether the session before was taken up.
+    /// Whether the previous session was resumed.
     pub resumed: bool,
     /// The token that resumes this session on another connection.
     pub resume: Option<String>,
-    /// How often the server pings, ms.
+    /// The server's ping interval, in ms.
     pub ping_ms: u64,
 }
 
@@ -118,7 +118,7 @@ pub enum SocketEvent {
     Text(Text),
     /// The server pinged, so it is alive.
     Ping,
-    /// The connection is over, with the code of the server's close frame if it sent one.
+    /// The connection is closed, with the code of the server's close frame if it sent one.
     Over(Option<u16>),
 }
 
@@ -141,7 +141,10 @@ impl Socket {
     pub fn open<'a>(options: &'a SocketOptions<'a>) -> Answer<'a, (Self, Welcome), SocketError> {
         Box::pin(async move {
             timeout(CONNECT_MAX, Self::upgrade(options)).await.unwrap_or_else(|_| {
-                Err(SocketError::Broken { url: options.server.url.to_string(), detail: "no welcome in time".into() })
+                Err(SocketError::Broken {
+                    url: options.server.url.to_string(),
+                    detail: "timed out waiting for the welcome frame".into(),
+                })
             })
         })
     }
@@ -181,13 +184,13 @@ impl Socket {
         }
     }
 
-    /// An error that says that this connection failed because of `detail`.
+    /// Creates a [`SocketError::Broken`] for this connection, with `detail` as the cause.
     #[must_use]
     pub fn broken(&self, detail: &str) -> SocketError {
         SocketError::Broken { url: self.url.clone(), detail: detail.into() }
     }
 
-    /// Waits for the next event. Nothing is lost if the wait is given up.
+    /// Waits for the next event. Cancel safe.
     pub async fn recv(&mut self) -> SocketEvent {
         poll_fn(|context| self.poll(context)).await
     }
@@ -216,7 +219,7 @@ impl Socket {
     }
 
     /// Ends the session: closes with 1000 and waits until the server has closed too. Returns the code of the server's
-    /// close frame: 1000 if it is the answer, another code if the server closed first.
+    /// close frame: 1000 if it acknowledges the close, another code if the server closed first.
     pub fn close(mut self) -> BoxFuture<'static, Option<u16>> {
         let normal = CloseFrame { code: CloseCode::Normal, reason: Utf8Bytes::default() };
         Box::pin(async move {
@@ -235,7 +238,7 @@ impl Socket {
     }
 }
 
-/// Connects to a server, with TLS if its address asks for it.
+/// Connects to a server, with TLS if its URL is `https://`.
 pub(crate) async fn wire(
     server: &Server,
     broken: &(dyn Fn(&dyn fmt::Display) -> SocketError + Sync),
@@ -260,12 +263,12 @@ pub(crate) async fn wire(
 }
 
 fn welcome(text: &str, broken: &dyn Fn(&dyn fmt::Display) -> SocketError) -> Result<Welcome, SocketError> {
-    /// The contract's `ping_ms`, if the server leaves it out.
+    /// The default `ping_ms`, if the server omits it.
     const PING_MS: u64 = 20_000;
     let frame = Frame::read(text)?;
     if frame.kind != "welcome" {
         let said = frame.detail.or(frame.reason).unwrap_or_default();
-        return Err(broken(&format!("{} {said} instead of a welcome", frame.kind)));
+        return Err(broken(&format!("expected a welcome frame, received {} {said}", frame.kind)));
     }
     Ok(Welcome { resumed: frame.resumed, resume: frame.resume, ping_ms: frame.ping_ms.unwrap_or(PING_MS) })
 }
@@ -291,17 +294,17 @@ fn connect_url(options: &SocketOptions<'_>) -> Url {
     url
 }
 
-/// How long a refused client should wait, if the server gives whole seconds.
+/// The `Retry-After` header, if it is a whole number of seconds.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
 }
 
-/// The error for a refused upgrade. Without a readable problem in the body, it has the status alone.
+/// The error for a rejected upgrade. Without problem details in the body, it has only the status.
 fn handshake_refused(url: &str, status: u16, body: &str) -> ClientError {
     match refused(url, status, body) {
-        ClientError::Foreign { .. } if status == 401 => ClientError::Unauthenticated { detail: "refused".into() },
+        ClientError::Foreign { .. } if status == 401 => ClientError::Unauthenticated { detail: "unauthorized".into() },
         ClientError::Foreign { .. } => {
-            ClientError::Refused { status, code: String::new(), detail: "the upgrade was refused".into() }
+            ClientError::Refused { status, code: String::new(), detail: "the WebSocket upgrade was rejected".into() }
         }
         other => other,
     }

@@ -1,7 +1,7 @@
-//! Where tokens come from.
+//! Token sources.
 //!
-//! Owns the time that a source may take, and the age at which a token is replaced. A token is asked for before each request and
-//! connection, and now and then while connected.
+//! Owns the timeout of a source, and the age at which a token is renewed. A token is fetched before each request and
+//! connection, and periodically while connected.
 
 use crate::ClientError;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -13,32 +13,32 @@ use std::{
 };
 use tokio::time::timeout;
 
-/// How long a source may take. A connection is not read meanwhile, and the server waits longer than this for a sign of life.
+/// The timeout of a source. The connection is not read in the meantime, and the server's liveness timeout is longer than this.
 const TOKEN_MAX: Duration = Duration::from_secs(10);
 
 /// Longest time for which a connection uses a token.
 const USE_MAX: Duration = Duration::from_secs(1_800);
-/// Shortest time, so that a source that repeats its token is not asked all the time.
+/// The shortest time, so that a source that returns the same token is not called in a tight loop.
 const USE_MIN: Duration = Duration::from_secs(1);
 
-/// Why there is no token.
+/// The error of a token source.
 pub type TokenError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Gives the tokens of a client: a token as text, or a function that fetches one.
+/// Provides the tokens of a client: a fixed token as a `String`, or a function that fetches one.
 ///
 /// ```
 /// # use rollcall_client::{TokenError, TokenSource};
-/// # async fn ask_my_backend() -> Result<String, TokenError> { Ok(String::new()) }
-/// fn takes(tokens: impl TokenSource) {}
-/// takes("eyJhbGciOi".to_owned());
-/// takes(|| async { ask_my_backend().await });
+/// # async fn fetch_from_backend() -> Result<String, TokenError> { Ok(String::new()) }
+/// fn accept(tokens: impl TokenSource) {}
+/// accept("eyJhbGciOi".to_owned());
+/// accept(|| async { fetch_from_backend().await });
 /// ```
 pub trait TokenSource: Send + Sync {
-    /// Fetches a token. A connection asks for the next one after four fifths of the token's time, and after half an
-    /// hour at the latest.
+    /// Fetches a token. A connection fetches the next one after 80% of the token's remaining lifetime, or after 30 minutes
+    /// if that is sooner.
     fn token(&self) -> BoxFuture<'static, Result<String, TokenError>>;
 
-    /// Whether a later token may be another one.
+    /// Whether a later call may return a different token.
     fn renews(&self) -> bool {
         true
     }
@@ -64,13 +64,13 @@ where
     }
 }
 
-/// Fetches a token, if the source is quick enough.
+/// Fetches a token, with a timeout.
 pub(crate) async fn fetch(source: &dyn TokenSource) -> Result<String, ClientError> {
     let fetched = timeout(TOKEN_MAX, source.token()).await;
-    fetched.unwrap_or_else(|_| Err("no token came in time".into())).map_err(ClientError::Token)
+    fetched.unwrap_or_else(|_| Err("the token source timed out".into())).map_err(ClientError::Token)
 }
 
-/// How long a connection uses `token` before it asks for the next one.
+/// How long a connection uses `token` before it fetches the next one.
 pub(crate) fn time_to_renewal(token: &str, now: SystemTime) -> Duration {
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     match expiry(token).map(|expiry| expiry.saturating_sub(now)) {
@@ -110,7 +110,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_source_that_does_not_answer_is_given_up() {
         let said = fetch(&std::future::pending).await.unwrap_err().to_string();
-        assert!(said.contains("in time"), "{said}");
+        assert!(said.contains("timed out"), "{said}");
         assert_eq!(fetch(&"t".to_owned()).await.unwrap(), "t");
     }
 }
