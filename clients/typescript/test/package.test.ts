@@ -6,7 +6,12 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 
-const PAGES = ['README.md', '../../docs/clients.md'];
+const PAGES = [
+  'README.md',
+  '../../README.md',
+  '../../docs/guides/web-app.md',
+  '../../docs/reference/javascript-client.md',
+];
 const run = promisify(execFile);
 let project: string;
 
