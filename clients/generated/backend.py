@@ -1,4 +1,4 @@
-"""Parts of a backend in Python. They use the client that openapi-python-client makes from `/openapi.json`."""
+"""Example backend functions in Python. They use the client that openapi-python-client generates from `/openapi.json`."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -26,9 +26,9 @@ T = TypeVar("T")
 
 
 def result(answer: T | Problem | None) -> T:
-    """The answer of a call, or an exception that says why it was refused."""
+    """Returns the response of a call, or raises an exception with the error detail."""
     if answer is None or isinstance(answer, Problem):
-        raise RuntimeError(answer.detail if answer else "the server gave an unknown answer")
+        raise RuntimeError(answer.detail if answer else "unexpected response from the server")
     return answer
 
 
@@ -46,7 +46,7 @@ def presences(client: AuthenticatedClient, users: list[str]) -> list[Presence]:
 
 @contextmanager
 def in_a_call(client: AuthenticatedClient, user: str) -> Iterator[None]:
-    """Shows the user as busy while the block runs. A status that the user has set stays visible."""
+    """Shows the user as busy while the block runs. The user's manual status takes precedence."""
     call = OpenSession(device="call", activity=Activity.IDLE, status=SessionStatus.DND, text="in a call")
     session = result(open_session.sync(user, client=client, body=call))
     ended = Event()

@@ -21,7 +21,7 @@ DEADLINE_S = 30
 def until(holds: Callable[[], bool], what: str) -> None:
     deadline = time.monotonic() + DEADLINE_S
     while not holds():
-        assert time.monotonic() < deadline, f"never happened: {what}"
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
         time.sleep(0.02)
 
 
@@ -52,7 +52,7 @@ def check_backend(client: AuthenticatedClient) -> None:
 
 
 def check_frames(url: str, token: str, schemas: dict[str, Any]) -> None:
-    """Real frames have the schemas that the document gives them, and no other fields."""
+    """Checks that real frames match their OpenAPI schemas and have no extra fields."""
     types = {
         kind: getattr(rollcall_client.models, reference.rsplit("/", 1)[1])
         for kind, reference in schemas["ServerFrame"]["discriminator"]["mapping"].items()

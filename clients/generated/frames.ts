@@ -1,9 +1,9 @@
-// Uses the types that openapi-typescript makes from `/openapi.json`. It is compiled and never run.
+// Uses the types that openapi-typescript generates from `/openapi.json`. It is compiled and never run.
 import type { components } from './openapi.js';
 
 type Schemas = components['schemas'];
 
-/** The users of a frame. TypeScript knows the fields of a frame by its `type`. */
+/** Returns the users in a frame. TypeScript narrows the frame by its `type`. */
 export function users(frame: Schemas['ServerFrame']): string[] {
   switch (frame.type) {
     case 'snapshot':

@@ -1,4 +1,4 @@
-// The backend of a small chat: it signs tokens, keeps the contacts and passes messages on.
+// The backend of a small chat: it signs tokens, manages contacts and relays messages.
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -14,7 +14,7 @@ const port = Number(process.env.PORT ?? 8080);
 const people = new Set();
 const readers = new Set();
 
-// Rollcall posts the presences if it was started with `rollcall.toml`. Otherwise nobody is sent a push message.
+// Filled by the webhook in `rollcall.toml`. Without that configuration, no push notifications are sent.
 const presences = new Map();
 const secretFile = new URL('webhook.secret', import.meta.url);
 const secret = Buffer.from(readFileSync(secretFile, 'utf8').trim().replace('whsec_', ''), 'base64');
@@ -42,30 +42,30 @@ async function befriend(user, friends) {
   if (!answer.ok) throw new Error((await answer.json()).detail);
 }
 
-/** Checks that Rollcall has just signed this request. Any library for Standard Webhooks can do this. */
+/** Verifies the webhook's signature and timestamp. Any Standard Webhooks library can do this. */
 function isSigned(headers, text) {
   const { 'webhook-id': id, 'webhook-timestamp': timestamp, 'webhook-signature': signatures = '' } = headers;
   const hash = createHmac('sha256', secret).update(`${id}.${timestamp}.${text}`).digest('base64');
   const expected = Buffer.from(`v1,${hash}`);
   const isRecent = Math.abs(Date.now() / 1000 - Number(timestamp)) <= 300;
-  // There are two signatures while the secret is changed.
+  // There are two signatures during secret rotation.
   const given = signatures.split(' ').map((signature) => Buffer.from(signature));
   return isRecent && given.some((one) => one.length === expected.length && timingSafeEqual(one, expected));
 }
 
 /** A real app calls its push service here. */
 function push(user) {
-  console.log(`push message to ${user}`);
+  console.log(`push notification to ${user}`);
   for (const reader of readers) reader.write(`event: push\ndata: ${JSON.stringify(user)}\n\n`);
 }
 
 const routes = {
-  // A real app knows the user from its own login. This one accepts any name.
+  // A real app gets the user from its login session. This one accepts any name.
   async 'POST /token'(request, response) {
     const user = await body(request);
     if (!people.has(user)) {
       const others = [...people];
-      // Before the first wait: otherwise two people who log in at the same time miss each other.
+      // Add the user before the first await, or two users who log in concurrently miss each other.
       people.add(user);
       try {
         await befriend(user, others);
@@ -85,13 +85,13 @@ const routes = {
     }
     response.end();
   },
-  // Rollcall repeats a request until it is answered with 2xx. An old one may arrive late: the higher version counts.
+  // Rollcall retries until it receives a 2xx response. Deliveries can arrive out of order, so keep the higher version.
   async 'POST /presence'(request, response) {
     const text = await body(request);
     if (!isSigned(request.headers, text)) return response.writeHead(401).end();
     const { type, data } = JSON.parse(text);
     if (type === 'presence.reset') {
-      // Everybody who is not offline follows.
+      // All users who are not offline follow.
       for (const user of presences.keys()) presences.set(user, { status: 'offline', version: 0 });
     }
     if (type === 'presence.changed') {
@@ -138,7 +138,7 @@ const server = createServer((request, response) => {
   );
 });
 
-// Passes connections on to Rollcall, like a proxy. The page then has the same origin, which is always allowed.
+// Proxies WebSocket connections to Rollcall. They are then same-origin, which is always allowed.
 server.on('upgrade', (request, socket, head) => {
   const upstream = connect(Number(rollcall.port || 80), rollcall.hostname, () => {
     const headers = request.rawHeaders.map((text, i) => text + (i % 2 ? '\r\n' : ': ')).join('');

@@ -8,7 +8,7 @@ export function socketUrl(base: string, query: Record<string, string>): string {
   let url = `${base.trim().replace(/\/$/, '')}/v1/connect`;
   if (!ABSOLUTE.test(url)) {
     if (typeof location === 'undefined') {
-      throw new RollcallError('unreachable', 'Pass the option url, starting with https:// or http://.');
+      throw new RollcallError('unreachable', 'Set the url option to an http:// or https:// URL.');
     }
     url = new URL(url, location.href).href;
   }

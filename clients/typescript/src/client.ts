@@ -9,32 +9,32 @@ import { storeResume, takeNewerResume, takeResume } from './resume.js';
 import type { Room, RoomOptions } from './room.js';
 import { Rooms } from './rooms.js';
 
-/** The most users that the server accepts in a frame. */
+/** The maximum number of users per frame. */
 const FRAME_MAX_USERS = 500;
 
 export interface Options extends ConnectionOptions {
-  /** The time without input after which friends see the user as away, in milliseconds. Default: five minutes. 0: never. */
+  /** Milliseconds without input before the session becomes idle. Default: five minutes. 0 disables idle detection. */
   idleAfter?: number;
 }
 
 export interface StatusOptions {
-  /** A text that friends see with the status. */
+  /** The status text, visible to watchers. */
   text?: string | null;
-  /** Further data for the apps of friends. */
+  /** Application data, visible to watchers. */
   meta?: Record<string, unknown>;
-  /** The time after which the status is cleared, in seconds. Default: never. */
+  /** Seconds until the status expires. Default: never. */
   expiresIn?: number;
 }
 
 export interface Events {
   /** The new presence of a friend or watched user. */
   presence: Presence;
-  /** All friends, after a change of the list or of one of them. */
+  /** All friends, emitted when the list or a friend's presence changes. */
   friends: readonly Presence[];
-  /** The user's own status, after it was set on any device. */
+  /** The user's manual status, emitted when it changes on any device. */
   status: MyStatus;
   connection: ConnectionState;
-  /** An error for the developer. If there is no listener, it is logged to the console. */
+  /** A background operation failed. Without a listener, the error is logged to the console. */
   error: RollcallError;
 }
 
@@ -53,7 +53,7 @@ export function connect(options: Options): Rollcall {
   return rollcall;
 }
 
-/** The presences that one user can see. The client reconnects and keeps them up to date. */
+/** A client for one user. It reconnects automatically and keeps the watched presences up to date. */
 export class Rollcall {
   declare readonly connectionState: ConnectionState;
 
@@ -64,7 +64,7 @@ export class Rollcall {
   #page: AbortController | undefined;
   /** Moves the client's `pagehide` listener behind those of the app. */
   #listenLast: (() => void) | undefined;
-  /** Counts the events, for a proxy around this object. */
+  /** Incremented on every event, so that a reactive proxy detects the change. */
   #revision = 0;
   readonly #notifyProxy: () => void;
 
@@ -96,7 +96,7 @@ export class Rollcall {
   #activity: 'active' | 'idle' = 'active';
   /** Whether the browser has frozen the page. The user is idle meanwhile. */
   #frozen = false;
-  /** The activity that the server knows. */
+  /** The activity last sent to the server. */
   #sentActivity = '';
   #activityAnswered = true;
 
@@ -149,7 +149,7 @@ export class Rollcall {
     this.#connection.open();
   }
 
-  /** Ends the session. Friends see it at once, unless the user has another session. */
+  /** Ends the session. The user goes offline immediately, unless they have another session. */
   close(): void {
     this.#connection.close();
   }
@@ -198,31 +198,31 @@ export class Rollcall {
   }
 
   /**
-   * Joins a room with a state of one's own, such as `{ typing: false }`. The token's claim `rooms` has to name the room.
-   * Each call returns its own handle, and the client stays until `leave()` was called on all of them. The member is listed
-   * while any handle asks for that. A later call without `state` and `options` changes nothing, and a later `state` applies
+   * Joins a room with an initial state, such as `{ typing: false }`. The token's `rooms` claim must permit the room.
+   * Each call returns a new handle, and the client stays in the room until all are released. The member is listed
+   * while any handle requests it. A later call without `state` and `options` changes nothing, and a later `state` applies
    * only if that call makes a counted member listed.
    */
   room<S = Record<string, unknown>>(id: string, state?: S, options?: RoomOptions): Room<S> {
     return this.#rooms.acquire(id, state, options);
   }
 
-  /** Leaves a room at once and releases all its handles. Does nothing if the client is not in the room. */
+  /** Leaves a room immediately and releases all its handles. Does nothing if the client is not in the room. */
   leaveRoom(id: string): void {
     this.#rooms.get(id)?.leave();
   }
 
-  /** The status that the user has set on any device, or `null` until it is known. */
+  /** The user's manual status, or `null` until it is known. */
   myStatus(): MyStatus | null {
     return this.#myStatus;
   }
 
-  /** Sets the user's status on all devices. Resolves once it is stored. Without a connection, it is sent with the next one. */
+  /** Sets the manual status on all devices. Resolves once it is durable. Waits for a connection if necessary. */
   setStatus(status: SettableStatus, { text, meta, expiresIn }: StatusOptions = {}): Promise<void> {
     if (this.connectionState === 'disconnected') return Promise.reject(closed());
     const earlier = this.#pendingStatus;
     const done = new Promise<void>((resolve, reject) => {
-      // The server takes whole seconds.
+      // The server accepts only whole seconds.
       const frame = { type: 'status', status, text, meta, expires_in_s: expiresIn && Math.ceil(expiresIn) };
       const expiresAt = expiresIn ? Date.now() + expiresIn * 1_000 : null;
       const setting = { status, text: text === '' ? null : (text ?? null), meta: meta ?? {}, expiresAt };
@@ -233,7 +233,7 @@ export class Rollcall {
     return done;
   }
 
-  /** Sets the activity where there is no page whose input shows it, for example in React Native. */
+  /** Reports the activity outside a browser, such as in React Native, where the client cannot observe input. */
   setActivity(state: 'active' | 'idle'): void {
     this.#activity = state;
     this.#sendActivity();
@@ -278,7 +278,7 @@ export class Rollcall {
     return this.#connection.state === 'connected';
   }
 
-  /** Calls `again` after the time that the server asks for. Without such a time the refusal is final, and is reported. */
+  /** Calls `again` after the server's retry delay. An error without a delay is final and is reported. */
   #retry({ code, detail, after_ms }: Refusal, again: () => void): void {
     if (after_ms === null) this.#connection.report(new RollcallError(code, detail));
     else setTimeout(again, after_ms);
@@ -300,7 +300,7 @@ export class Rollcall {
   #welcome({ resumed }: Welcome, hasNewToken: boolean): void {
     this.#listenLast?.();
     if (!resumed) this.#sentActivity = 'active';
-    // The server may have missed it. Each such frame is a write, so only then is it repeated.
+    // The server may have missed it. Each activity frame is a write, so it is resent only in this case.
     else if (!this.#activityAnswered) this.#sentActivity = '';
     this.#sendActivity();
     this.#sendStatus();
@@ -470,7 +470,7 @@ export class Rollcall {
       if (answer.type !== 'error') return;
       const isInvalid = answer.code === 'invalid_request';
       if (isInvalid && users[1] !== undefined) {
-        // One invalid id is enough to refuse them all. Halves are tried until it is alone.
+        // One invalid ID fails the whole frame. Bisect the list to isolate it.
         const half = users.length >> 1;
         this.#watchNow(users.slice(0, half), areKnown);
         return this.#watchNow(users.slice(half), areKnown);
@@ -515,7 +515,7 @@ export class Rollcall {
   }
 }
 
-/** Stands for the id of an `unwatch` where the server refuses to let the user be watched. */
+/** Marks a user in `#sent` whose watch the server rejected. */
 const REFUSED = -1;
 
 function* chunks(users: string[]): Iterable<string[]> {

@@ -9,18 +9,18 @@ import { FETCH_MAX_MS, fetchTimeout, Tokens, type TokenRequest } from './tokens.
  */
 const SILENCE_MS = 5_000;
 const PONG_MAX_MS = 4_000;
-/** After a page was blocked or throttled, an overdue timer can fire before frames that have arrived. They get this long. */
+/** After a page was blocked or throttled, an overdue timer can fire before frames that have arrived. This delay lets them be processed. */
 const PENDING_FRAMES_MS = 250;
-/** The time limit for the handshake and the first frame. A frozen node accepts the connection and never responds. */
+/** The timeout for the handshake and the first frame. A frozen node accepts the connection and never responds. */
 const HANDSHAKE_MAX_MS = 5_000;
-/** The time limit for a handshake or a large response after an earlier timeout: the network or the server may just be slow. */
+/** The timeout for a handshake or a large response after an earlier timeout: the network or the server may just be slow. */
 const SLOW_MAX_MS = 20_000;
 /** The longest first wait after a timeout. It is short because the timeout has already used much of the grace period. */
 const WAIT_AFTER_TIMEOUT_MS = 1_000;
-/** The first wait is random, up to this. It doubles with each failure, up to the maximum. The protocol asks for that. */
+/** Backoff with jitter, as the protocol requires: the upper limit starts here and doubles with each failure. */
 const WAIT_MS = 5_000;
 const WAIT_MAX_MS = 60_000;
-/** Code 1000 ends the session. After any other code the session lasts for its grace, and the next connection resumes it. */
+/** Code 1000 ends the session. After any other code the session lasts for its grace period, and the next connection resumes it. */
 const SIGN_OFF = 1000;
 const LOST = 3008;
 
@@ -45,16 +45,16 @@ export interface WebSocketLike {
 }
 
 export interface ConnectionOptions {
-  /** The server's URL. If there are several, the client tries the next when one fails. Default: the page's origin. */
+  /** The server's base URL, or several for failover. Default: the page's origin. */
   url?: string | readonly string[];
   /**
-   * Gets a token for the user from your backend. The client calls it again before the token expires, when a join is
+   * Fetches a JWT for the user from your backend. The client calls it again before the token expires, when a join is
    * forbidden, and before it rejoins rooms after a reconnect.
    */
   getToken: (request: TokenRequest) => string | Promise<string>;
-  /** The kind of device, such as `web` or `mobile`. Friends see it. Default: `web` in a page. */
+  /** The device type that watchers see, such as `web` or `mobile`. Default: `web` in a browser, otherwise `unknown`. */
   device?: string;
-  /** The `WebSocket` class, for runtimes without one: on Node.js 20, the one of the package `ws`. */
+  /** The `WebSocket` implementation, for runtimes without one. On Node.js 20, pass the class from the `ws` package. */
   WebSocket?: new (url: string, protocols: string[]) => WebSocketLike;
 }
 
@@ -64,7 +64,7 @@ export interface ConnectionOwner {
   rooms(): string[];
   /** `hasNewToken`: the token was fetched for this connection. */
   welcome(frame: Welcome, hasNewToken: boolean): void;
-  /** Receives every frame that does not answer a request. */
+  /** Receives every frame that is not a response to a request. */
   frame(frame: ServerFrame): void;
   state(state: ConnectionState): void;
   error(error: RollcallError): void;
@@ -76,7 +76,7 @@ export interface ConnectionOwner {
  */
 export class Connection {
   state: ConnectionState = 'connecting';
-  /** Whether the server refuses `setting=true` and `watch` with `contacts`, because it is an older version. */
+  /** Whether the server rejects `setting=true` and `watch` with `contacts`, because it is an older version. */
   old = false;
   resume: string | null = null;
   readonly tokens: Tokens;
@@ -105,7 +105,7 @@ export class Connection {
   #pingMs = 0;
   #lastId = 0;
   readonly #requests = new Map<number, (answer: Answer) => void>();
-  /** One timer for the next attempt, its time limit, the next ping, and the time limit for the answer to it. */
+  /** One timer for the next attempt, the handshake timeout, the next ping and the pong timeout. */
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Whether the current wait may be cut short. It may not if the server has set it. */
   #mayHurry = false;
@@ -133,7 +133,7 @@ export class Connection {
   /** Closes the connection and does not reconnect. The default code also ends the session. */
   close(code = SIGN_OFF): void {
     this.#open = this.#suspended = false;
-    // Without a socket the server is not told, so the session can still be resumed.
+    // Without a socket the server is not notified, so the session can still be resumed.
     if (this.#socket) this.resume = null;
     this.#disconnect(code);
     this.tokens.onClosed();
@@ -169,7 +169,7 @@ export class Connection {
     this.#socket?.send(JSON.stringify(frame));
   }
 
-  /** Sends a request and calls `done` with each answer. If the connection is lost, `done` is not called. */
+  /** Sends a request and calls `done` with each response. If the connection is lost, `done` is not called. */
   ask(frame: object, done: (answer: Answer) => void): number {
     const id = ++this.#lastId;
     this.#requests.set(id, done);
@@ -215,7 +215,7 @@ export class Connection {
       if (!WebSocket) {
         throw new RollcallError(
           'no_websocket',
-          'There is no WebSocket here. Pass a class as the option WebSocket, such as that of the package ws.',
+          'WebSocket is not available. Set the WebSocket option, for example to the ws package.',
         );
       }
       const socket = new WebSocket(address, ['rollcall.v1', `bearer.${this.tokens.current}`]);
@@ -262,7 +262,7 @@ export class Connection {
       return this.#owner.state('connected');
     }
     if ('id' in frame && frame.id !== null) return this.#answered(frame.id, frame);
-    // The connection is complete only now: a server that refuses the contacts has sent a welcome, too.
+    // The connection is complete only now: the server can still reject the contact list after `welcome`.
     if (frame.type === 'snapshot' && !frame.more) {
       this.#failures = this.#slowHandshakes = 0;
       this.#reported.clear();
@@ -344,6 +344,6 @@ export function backoff(failures: number, firstMs = WAIT_MS): number {
 }
 
 function unreachable(address: string): RollcallError {
-  const advice = "Check that the server runs there, and that its http.allowed_origins has this page's origin.";
-  return new RollcallError('unreachable', `No connection to ${hostOf(address)}. ${advice}`);
+  const advice = "Check that the server is running and that http.allowed_origins includes this origin.";
+  return new RollcallError('unreachable', `Cannot connect to ${hostOf(address)}. ${advice}`);
 }

@@ -1,7 +1,7 @@
 /**
  * - `token_unavailable`: `getToken` failed. `cause` is its error.
  * - `unreachable`: the connection could not be opened.
- * - `no_websocket`: this runtime has no `WebSocket`, and the options have none.
+ * - `no_websocket`: the runtime has no `WebSocket`, and the `WebSocket` option is not set.
  * - `revoked`: the session was ended through the API.
  * - `closed`: the client is closed, or was closed during the call.
  * - All other codes come from the server, with its message.
@@ -19,10 +19,10 @@ export type ErrorCode =
   | 'rate_limited'
   | 'unavailable'
   | 'internal'
-  // Servers can send other codes. This form keeps the completion of the codes above.
+  // Servers can send other codes. This form preserves autocompletion for the codes above.
   | (string & {});
 
-/** The class of all errors of this client. The message explains what to do. */
+/** The error type of this client. The message describes the problem and how to fix it. */
 export class RollcallError extends Error {
   override readonly name = 'RollcallError';
 

@@ -1,4 +1,4 @@
-// The client's membership in one room: the join and its retries, the own state, and the list of members.
+// The client's membership in one room: the join and its retries, the local state, and the member list.
 import type { Connection } from './connection.js';
 import { RollcallError } from './errors.js';
 import { call, type Listener } from './listeners.js';
@@ -25,7 +25,7 @@ export class Membership implements SharedRoom {
 
   readonly #id: string;
   readonly #owner: MembershipOwner;
-  /** The number of handles with each wish. */
+  /** The number of handles with each preference. */
   readonly #handles: Record<Wish, number> = { listed: 0, counted: 0, either: 0 };
   #listed = false;
   #ended = false;
@@ -35,7 +35,7 @@ export class Membership implements SharedRoom {
   #joined = false;
   #retry: ReturnType<typeof setTimeout> | undefined;
 
-  /** The own state as JSON, because the app may change its object later: the newest, the last sent, and the last accepted. */
+  /** The local state as JSON, because the app may change its object later: the newest, the last sent, and the last accepted. */
   #state: string;
   #sent = '';
   #accepted: string;
@@ -105,7 +105,7 @@ export class Membership implements SharedRoom {
         this.#listed &&
         (this.#handles.counted || this.snapshot.status === 'joined')
       ) {
-        // A full list must not end the stay of a counted member.
+        // A full list must not remove a counted member from the room.
         this.#listed = false;
         this.join(mayRefresh);
         connection.report(error);
@@ -166,7 +166,7 @@ export class Membership implements SharedRoom {
 
   onRemoved(): void {
     if (!this.#joined) return;
-    const message = `The user was removed from the room ${this.#id}, or the token lacks it.`;
+    const message = `The user was removed from room ${this.#id}, or the token does not permit it.`;
     this.#end('removed', new RollcallError('forbidden', message));
   }
 
@@ -190,7 +190,7 @@ export class Membership implements SharedRoom {
       if (!either) this.leave();
     } else if (wish !== 'either' && this.#listed !== listed > 0) {
       this.#listed = listed > 0;
-      // Without a current join, the next one carries the change. It may be waiting for a new token.
+      // Without a current join, the next one includes the change. It may be waiting for a new token.
       if (this.#attempt) this.join();
     }
   }

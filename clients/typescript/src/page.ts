@@ -27,7 +27,7 @@ export function followPage(idleAfter: number, events: PageEvents, signal: AbortS
 
   let lastInput = 0;
   let timer: ReturnType<typeof setTimeout> | undefined;
-  // There can be a thousand input events a second, so each only stores the time. The timer compares it when it fires.
+  // There can be a thousand input events per second, so each only stores the time. The timer compares it when it fires.
   const look = () => {
     clearTimeout(timer);
     const left = lastInput + idleAfter - Date.now();

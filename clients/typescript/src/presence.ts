@@ -2,7 +2,7 @@ import type { WirePresence, WireSetting } from './protocol.js';
 
 const STATUSES = ['online', 'away', 'dnd', 'offline', 'invisible'];
 
-/** `other` stands for a status that this version of the client does not know. */
+/** `other` represents a status that this client version does not recognize. */
 export type Status = 'online' | 'away' | 'dnd' | 'offline' | 'other';
 export type SettableStatus = 'online' | 'away' | 'dnd' | 'invisible';
 
@@ -14,20 +14,20 @@ export interface Presence {
   readonly meta: Readonly<Record<string, unknown>>;
   /** When this status began. */
   readonly since: number | null;
-  /** The last sign of life. It is `null` unless the user is offline, or if the user hides it. */
+  /** When an offline user was last seen. `null` if the user is not offline or hides it. */
   readonly lastSeen: number | null;
   readonly devices: readonly string[];
   readonly version: number;
-  /** Whether this state cannot be confirmed at the moment, by the server or for lack of a connection. The user is not necessarily offline. */
+  /** True if the server cannot confirm this state or the client is disconnected. It does not mean that the user is offline. */
   readonly stale: boolean;
 }
 
-/** The status that the user has set. With `online`, friends see the user as away when idle. */
+/** The user's manual status. `online` means automatic: the user appears away when idle. */
 export interface MyStatus {
   readonly status: SettableStatus | 'other';
   readonly text: string | null;
   readonly meta: Readonly<Record<string, unknown>>;
-  /** When the status is cleared, in Unix milliseconds. */
+  /** When the status expires, in Unix milliseconds. */
   readonly expiresAt: number | null;
 }
 
@@ -44,6 +44,6 @@ export function toMyStatus({ status, text, meta, expires_at }: WireSetting): MyS
 /** Whether a received presence has to replace the stored one. */
 export function isNewer(held: Presence | undefined, { version, stale }: WirePresence): boolean {
   if (!held || version === held.version) return stale !== held?.stale;
-  // Version 0 always replaces: the viewer may no longer see the user.
+  // Version 0 always replaces: the viewer has lost permission to see the user.
   return version === 0 || version > held.version;
 }

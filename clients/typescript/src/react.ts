@@ -56,12 +56,12 @@ export function RollcallProvider({ children, ...props }: RollcallProviderProps):
 /** Returns the client. */
 export function useRollcall(): Rollcall {
   const rollcall = useContext(Context);
-  if (!rollcall) throw new Error('Put a <RollcallProvider> around the components that use Rollcall.');
+  if (!rollcall) throw new Error('Rollcall hooks must be used inside a <RollcallProvider>.');
   return rollcall;
 }
 
 /**
- * Returns the user's friends, sorted by id. The list is empty until it is known. With `select`, the component renders again
+ * Returns the user's friends, sorted by id. The list is empty until it is known. With `select`, the component re-renders
  * only if the selected value changes: `useFriends((friends) => friends.filter((f) => f.status === 'online').length)`.
  */
 export function useFriends(): readonly Presence[];
@@ -74,7 +74,7 @@ export function useFriends(select: (friends: readonly Presence[]) => unknown = i
 }
 
 /**
- * Watches a user and returns the presence, or `undefined` until it is known. With `select`, the component renders again only
+ * Watches a user and returns the presence, or `undefined` until it is known. With `select`, the component re-renders only
  * if the selected value changes: `usePresence('bob', (bob) => bob?.status)`.
  */
 export function usePresence(user: string): Presence | undefined;
@@ -86,7 +86,7 @@ export function usePresence(user: string, select: (presence: Presence | undefine
   return useSelected(subscribe, read, undefined, select);
 }
 
-/** Returns the status that the user has set, or `null` until it is known, and the function that sets it. */
+/** Returns the user's manual status, or `null` until it is known, and the function that sets it. */
 export function useMyStatus(): readonly [MyStatus | null, Rollcall['setStatus']] {
   const rollcall = useRollcall();
   const subscribe = useCallback((changed: () => void) => rollcall.on('status', changed), [rollcall]);
@@ -100,8 +100,8 @@ export function useMyStatus(): readonly [MyStatus | null, Rollcall['setStatus']]
 }
 
 /**
- * Joins a room while the component is mounted, and returns it. The component renders again when somebody comes, goes or
- * changes state. `room.set` replaces the own state: `useRoom('chat-42', { typing: false })`.
+ * Joins a room while the component is mounted, and returns it. The component re-renders when a member joins, leaves or
+ * changes state. `room.set` replaces this member's state: `useRoom('chat-42', { typing: false })`.
  */
 export function useRoom<S = Record<string, unknown>>(id: string, state?: S, options?: RoomOptions): RoomView<S> {
   const rollcall = useRollcall();

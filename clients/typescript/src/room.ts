@@ -5,7 +5,7 @@ import { bind, publish } from './reactivity.js';
 
 /** A session in a room. */
 export interface Member<S = Record<string, unknown>> {
-  /** The same for the whole stay. */
+  /** Stable for the duration of the membership. */
   readonly id: string;
   readonly user: string;
   readonly device: string;
@@ -16,14 +16,14 @@ export interface Member<S = Record<string, unknown>> {
 }
 
 export interface RoomOptions {
-  /** `false`: others only count this session, for the audience of a stream. Default: `true`. */
+  /** If `false`, the session is counted in `total` but not listed, like a viewer of a live stream. Default: `true`. */
   listed?: boolean;
 }
 
 /**
  * - `joining`: the members are not known yet.
  * - `joined`: the members are up to date.
- * - `reconnecting`: the members are the last known ones. The client rejoins by itself.
+ * - `reconnecting`: the members are the last known ones. The client rejoins automatically.
  * - `rejected`: the server rejected the join. `error.code` is `forbidden`, or `limit_exceeded` if the room is full.
  * - `removed`: a service removed the user, or a new token does not permit the room.
  * - `left`: `leave()` or `leaveRoom()` was called.
@@ -45,13 +45,13 @@ export interface SharedRoom {
   set(state: unknown): void;
 }
 
-/** Who is in a chat, a document or a match. The client joins again after every reconnect. */
+/** A handle on a room, such as a chat, a document or a match. The client rejoins after every reconnect. */
 export class Room<S = Record<string, unknown>> {
   /** All listed members, in the order in which they joined. The same array until one of them changes. */
   declare readonly members: readonly Member<S>[];
-  /** How many sessions are here, those that are only counted included. Group `members` by `user` to count people. */
+  /** The number of listed and counted sessions. Group `members` by `user` to count users. */
   declare readonly total: number;
-  /** The id of the own member, if it is listed. */
+  /** This session's member ID if it is listed, otherwise `null`. */
   declare readonly me: string | null;
   declare readonly status: RoomStatus;
   /** Why the room is `rejected` or `removed`, or why the join is being retried. Otherwise `null`. */
@@ -75,13 +75,13 @@ export class Room<S = Record<string, unknown>> {
     bind<Room<S>>(this, ['on', 'set', 'leave']);
   }
 
-  /** Calls `listener` after each change, also of `status`. Returns a function that removes it. */
+  /** Calls `listener` after any property changes, including `status`. Returns a function that removes it. */
   on(_event: 'change', listener: (room: this) => void): () => void {
     this.#subscribe();
     return add(this.#listeners, 'change', listener);
   }
 
-  /** Replaces the own state. It can be called at any rate: while one state is in flight, only the newest one waits. */
+  /** Replaces this member's state. It can be called at any rate: while one state is in flight, only the newest one waits. */
   set(state: S): void {
     this.#shared?.set(state);
   }

@@ -2,9 +2,9 @@
 import { closed, RollcallError } from './errors.js';
 import type { Answer } from './protocol.js';
 
-/** The time limit for `getToken`, so that a request that hangs does not block all later ones. */
+/** The timeout for `getToken`, so that a request that hangs does not block all later ones. */
 export const FETCH_MAX_MS = 20_000;
-/** How often in a row a token is fetched because rooms were added meanwhile. It ends the loop if that never stops. */
+/** The maximum number of consecutive fetches when rooms keep being added during a fetch. */
 const FETCHES_MAX = 3;
 /** A token is renewed this long before it expires, or after four fifths of its remaining time if that is later. */
 const RENEWAL_MS = 60_000;
@@ -43,7 +43,7 @@ export class Tokens {
   /** Refreshes run one at a time, so that an older token never replaces a newer one. */
   #running: Refresh | undefined;
   #waiting: Refresh | undefined;
-  /** One timer for the next renewal, the time limit of `getToken`, and the retry of a `token` frame. */
+  /** One timer for the next renewal, the `getToken` timeout, and the retry of a `token` frame. */
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   constructor(owner: TokenOwner) {
@@ -59,12 +59,12 @@ export class Tokens {
   async fetch(rooms = this.#owner.rooms()): Promise<string> {
     try {
       const token = (await this.#owner.getToken({ rooms: [...rooms] })).trim();
-      // Anything else would be refused by the browser, with a message that contains it.
+      // The browser would reject any other value, with an error message that exposes it.
       if (/^[\w.-]+$/.test(token)) return token;
     } catch (error) {
       throw new RollcallError('token_unavailable', `getToken failed: ${String(error)}`, error);
     }
-    throw new RollcallError('token_unavailable', 'getToken returned no token. Check what your backend answers.');
+    throw new RollcallError('token_unavailable', 'getToken did not return a JWT. Check the response from your backend.');
   }
 
   /** Resolves once the server has accepted a token that was fetched after this call. Waits for a connection. */
@@ -159,7 +159,7 @@ export class Tokens {
   }
 }
 
-export const fetchTimeout = () => new RollcallError('token_unavailable', 'getToken did not return in time.');
+export const fetchTimeout = () => new RollcallError('token_unavailable', 'getToken timed out. Check your backend.');
 
 /** The remaining time of a token by the local clock, or NaN if the token does not contain it. */
 function msLeft(token: string): number {

@@ -142,7 +142,7 @@ describe.runIf(executablePath)('in a browser', () => {
     await two.context().setOffline(false);
     await until(() => dot(two, alice)).toBe('dot dnd');
     await until(() => dot(one, bob)).toBe('dot online');
-    // The server waits for longer than this before it believes that a silent client is gone.
+    // The server waits for longer than this before it considers a silent client disconnected.
     expect(await seen()).toEqual(['dot online']);
   });
 });

@@ -114,7 +114,7 @@ test('a client whose node is killed goes on at another one, and friends notice n
 
   const killed = others.find(({ url }) => new URL(url).host === hosts.at(-1));
   if (!killed) throw new Error('bob is on one of them');
-  // The client may be back before anybody looks.
+  // The client may reconnect before the test checks.
   const states: ConnectionState[] = [];
   bob.on('connection', (state) => states.push(state));
   process.kill(killed.process, 'SIGKILL');

@@ -197,7 +197,7 @@ test('without a WebSocket the error says what to pass', async () => {
   const { told } = await connected(server, { WebSocket: undefined as never });
   vi.unstubAllGlobals();
   expect(told.error[0]?.code).toBe('no_websocket');
-  expect(told.error[0]?.message).toContain('package ws');
+  expect(told.error[0]?.message).toContain('ws package');
 });
 
 test('an activity that was lost with the connection is sent again', async () => {
@@ -211,7 +211,7 @@ test('an activity that was lost with the connection is sent again', async () => 
   server.silent = false;
   await pass(5_000);
   expect(server.session.sent('activity')).toMatchObject([{ state: 'active' }]);
-  // An answered one is not repeated.
+  // An acknowledged one is not repeated.
   server.session.end();
   await pass(5_000);
   expect(server.session.sent('activity')).toEqual([]);

@@ -67,7 +67,7 @@ describe.runIf(executablePath)('a page with 2,000 friends', () => {
     const origin = `http://127.0.0.1:${String((web.address() as AddressInfo).port)}`;
     server = await Server.start({
       ROLLCALL_HTTP__ALLOWED_ORIGINS: JSON.stringify([origin]),
-      // Nobody sends heartbeats here.
+      // This test sends no heartbeats.
       ROLLCALL_PRESENCE__SESSION_TTL_MS: '3600000',
     });
     await inTurns(friends, async (friend) => {
@@ -145,7 +145,7 @@ describe.runIf(executablePath)('a page with 2,000 friends', () => {
   });
 });
 
-/** Calls `work` for each item, for some at the same time. */
+/** Calls `work` for each item, with limited concurrency. */
 async function inTurns<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
   const waiting = items.values();
   const worker = async () => {

@@ -51,14 +51,14 @@ setInterval(showFriends, 60_000);
 
 rollcall.on('connection', (state) => {
   $('#connection').hidden = state === 'connected';
-  $('#connection').textContent = state === 'disconnected' ? 'Signed off. Reload to come back.' : 'Connecting …';
+  $('#connection').textContent = state === 'disconnected' ? 'Disconnected. Reload to reconnect.' : 'Connecting …';
 });
 rollcall.on('error', ({ message }) => {
   $('#connection').hidden = false;
   $('#connection').textContent = message;
 });
 
-// The own status is the same in every tab and on every device.
+// The manual status is the same in every tab and on every device.
 const [status, text] = [$('#me select'), $('#me input')];
 $('#me strong').textContent = me;
 rollcall.on('status', (mine) => {
@@ -92,7 +92,7 @@ messages.addEventListener('message', ({ data }) => {
   const { from, text } = JSON.parse(data);
   show(from === me ? 'mine' : '', Object.assign(document.createElement('b'), { textContent: from }), text);
 });
-messages.addEventListener('push', ({ data }) => show('push', `push message to ${JSON.parse(data)}`));
+messages.addEventListener('push', ({ data }) => show('push', `push notification to ${JSON.parse(data)}`));
 $('#write').addEventListener('submit', (event) => {
   event.preventDefault();
   fetch('messages', {
@@ -103,7 +103,7 @@ $('#write').addEventListener('submit', (event) => {
   setTyping(false);
 });
 
-/** Takes the name from the address (`?alice`), or asks for it. */
+/** Reads the name from the URL (`?alice`), or prompts for it. */
 async function logIn() {
   const known = decodeURIComponent(location.search.slice(1));
   if (known) return known;

@@ -3,7 +3,7 @@ import { createRoot } from 'react-dom/client';
 import type { Presence, SettableStatus } from 'rollcall-client';
 import { RollcallProvider, useConnection, useFriends, useMyStatus, usePresence, useRoom } from 'rollcall-client/react';
 
-// A real app knows the user from its own login. This one takes the name from the address: `?alice`.
+// A real app gets the user from its login session. This one reads the name from the URL: `?alice`.
 const me = decodeURIComponent(location.search.slice(1)) || (prompt('Your name') ?? 'nobody');
 
 async function getToken() {
@@ -57,7 +57,7 @@ function Me() {
       <input
         key={mine?.text}
         name="text"
-        aria-label="What you are doing"
+        aria-label="Status text"
         placeholder="What's up?"
         maxLength={60}
         defaultValue={mine?.text ?? ''}
@@ -66,7 +66,7 @@ function Me() {
   );
 }
 
-/** Renders again only when a friend is added or removed. A change of a friend renders only that friend. */
+/** Re-renders only when a friend is added or removed. A presence change re-renders only that friend. */
 function Friends() {
   const users = useFriends((friends) => friends.map(({ user }) => user));
   return (

@@ -17,7 +17,7 @@ export function record(rollcall: Rollcall): RecordedEvents {
 export const tokenFor = (seconds: number, rooms = ['*']) =>
   mint('key', { sub: 'me', rooms, exp: Math.floor(Date.now() / 1_000) + seconds });
 
-/** Creates a client that is connected to an imitated server. It needs a fake clock. */
+/** Creates a client that is connected to a mock server. It needs a fake clock. */
 export async function connected(server: Mock, options: Partial<Options> = {}) {
   const rollcall = new Rollcall({
     url: 'http://one.test',

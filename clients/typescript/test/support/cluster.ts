@@ -4,7 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** What `rollcall dev` prints of a node. */
+/** What `rollcall dev` prints about a node. */
 const NODE = /n(\d) listening on (http:\S+), process (\d+)/g;
 
 export interface ClusterNode {
@@ -25,7 +25,7 @@ export class Cluster {
     const program = spawn(process.env.ROLLCALL ?? '', args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const output = await untilReady(program);
     const [one, two, three] = [...output.matchAll(NODE)].map(([, , url = '', id]) => ({ url, process: Number(id) }));
-    if (!one || !two || !three) throw new Error(`Three nodes were asked for:\n${output}`);
+    if (!one || !two || !three) throw new Error(`Expected three nodes:\n${output}`);
     return new Cluster([one, two, three], join(folder, 'dev', 'auth.key'), async () => {
       const ended = new Promise((resolve) => program.once('exit', resolve));
       program.kill();

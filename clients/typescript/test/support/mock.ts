@@ -1,4 +1,4 @@
-// Imitates the server in memory. It has no real sockets, so tests can use a fake clock. It serves one user.
+// An in-memory mock of the server. It has no real sockets, so tests can use a fake clock. It serves one user.
 import type { WebSocketLike } from '../../src/connection.js';
 import type { WirePresence, WireSetting } from '../../src/protocol.js';
 
@@ -28,7 +28,7 @@ export class Session implements WebSocketLike {
   /** The known versions of contacts, from all frames so far. */
   #known: Record<string, number> = {};
   followsContacts = false;
-  /** The own state in each joined room. */
+  /** The client's state in each joined room. */
   readonly rooms = new Map<string, unknown>();
 
   constructor(
@@ -204,17 +204,17 @@ export class Mock {
   resume = '';
   /** The number of presences in a frame. */
   partSize = 500;
-  /** The hosts that do not answer. */
+  /** The hosts that do not respond. */
   readonly down = new Set<string>();
   /** The hosts that refuse connections with an `error` event and no `close` event, as on Node.js 22. */
   readonly errorOnly = new Set<string>();
   /** The hosts that accept connections and send nothing. */
   readonly frozen = new Set<string>();
-  /** The time until a frame is answered, in milliseconds. */
+  /** The response latency, in milliseconds. */
   latency = 0;
   /** Whether all frames to the client are lost. */
   silent = false;
-  /** Whether the server refuses `setting=true`, like an older version. */
+  /** Whether the server rejects `setting=true`, like an older version. */
   old = false;
   /** The error for every new connection. */
   refusal: { code: string; detail: string; after_ms?: number } | undefined;

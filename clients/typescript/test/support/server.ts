@@ -31,7 +31,7 @@ export class Server {
     return join(this.#folder, 'data', 'auth.key');
   }
 
-  /** Starts the program. After `kill`, it starts again with the same data and address. */
+  /** Starts the server process. After `kill`, it starts again with the same data and address. */
   async run(): Promise<void> {
     const program = process.env.ROLLCALL;
     if (!program) throw new Error('Set ROLLCALL to the path of a built server, such as ../../target/debug/rollcall.');
