@@ -1,10 +1,10 @@
-//! What an operator can ask of the cluster, as a trait. In a cluster the placement group carries it out.
+//! Administrative operations on the cluster, as a trait. In a cluster the placement group executes them.
 
 use async_trait::async_trait;
 use rollcall_api::{repair::RepairStatus, service::ServiceError};
 use rollcall_presence::NodeName;
 
-/// Why the cluster refuses an operator's request. Nothing has changed, except possibly after `Unsure`.
+/// Why the cluster rejects an operator's request. Nothing has changed, except possibly after `Unsure`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AdminRefusal {
     /// No member has this name.
@@ -19,7 +19,7 @@ pub enum AdminRefusal {
     /// No majority can be reached to decide.
     #[error("a majority of the cluster is unreachable")]
     NoLeader,
-    /// The request was sent, but no answer came.
+    /// The request was sent, but no response came.
     #[error("the outcome is unknown: the request may still take effect")]
     Unsure,
 }
@@ -39,7 +39,7 @@ impl From<AdminRefusal> for ServiceError {
     }
 }
 
-/// Carries out an operator's requests.
+/// Executes an operator's requests.
 #[async_trait]
 pub trait Admin: Send + Sync + 'static {
     /// Begins to move all partitions away from a node.

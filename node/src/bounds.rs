@@ -1,11 +1,11 @@
 //! The limits of a node's queues, batches and waiting times, each with its reason.
 
-/// Messages that may wait for one user's actor. More are refused as busy: a user's 32 sessions never need more, only a flood does.
+/// Messages that may wait for one user's actor. More are rejected as busy: a user's 32 sessions never need more, only a flood does.
 pub const USER_MAILBOX_MAX: u32 = 256;
-/// How long an actor of a user with sessions may be idle, ms. A user who connects or changes something asks again within a second. After
-/// that an actor is 7 KB for nothing, and another one starts in 10 to 20 µs.
+/// How long an actor of a user with sessions may be idle, ms. A user who connects or changes something sends another request within a
+/// second. After that an actor is 7 KB for nothing, and another one starts in 10 to 20 µs.
 pub const ACTOR_IDLE_MS: u64 = 2_000;
-/// Idle actors that a partition stops at once: a few milliseconds of work.
+/// Idle actors that a partition stops in one check: a few milliseconds of work.
 pub const ACTORS_RESTED_AT_ONCE: usize = 1_000;
 /// Deadlines handled per tick and partition. This spreads mass expiries to 2,000 a second for each partition.
 pub const DUE_PER_TICK: usize = 200;
@@ -20,51 +20,51 @@ pub const FAILURES_WITHIN_MS: u64 = 60_000;
 pub const QUORUM_LOOK_MS: u64 = 500;
 /// How long a request to a home may take before its outcome counts as unknown, ms: two elections.
 pub const HOME_DEADLINE_MS: u64 = 5_000;
-/// How long a client that was refused because of load should wait, ms.
+/// How long a client that was rejected because of load should wait, ms.
 pub const RETRY_AFTER_MS: u64 = 1_000;
-/// Presences handed to a socket at once. See section 8 of the contract.
+/// Presences handed to a socket at once. See docs/reference/websocket.md.
 pub const DELIVERY_MAX: usize = 500;
-/// Subjects in one message between nodes. An answer takes up to 3.6 KiB for each, so all of them fit a peer frame of 4 MiB.
+/// Subjects in one message between nodes. A response takes up to 3.6 KiB for each, so all of them fit a peer frame of 4 MiB.
 pub const SUBJECTS_PER_REQUEST: usize = 500;
-/// How often a watch asks again because another connection brought a newer presence than its permission. A further round is needed only if
-/// yet another such presence arrives within the time of one answer.
+/// How often a watch renews its permission because another connection brought a newer presence than the permission. Another renewal is
+/// needed only if yet another such presence arrives within the time of one response.
 pub const GRANTS_RENEWED_MAX: usize = 3;
 /// Contact changes that may wait for a connection: all contacts of a user and one bulk call. A later change of the same contact replaces
 /// the earlier one, so the map never holds more users than were contacts.
 pub const FOLLOWS_MAX: usize = 6_000;
-/// The pause before a request that a home did not answer is repeated, ms: about one election.
+/// The pause before a request that a home did not respond is repeated, ms: about one election.
 pub const END_RETRY_MS: u64 = 1_000;
 /// Users checked for expired data in one step: a few milliseconds of reading, during which no entry can be applied.
 pub const EXPIRED_LOOK_USERS: usize = 64;
 /// The time between two such steps, ms. This makes 64 users a second for each partition, so a million users in 32 partitions take eight
 /// minutes.
 pub const EXPIRED_LOOK_MS: u64 = 1_000;
-/// Steps that are skipped while no other node confirms the time: one minute, enough to find a placement leader and ask it.
+/// Steps that are skipped while no other node confirms the time: one minute, enough to find a placement leader and query it.
 pub const EXPIRED_UNSURE_LOOKS: u32 = 60;
-/// The longest pause between two passes over all users, ms. Expired history is never shown, so only the answers stored for idempotency
+/// The longest pause between two passes over all users, ms. Expired history is never shown, so only the responses stored for idempotency
 /// keys matter here: they live for ten minutes, and should not stay on the disk for much longer.
 pub const EXPIRED_PASS_MS: u64 = 3_600_000;
 /// When a deadline that could not be handled is tried again, ms.
 pub const DUE_AGAIN_MS: u64 = 1_000;
-/// Requests in flight to one peer; more are refused as busy. A partition takes as many writes at once.
+/// Requests in flight to one peer; more are rejected as busy. A partition accepts as many concurrent writes.
 pub const PEER_QUESTIONS_MAX: usize = 8_192;
-/// Sessions of a partition for which a replica remembers the last sign of life: 100 bytes each.
+/// Sessions of a partition for which a replica remembers the last liveness signal: 100 bytes each.
 pub const LAST_HEARD_MAX: usize = 100_000;
-/// Sessions in one message about last signs of life: 200 bytes each, well below the limit of a peer frame.
+/// Sessions in one message about last liveness signals: 200 bytes each, well below the limit of a peer frame.
 pub const LAST_HEARD_PER_MESSAGE: usize = 4_000;
 /// The length of a pause of this process after which other nodes may have declared it dead, ms: its lease of 5 s, less the part of it
 /// that may have passed before the pause.
 pub const TAKEN_FOR_DEAD_MS: u64 = 4_000;
-/// How long after a pause a node may take to learn that it was declared dead, ms: links are dialled again within seconds.
+/// How long after a pause a node may take to learn that it was declared dead, ms: links are dialed again within seconds.
 pub const AWAKE_AFTER_MS: u64 = 10_000;
 /// How long the end of a connection waits until the node knows whether it was declared dead, ms: one request to the placement leader, or
 /// an election.
 pub const CATCH_UP_MS: u64 = 3_000;
-/// How often a home tells its replicas when sessions were last heard, ms. `last_seen` loses at most this much when a home dies.
+/// How often a home sends last-seen times to its replicas, ms. `last_seen` loses at most this much when a home dies.
 pub const LAST_HEARD_EVERY_MS: u64 = 10_000;
-/// How long a wall clock that jumped ahead is not used for expiries, ms: the other nodes are asked for their time every half second.
+/// How long a wall clock that jumped ahead is not used for expiries, ms: the other nodes are polled for their time every half second.
 pub const LEAP_WAIT_MS: u64 = 2_500;
-/// How much longer that is while nobody confirms the clock, ms: a node by itself takes 25 s to believe a clock that has leapt.
+/// How much longer that is while no one confirms the clock, ms: a node by itself takes 25 s to trust a clock that has jumped.
 pub const UNCONFIRMED_WAIT_MS: u64 = 30_000;
 /// How often a node writes down until when its partitions were alive, ms: one small file, and none while no user is online. Together with
 /// [`LAST_HEARD_EVERY_MS`] and [`AWAITED_MS`], this keeps the loss of `last_seen` below a minute when all nodes lose power, also soon
@@ -72,18 +72,19 @@ pub const UNCONFIRMED_WAIT_MS: u64 = 30_000;
 pub const ALIVE_NOTE_MS: u64 = 15_000;
 /// A wall clock that shows an earlier time was never set, ms since the epoch: the start of 2020.
 pub const CLOCK_SET_FROM_MS: u64 = 1_577_836_800_000;
-/// How long a new home waits for a sign of life of each session before it counts the partition as alive anyway, ms. The sessions of a
+/// How long a new home waits for a liveness signal of each session before it counts the partition as alive anyway, ms. The sessions of a
 /// dead node have ended by then, and a client that is gone for good must not hold up the others.
 pub const AWAITED_MS: u64 = 20_000;
-/// How long the times that a home hands over can be used for deadlines, ms: a transfer takes a few milliseconds, or is given up.
+/// How long the times that a home sends before a leadership transfer can be used for deadlines, ms: a transfer takes a few milliseconds, or
+/// is aborted.
 pub const HANDED_OVER_MAX_MS: u64 = 10_000;
-/// Entries in one page of an announcement: about 130 bytes each. The answer takes up to 3.6 KiB for each changed presence, which fits a
+/// Entries in one page of an announcement: about 130 bytes each. The response takes up to 3.6 KiB for each changed presence, which fits a
 /// peer frame.
 pub const ENTRIES_PER_PAGE: usize = 500;
 /// How often a node and a home compare what they know of the node's connections and watches, ms. A difference that no gap in the batches
 /// showed lives no longer than this.
 pub const COMPARE_EVERY_MS: u64 = 30_000;
-/// When a comparison that found a difference is repeated, ms: messages that were under way have arrived by then.
+/// When a comparison that found a difference is repeated, ms: messages that were in flight have arrived by then.
 pub const COMPARE_AGAIN_MS: u64 = 1_000;
 /// When an announcement that did not reach the home is repeated, ms: a third of an election.
 pub const SYNC_RETRY_MS: u64 = 300;
@@ -95,11 +96,11 @@ pub const SYNC_DEADLINE_MS: u64 = 3_000;
 pub const ANNOUNCED_AT_ONCE: usize = 8;
 /// How long a request that was not sent yet waits for a home, ms: an election, but less than the caller waits.
 pub const HOME_WAIT_MS: u64 = 3_000;
-/// How long a read that may be stale waits for a home, ms: a leadership that was handed over is back by then.
+/// How long a read that may be stale waits for a home, ms: a leadership transfer has finished by then.
 pub const STALE_AFTER_MS: u64 = 300;
 /// How often a request that waits for a home looks for one even if no change was reported, ms.
 pub const HOME_LOOK_MS: u64 = 50;
-/// How long one message of a hand-over may take, ms: the transfer waits for it, and clients wait for the transfer.
+/// How long one message of a leadership transfer may take, ms: the transfer waits for it, and clients wait for the transfer.
 pub const HAND_OVER_MS: u64 = 500;
 /// How long an operator's request waits for the reports of the nodes, ms.
 pub const REPORT_DEADLINE_MS: u64 = 1_000;
@@ -118,7 +119,7 @@ pub const DRAIN_WAIT_MS: u64 = 10_000;
 pub const HOME_TRY_MS: u64 = 1_500;
 /// How long a home may take to confirm its lease, ms. A valid lease is confirmed at once, and a read index takes one round trip.
 pub const CONFIRM_MS: u64 = 500;
-/// Backups that a node makes at once: each reads all disks of the cluster. Further ones are refused, with a time to come back.
+/// Backups that a node creates concurrently: each reads all disks of the cluster. Further ones are rejected, with a retry delay.
 pub const BACKUPS_AT_ONCE: usize = 1;
 /// Pages of a backup kept in memory for the client: one is sent while the next is read, each up to 0.3 MiB.
 pub const BACKUP_PAGES_AHEAD: usize = 2;
@@ -126,7 +127,7 @@ pub const BACKUP_PAGES_AHEAD: usize = 2;
 pub const BACKUP_READERS_MAX: usize = 4;
 /// How long a section stays open when nothing is read from it, ms: longer than a client may stall before its connection is closed.
 pub const BACKUP_IDLE_MS: u64 = 60_000;
-/// How long one page may take, ms. It is read at once, so a link that does not answer by then is lost.
+/// How long one page may take, ms. It is read at once, so a link that does not respond by then is lost.
 pub const BACKUP_PAGE_MS: u64 = 5_000;
 /// How often a section is started again before the backup fails. Together with [`BACKUP_AGAIN_MS`] this is longer than a failover.
 pub const BACKUP_TRIES: u32 = 8;
@@ -136,29 +137,30 @@ pub const BACKUP_AGAIN_MS: u64 = 1_000;
 pub const BY_STATUS_STEP_USERS: usize = 256;
 /// Users that a home looks at for one such request: a tenth of a second of reading. The rest is for the next one.
 pub const BY_STATUS_LOOK_USERS: usize = 4_096;
-/// Partitions that are asked at once for a page of users by status: one node may be the home of all, and answers within [`HOME_TRY_MS`].
+/// Partitions that are queried concurrently for a page of users by status: one node may be the home of all, and responds within
+/// [`HOME_TRY_MS`].
 pub const BY_STATUS_PARTITIONS_AT_ONCE: usize = 8;
-/// How often partitions are asked for one such page, before it is returned as it is: well within the time that a client waits.
+/// How often partitions are queried for one such page, before it is returned as it is: well within the time that a client waits.
 pub const BY_STATUS_ROUNDS: usize = 16;
 /// Users that one request restores in parallel: as many commands as a log entry holds.
 pub const RESTORED_AT_ONCE: usize = 64;
 /// Updates that a room's home keeps for nodes that missed a few. One that missed more is sent the whole list.
 pub const ROOM_UPDATES_KEPT: usize = 32;
-/// Sessions that left a room lately, which its home remembers: a report that comes late must not bring them back.
+/// Sessions that left a room recently, which its home remembers: a report that comes late must not bring them back.
 pub const ROOM_LEFT_KEPT: usize = 256;
-/// How often a change of a room's total alone is told, ms, and everything in a room with more than [`ROOM_LIVELY_MAX`] listed members.
-/// Contract, section 12.
+/// The minimum interval between updates of a room's total, ms, and between all updates of a room with more than [`ROOM_LIVELY_MAX`] listed
+/// members.
 pub const ROOM_TOTAL_EVERY_MS: u64 = 1_000;
-/// Listed members of a room whose changes are told at once. Contract, section 12.
+/// The most listed members that a room can have before its updates are throttled.
 pub const ROOM_LIVELY_MAX: usize = 200;
-/// How long a new home of a room waits for the members of a node that is taken for alive but does not announce them, ms, before their
+/// How long a new home of a room waits for the members of a node that counts as alive but does not announce them, ms, before their
 /// grace begins. A dead node is declared so within half of this.
 pub const ROOM_NODE_SILENT_MS: u64 = 10_000;
 /// How much longer than its session a member stays, ms, so that a client that comes back at the last moment can join again.
 pub const ROOM_JOIN_AGAIN_MS: u64 = 1_000;
-/// How often a node looks after its rooms, ms: grace periods that ended, members that were only counted, rooms that are empty.
+/// How often a node maintains its rooms, ms: grace periods that ended, members that were only counted, rooms that are empty.
 pub const ROOMS_LOOK_MS: u64 = 1_000;
-/// How long a node keeps a room that nobody on it is in, ms. Who leaves a room often comes back.
+/// How long a node keeps a room that no one on it is in, ms. Who leaves a room often comes back.
 pub const ROOM_EMPTY_MS: u64 = 10_000;
 /// How often the users of members in their grace period are read, ms. Rooms must follow a change within a second.
 pub const GRACE_CHECK_MS: u64 = 500;
@@ -168,19 +170,19 @@ pub const GRACE_USERS_PER_REQUEST: usize = 200;
 pub const GRACE_USERS_UNBATCHED: usize = 16;
 /// How long a stopping node waits for the homes of its rooms to discard its counted members, ms. Its clients wait as long.
 pub const ROOM_STOPPING_MS: u64 = 1_000;
-/// Changes of a room that may arrive before one that they build on. More of them are given up, and the room is asked for anew.
+/// Changes of a room that may arrive before one that they build on. Beyond that they are dropped, and the room is fetched again.
 pub const ROOM_UPDATES_AHEAD: usize = 64;
-/// Members that left, and that a node remembers for slow clients. A client that is further behind is sent the list anew.
+/// Members that left, and that a node remembers for slow clients. A client that is further behind is sent the list again.
 pub const ROOM_GONE_KEPT: usize = 2_000;
 /// The size of the rooms in one message between nodes, bytes: a quarter of a peer frame. One room may be as large as a whole one.
 pub const ROOMS_PER_MESSAGE_BYTES: usize = 1_024 * 1_024;
-/// Changes of presences that a home remembers for clients that follow everybody: half a minute at 2,000 changes a second over 32
-/// partitions. A client that is further behind is answered from the store.
+/// Presence changes that a home keeps for the change feed: half a minute at 2,000 writes/s over 32
+/// partitions. A client that is further behind is served from the store.
 pub const CHANGES_KEPT: usize = 2_000;
-/// How long a home waits for a change before it answers that there is none, ms: less than one attempt of a request may take.
+/// How long a home waits for a change before it responds that there is none, ms: less than one attempt of a request may take.
 pub const CHANGES_WAIT_MS: u64 = 1_000;
 /// Users that a home looks at for one page of changed users: a tenth of a second of reading.
 pub const CHANGED_LOOK_USERS: usize = 4_096;
-/// Pages of changes that wait for a client that follows everybody. Until it takes them, the homes are not asked, and so its changes are
-/// summed up there.
+/// Pages of the change feed that are buffered for a client. Until it reads them, the homes are not polled, so its changes are
+/// conflated there.
 pub const CHANGES_AHEAD: usize = 4;

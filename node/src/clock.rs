@@ -13,7 +13,7 @@ use std::{
 pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since the Unix epoch.
     fn unix_ms(&self) -> UnixMs;
-    /// Whether other nodes confirm the wall clock. Always `true` where there are no others to ask.
+    /// Whether other nodes confirm the wall clock. Always `true` where there are no other nodes.
     fn is_confirmed(&self) -> bool {
         true
     }
@@ -72,7 +72,7 @@ impl Clock for ClusterClock {
     }
 }
 
-/// Notices when the wall clock jumps ahead. The jump may be a mistake, and an expiry that was carried out because of it cannot be undone.
+/// Notices when the wall clock jumps ahead. The jump may be a mistake, and an expiry that was executed because of it cannot be undone.
 #[derive(Debug, Default)]
 pub struct LeapDetector {
     /// The wall clock minus the monotonic one, at the last look.
@@ -81,8 +81,8 @@ pub struct LeapDetector {
 }
 
 impl LeapDetector {
-    /// Whether the wall clock can be trusted for expiries. After a jump, it is not trusted until this node had time to ask the others for
-    /// theirs. While nobody confirms it, it has to go on evenly for longer.
+    /// Whether the wall clock can be trusted for expiries. After a jump, it is not trusted until this node had time to compare it with the
+    /// clocks of the other nodes. While no one confirms it, it has to run without jumps for longer.
     pub fn are_over(&mut self, unix_ms: UnixMs, monotonic_ms: u64, is_confirmed: bool) -> bool {
         let offset_ms = i128::from(unix_ms) - i128::from(monotonic_ms);
         let before = self.offset_ms.replace(offset_ms);

@@ -1,4 +1,4 @@
-//! Answers what other nodes send on the presence lane. It exists before the node does, and answers once the node has started.
+//! Handles what other nodes send on the presence lane. It exists before the node does, and responds once the node has started.
 
 use crate::{
     cluster_settings::ClusterSettings,
@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The parts of the node that answer.
+/// The parts of the node that handle peer requests.
 pub struct LaneParts {
     /// The homes of this node, and the way to the others.
     pub homes: Arc<Homes>,
@@ -34,12 +34,12 @@ pub struct LaneParts {
 pub struct LaneServer(OnceLock<LaneParts>, OnceLock<Weak<ClusterSettings>>);
 
 impl LaneServer {
-    /// Starts to answer.
+    /// Starts to serve requests.
     pub fn begin(&self, served: LaneParts) {
         let _ = self.0.set(served);
     }
 
-    /// Starts to answer exchanges of settings.
+    /// Starts to serve exchanges of settings.
     pub(crate) fn begin_settings(&self, settings: &Arc<ClusterSettings>) {
         let _ = self.1.set(Arc::downgrade(settings));
     }
@@ -54,7 +54,7 @@ impl LaneServer {
         })
     }
 
-    /// Tells `next`, before a planned transfer of `partition`, what only this home knows: when sessions were last heard.
+    /// Before a planned transfer of `partition`, sends `next` what only this home knows: when sessions were last seen.
     pub async fn hand_over(&self, partition: PartitionId, next: &NodeName) {
         let Some(LaneParts { homes, .. }) = self.0.get() else { return };
         let Some(home) = homes.partition(partition) else { return };

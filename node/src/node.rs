@@ -1,6 +1,6 @@
 //! One node: its connections, the partitions that it is home of, and the way to the homes on other nodes.
 //!
-//! Here a connection begins and ends to watch users. That takes two decisions: the viewer's home says whether the viewer blocks the
+//! Here a connection starts and stops watching users. That needs two decisions: the viewer's home says whether the viewer blocks the
 //! subject, and the subject's home says whether the viewer may see it.
 
 use crate::{
@@ -49,29 +49,29 @@ pub struct Node {
     pub sockets: Arc<Sockets>,
     /// The nodes that this node's homes send updates to.
     pub nodes: Arc<AllNodes>,
-    /// Decides whether this node takes new connections.
+    /// Decides whether this node accepts new connections.
     pub admission: Admission,
     /// Limits how many connections are opened at once.
     pub connect_queue: ConnectQueue,
-    /// The last minutes in figures.
+    /// Recent statistics.
     pub recent: RecentPoints,
     /// The conditions that this node reports to operators.
     pub warnings: Warnings,
 }
 
-/// Subjects of one partition, whose home is asked for permission.
+/// Subjects of one partition, whose home decides on their visibility.
 struct Subscription<'a> {
     of: &'a [VettedUser],
-    /// The subjects as they are when the home is asked. One that is dropped and watched again before the answer comes has sent its own
-    /// request, and this answer is too old for it.
+    /// The subjects as they are when the request is sent. One that is dropped and watched again before the response comes has sent its own
+    /// request, and this response is too old for it.
     held: Vec<Option<Arc<Subject>>>,
 }
 
 impl Node {
-    /// Asks the viewer's home which of the subjects the viewer blocks.
+    /// Checks with the viewer's home which of the subjects the viewer blocks.
     ///
     /// # Errors
-    /// `Unavailable` when the viewer's home does not answer.
+    /// `Unavailable` when the viewer's home does not respond.
     pub async fn vet(&self, viewer: &Viewer, subjects: Vec<UserId>) -> Result<VettedSubjects, ServiceError> {
         if viewer.service {
             let subjects = subjects.into_iter().map(|user| VettedUser { user, blocked: false }).collect();
@@ -87,11 +87,11 @@ impl Node {
         }
     }
 
-    /// Watches subjects that the viewer's home vetted at `revision`. Either all of them are watched or none. The client is sent nothing
+    /// Watches subjects that the viewer's home checked at `revision`. Either all of them are watched or none. The client is sent nothing
     /// about them before the snapshot is taken.
     ///
     /// # Errors
-    /// `Unavailable` when a subject's home does not answer. Nothing has changed then.
+    /// `Unavailable` when a subject's home does not respond. Nothing has changed then.
     pub async fn watch(
         &self,
         outbox: &Arc<Outbox>,
@@ -109,7 +109,7 @@ impl Node {
         let mut granted = self.grants(outbox, vetted, revision).await;
         for renewed in 0..GRANTS_RENEWED_MAX {
             // Another connection may have brought a presence that is newer than the home's permission for this viewer. The permission may
-            // have ended before it, so ask the home again. If only a replica answered, ask just once more: it may have caught up, but
+            // have ended before it, so repeat the request. If only a replica responded, repeat it just once: it may have caught up, but
             // each request waits for the home first.
             let outdated = outbox.outdated(vetted, renewed > 0);
             if granted.is_err() || outdated.is_empty() {
@@ -128,7 +128,7 @@ impl Node {
     }
 
     /// Marks subjects as stale until their homes have confirmed them again. Needed when this node was cut off from the cluster while it
-    /// waited for answers: the first of them may be outdated by now.
+    /// waited for responses: the first of them may be outdated by now.
     fn mark(&self, subjects: &[VettedUser]) {
         for VettedUser { user, .. } in subjects {
             if let Some(subject) = self.sockets.subjects().get(user) {
@@ -139,10 +139,10 @@ impl Node {
         }
     }
 
-    /// Asks the subjects' homes for permission, and stores the answers in the outbox. The subjects are in the outbox already.
+    /// Requests permission from the subjects' homes, and stores the responses in the outbox. The subjects are in the outbox already.
     async fn grants(&self, outbox: &Outbox, vetted: &[VettedUser], revision: u64) -> Result<(), ServiceError> {
-        // The viewer's home may have decided anew after it vetted the subjects, but before they were in the outbox. Such a decision is
-        // lost, so ask again.
+        // The viewer's home may have decided again after it checked the subjects, but before they were in the outbox. Such a decision is
+        // lost, so check again.
         let (vetted, revision) = if outbox.decided_since(revision) {
             let vetted = self.vet(outbox.viewer(), vetted.iter().map(|subject| subject.user.clone()).collect()).await?;
             if vetted.stale {
@@ -161,7 +161,7 @@ impl Node {
             let (subscription, request) = self.subscription(outbox, of);
             match self.homes.read_now(&of[0].user, &request) {
                 Some(Ok(reply)) => self.subscribed(outbox, &subscription, reply, revision)?,
-                // A home that fails is asked in the usual way, which notes that for the log.
+                // A failed read is retried on the normal path, which records the failure for the log.
                 Some(Err(_)) | None => waiting.push((subscription, request)),
             }
             // Many contacts take a while. Others get their turn in between.
@@ -175,7 +175,7 @@ impl Node {
         Ok(())
     }
 
-    /// The question to the home of the subjects `of`, which all belong to the same partition.
+    /// The request to the home of the subjects `of`, which all belong to the same partition.
     fn subscription<'a>(&self, outbox: &Outbox, of: &'a [VettedUser]) -> (Subscription<'a>, HomeRequest) {
         let held = of.iter().map(|subject| self.sockets.subjects().get(&subject.user)).collect();
         let request = HomeRequest::Subscribe {
@@ -186,7 +186,7 @@ impl Node {
         (Subscription { of, held }, request)
     }
 
-    /// Stores a home's answer. The viewer's home vetted the subjects at `vetted_at`.
+    /// Stores a home's response. The viewer's home checked the subjects at `vetted_at`.
     fn subscribed(
         &self,
         outbox: &Outbox,

@@ -1,11 +1,11 @@
-//! Deliberate faults that prove that the tests find such faults.
+//! Injected bugs, which prove that the tests detect such bugs.
 //!
 //! They exist only in builds with the feature `planted-faults`, and there only the named one is active.
 
-/// A fault that can be planted.
+/// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlantedFault {
-    /// A new home counts the silence of sessions from their last durable sign of life, not from the takeover.
+    /// A new home counts the silence of sessions from their last durable liveness signal, not from the takeover.
     TtlNotRestartedAtTakeover,
     /// A node does not announce its connections and watches to a new home, but behaves as if it had.
     ReAnnounceDropped,
@@ -13,15 +13,15 @@ pub enum PlantedFault {
     LateFrameAfterRevoke,
     /// A connection that ends also ends its session, even if a newer connection has taken the session over.
     AttachmentNumberIgnored,
-    /// Clients are not told who has left a room.
+    /// Clients are not notified who has left a room.
     LeavingUntold,
-    /// A node announces to a new home that nobody is in its rooms.
+    /// A node announces to a new home that no one is in its rooms.
     RoomsNotAnnounced,
     /// The members of a dead node stay in their rooms.
     DeadStayInRooms,
 }
 
-/// All faults by name.
+/// All bugs by name.
 pub const ALL: [(&str, PlantedFault); 7] = [
     ("ttl-not-restarted-at-takeover", PlantedFault::TtlNotRestartedAtTakeover),
     ("re-announce-dropped", PlantedFault::ReAnnounceDropped),
@@ -32,18 +32,18 @@ pub const ALL: [(&str, PlantedFault); 7] = [
     ("dead-stay-in-rooms", PlantedFault::DeadStayInRooms),
 ];
 
-/// Whether faults can be planted in this build.
+/// Whether bugs can be injected in this build.
 pub const IS_BUILT_IN: bool = cfg!(feature = "planted-faults");
 
-/// The active fault, for all nodes of this process.
+/// The active bug, for all nodes of this process.
 #[cfg(feature = "planted-faults")]
 static PLANTED: parking_lot::Mutex<Option<PlantedFault>> = parking_lot::Mutex::new(None);
 
-/// Keeps a fault active until it is dropped.
+/// Keeps a bug active until it is dropped.
 #[derive(Debug)]
 pub struct Planted(());
 
-/// Activates the fault with this name. Returns `None` if there is no such fault, if another one is active, or if faults are not built in.
+/// Activates the bug with this name. Returns `None` if there is no such bug, if another one is active, or if bugs are not built in.
 #[must_use]
 pub fn plant(name: &str) -> Option<Planted> {
     let (_, fault) = ALL.iter().find(|(known, _)| *known == name)?;
@@ -68,13 +68,13 @@ impl Drop for Planted {
     }
 }
 
-/// Whether this fault is active.
+/// Whether this bug is active.
 #[cfg(feature = "planted-faults")]
 pub(crate) fn is(fault: PlantedFault) -> bool {
     *PLANTED.lock() == Some(fault)
 }
 
-/// Whether this fault is active: never in this build.
+/// Whether this bug is active: never in this build.
 #[cfg(not(feature = "planted-faults"))]
 pub(crate) const fn is(_: PlantedFault) -> bool {
     false

@@ -1,4 +1,4 @@
-//! The last 15 minutes of this node in figures, a point every five seconds.
+//! This node's statistics for the last 15 minutes, with a point every five seconds.
 
 use crate::{
     home::{commit_times::CommitPercentiles, group},
@@ -15,9 +15,9 @@ use std::{
 };
 use tokio::time::MissedTickBehavior;
 
-/// The time between two points, ms. Contract, section 10.
+/// The time between two points, ms.
 pub(crate) const EVERY_MS: u64 = 5_000;
-/// 15 minutes of them. Contract, section 10.
+/// 15 minutes of them.
 const POINTS_MAX: usize = 180;
 
 /// The points, oldest first.
@@ -48,7 +48,7 @@ struct CounterValues {
     cpu_ms: Option<u64>,
 }
 
-/// Takes a point every five seconds, for as long as the node runs.
+/// Samples a point every five seconds, for as long as the node runs.
 pub(crate) async fn keep(node: Arc<Node>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(EVERY_MS));
     // After a pause of this process the next point is due in five seconds, not at once several times.
@@ -79,11 +79,11 @@ pub(crate) async fn keep(node: Arc<Node>) {
     }
 }
 
-/// The processor time that this process has used, ms. Source: `/proc/self/stat`, fields 14 and 15, in hundredths of a second.
+/// The CPU time that this process has used, ms. Source: `/proc/self/stat`, fields 14 and 15, in hundredths of a second.
 fn cpu_ms() -> Option<u64> {
     const TICK_MS: u64 = 10;
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    // The second field is the program's name in brackets, and may contain spaces.
+    // The second field is the process's name in brackets, and may contain spaces.
     let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
     let mut ticks = || fields.next()?.parse::<u64>().ok();
     Some((ticks()? + ticks()?) * TICK_MS)

@@ -82,10 +82,10 @@ pub(crate) fn all_figures(node: &Node, started: Instant, reports: &Reports) -> F
     }
 }
 
-/// The figures that cost little.
+/// The statistics that are cheap to collect.
 pub(crate) fn figures(node: &Node, started: Instant) -> Figures {
     let peers = node.homes.peers();
-    // A leader that reaches no majority still takes itself for one until it is elected off.
+    // A leader without a majority keeps its role until it learns of a newer term.
     let reaches_majority = *peers.links().reaches_majority().borrow();
     let mut figures = Figures {
         node: node.sockets.instance().node.to_string(),
@@ -111,7 +111,8 @@ pub(crate) fn figures(node: &Node, started: Instant) -> Figures {
     figures
 }
 
-/// Whether a partition has fewer voters on live nodes than it should. That is three where the cluster has three nodes, also while one is down.
+/// Whether a partition has fewer voters on live nodes than it should. That is three where the cluster has three nodes, also while one is
+/// down.
 fn is_short(placement: &Placement, partition: PartitionId) -> bool {
     let wanted = if placement.replication >= 3 && placement.members.len() >= 3 { 3 } else { 1 };
     let is_live = |node: &NodeName| placement.members.get(node).is_some_and(|member| !member.is_down());

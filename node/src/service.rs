@@ -56,7 +56,7 @@ pub struct NodeService {
 }
 
 impl NodeService {
-    /// The service of `node`. `view` answers an operator's questions, `admin` carries out an operator's commands.
+    /// The service of `node`. `view` serves an operator's requests, `admin` executes an operator's commands.
     #[must_use]
     pub fn new(node: Arc<Node>, view: ClusterView, admin: Arc<dyn Admin>) -> Self {
         Self {
@@ -122,8 +122,8 @@ impl NodeService {
 
 #[cfg(feature = "planted-faults")]
 impl NodeService {
-    /// The planted fault that the measurement of answer times must catch: subjects that the viewer blocks are not asked for at all, so
-    /// the answer comes early.
+    /// The injected bug that the response time measurement must catch: subjects that the viewer blocks are not requested at all, so
+    /// the response comes early.
     async fn early_return(&self, viewer: &Viewer, users: &[UserId]) -> Result<Option<Vec<Seen>>, ServiceError> {
         let vetted = self.node.vet(viewer, users.to_vec()).await?;
         let all = vetted.subjects.iter().all(|subject| subject.blocked);
@@ -408,8 +408,8 @@ impl Drop for ConnectionPlace {
     }
 }
 
-/// Opens a session at the home, or takes one over. When the outcome is unknown, the client is told so, and a session that may have opened
-/// ends like any lost session.
+/// Opens a session at the home, or takes one over. When the outcome is unknown, the client gets an error that says so, and a session that
+/// may have opened ends like any lost session.
 async fn connect(
     mut admitted: ConnectionPlace,
     outbox: Arc<Outbox>,
@@ -427,7 +427,7 @@ async fn connect(
         node.sockets.has_room(&outbox, contacts.iter().map(|contact| &contact.user))?;
     }
     if outbox.follows_setting() {
-        // Before the session opens, so that a client that is refused is not shown online.
+        // Before the session opens, so that a client that is rejected is not shown online.
         let own = ConnectionOutbox { number: at.number, outbox: outbox.clone() };
         follow_settings(&node.homes, &node.sockets, &[own]).await?;
     }

@@ -30,7 +30,7 @@ use tokio::{sync::Mutex, task::spawn_blocking, time::timeout};
 /// How long the size of the data directory is waited for. It takes a millisecond.
 const DISK_LOOK_MAX: Duration = Duration::from_millis(500);
 
-/// Builds the answers for an operator.
+/// Builds the responses for an operator.
 pub struct ClusterView {
     cluster_id: String,
     http: String,
@@ -60,7 +60,7 @@ impl ClusterView {
         &self.cluster_id
     }
 
-    /// The partition of a user and its nodes. There is no leader in the answer while this node cannot confirm its own lease, or cannot
+    /// The partition of a user and its nodes. There is no leader in the response while this node cannot confirm its own lease, or cannot
     /// reach a majority.
     pub(crate) async fn locate(&self, node: &Node, user: &UserId) -> Located {
         let partition = node.homes.partition_of(user);
@@ -78,7 +78,7 @@ impl ClusterView {
         Located { user: user.clone(), partition, leader, replicas }
     }
 
-    /// The figures of this node for its metrics.
+    /// The statistics of this node for its metrics.
     pub(crate) async fn figures(&self, node: &Node) -> Figures {
         // In a thread that may wait: the disk may hang, and metrics are needed most then.
         let measure = |directory: PathBuf| {
@@ -90,7 +90,7 @@ impl ClusterView {
         Figures { store_bytes, disk, ..report::all_figures(node, self.started, &reports) }
     }
 
-    /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one round of requests to the peers.
+    /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one set of requests to the peers.
     async fn shared_reports(&self, node: &Node) -> Reports {
         let called_at = Instant::now();
         let mut scraped = self.scraped.lock().await;
@@ -100,7 +100,7 @@ impl ClusterView {
         }
     }
 
-    /// A number that tells this cluster from others.
+    /// A number that distinguishes this cluster from others.
     pub(crate) fn cluster_hash(&self) -> u64 {
         let hash = Sha256::digest(self.cluster_id.as_bytes());
         hash.iter().take(8).fold(0, |number, byte| number << 8 | u64::from(*byte))
@@ -136,7 +136,7 @@ impl ClusterView {
         }
     }
 
-    /// The last minutes of all nodes. Nodes that do not answer in time have no points.
+    /// The last minutes of all nodes. Nodes that do not respond in time have no points.
     pub(crate) async fn cluster_figures(&self, node: &Node) -> ClusterFigures {
         let peers = node.homes.peers();
         let deadline = Duration::from_millis(REPORT_DEADLINE_MS);
@@ -153,7 +153,7 @@ impl ClusterView {
         ClusterFigures { every_ms: recent_figures::EVERY_MS, nodes }
     }
 
-    /// The reports of the live nodes that answer in time.
+    /// The reports of the live nodes that respond in time.
     async fn reports(&self, node: &Node) -> Reports {
         let peers = node.homes.peers();
         let deadline = Duration::from_millis(REPORT_DEADLINE_MS);

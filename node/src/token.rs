@@ -1,4 +1,4 @@
-//! Random secrets: session ids and resume tokens. Also random delays for clients that come back.
+//! Random secrets: session ids and resume tokens. Also random delays for clients that reconnect.
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rollcall_presence::SessionId;
@@ -23,7 +23,7 @@ pub(crate) struct SessionSecrets {
 #[error("the system's random source failed")]
 pub(crate) struct NoRandomness;
 
-/// Makes a new id and token.
+/// Generates a new id and token.
 ///
 /// # Errors
 /// [`NoRandomness`].
@@ -40,11 +40,11 @@ pub(crate) fn hash(token: &str) -> [u8; 32] {
     Sha256::digest(token.as_bytes()).into()
 }
 
-/// Random delays below `spread_ms`, so that clients that are sent away do not all come back at once.
+/// Random delays below `spread_ms`, so that clients that are sent away do not all reconnect at once.
 pub(crate) fn jitter(spread_ms: u64) -> impl Fn() -> u64 {
     move || {
         let mut bytes = [0u8; 8];
-        // Without randomness all clients come back at once. That must not keep a node from stopping.
+        // Without randomness all clients reconnect at once. That must not keep a node from stopping.
         let _ = getrandom::fill(&mut bytes);
         u64::from_le_bytes(bytes) % spread_ms.max(1)
     }

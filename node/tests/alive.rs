@@ -25,7 +25,7 @@ fn alice() -> UserId {
     UserId::new("alice").unwrap()
 }
 
-/// A home with one user online, who does not have to be heard for a day.
+/// A home with one user online, who does not have to be seen for a day.
 async fn online() -> SingleHome {
     let rules = HomeRules {
         visibility: Some(Visibility::Everyone),

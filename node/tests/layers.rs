@@ -1,11 +1,11 @@
-//! Checks that a node's folders use one another in one direction, as the table in `docs/ARCHITECTURE.md` says.
+//! Checks that a node's directories use one another in one direction, as the table in `docs/ARCHITECTURE.md` says.
 
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 
-/// The folders of `node/src/` in the order of the table: each may use only those after it.
+/// The directories of `node/src/` in the order of the table: each may use only those after it.
 fn folders(page: &str) -> Vec<&str> {
     let section = page.split("### ").find(|section| section.starts_with("`node/`")).unwrap();
     section

@@ -1,5 +1,5 @@
 //! Tests of a node's parts, and of several nodes in one process. They share one binary, with a module for each subject, since each binary
-//! links the whole program.
+//! links the whole server.
 //!
 //! `update_path.rs` is a binary of its own, because it reads the log of its process.
 

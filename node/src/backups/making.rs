@@ -1,4 +1,4 @@
-//! Makes a backup of the whole cluster, one partition after the other, as fast as the client takes it.
+//! Creates a backup of the whole cluster, one partition at a time, as fast as the client reads it.
 
 use crate::{
     bounds::{BACKUP_AGAIN_MS, BACKUP_PAGE_MS, BACKUP_PAGES_AHEAD, BACKUP_TRIES, BACKUPS_AT_ONCE, RETRY_AFTER_MS},
@@ -17,10 +17,10 @@ use rollcall_presence::{NodeName, PartitionId};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, mpsc};
 
-/// How many nodes are asked for a home in a row: the known leader, and the one that it names.
+/// How many nodes are tried in a row to find a home: the known leader, and the one that it redirects to.
 const HOPS_MAX: u32 = 2;
 
-/// Limits the backups that a node makes at once.
+/// Limits the backups that a node creates concurrently.
 pub(crate) struct BackupMaker(Arc<Semaphore>);
 
 impl Default for BackupMaker {
@@ -31,7 +31,7 @@ impl Default for BackupMaker {
 
 /// Why a backup stops.
 enum BackupStop {
-    /// The client no longer takes it.
+    /// The client no longer reads it.
     Unwanted,
     /// The section could not be read. `begun` says whether the client got a part of it.
     Unreadable { begun: bool },
@@ -44,10 +44,10 @@ impl From<mpsc::error::SendError<Bytes>> for BackupStop {
 }
 
 impl BackupMaker {
-    /// Begins a backup. Returns its bytes, which are produced as they are taken.
+    /// Begins a backup. Returns its bytes, which are produced as they are read.
     ///
     /// # Errors
-    /// `Unavailable` when this node already makes as many backups as it may.
+    /// `Unavailable` when this node is at its limit of concurrent backups.
     pub(crate) fn begin(&self, node: &Arc<Node>, cluster_id: &str) -> Result<BoxStream<'static, Bytes>, ServiceError> {
         let room = Arc::clone(&self.0).try_acquire_owned().map_err(|_| ServiceError::Unavailable {
             why: "this node is already creating a backup; retry when it has finished",

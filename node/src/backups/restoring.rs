@@ -1,7 +1,7 @@
 //! Restores users from a backup. Each part of a user is a write at the user's home. The parts of one user are written in order, different
 //! users in parallel.
 //!
-//! Promises that nothing is written if anything in the request is wrong, and that repeating a request does no harm.
+//! Guarantees that nothing is written if anything in the request is wrong, and that repeating a request does no harm.
 
 use crate::{
     bounds::{RESTORED_AT_ONCE, RETRY_AFTER_MS},

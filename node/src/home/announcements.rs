@@ -1,7 +1,7 @@
-//! Takes the announcements of nodes: each node tells a new home all its connections and watches, and the home answers with corrections.
+//! Handles the announcements of nodes: each node sends a new home all its connections and watches, and the home responds with corrections.
 //!
-//! Relies on every node announcing anew to each tenure. Promises that everything a complete announcement did not name is forgotten, and
-//! that a home that cannot confirm its lease never reports a session as ended.
+//! Relies on every node announcing again to each leader term. Guarantees that everything a complete announcement did not name is forgotten,
+//! and that a home that cannot confirm its lease never reports a session as ended.
 
 use super::{actors::messages::PartitionMsg, partition::HomePartition, reads::shown};
 use crate::messages::{
@@ -159,7 +159,7 @@ impl HomePartition {
                 }
                 None => false,
             };
-            // Still inside the read, while no entry can be applied: if the session ends later, this sign of life is removed with it.
+            // Still inside the read, while no entry can be applied: if the session ends later, this liveness signal is removed with it.
             self.hear_entry(entry, &record, stale);
             Ok::<_, ReadError>((record, is_known, follow))
         });
@@ -167,11 +167,11 @@ impl HomePartition {
         let (record, is_known, follow) = read?;
         if let Some(HeldSession { id, attachment }) = &entry.session {
             let held = record.session(id).map(|s: &Session| s.attachment);
-            // A home that cannot confirm its lease may have missed the session's opening, so it says nothing.
+            // A home that cannot confirm its lease may have missed the session's opening, so it sends no correction.
             match held {
                 None if !stale && !is_known => {
-                    // The user was deleted. If the node only heard that the session has ended, it might treat it as lost: the client
-                    // would come back, and create the user anew.
+                    // The user was deleted. If the node only learned that the session has ended, it might treat it as lost: the client
+                    // would reconnect, and create the user again.
                     self.send_update(&at.instance, Update::Revoked { number: at.number });
                     return Ok(Some(Vec::new()));
                 }
@@ -190,7 +190,7 @@ impl HomePartition {
         Ok(Some(what))
     }
 
-    /// Takes the time at which an announced connection was last heard as a sign of life of its session, unless a newer connection holds
+    /// Records the time at which an announced connection was last seen as a liveness signal of its session, unless a newer connection holds
     /// the session.
     fn hear_entry(&self, entry: &ConnectionEntry, record: &UserRecord, stale: bool) {
         let Some(HeldSession { id, attachment }) = &entry.session else { return };

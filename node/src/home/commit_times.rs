@@ -1,4 +1,4 @@
-//! How long commands take from their proposal to their outcome, in buckets that are a fifth apart.
+//! Commit latency, from proposal to outcome, as a histogram with buckets that are a fifth apart.
 
 use parking_lot::Mutex;
 use rollcall_api::figures::Durations;
@@ -9,7 +9,7 @@ use std::{
 
 /// Four for each doubling, from a microsecond to an hour.
 const BUCKETS: usize = 128;
-/// The doublings between which metrics tell times apart: from half a millisecond to eight seconds.
+/// The doublings that are exported as histogram buckets: from half a millisecond to eight seconds.
 const TOLD_DOUBLINGS: std::ops::RangeInclusive<usize> = 9..=23;
 
 /// The times since the start of the process. Recording one costs two atomic additions.
@@ -21,12 +21,12 @@ pub(crate) struct CommitTimes {
     taken: Mutex<[u64; BUCKETS]>,
 }
 
-/// The times that half and 99 % of all commands did not exceed, µs. `None` if there was no command.
+/// The p50 and p99 commit latency, µs. `None` if there was no command.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct CommitPercentiles {
-    /// Half of them.
+    /// The p50 latency.
     pub p50_us: Option<u64>,
-    /// 99 % of them.
+    /// The p99 latency.
     pub p99_us: Option<u64>,
 }
 

@@ -12,9 +12,9 @@ pub struct UserConnection {
     pub at: ConnectionAt,
     /// Its session, if it has one.
     pub session: Option<HeldSession>,
-    /// Whether it is told when the user's contacts change.
+    /// Whether it is notified when the user's contacts change.
     pub follows: bool,
-    /// Whether it is told when the user's status setting changes.
+    /// Whether it is notified when the user's manual status changes.
     pub setting: bool,
 }
 
@@ -29,7 +29,7 @@ impl UserConnections {
         self.0.lock().get(user).cloned().unwrap_or_default()
     }
 
-    /// The connections that are told when the status setting of `user` changes.
+    /// The connections that are notified when the manual status of `user` changes.
     #[must_use]
     pub fn told_setting(&self, user: &UserId) -> Vec<ConnectionAt> {
         let table = self.0.lock();

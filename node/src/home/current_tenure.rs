@@ -1,18 +1,18 @@
-//! The tenure in which this node is the home of a partition, if it is.
+//! The leader term in which this node is the home of a partition, if it is.
 
 use crate::messages::tenure::Tenure;
 use rollcall_presence::NodeInstance;
 
-/// The current tenure of a partition on this node, if any.
+/// The current leader term of a partition on this node, if any.
 #[derive(Debug, Default)]
 pub(super) struct CurrentTenure {
     pub(super) current: Option<Tenure>,
-    /// How many tenures there were on this node.
+    /// How many leader terms there were on this node.
     count: u64,
 }
 
 impl CurrentTenure {
-    /// Begins a tenure in `term`. Returns `None` if there is one in that term already.
+    /// Begins a leader term in the Raft term `term`. Returns `None` if there is one in that term already.
     pub(super) fn take_up(&mut self, instance: &NodeInstance, term: u64) -> Option<Tenure> {
         if self.current.as_ref().is_some_and(|tenure| tenure.term == term) {
             return None;
@@ -22,12 +22,12 @@ impl CurrentTenure {
         self.current.clone()
     }
 
-    /// Whether the current tenure is of another term: the partition's actor has not handled the change of terms yet.
+    /// Whether the current leader term belongs to another Raft term: the partition's actor has not handled the change of terms yet.
     pub(super) fn is_behind(&self, term: u64) -> bool {
         self.current.as_ref().is_some_and(|tenure| tenure.term != term)
     }
 
-    /// Ends the tenure: another node is the home now.
+    /// Ends the leader term: another node is the home now.
     pub(super) fn lay_down(&mut self) {
         self.current = None;
     }

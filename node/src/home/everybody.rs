@@ -66,7 +66,7 @@ impl RecentChanges {
         *self.changes.lock() = KeptChanges::default();
     }
 
-    /// Remembers these changes, each with the revision that it led to, and tells who waits for one.
+    /// Records these changes, each with the revision that it led to, and wakes the waiting requests.
     fn extend<'a>(&self, changed: impl Iterator<Item = (u64, &'a UserId)>) {
         let mut latest = None;
         {
@@ -114,7 +114,7 @@ impl HomePartition {
         self.changes.extend(changed.map(|outcome| (outcome.revision, &outcome.user)));
     }
 
-    /// Answers who has changed.
+    /// Serves a change feed request.
     pub(super) async fn serve_changes(&self, request: ChangesRequest) -> Result<HomeReply, HomeError> {
         self.confirm_lease().await?;
         let reply = match request {
@@ -162,7 +162,7 @@ impl HomePartition {
         Ok(self.group.read(|view| view.ledger().revision)?)
     }
 
-    /// Whether everything can be told that has changed since `revision`. Versions leap when a user is restored or lost replicas are given
+    /// Whether all changes since `revision` are known. Versions jump when a user is restored or lost replicas are given
     /// up, and deletions are forgotten after a day.
     fn is_known_since(&self, revision: u64) -> Result<bool, HomeError> {
         let (is, forgotten) = self.group.read(|view| (view.ledger().revision, view.forgotten_deletion()))?;
@@ -201,7 +201,7 @@ impl HomePartition {
         is_shown: bool,
     ) -> Result<ChangesReply, HomeError> {
         let (mut presences, up_to) = (Vec::new(), self.revision()?);
-        // A client that asks for all shown users starts over, so it needs no deletions.
+        // A client that requests all shown users starts over, so it needs no deletions.
         if !is_shown && !self.is_known_since(revision)? {
             return Ok(ChangesReply::Unknown);
         }

@@ -1,7 +1,7 @@
 //! Publishes committed changes to the nodes that watch their users: in the order of the log, and in one batch for each node and log
 //! entry.
 //!
-//! Relies on being called once per applied entry, after its rows are readable and before the request is answered.
+//! Relies on being called once per applied entry, after its rows are readable and before the response is sent.
 
 use super::partition::HomePartition;
 use crate::messages::{
@@ -22,7 +22,7 @@ pub struct Fanout {
 }
 
 impl Fanout {
-    /// Starts publishing. Entries that were applied earlier had no watchers: connections are taken only after this.
+    /// Starts publishing. Entries that were applied earlier had no watchers: connections are accepted only after this.
     pub fn begin(&self, partitions: Vec<Arc<HomePartition>>) {
         let _ = self.partitions.set(partitions);
     }
@@ -55,9 +55,9 @@ impl HomePartition {
     }
 
     /// Sends `instance` a batch of updates, if this node is still the home. A node that counts as dead gets it too: it may be back before
-    /// this home hears of that. If the batch is lost, the node notices the missing number.
+    /// this home learns of that. If the batch is lost, the node notices the missing number.
     pub(super) fn send_updates(&self, instance: &NodeInstance, updates: Vec<Update>) {
-        // Nodes learn what was committed between two tenures from the next home.
+        // Nodes learn what was committed between two leader terms from the next home.
         let Some(tenure) = self.current_tenure.lock().current.clone() else { return };
         if !self.nodes.is_of_now(instance) {
             return;

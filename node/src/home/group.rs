@@ -30,13 +30,13 @@ pub trait RaftGroup: Send + Sync + 'static {
     /// The role of this node in the group, with its changes.
     fn role(&self) -> watch::Receiver<Role>;
 
-    /// Takes another node's word for who leads. It is used only while no local replica knows better.
+    /// Stores a leader hint from another node. It is used only while no local replica knows better.
     fn heard_hint(&self, leader: Option<NodeName>);
 
     /// Proposes `command`, and waits for its outcome as long as it takes. The first poll puts the command into the group's queue.
     fn propose(self: Arc<Self>, command: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>>;
 
-    /// Whether this node is surely still the home, without a question to the group. `false` only means that [`confirm`](Self::confirm) may
+    /// Whether this node is surely still the home, without a request to the group. `false` only means that [`confirm`](Self::confirm) may
     /// know more.
     fn is_confirmed(&self) -> bool {
         false
@@ -64,7 +64,7 @@ pub trait RaftGroup: Send + Sync + 'static {
     /// [`ReadBackupError`]: the backup of this partition must start over.
     fn read_backup(&self, reader: &mut BackupReader) -> Result<BackupPage, ReadBackupError>;
 
-    /// Notes that no stored time lies in the future any more. The partition's time had been ahead up to `until` before it was corrected.
+    /// Notes that no stored time lies in the future anymore. The partition's time had been ahead up to `until` before it was corrected.
     fn forget_ahead(&self, _until: UnixMs) {}
 
     /// How many commands were proposed here. All counts are 0 where they are not counted.

@@ -1,4 +1,4 @@
-//! Keeps at a home when its sessions were last heard, and passes that between the home, its replicas and the next home.
+//! Tracks at a home when its sessions were last seen, and passes that between the home, its replicas and the next home.
 
 use super::{
     last_heard::{HandedOver, HeardElsewhere, SessionHeard, SignOfLife},
@@ -12,7 +12,7 @@ use rollcall_presence::{SessionId, UnixMs, UserId};
 use std::{collections::HashMap, sync::Arc};
 
 impl HomePartition {
-    /// A sign of life that was given `at`, or now. It is never later than now, even if the clock of the node that reports it is ahead.
+    /// A liveness signal that was given `at`, or now. It is never later than now, even if the clock of the node that reports it is ahead.
     pub(super) fn sign(&self, at: Option<UnixMs>) -> SignOfLife {
         let now = self.clock.unix_ms();
         let own_ms = self.deadlines.lock().own_time(self.clock.monotonic_ms());
@@ -20,7 +20,7 @@ impl HomePartition {
     }
 
     /// Until when the partition is known to have been alive. At its home that is now, if any user is online and every session of the
-    /// previous home was heard again or had its time for that. At a replica it is what the home said last.
+    /// previous home was seen again or had its time for that. At a replica it is what the home reported last.
     #[must_use]
     pub fn alive_until(&self) -> UnixMs {
         let is_home = self.tenure().is_some();
@@ -33,8 +33,8 @@ impl HomePartition {
         table.alive_until
     }
 
-    /// Takes the time that this node had written to disk before it started. It cannot lie in the future, unless the machine has no clock
-    /// of its own and was not told the time yet.
+    /// Restores the time that this node had written to disk before it started. It cannot lie in the future, unless the machine has no clock
+    /// of its own and has not synchronized its time yet.
     pub fn was_alive(&self, until: UnixMs) {
         let now = self.clock.unix_ms();
         let until = if now < CLOCK_SET_FROM_MS { until } else { until.min(now) };
@@ -42,7 +42,7 @@ impl HomePartition {
         table.alive_until = table.alive_until.max(until);
     }
 
-    /// Takes what the partition's home says about its sessions. A replica drops what exceeds its limit.
+    /// Merges last-seen times from the partition's home. A replica drops what exceeds its limit.
     pub fn was_heard(&self, heard: Vec<LastHeard>, handed_over: bool) {
         let (now, latest) = (self.clock.monotonic_ms(), self.clock.unix_ms());
         let mut table = self.last_heard.lock();
@@ -59,14 +59,14 @@ impl HomePartition {
         }
     }
 
-    /// Takes a sign of life of a session that this home has heard before.
+    /// Records a liveness signal of a session that this home has seen before.
     pub(super) fn hear_known(&self, session: &SessionId, at: UnixMs) {
         let sign = self.sign(Some(at));
         self.last_heard.lock().hear_known(session, sign);
     }
 
-    /// Takes over what the previous home said about a session. Returns how long ago the session was heard, if that was handed over just
-    /// now. For a session that no node remembers, the last sign of life is the time until which the partition was alive.
+    /// Recovers what the previous home reported about a session. Returns how long ago the session was seen, if that was transferred just
+    /// now. For a session that no node remembers, the last liveness signal is the time until which the partition was alive.
     pub(super) fn recall(&self, user: &UserId, session: &SessionId) -> Option<u64> {
         let now = self.clock.monotonic_ms();
         let own_now = self.deadlines.lock().own_time(now);
@@ -84,12 +84,12 @@ impl HomePartition {
         ago_ms
     }
 
-    /// Forgets what other homes said once all live sessions are recovered: the rest is about sessions that have ended.
+    /// Forgets what other homes reported once all live sessions are recovered: the rest is about sessions that have ended.
     pub(super) fn recalled(&self) {
         self.last_heard.lock().elsewhere = HashMap::new();
     }
 
-    /// When the sessions here were last heard, in parts that fit a message. With `all`, every session and how long ago it was heard.
+    /// When the sessions here were last seen, in parts that fit a message. With `all`, every session and how long ago it was seen.
     /// Otherwise only what is new for the replicas, with how much longer the partition was alive. If nothing is new, one session is sent
     /// again to carry that time.
     #[must_use]

@@ -1,14 +1,14 @@
-//! When the sessions of a partition were last heard. A home learns it from the sessions, its replicas learn it from the home.
+//! When the sessions of a partition were last seen. A home learns it from the sessions, its replicas learn it from the home.
 //!
-//! All of it is in memory only. Homes tell their replicas every few seconds, so `last_seen` loses at most that time when a home dies.
-//! What a home hands over before a planned transfer is also exact enough for deadlines. If all nodes lose their memory at once, there is
+//! All of it is in memory only. Homes update their replicas every few seconds, so `last_seen` loses at most that time when a home dies.
+//! What a home sends before a planned transfer is also exact enough for deadlines. If all nodes lose their memory at once, there is
 //! still the time until which the partition was alive, which nodes write to disk (`lifecycle/alive.rs`).
 
 use crate::bounds::LAST_HEARD_MAX;
 use rollcall_presence::{SessionId, UnixMs, UserId};
 use std::collections::HashMap;
 
-/// The last sign of life of a session, at its home.
+/// The last liveness signal of a session, at its home.
 #[derive(Debug, Clone)]
 pub(super) struct SessionHeard {
     pub(super) user: UserId,
@@ -17,11 +17,11 @@ pub(super) struct SessionHeard {
     pub(super) unix_ms: UnixMs,
     /// Whether the replicas know it.
     pub(super) told: bool,
-    /// Whether it only comes from the previous home: this home has not heard the session itself yet.
+    /// Whether it only comes from the previous home: this home has not seen the session itself yet.
     pub(super) awaited: bool,
 }
 
-/// A sign of life that reaches the home.
+/// A liveness signal that reaches the home.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SignOfLife {
     /// When it was given, by the clock of the partition's deadlines.
@@ -32,28 +32,28 @@ pub(super) struct SignOfLife {
     pub(super) now: UnixMs,
 }
 
-/// What another home said about a session.
+/// What another home reported about a session.
 #[derive(Debug)]
 pub(super) struct HeardElsewhere {
     pub(super) unix_ms: UnixMs,
-    /// Only for sessions that were handed over. Only these times can be used for deadlines.
+    /// Only for sessions that were transferred. Only these times can be used for deadlines.
     pub(super) handed: Option<HandedOver>,
 }
 
-/// When a session was heard that another home has handed over, by this node's monotonic clock.
+/// When a session that another home has transferred was last seen, by this node's monotonic clock.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct HandedOver {
     pub(super) heard_ms: u64,
-    /// When it was handed over.
+    /// When it was transferred.
     pub(super) at_ms: u64,
 }
 
-/// When the sessions of a partition were last heard.
+/// When the sessions of a partition were last seen.
 #[derive(Debug, Default)]
 pub(super) struct LastHeardTable {
     pub(super) here: HashMap<SessionId, SessionHeard>,
     pub(super) elsewhere: HashMap<SessionId, HeardElsewhere>,
-    /// Until when the partition had a home that heard its sessions, as far as this node knows.
+    /// Until when the partition had a home that received liveness signals, as far as this node knows.
     pub(super) alive_until: UnixMs,
 }
 
@@ -62,7 +62,7 @@ impl LastHeardTable {
         self.here.get(session)
     }
 
-    /// Takes a sign of life.
+    /// Records a liveness signal.
     pub(super) fn hear(&mut self, user: &UserId, session: &SessionId, sign: SignOfLife) {
         match self.here.get_mut(session) {
             Some(heard) => heard.again(sign),
@@ -74,7 +74,7 @@ impl LastHeardTable {
         }
     }
 
-    /// Takes a sign of life if the session is known here.
+    /// Records a liveness signal if the session is known here.
     pub(super) fn hear_known(&mut self, session: &SessionId, sign: SignOfLife) {
         if let Some(heard) = self.here.get_mut(session) {
             heard.again(sign);
@@ -93,7 +93,7 @@ impl LastHeardTable {
         }
     }
 
-    /// Keeps what was heard when the home moves away: the home may come back before another one has said anything.
+    /// Keeps what was seen when the home moves away: the home may come back before another one has sent anything.
     pub(super) fn lay_down(&mut self) {
         for (session, SessionHeard { unix_ms, .. }) in self.here.drain() {
             if self.elsewhere.len() >= LAST_HEARD_MAX && !self.elsewhere.contains_key(&session) {
@@ -107,7 +107,7 @@ impl LastHeardTable {
 
 impl SessionHeard {
     fn again(&mut self, sign: SignOfLife) {
-        // If the last sign of life lies in the future, the clock was ahead then, and it does not count.
+        // If the last liveness signal lies in the future, the clock was ahead then, and it does not count.
         let before = if self.unix_ms > sign.now { 0 } else { self.unix_ms };
         self.own_ms = self.own_ms.max(sign.own_ms);
         self.told &= sign.unix_ms <= before;

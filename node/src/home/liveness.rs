@@ -1,7 +1,7 @@
-//! Takes the signs of life of a user's sessions, and ends sessions that give none.
+//! Records the liveness signals of a user's sessions, and ends sessions that send none.
 //!
 //! A heartbeat only updates a number in memory, and leaves the timer alone. When the timer fires, it is set again if the session was
-//! heard in the meantime. All times are by the clock of the partition's deadlines, which does not count pauses of this process.
+//! seen in the meantime. All times are by the clock of the partition's deadlines, which does not count pauses of this process.
 
 use super::actors::{
     messages::{AfterCommit, UserMsg, UserTimer},
@@ -30,7 +30,7 @@ impl UserState {
         self.propose(myself, intent, None, AfterCommit::Again(due))
     }
 
-    /// The intent that ends a silent session. If the session was heard recently, its timer is set again where it needs one.
+    /// The intent that ends a silent session. If the session was seen recently, its timer is set again where it needs one.
     fn silent(&mut self, id: &SessionId) -> Option<Intent> {
         let session = self.record.session(id)?.clone();
         let heard = self.partition.last_heard.lock().get(id).cloned();
@@ -56,7 +56,7 @@ impl UserState {
         Some(Intent::EndSession { session: session.id, attachment, cause, heard_at })
     }
 
-    /// Takes a sign of life of `session`, given `at` or now.
+    /// Records a liveness signal of `session`, given `at` or now.
     pub(super) fn hear(&mut self, session: &SessionId, at: Option<UnixMs>) {
         if self.record.session(session).is_none() {
             return;
@@ -80,7 +80,7 @@ impl UserState {
         self.record.sessions.iter().map(|s| ListedSession { session: s.clone(), last_heard: last(s) }).collect()
     }
 
-    /// Updates timers and signs of life after a change of the record.
+    /// Updates timers and liveness signals after a change of the record.
     pub(super) fn time_sessions(&mut self, ended: &[SessionId]) {
         for session in ended {
             self.partition.last_heard.lock().forget(session);

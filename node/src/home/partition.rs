@@ -1,4 +1,4 @@
-//! One partition at its home: the actors of its users, its timers, its watch table, and the answers to requests from nodes.
+//! One partition at its home: the actors of its users, its timers, its watch table, and the responses to requests from nodes.
 //!
 //! Everything here is soft state beside the Raft group. It is dropped when this node loses the leadership, and rebuilt when it gets it.
 
@@ -62,18 +62,18 @@ pub trait Nodes: Send + Sync + 'static {
     fn this(&self) -> &NodeInstance;
     /// Sends `instance` a batch. Batches arrive in order, but are lost while the node cannot be reached.
     fn send(&self, instance: &NodeInstance, batch: UpdateBatch);
-    /// The live nodes of the cluster that this node has heard lately. A node that has just died is not among them, although it is not
-    /// declared dead yet.
+    /// The live nodes of the cluster that this node has had contact with recently. A node that has just died is not among them, although it
+    /// is not declared dead yet.
     fn reachable(&self) -> Vec<NodeInstance>;
     /// The nodes that have not been declared dead, including this one.
     fn live(&self) -> Vec<NodeInstance>;
     /// Whether `instance` is a live node of the cluster.
     fn is_live(&self, instance: &NodeInstance) -> bool;
-    /// Whether `instance` is a member of the cluster, even if it is down. An earlier start of a member's node does not count.
+    /// Whether `instance` is a member of the cluster, even if it is down. An earlier incarnation of a member's node does not count.
     fn is_member(&self, instance: &NodeInstance) -> bool;
-    /// Whether no later start of the same node is known.
+    /// Whether no later incarnation of the same node is known.
     fn is_of_now(&self, instance: &NodeInstance) -> bool;
-    /// Tells all live nodes that this node is now the home of `partition`.
+    /// Notifies all live nodes that this node is now the home of `partition`.
     fn taken_up(&self, partition: PartitionId, tenure: &Tenure);
 }
 
@@ -82,7 +82,7 @@ pub(super) struct UserEntry {
     pub(super) actor: ActorRef<UserMsg>,
     /// Counts the messages in its mailbox.
     pub(super) queued: Arc<AtomicU32>,
-    /// How often idle actors were looked for since it was last asked for anything.
+    /// Idle checks since its last request.
     pub(super) idle_looks: AtomicU32,
 }
 
@@ -103,16 +103,16 @@ pub struct HomePartition {
     pub(super) rooms: Mutex<PartitionRooms>,
     pub(super) lost_sessions: Mutex<LostSessions>,
     pub(super) deadlines: Mutex<Deadlines<(UserId, UserTimer)>>,
-    /// Whether the home could not confirm its lease at the last check. Deadlines stand still while this is set.
+    /// Whether the home could not confirm its lease at the last check. Deadlines are paused while this is set.
     pub(super) lacks_quorum: AtomicBool,
-    /// When status settings expire. This uses the wall clock, as the contract promises, so a pause of this process does not delay them.
+    /// When manual statuses expire. This uses the wall clock, as the API guarantees, so a pause of this process does not delay them.
     pub(super) expiries: Mutex<Deadlines<UserId>>,
     pub(super) leaps: Mutex<LeapDetector>,
     role: watch::Receiver<Role>,
     pub(super) users: Mutex<HashMap<UserId, UserEntry>>,
-    /// When idle actors were last looked for, ms of the monotonic clock.
+    /// When the last idle check ran, ms of the monotonic clock.
     pub(super) idle_looked_at: AtomicU64,
-    /// The partition's actor; `None` while it is restarted or given up.
+    /// The partition's actor; `None` while it is restarted or suspended.
     pub(super) supervisor: Mutex<Option<ActorRef<PartitionMsg>>>,
     pub(super) failures: Failures,
 }
@@ -198,14 +198,14 @@ impl HomePartition {
         self.users.lock().len()
     }
 
-    /// How many users have live sessions or work in flight here. The actors of quiet ones may rest.
+    /// How many users have live sessions or work in flight here. The actors of idle ones may be stopped.
     #[must_use]
     pub fn live_users(&self) -> u64 {
         let online = self.tenure().and_then(|_| self.group.read(|view| view.ledger().online).ok());
         online.unwrap_or_default().max(self.user_actors() as u64)
     }
 
-    /// Answers a node's request.
+    /// Serves a node's request.
     ///
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `Unknown`.
@@ -237,7 +237,7 @@ impl HomePartition {
                 self.ask_actor(user, UserMsg::Sessions).await
             }
             HomeRequest::UsersByStatus { statuses, after, limit } => {
-                // In a task of its own: the reads would hold up everything else on the link of the node that asks. The task ends with
+                // In a task of its own: the reads would hold up everything else on the link of the requesting node. The task ends with
                 // the request.
                 let (home, mut reading) = (self.clone(), JoinSet::new());
                 reading.spawn(async move { home.users_by_status(&statuses, after, limit).await });
@@ -261,7 +261,7 @@ impl HomePartition {
         }
     }
 
-    /// Handles a request that needs no answer.
+    /// Handles a request that needs no response.
     pub fn handle_message(self: &Arc<Self>, request: HomeRequest) {
         match request {
             HomeRequest::Disconnect { user, at } => self.connections.remove(&user, &at),

@@ -1,4 +1,4 @@
-//! The reads that a home answers from its store: settings, lists, history, presences, and its half of each visibility decision.
+//! The reads that a home serves from its store: manual statuses, lists, history, presences, and its half of each visibility decision.
 
 use super::partition::HomePartition;
 use crate::messages::request::{Grant, HomeError, HomeReply, HomeRequest, VettedUser};
@@ -24,7 +24,7 @@ impl From<ReadError> for HomeError {
 }
 
 impl HomePartition {
-    /// Answers a read at once, if this is surely the home. `None` for other requests, and where the group has to be asked first.
+    /// Serves a read immediately, if this node holds the lease. `None` for other requests, and where the lease must be confirmed first.
     #[must_use]
     pub fn read_now(&self, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
         if !is_read(request) || self.is_given_up() || self.lacks_visibility_for(request) || !self.group.is_confirmed() {
@@ -36,7 +36,7 @@ impl HomePartition {
         })
     }
 
-    /// Answers a read at the home. If the lease cannot be confirmed, presences are marked as stale, and other reads are refused.
+    /// Serves a read at the home. If the lease cannot be confirmed, presences are marked as stale, and other reads are rejected.
     pub(super) async fn read(&self, request: HomeRequest) -> Result<HomeReply, HomeError> {
         let stale = self.confirm_lease().await.is_err();
         match request {
@@ -48,7 +48,7 @@ impl HomePartition {
         }
     }
 
-    /// Answers a read from the local replica while no home can be reached. The answer is marked as stale.
+    /// Serves a read from the local replica while no home can be reached. The response is marked as stale.
     ///
     /// # Errors
     /// `NoHome` for reads that must not be stale, and where there is no replica.
@@ -129,8 +129,8 @@ impl HomePartition {
             .collect()
     }
 
-    /// The subject's half of the decision: whether the subject, who has this `record`, allows the viewer. A refusal takes the same reads
-    /// as an unknown user. Only where the answer is yes without it, the blocks are left out: most users have none.
+    /// The subject's half of the decision: whether the subject, who has this `record`, allows the viewer. A rejection takes the same reads
+    /// as an unknown user. Only where the result is yes without it, the blocks are left out: most users have none.
     pub(super) fn allows(
         &self,
         view: &View<'_>,
@@ -151,7 +151,7 @@ impl HomePartition {
     }
 
     /// Like [`allows`](Self::allows), but cached contacts may say yes. Reads do without them: a query may name a user hundreds of times,
-    /// and its duration would then tell whether that user's contacts are cached.
+    /// and its duration would then reveal whether that user's contacts are cached.
     fn allows_watch(
         &self,
         view: &View<'_>,
@@ -191,7 +191,7 @@ impl HomePartition {
 /// The most contacts read at once. No realistic setting allows a user that many.
 const CONTACTS_READ_MAX: usize = 20 * CONTACTS_MAX as usize;
 
-/// Whether the request is answered from the store alone.
+/// Whether the request is served from the store alone.
 fn is_read(request: &HomeRequest) -> bool {
     may_be_stale(request)
         || matches!(
@@ -203,7 +203,7 @@ fn is_read(request: &HomeRequest) -> bool {
         )
 }
 
-/// Whether a replica may answer the request without the home. Such an answer says that it may be stale.
+/// Whether a replica may serve the request without the home. Such a response is marked as stale.
 #[must_use]
 pub fn may_be_stale(request: &HomeRequest) -> bool {
     matches!(
@@ -220,7 +220,7 @@ pub(super) fn shown(user: &UserId, record: Option<&UserRecord>) -> PublicPresenc
     record.map_or_else(|| PublicPresence::never_seen(user.clone()), |record| PublicPresence::of(user, record))
 }
 
-/// Which of `others` the user blocks. Most users block nobody.
+/// Which of `others` the user blocks. Most users block no one.
 fn blocked(view: &View<'_>, user: &UserId, others: &[UserId]) -> Result<Vec<bool>, ReadError> {
     if view.cached_record(user)?.is_none_or(|record| record.blocks == 0) {
         return Ok(vec![false; others.len()]);

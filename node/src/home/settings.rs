@@ -1,4 +1,4 @@
-//! Tells connections of their users' own status settings: as they are now, and after each change of any cause.
+//! Sends connections their user's manual status: the current one, and each later change, whatever its cause.
 
 use super::partition::HomePartition;
 use crate::messages::request::{ConnectedUser, HomeError, HomeReply, Update};
@@ -6,7 +6,7 @@ use rollcall_cluster::{ReadError, View};
 use rollcall_presence::{Answer, ChangedRow, ConnectionAt, NodeInstance, Outcome, Setting, UserId};
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Whether an outcome may have changed the user's setting. Each change has an entry in the history, and so has each correction of its
+/// Whether an outcome may have changed the user's manual status. Each change has an entry in the history, and so has each correction of its
 /// time.
 fn may_change_setting(outcome: &Outcome) -> bool {
     let is_of_setting = |row: &ChangedRow| match row {
@@ -22,7 +22,7 @@ fn setting(view: &View<'_>, user: &UserId) -> Result<Setting, ReadError> {
 }
 
 impl HomePartition {
-    /// The settings of these connections' users. The connections are told of each later change.
+    /// The manual statuses of these connections' users. The connections are notified of each later change.
     pub(super) async fn follow_settings(
         &self,
         instance: &NodeInstance,
@@ -33,7 +33,7 @@ impl HomePartition {
             let at = ConnectionAt { instance: instance.clone(), number: *number };
             self.connections.hold(user, &at, |c| c.setting = true);
         }
-        // Also before the lease is confirmed: a later home hears of these connections from their node.
+        // Also before the lease is confirmed: a later home learns of these connections from their node.
         self.confirm_lease().await?;
         let (settings, revision) = self.group.read(|view| {
             let settings: Result<Vec<Setting>, _> = connections.iter().map(|of| setting(view, &of.user)).collect();
@@ -43,9 +43,9 @@ impl HomePartition {
     }
 
     /// The updates for the users' own connections after the outcomes of one log entry, with the node of each: one for each user and node,
-    /// however often the user has changed the setting. A message to a node has a largest size.
+    /// however often the user has changed the status. Peer messages have a size limit.
     pub(super) fn setting_updates(&self, outcomes: &[Arc<Outcome>]) -> Vec<(NodeInstance, Update)> {
-        // The setting is read as it is after the whole entry, so only the last change of each user counts.
+        // The status is read as it is after the whole entry, so only the last change of each user counts.
         let changed = outcomes.iter().filter(|outcome| may_change_setting(outcome));
         let changed: BTreeMap<&UserId, u64> = changed.map(|outcome| (&outcome.user, outcome.revision)).collect();
         changed.into_iter().flat_map(|(user, revision)| self.setting_update(user, revision)).collect()

@@ -12,7 +12,7 @@ impl HomePartition {
     /// At most `limit` users after `after` that are shown with one of `statuses`. Looks at a limited number of users.
     ///
     /// # Errors
-    /// `NoHome` when the lease cannot be confirmed: a replica that is behind could leave somebody out.
+    /// `NoHome` when the lease cannot be confirmed: a replica that is behind could leave someone out.
     pub(super) async fn users_by_status(
         &self,
         statuses: &[Status],
@@ -24,7 +24,7 @@ impl HomePartition {
         let mut presences = Vec::new();
         for _ in 0..BY_STATUS_LOOK_USERS / BY_STATUS_STEP_USERS {
             let last = self.group.read(|view| {
-                // Everybody with a session is among them.
+                // Every user with a session is among them.
                 let users = view.live_users(after.as_ref(), BY_STATUS_STEP_USERS)?;
                 for user in &users {
                     let presence = view.record(user)?.map(|record| PublicPresence::of(user, &record));

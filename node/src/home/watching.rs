@@ -146,7 +146,7 @@ impl WatchTable {
     }
 
     /// Ends the announcement of `instance`, which covers all connections below the number `below`. Watches that it did not name are
-    /// forgotten. Returns what it named, or `None` if no announcement was under way.
+    /// forgotten. Returns what it named, or `None` if no announcement was in flight.
     pub fn end(&self, instance: &NodeInstance, below: u64) -> Option<AnnouncedEntries> {
         let mut table = self.0.lock();
         let index = table.index(instance)?;
@@ -211,7 +211,7 @@ impl WatchedUsers {
             return Some(index);
         }
         let new = WatchingNode::new(instance);
-        // An earlier start of the same node is gone for good. The new one takes over its bit, but not its watches.
+        // An earlier incarnation of the same node is gone for good. The new one takes over its bit, but not its watches.
         if let Some(old) = self.nodes.iter().position(|n| n.instance.node == instance.node) {
             if self.nodes[old].instance.generation > instance.generation {
                 return None;

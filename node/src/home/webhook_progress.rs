@@ -109,12 +109,12 @@ impl HomePartition {
         Ok(reset)
     }
 
-    /// Asks this node to start a webhook over.
+    /// Requests that this node resets a webhook.
     pub(super) fn want_reset(&self, webhook: String) {
         self.webhooks.wanted.lock().insert(webhook);
     }
 
-    /// Whether a node has asked this one to start a webhook over.
+    /// Whether a node has requested a reset of a webhook.
     pub(crate) fn is_reset_wanted(&self, webhook: &str) -> bool {
         self.webhooks.wanted.lock().contains(webhook)
     }

@@ -1,4 +1,4 @@
-//! Carries out what each [`PartitionSync`] decides: announces to the homes, compares with them, and marks presences as stale.
+//! Executes what each [`PartitionSync`] decides: announces to the homes, compares with them, and marks presences as stale.
 //!
 //! Events may come from any task. They only change values under a lock; the resulting work runs in tasks of its own, with a limited
 //! number of announcements at once.
@@ -41,7 +41,7 @@ use tokio::sync::Semaphore;
 /// Keeps all homes informed about this node's connections and watches.
 pub struct HomeSync {
     partitions: Mutex<Vec<PartitionSync>>,
-    /// Users that homes sent presences of, although no connection here watches them. The homes are told so.
+    /// Users that homes sent presences of, although no connection here watches them. The homes are notified.
     strangers: Mutex<HashSet<UserId>>,
     pub(super) homes: Arc<Homes>,
     pub(super) sockets: Arc<Sockets>,
@@ -66,7 +66,7 @@ pub(super) struct HomeLost;
 async fn unless_it_panics<T>(partition: PartitionId, work: impl Future<Output = T>) -> Option<T> {
     let done = AssertUnwindSafe(work).catch_unwind().await;
     done.inspect_err(|panic| {
-        tracing::error!(%partition, why = panic_text(&**panic), "sync of connections and watches with a partition leader panicked; retrying");
+        tracing::error!(%partition, why = panic_text(&**panic), "connection and watch sync panicked; retrying");
     })
     .ok()
 }
@@ -95,7 +95,7 @@ impl HomeSync {
     fn on(self: &Arc<Self>, partition: PartitionId, event: SyncEvent) {
         let mut partitions = self.partitions.lock();
         let Some(sync) = partitions.get_mut(usize::from(partition.0)) else { return };
-        // Still under the lock, so that effects are carried out in the order in which they were decided.
+        // Still under the lock, so that effects are executed in the order in which they were decided.
         for effect in sync.on(event, self.clock.monotonic_ms()) {
             self.carry_out(partition, effect);
         }
@@ -223,9 +223,9 @@ impl HomeSync {
         }
     }
 
-    /// The reason to give to a connection whose session no longer exists. A client whose session was revoked must not come back. A client
-    /// whose session ended because this node was declared dead must come back. The news of that death may arrive later than its effects,
-    /// so ask for it first.
+    /// The reason to give to a connection whose session no longer exists. A client whose session was revoked must not reconnect. A client
+    /// whose session ended because this node was declared dead must reconnect. This node may see the effects before it learns that it was
+    /// declared dead, so catch up with the placement first.
     async fn ended(&self) -> GoodbyeReason {
         let was_cut_off = || self.was_cut_off.load(Ordering::Acquire);
         if !was_cut_off() {
@@ -288,7 +288,7 @@ impl HomeSync {
         if planted::is(PlantedFault::ReAnnounceDropped) {
             return Ok(SyncEvent::Announced { tenure, number, stale });
         }
-        // Read the state only after `Begin`: it includes every earlier watch, and every later watch asks a home that has begun to record
+        // Read the state only after `Begin`: it includes every earlier watch, and every later watch goes to a home that has begun to record
         // them.
         let Announcement { pages, below } = self.sockets.announcement(partition);
         let mut left = Vec::new();
@@ -308,7 +308,7 @@ impl HomeSync {
             return Err(HomeLost);
         };
         self.announce_rooms(partition, &tenure).await?;
-        // Before the viewers' blocks are asked for one by one, so that the partition's users do not wait for that.
+        // Before the viewers' blocks are checked one by one, so that the partition's users do not wait for that.
         self.on(partition, SyncEvent::Decided { tenure: tenure.clone(), number, stale });
         for connections in self.sockets.told_settings(partition).chunks(ENTRIES_PER_PAGE) {
             follow_settings(&self.homes, &self.sockets, connections).await.map_err(|_| HomeLost)?;
@@ -331,7 +331,7 @@ impl HomeSync {
                         return Err(HomeLost);
                     };
                     if !outbox.follow_all(contacts, revision) {
-                        return Err(HomeLost); // a change has overtaken the answer: announce everything again
+                        return Err(HomeLost); // a change has overtaken the response: announce everything again
                     }
                 }
                 ConnectionFix::Revoked | ConnectionFix::Replaced => {}
@@ -340,7 +340,7 @@ impl HomeSync {
         Ok(())
     }
 
-    /// Asks the viewer's home again which of the watched users the viewer blocks.
+    /// Checks again with the viewer's home which of the watched users the viewer blocks.
     async fn vet(&self, outbox: &Outbox) -> Result<(), HomeLost> {
         let viewer = outbox.viewer();
         if viewer.service {
@@ -349,7 +349,7 @@ impl HomeSync {
         for subjects in outbox.watched().chunks(SUBJECTS_PER_REQUEST) {
             let request = HomeRequest::Vet { viewer: viewer.user.clone(), subjects: subjects.to_vec() };
             let answer = self.homes.ask(&viewer.user, request).await;
-            // A replica may not know of a block yet, so a stale answer is not enough.
+            // A replica may not know of a block yet, so a stale response is not enough.
             let Ok(HomeReply::Vetted { blocked, revision, stale: false }) = answer else {
                 return Err(HomeLost);
             };

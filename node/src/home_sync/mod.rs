@@ -1,8 +1,8 @@
 //! Keeps every partition's home informed about this node's connections and watches, which are soft state of this node.
 //!
 //! One mechanism repairs every loss: when the home or the link changes, or when a batch is missing, the node announces everything that
-//! concerns the partition again, and the home answers with corrections. `partition_sync` decides when, and is pure; `driver` carries it
-//! out, and takes the updates that homes send by `delivery`.
+//! concerns the partition again, and the home responds with corrections. `partition_sync` decides when, and is pure; `driver` executes the
+//! effects, and receives the updates that homes send by `delivery`.
 
 pub(crate) mod delivery;
 pub(crate) mod driver;

@@ -1,7 +1,7 @@
 //! Decides for one partition when to announce to its home, when to compare with it, and when its users are stale. It is pure: events and
 //! the time go in, effects come out.
 //!
-//! Promises to go on until a home that can confirm its lease has heard everything, and to conclude nothing from silence except that
+//! It retries until a home that can confirm its lease has received everything, and concludes nothing from silence except that
 //! presences may be stale.
 
 use crate::{
@@ -10,13 +10,13 @@ use crate::{
 };
 use rollcall_presence::NodeName;
 
-/// Comparisons in a row that must differ before everything is announced again. One may differ only because messages are under way.
+/// Comparisons in a row that must differ before everything is announced again. One may differ only because messages are in flight.
 const STRIKES_MAX: u8 = 3;
 
 /// What has happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SyncEvent {
-    /// Another node leads the partition, or no leader is known any more.
+    /// Another node leads the partition, or no leader is known anymore.
     Leader(Option<NodeName>),
     /// A node reports that it is now the home.
     TakenUp(Tenure),
@@ -28,7 +28,7 @@ pub(crate) enum SyncEvent {
     Unlinked(NodeName),
     /// This node reaches a majority of the cluster again, or no longer does.
     ReachesMajority(bool),
-    /// The home knows all connections and watches, and its decisions about who may see its users are applied. It remains to ask which
+    /// The home knows all connections and watches, and its decisions about who may see its users are applied. It remains to check which
     /// users the viewers block.
     Decided {
         /// The home.
@@ -49,7 +49,7 @@ pub(crate) enum SyncEvent {
     },
     /// The home was not reached, or changed in the meantime.
     NotAnnounced,
-    /// The home answered a comparison.
+    /// The home responded to a comparison.
     Compared {
         /// The home.
         tenure: Tenure,
@@ -60,7 +60,7 @@ pub(crate) enum SyncEvent {
         /// Whether the home could not confirm its lease.
         stale: bool,
     },
-    /// The home did not answer a comparison.
+    /// The home did not respond a comparison.
     NotCompared,
     /// A presence was stored that no home has confirmed: it came through another node, from a replica, or from a home without a lease.
     Doubted,
@@ -88,7 +88,7 @@ pub(crate) enum SyncEffect {
     Decided,
 }
 
-/// The batches received from one home, without a gap from the first to the last. An announcement may be under way at the same time.
+/// The batches received from one home, without a gap from the first to the last. An announcement may be in flight at the same time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct BatchNumbers {
     tenure: Tenure,
@@ -96,7 +96,7 @@ struct BatchNumbers {
     last: u64,
 }
 
-/// The state of the synchronisation with one partition's home.
+/// The state of the synchronization with one partition's home.
 #[derive(Debug)]
 pub(crate) struct PartitionSync {
     leader: Option<NodeName>,
@@ -152,8 +152,8 @@ impl PartitionSync {
         if number == 0 { self.tenure.as_ref() == Some(tenure) } else { !self.behind }
     }
 
-    /// Whether a batch comes late from an earlier tenure of this node as the home. The later home, to which everything was announced, has
-    /// told this node the same.
+    /// Whether a batch comes late from an earlier leader term of this node as the home. The later home, to which everything was announced,
+    /// has sent this node the same.
     #[must_use]
     pub(crate) fn is_outdated(&self, tenure: &Tenure, number: u64) -> bool {
         number == 0 && self.tenure.as_ref().is_some_and(|known| known.is_after(tenure))

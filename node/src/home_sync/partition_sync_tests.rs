@@ -175,7 +175,7 @@ fn what_came_while_all_was_stale_is_marked_when_the_home_is_lost_again() {
     let mut sync = settled();
     sync.on(SyncEvent::Unlinked(node("n1")), 0);
     assert_eq!(sync.on(TICK, HOME_LOST_MS), [SyncEffect::Stale(true)]);
-    // The home is back and answers requests, but is lost again before the announcement to it is complete.
+    // The home is back and serves requests, but is lost again before the announcement to it is complete.
     sync.on(SyncEvent::Linked(node("n1")), 3_000);
     sync.on(SyncEvent::Unlinked(node("n1")), 3_050);
     assert_eq!(sync.on(TICK, 3_100), [SyncEffect::Announce]);

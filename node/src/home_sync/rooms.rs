@@ -14,10 +14,10 @@ use crate::{
 use rollcall_presence::{PartitionId, RULES_WITH_ROOMS};
 
 impl HomeSync {
-    /// Tells the home of a partition which members of its rooms are on this node, even if there are none: the home waits for that.
+    /// Reports to the home of a partition which members of its rooms are on this node, even if there are none: the home waits for that.
     pub(super) async fn announce_rooms(&self, partition: PartitionId, tenure: &Tenure) -> Result<(), HomeLost> {
         if self.homes.peers().rules() < RULES_WITH_ROOMS {
-            return Ok(()); // an older node could not read it, and nobody can be in a room yet
+            return Ok(()); // an older node could not read it, and no one can be in a room yet
         }
         let (rooms, instance) = (self.sockets.rooms(), self.sockets.instance());
         let _announcing = rooms.announcing(partition).await;

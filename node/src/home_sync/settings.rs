@@ -1,4 +1,4 @@
-//! Asks homes for the status settings of connected users, which each client may be sent.
+//! Subscribes to the manual statuses of connected users, which each client may be sent.
 
 use crate::{
     messages::request::{ConnectedUser, HomeError, HomeReply, HomeRequest},
@@ -6,10 +6,10 @@ use crate::{
     sockets::registry::{ConnectionOutbox, Sockets},
 };
 
-/// Asks a home for the settings of its users, and to tell these connections of each change. All users belong to one partition.
+/// Fetches the users' manual statuses from their home, and subscribes these connections to changes. All users belong to one partition.
 ///
 /// # Errors
-/// [`HomeError`] when the home does not answer.
+/// [`HomeError`] when the home does not respond.
 pub(crate) async fn follow_settings(
     homes: &Homes,
     sockets: &Sockets,

@@ -1,6 +1,6 @@
 //! Keeps a file with the time until which the partitions of this node were alive.
 //!
-//! When sessions were last heard is only in memory, at the home and its replicas. If all of them lose power, this file remains: users who
+//! When sessions were last seen is only in memory, at the home and its replicas. If all of them lose power, this file remains: users who
 //! were online then were online at least until the time in it. It has one number for each partition, and none where no user is online. If
 //! the file is missing, only `last_seen` is less exact.
 

@@ -58,7 +58,7 @@ pub struct NodeParts {
     pub limits: rollcall_config::Limits,
     /// The visibility and history age that the homes start with.
     pub effective: EffectiveSettings,
-    /// When sessions were last heard, as this node knew it when it stopped.
+    /// When sessions were last seen, as this node knew it when it stopped.
     pub remembered: RememberedSessions,
     /// Called with the reason when something fails that all partitions need.
     pub on_fatal: OnFatal,
@@ -172,7 +172,7 @@ impl AssembledNode {
     }
 }
 
-/// Checks at intervals whether each partition can take signs of life.
+/// Checks at intervals whether each partition can receive liveness signals.
 async fn look_for_quorums(node: Arc<Node>) {
     let mut looks = tokio::time::interval(Duration::from_millis(QUORUM_LOOK_MS));
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -197,7 +197,7 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
     }
 }
 
-/// Looks after the rooms of this node at intervals.
+/// Maintains the rooms of this node at intervals.
 async fn look_after_rooms(node: Arc<Node>) {
     let mut looks = tokio::time::interval(Duration::from_millis(ROOMS_LOOK_MS));
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -221,7 +221,7 @@ async fn follow_placement(node: Arc<Node>, peers: Arc<PeerNodes>) {
     }
 }
 
-/// Tells the sync whenever this node starts or stops to reach a majority. Without a majority, its presences may be stale.
+/// Notifies the sync whenever this node gains or loses contact with a majority. Without a majority, its presences may be stale.
 async fn follow_majority(home_sync: Arc<HomeSync>, peers: Arc<PeerNodes>) {
     let mut reaches_majority = peers.links().reaches_majority();
     let mut known = true;
@@ -237,7 +237,7 @@ async fn follow_majority(home_sync: Arc<HomeSync>, peers: Arc<PeerNodes>) {
     }
 }
 
-/// Tells the replicas of this node's partitions at intervals when sessions were last heard.
+/// Periodically sends last-seen times to the replicas of the partitions that this node leads.
 async fn tell_heard(node: Arc<Node>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(crate::bounds::LAST_HEARD_EVERY_MS));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

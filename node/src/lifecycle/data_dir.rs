@@ -1,7 +1,7 @@
-//! Keeps the data directory of a node, or of a local cluster, closed to other accounts of the machine.
+//! Keeps the data directory of a node, or of a local cluster, inaccessible to other OS users of the machine.
 //!
-//! The directory contains contacts, blocks and histories. New files are created closed. Files that an earlier version left open are
-//! closed at the next start, unless other programs may rely on the access: then a warning says what to do. None of this keeps a node from
+//! The directory contains contacts, blocks and histories. New files are created private. Permissions that an earlier version left open are
+//! tightened at startup, unless other programs may rely on the access: then a warning says what to do. None of this keeps a node from
 //! starting.
 
 use rustix::{fs::Mode, process};
@@ -14,14 +14,14 @@ use std::{
 
 /// Access for the owner only.
 const OWNER_ONLY: u32 = 0o700;
-/// The access of the group and of all other accounts.
+/// The access of the group and of all other OS users.
 const OTHERS: u32 = 0o077;
-/// The access of all other accounts, without the group.
+/// The access of all other OS users, without the group.
 const EVERYBODY: u32 = 0o007;
-/// The sticky bit: set on directories that several accounts use, such as `/tmp`.
+/// The sticky bit: set on directories that several OS users use, such as `/tmp`.
 const SHARED: u32 = 0o1000;
 
-/// The files and folders in a node's data directory.
+/// The files and directories in a node's data directory.
 const OF_A_NODE: [&str; 10] = [
     "alive-until",
     "auth.key",
@@ -36,7 +36,7 @@ const OF_A_NODE: [&str; 10] = [
 ];
 /// The extension of a file while it is being written. It replaces the extension that the file has later.
 const UNFINISHED: &str = ".new";
-/// A folder that file systems create at their root.
+/// A directory that file systems create at their root.
 const OF_THE_SYSTEM: &str = "lost+found";
 
 /// Makes sure that only the owner can use the files that this process creates from now on, including those created by libraries.
@@ -45,7 +45,7 @@ pub fn make_all_private() {
     process::umask(before | Mode::RWXG | Mode::RWXO);
 }
 
-/// Creates the data directory of a node, or closes it to other accounts.
+/// Creates the data directory of a node, or tightens its permissions.
 ///
 /// # Errors
 /// The directory does not exist and cannot be created.
@@ -56,7 +56,7 @@ pub(crate) fn prepare(path: &Path) -> io::Result<()> {
 }
 
 /// Checks that `path` is a directory or could become one, and changes nothing. Permissions are not checked, because the node may run
-/// under another account than the check.
+/// under another OS user than the check.
 ///
 /// # Errors
 /// `path` or one of its ancestors is not a directory.
@@ -70,7 +70,8 @@ pub(crate) fn check(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Like [`prepare`], for the directory of a local cluster, which contains the data directories of its nodes. Returns a warning if it stays open.
+/// Like [`prepare`], for the directory of a local cluster, which contains the data directories of its nodes. Returns a warning if it stays
+/// open.
 ///
 /// # Errors
 /// The directory does not exist and cannot be created.
@@ -101,14 +102,14 @@ fn prepare_for(path: &Path, is_ours: impl Fn(&str) -> bool) -> io::Result<Option
     }))
 }
 
-/// Closes the directory and a node's files in it to other accounts. Returns the reason if the directory stays open.
+/// Closes the directory and a node's files in it to other OS users. Returns the reason if the directory stays open.
 fn close(path: &Path, is_ours: impl Fn(&str) -> bool) -> io::Result<Option<String>> {
     let names = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let (ours, foreign): (Vec<String>, Vec<String>) =
         names.collect::<io::Result<Vec<_>>>()?.into_iter().partition(|name| is_ours(name));
     let foreign = foreign.into_iter().find(|name| name != OF_THE_SYSTEM);
     let left_open = close_directory(path, foreign.as_deref())?;
-    // Operators sometimes share keys on purpose. Keys that other accounts can read cause a warning of their own.
+    // Operators sometimes share keys on purpose. Keys that other OS users can read cause a warning of their own.
     ours.iter().filter(|name| !name.ends_with(".key")).try_for_each(|name| {
         let path = path.join(name);
         close_all(&path, fs::metadata(&path)) // not `symlink_metadata`: the database may be a link to another disk
@@ -141,7 +142,7 @@ fn close_directory(path: &Path, foreign: Option<&str>) -> io::Result<Option<Stri
     )))
 }
 
-/// Closes a file, or a folder with everything in it, if it belongs to this account. Does not follow links.
+/// Restricts access to a file, or a directory with everything in it, if it belongs to this process's user. Does not follow links.
 fn close_all(path: &Path, metadata: io::Result<Metadata>) -> io::Result<()> {
     let metadata = match metadata {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()), // a running node has removed it in the meantime
@@ -163,18 +164,18 @@ fn take_away(path: &Path, metadata: &Metadata) -> io::Result<()> {
     fs::set_permissions(path, Permissions::from_mode(metadata.mode() & 0o7777 & !OTHERS))
 }
 
-/// Whether the file belongs to this process's account.
+/// Whether the file belongs to this process's user.
 pub(crate) fn is_own(metadata: &Metadata) -> bool {
     metadata.uid() == process::geteuid().as_raw()
 }
 
-/// The access that others have and should not. A file of another account is shared with this process through its group, so the group's
+/// The access that others have and should not. A file of another OS user is shared with this process through its group, so the group's
 /// access is intended.
 pub(crate) fn open_to(metadata: &Metadata) -> u32 {
     metadata.mode() & if is_own(metadata) { OTHERS } else { EVERYBODY }
 }
 
-/// What an operator should do, as the continuation of "close it". The advice must not take Rollcall's own access away.
+/// What an operator should do, as the continuation of "restrict access". The advice must not take Rollcall's own access away.
 pub(crate) fn how_to_close(metadata: &Metadata) -> &'static str {
     if is_own(metadata) {
         " to its owner (chmod go-rwx)"

@@ -1,6 +1,6 @@
 //! Sends clients to other nodes while this node is cut off from the cluster, or is being drained.
 //!
-//! Clients are told to connect to another node, and come back spread over time. The only node of a cluster never sends its clients away.
+//! Clients are instructed to connect to another node, and reconnect with jitter. The only node of a cluster never sends its clients away.
 
 use crate::{
     bounds::{DRAIN_BATCH, DRAIN_BATCH_MS, DRAIN_WAIT_MS, ISOLATED_AFTER_MS, RETURN_SPREAD_MS, TICK_MS},

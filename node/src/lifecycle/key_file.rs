@@ -21,7 +21,7 @@ pub struct KeyFileError {
 }
 
 impl KeyFileError {
-    /// Whether the file or its folder does not exist. The settings are wrong then, not the machine.
+    /// Whether the file or its directory does not exist. The settings are wrong then, not the machine.
     #[must_use]
     pub fn is_missing(&self) -> bool {
         self.source.kind() == io::ErrorKind::NotFound
@@ -49,7 +49,7 @@ pub fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
     std::fs::read(path).map_err(|source| KeyFileError { path: path.to_owned(), source })
 }
 
-/// The folder of `path`. A bare name has an empty parent.
+/// The directory of `path`. A bare name has an empty parent.
 fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

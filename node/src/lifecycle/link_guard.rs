@@ -1,6 +1,6 @@
 //! Protects the links between nodes with cluster keys.
 //!
-//! Promises that an empty key is never accepted, since anybody could use it, and that weak protection is reported once at the start.
+//! Guarantees that an empty key is never accepted, since anyone could use it, and that weak protection is reported once at the start.
 
 use super::key_file::{self, KeyFileError};
 use rollcall_cluster::stays_here;

@@ -8,7 +8,7 @@ use tracing_subscriber::{EnvFilter, filter::ParseError};
 /// # Errors
 /// It cannot be parsed.
 pub(crate) fn filter(log: &Log) -> Result<EnvFilter, ParseError> {
-    // The parser takes a space for a part of a name.
+    // The parser treats a space as part of a name.
     let parts: Vec<&str> = log.filter.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
     parts.join(",").parse()
 }

@@ -1,6 +1,6 @@
 //! Fits the number of connections to the number of files that this process may open, since each connection needs one.
 //!
-//! Raises the soft limit to the hard limit, and leaves some files for the node itself. If the system refuses, the soft limit applies.
+//! Raises the soft limit to the hard limit, and leaves some files for the node itself. If the system rejects, the soft limit applies.
 
 use rollcall_config::Limits;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -12,7 +12,7 @@ const OWN_FILES: u64 = 1_024;
 pub fn raise() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
-    let _ = setrlimit(Resource::Nofile, raised); // if it is refused, the soft limit stays, and is returned
+    let _ = setrlimit(Resource::Nofile, raised); // if it is rejected, the soft limit stays, and is returned
     most()
 }
 

@@ -30,7 +30,7 @@ use tokio::sync::Notify;
 /// How often the files are checked. A withdrawn key must end its connections within 10 s, and a change takes two checks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Where a node's settings come from, and who can ask to read them again.
+/// Where a node's settings come from, and what triggers a reload.
 #[derive(Clone)]
 pub struct SettingsSource {
     read: Arc<dyn Fn() -> Result<Settings, LoadError> + Send + Sync>,
@@ -102,7 +102,7 @@ pub(crate) struct Reloader {
     pub(crate) warnings: Warnings,
 }
 
-/// What the file system says of all files that can be replaced.
+/// The metadata of all files that can be reloaded.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct FileStamps {
     /// The configuration file.
@@ -124,7 +124,7 @@ impl FileStamps {
     }
 }
 
-/// What a file system says of a file. If anything differs, the content has changed.
+/// The metadata of a file. If anything differs, the content has changed.
 #[derive(Clone, PartialEq, Eq)]
 struct FileStamp {
     inode: u64,

@@ -1,6 +1,6 @@
-//! Keeps in a file, for the next start, when sessions were last heard. While a node runs, this is only in its memory.
+//! Keeps in a file, for the next start, when sessions were last seen. While a node runs, this is only in its memory.
 //!
-//! Before a node stops, it hands this to the next homes. The file is for partitions that it could not hand over, such as those of a
+//! Before a node stops, it sends this to the next homes. The file is for partitions that it could not transfer, such as those of a
 //! cluster's only node. If the file is missing or damaged, only `last_seen` is less exact, as after a crash.
 
 use crate::{
@@ -22,7 +22,7 @@ const LENGTH_BYTES: usize = 4;
 /// Only the owner may know which users had sessions.
 const OWNER_ONLY: u32 = 0o600;
 
-/// When sessions were last heard, for each partition.
+/// When sessions were last seen, for each partition.
 pub type RememberedSessions = Vec<(PartitionId, Vec<LastHeard>)>;
 
 /// Writes the file for the partitions that this node leads.

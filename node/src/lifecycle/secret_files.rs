@@ -1,4 +1,4 @@
-//! The secret files that the settings name, and a warning if other accounts of this machine can use them.
+//! The secret files that the settings name, and a warning if other OS users of this machine can use them.
 
 use super::data_dir::{how_to_close, is_own, open_to};
 use rollcall_api::CertificateFiles;
@@ -9,9 +9,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Reading and writing: an account that can write a key can replace it.
+/// Reading and writing: a user that can write a key can replace it.
 const USABLE: u32 = 0o066;
-/// Entering a folder. Without it, nothing in the folder can be opened.
+/// Entering a directory. Without it, nothing in the directory can be opened.
 const ENTERED: u32 = 0o011;
 
 /// The file of the key `local`, if the settings need it.
@@ -38,7 +38,7 @@ pub(crate) fn certificate_files(settings: &Settings) -> Option<CertificateFiles>
     Some(CertificateFiles { settings: ["http.certificate", "http.private_key"], certificate, private_key })
 }
 
-/// Warns of each secret file that other accounts can use. Public keys are not checked.
+/// Warns of each secret file that other OS users can use. Public keys are not checked.
 pub(crate) fn warn_of_open_ones(settings: &Settings) {
     let signing = settings.auth.keys.iter().filter(|key| key.algorithm == Algorithm::HS256).map(|key| key.file.clone());
     let proving = settings.cluster.key_file.clone().unwrap_or_else(|| settings.node.data_dir.join("cluster.key"));
@@ -61,16 +61,16 @@ pub(crate) fn warn_of_open_ones(settings: &Settings) {
     }
 }
 
-/// Whether other accounts cannot enter the folder of `file`.
+/// Whether other OS users cannot enter the directory of `file`.
 fn is_in_closed_folder(file: &Path) -> bool {
     let folder = fs::canonicalize(file).ok().and_then(|file| fs::metadata(file.parent()?).ok());
     folder.is_some_and(|folder| is_own(&folder) && open_to(&folder) & ENTERED == 0)
 }
 
-/// The warning about a key file, if other accounts can use it.
+/// The warning about a key file, if other OS users can use it.
 fn why_open(file: &Path, metadata: &Metadata) -> Option<String> {
     let (file, mode, how) = (file.display(), metadata.mode() & 0o777, how_to_close(metadata));
-    // By default, Kubernetes mounts a Secret as a file of root that all accounts can read.
+    // By default, Kubernetes mounts a Secret as a file of root that all users can read.
     let secret = if is_own(metadata) { "" } else { "; a Kubernetes Secret needs `defaultMode: 0440` and `fsGroup`" };
     (open_to(metadata) & USABLE != 0).then(|| {
         format!(

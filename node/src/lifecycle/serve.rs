@@ -1,4 +1,4 @@
-//! Starts a node in the order keys, store, groups, actors and API, and serves until it is asked to stop.
+//! Starts a node in the order keys, store, groups, actors and API, and serves until it is stopped.
 
 mod stopping;
 
@@ -93,7 +93,7 @@ pub enum ServeError {
 }
 
 impl ServeError {
-    /// Whether the settings are wrong. The program then exits with 2.
+    /// Whether the settings are wrong. The process then exits with 2.
     #[must_use]
     pub fn is_configuration(&self) -> bool {
         match self {
@@ -106,7 +106,7 @@ impl ServeError {
     }
 }
 
-/// Serves until a signal asks it to stop, and prints where it listens. SIGHUP makes it read `source` again.
+/// Serves until it receives a stop signal, and prints where it listens. SIGHUP makes it read `source` again.
 ///
 /// # Errors
 /// [`ServeError`]: the node never started to serve.
@@ -137,9 +137,9 @@ pub struct RunningNode {
     /// How long load balancers have to notice that it stops.
     shutdown_delay: Duration,
     stopping: watch::Sender<bool>,
-    /// The file for the times when sessions were last heard.
+    /// The file for the times when sessions were last seen.
     remembered: PathBuf,
-    /// The tasks that serve clients and operators. Each ends once it has answered its last request.
+    /// The tasks that serve clients and operators. Each ends once it has served its last request.
     serving: Vec<JoinHandle<()>>,
     tending: Vec<JoinHandle<()>>,
 }
@@ -215,7 +215,7 @@ struct Secrets {
 }
 
 impl Secrets {
-    /// Reads all files that the settings name. Makes the keys for which they name none.
+    /// Reads all files that the settings name. Generates the keys for which they name none.
     fn read_or_make(settings: &Settings, source: &SettingsSource) -> Result<Self, ServeError> {
         let local = match (local_key(settings), &settings.auth.key_file) {
             (Some(file), None) => Some(key_file::read_or_make(&file)?),
@@ -306,7 +306,7 @@ async fn start_from(
     Ok(RunningNode { http, node, cluster, assembled, api, shutdown_delay, stopping, remembered, serving, tending })
 }
 
-/// Starts the tasks that look after the data directory.
+/// Starts the tasks that maintain the data directory.
 fn tend_data_dir(data_dir: &std::path::Path, node: &Node) -> [JoinHandle<()>; 2] {
     let (alive, homes) = (data_dir.join(alive::FILE), node.homes.clone());
     let (data_dir, warnings) = (data_dir.to_owned(), node.warnings.clone());
@@ -335,7 +335,7 @@ fn api(
     })
 }
 
-/// Answers clients and operators that the node is alive and starting, for as long as this future is polled.
+/// Responds to clients and operators that the node is alive and starting, for as long as this future is polled.
 async fn answer_meanwhile(
     clients: &TcpListener,
     operators: Option<&TcpListener>,
@@ -468,7 +468,7 @@ async fn options(
 }
 
 /// Waits until every partition has a home and the placement has a leader, so that the commands in the welcome text work and the first
-/// status is correct. The wait is limited: a node that waits for others still reports where it listens. Answers `false` if the cluster
+/// status is correct. The wait is limited: a node that waits for others still reports where it listens. Returns `false` if the cluster
 /// says that this node was removed.
 async fn settled(node: &Node, cluster: &Cluster, cluster_settings: &ClusterSettings) -> bool {
     let mut removal = cluster.removal();

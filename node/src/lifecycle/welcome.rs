@@ -4,7 +4,7 @@ use super::{logging, secret_files::local_key};
 use rollcall_config::{Algorithm, LogFormat, Settings};
 use std::{io::Write, path::Path};
 
-/// The server that client commands ask by default.
+/// The server that client commands use by default.
 const DEFAULT_URL: &str = "http://127.0.0.1:7700";
 const DEFAULT_DATA_DIR: &str = "rollcall-data";
 
@@ -53,7 +53,7 @@ impl WelcomeText<'_> {
         )
     }
 
-    /// The options that commands need to make a token that this node accepts.
+    /// The options that commands need to sign a token that this node accepts.
     fn signing(&self) -> String {
         let auth = &self.settings.auth;
         let key = match local_key(self.settings) {
@@ -62,7 +62,7 @@ impl WelcomeText<'_> {
             None if self.config.is_some() && auth.keys.iter().any(|key| key.algorithm == Algorithm::HS256) => {
                 String::new()
             }
-            // Only the owner of the private keys can make a token.
+            // Only the owner of the private keys can sign a token.
             None => return " --token JWT".into(),
         };
         let demands = !auth.keys.is_empty() || auth.issuer.is_some() || auth.audience.is_some();
@@ -77,7 +77,7 @@ fn is_default(key: &Path) -> bool {
     key.strip_prefix("./").unwrap_or(key) == default
 }
 
-/// The command that started the program, as a user would type it.
+/// The command that started the process, as a user would type it.
 #[must_use]
 pub fn started_as() -> String {
     if std::env::var_os("CARGO").is_some() {

@@ -34,7 +34,7 @@ pub struct ConnectionEntry {
     pub follows: Option<ContactsDigest>,
     /// Whether its user blocks a watched user, or may do so.
     pub blocks: bool,
-    /// When it was last heard.
+    /// When it was last seen.
     pub heard_at: UnixMs,
 }
 
@@ -83,9 +83,9 @@ pub enum ConnectionFix {
     Revoked,
     /// Close it: a newer connection has taken over its session.
     Replaced,
-    /// Ask for its user's contacts again: those that it knows are outdated.
+    /// Fetch its user's contacts again: those that it knows are outdated.
     Follow,
-    /// Ask again which users its user blocks.
+    /// Check again which users its user blocks.
     Vet,
 }
 

@@ -1,26 +1,26 @@
-//! The messages between homes and the nodes that stream everybody's changes to backends. Known since
+//! The messages between homes and the nodes that stream the change feed to backends. Available since
 //! [`RULES_WITH_DELETIONS`](rollcall_presence::RULES_WITH_DELETIONS).
 
 use bincode::{Decode, Encode};
 use rollcall_presence::{NodeName, PublicPresence, UserId, webhook::WebhookUpdate};
 
-/// What a home is asked about the changes of its users.
+/// A request to a home about the changes of its users.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum ChangesRequest {
     /// The present revision.
     Now,
     /// The changes after this revision. The home waits a while for one.
     After(u64),
-    /// A page of everybody who has changed since a revision.
+    /// A page of the users who have changed since a revision.
     Since {
-        /// The revision; 0 for everybody.
+        /// The revision; 0 for all users.
         revision: u64,
         /// Only users after this one.
         after: Option<UserId>,
         /// Only users who are not offline.
         is_shown: bool,
     },
-    /// A webhook's receiver was posted everything up to a revision. The home stores it, and answers with `At`.
+    /// A webhook's receiver has received everything up to a revision. The home stores it, and responds with `At`.
     Posted {
         /// The webhook's name.
         webhook: String,
@@ -49,7 +49,7 @@ pub enum ChangesRequest {
     },
 }
 
-/// The answer of a home.
+/// The response of a home.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum ChangesReply {
     /// To `Now`, and to the requests about webhooks.
@@ -63,8 +63,8 @@ pub enum ChangesReply {
         /// The last user of this page. The next page begins after it.
         next: Option<UserId>,
     },
-    /// The changes after that revision are not in memory any more: ask for those since then.
+    /// The changes after that revision are not in memory anymore: use `Since`.
     Older,
-    /// Nobody can tell what has changed since: users were lost or restored.
+    /// The changes since that revision are unknown: users were lost or restored.
     Unknown,
 }

@@ -24,7 +24,7 @@ enum EnvelopeKind {
     Message = 3,
 }
 
-/// A question to a node.
+/// A request to a node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum PeerQuestion {
     /// For the home of a partition.
@@ -34,14 +34,14 @@ pub enum PeerQuestion {
         /// The request.
         request: HomeRequest,
     },
-    /// For any node with a replica, which answers from its store and marks the answer as stale.
+    /// For any node with a replica, which serves it from its store and marks the response as stale.
     Replica {
         /// The partition.
         partition: PartitionId,
         /// The request.
         request: HomeRequest,
     },
-    /// A step of an announcement: a node tells a home all its connections and watches.
+    /// A step of an announcement: a node sends a home all its connections and watches.
     Announce {
         /// The partition.
         partition: PartitionId,
@@ -54,7 +54,7 @@ pub enum PeerQuestion {
     Compare {
         /// The partition.
         partition: PartitionId,
-        /// The node that asks.
+        /// The requesting node.
         instance: NodeInstance,
         /// The digest of its connections and watches.
         digest: AnnouncementDigest,
@@ -65,7 +65,7 @@ pub enum PeerQuestion {
     HandOver {
         /// The partition.
         partition: PartitionId,
-        /// When sessions were last heard.
+        /// When sessions were last seen.
         heard: Vec<LastHeard>,
     },
     /// For a home that the sender cannot reach: the node passes it on, once.
@@ -86,9 +86,9 @@ pub enum PeerQuestion {
         /// The ticket that came with the previous page; `None` for the first one.
         ticket: Option<u64>,
     },
-    /// The last minutes of the node in figures. Older nodes do not answer.
+    /// The node's recent statistics. Older nodes do not respond.
     Recent,
-    /// Remove all connections of a user on this node from a room. Known since
+    /// Remove all connections of a user on this node from a room. Available since
     /// [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
     RemoveFromRoom {
         /// The room.
@@ -96,12 +96,12 @@ pub enum PeerQuestion {
         /// The user.
         user: UserId,
     },
-    /// Show or hide the devices of this user's members on this node, as the privacy setting is now. Known since
+    /// Show or hide the devices of this user's members on this node, as the privacy setting is now. Available since
     /// [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
     RefreshRoomDevices(UserId),
-    /// The node's current warnings. Known since [`RULES_WITH_WARNINGS`].
+    /// The node's current warnings. Available since [`RULES_WITH_WARNINGS`].
     Warnings,
-    /// Exchanges reports of settings. Known since [`RULES_WITH_SETTINGS_REPORTS`](super::settings::RULES_WITH_SETTINGS_REPORTS).
+    /// Exchanges reports of settings. Available since [`RULES_WITH_SETTINGS_REPORTS`](super::settings::RULES_WITH_SETTINGS_REPORTS).
     Settings(SettingsExchange),
 }
 
@@ -122,7 +122,7 @@ pub struct ReportedWarning {
 /// A page of a partition's users, for a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SectionPage {
-    /// The ticket to ask this node for the next page.
+    /// The ticket for requesting the next page from this node.
     pub ticket: u64,
     /// The page.
     pub page: BackupPage,
@@ -142,7 +142,7 @@ pub enum SectionFault {
 /// A step of an announcement.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum AnnouncementStep {
-    /// The announcement begins. The node reads its state only after the answer.
+    /// The announcement begins. The node reads its state only after the response.
     Begin,
     /// One page of it.
     Page(Tenure, AnnouncementPage),
@@ -150,20 +150,21 @@ pub enum AnnouncementStep {
     End(Tenure, u64),
 }
 
-/// When a session was last heard.
+/// When a session was last seen.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct LastHeard {
     /// The user.
     pub user: UserId,
     /// The session.
     pub session: SessionId,
-    /// When it was heard, by the wall clock.
+    /// When it was seen, by the wall clock.
     pub at: UnixMs,
-    /// In a hand-over, how long ago that was, ms, for use in deadlines. Otherwise how much longer the partition was alive after that.
+    /// In a leadership transfer, how long ago that was, ms, for use in deadlines. Otherwise how much longer the partition was alive after
+    /// that.
     pub ago_ms: u64,
 }
 
-/// The answer to a question.
+/// The response to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum PeerReply {
     /// To `Home` and `Replica`.
@@ -197,7 +198,7 @@ pub enum PeerReply {
     },
     /// To `Report`.
     Report(NodeReport),
-    /// To everything that needs no other answer.
+    /// To everything that needs no other response.
     Done,
     /// To `Section`.
     Section(Result<SectionPage, SectionFault>),
@@ -222,11 +223,11 @@ pub struct RecentPoint {
     pub connections: u64,
     /// Sessions of the users that it is the home of.
     pub sessions: u64,
-    /// How long half of the commands took, µs.
+    /// The p50 commit latency, µs.
     pub commit_p50_us: Option<u64>,
-    /// How long 99 % of them took, µs.
+    /// The p99 commit latency, µs.
     pub commit_p99_us: Option<u64>,
-    /// The processor time that it used, in thousandths of one core.
+    /// The CPU time that it used, in thousandths of one core.
     pub cpu_permille: Option<u64>,
     /// Its resident memory.
     pub rss_bytes: Option<u64>,
@@ -272,7 +273,7 @@ pub struct LedReport {
     pub matched: Vec<(NodeName, Option<u64>)>,
 }
 
-/// A message that needs no answer.
+/// A message that needs no response.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum PeerMessage {
     /// For the home of a partition.
@@ -291,14 +292,14 @@ pub enum PeerMessage {
         /// The home.
         tenure: Tenure,
     },
-    /// From a home to its replicas: when sessions were last heard.
+    /// From a home to its replicas: when sessions were last seen.
     Heard {
         /// The partition.
         partition: PartitionId,
         /// The sessions and times.
         heard: Vec<LastHeard>,
     },
-    /// To the home of a partition, for its log: a request that it did not serve. Known since
+    /// To the home of a partition, for its log: a request that it did not serve. Available since
     /// [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
     Failed {
         /// The partition.
@@ -308,7 +309,7 @@ pub enum PeerMessage {
         /// The code of the problem that the client got.
         code: String,
     },
-    /// A resumed session has joined or left a room on the sender, so the member of an older connection is obsolete. Known since
+    /// A resumed session has joined or left a room on the sender, so the member of an older connection is obsolete. Available since
     /// [`RULES_WITH_GRACE_CHECKS`](super::grace::RULES_WITH_GRACE_CHECKS).
     SessionMoved {
         /// The room.
@@ -323,7 +324,7 @@ pub enum PeerMessage {
 pub struct UpdateBatch {
     /// The partition.
     pub partition: PartitionId,
-    /// The tenure of the home.
+    /// The leader term of the home.
     pub tenure: Tenure,
     /// The number of this batch among those from this home to this node, so that a missing one is noticed.
     pub number: u64,
@@ -345,13 +346,13 @@ fn open<T: Decode<()>>(kind: EnvelopeKind, bytes: &[u8]) -> Option<T> {
     codec::decode(body).map_err(|error| tracing::warn!(%error, "received a malformed peer message")).ok()
 }
 
-/// Encodes a question: the value, then its kind and the version.
+/// Encodes a request: the value, then its kind and the version.
 #[must_use]
 pub fn seal_question(question: &PeerQuestion) -> Vec<u8> {
     seal(EnvelopeKind::Question, codec::encode(question))
 }
 
-/// Decodes a question.
+/// Decodes a request.
 #[must_use]
 pub fn open_question(bytes: &[u8]) -> Option<PeerQuestion> {
     open(EnvelopeKind::Question, bytes)

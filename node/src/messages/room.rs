@@ -1,4 +1,4 @@
-//! The messages about rooms between the nodes that hold the sockets and the home of each room. Known since
+//! The messages about rooms between the nodes that hold the sockets and the home of each room. Available since
 //! [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
 
 use super::{announcement::HeldSession, tenure::Tenure};
@@ -44,14 +44,14 @@ pub struct ChangedState {
     pub state: Meta,
 }
 
-/// A place in the order of a room's changes. Later tenures and changes compare as greater.
+/// A place in the order of a room's changes. Later leader terms and changes compare as greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct RoomVersion {
     /// The term of the home.
     pub term: u64,
-    /// The number of the home's tenure on its node.
+    /// The number of the home's leader term on its node.
     pub tenure: u64,
-    /// The number of the change in that tenure, over all rooms of the partition.
+    /// The number of the change in that leader term, over all rooms of the partition.
     pub change: u64,
 }
 
@@ -97,7 +97,7 @@ pub enum RoomNews {
 }
 
 impl RoomNews {
-    /// About how many bytes the news take in a message.
+    /// About how many bytes this takes in a message.
     #[must_use]
     pub fn size(&self) -> usize {
         let members = |members: &[RoomMember]| members.iter().map(RoomMember::size).sum::<usize>();
@@ -124,7 +124,7 @@ pub struct EnteringSession {
     pub device: Device,
     /// Its state.
     pub state: Meta,
-    /// A new stay must not begin before this. Otherwise a stay that ended in the same millisecond would have the same id.
+    /// A new membership must not begin before this. Otherwise a membership that ended in the same millisecond would have the same id.
     pub not_before: UnixMs,
 }
 
@@ -135,7 +135,7 @@ pub enum MemberChange {
     Nothing,
     /// The session is a listed member, in this state.
     Enters(EnteringSession),
-    /// The session is no listed member.
+    /// The session is not a listed member.
     Leaves(HeldSession),
 }
 
@@ -156,7 +156,7 @@ pub struct RoomReport {
     pub known: Option<RoomVersion>,
 }
 
-/// The stay of a listed member.
+/// The membership of a listed member.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Stay {
     /// Its id.
@@ -198,7 +198,7 @@ impl AnnouncedRoom {
     }
 }
 
-/// A page of what a node tells a new home about the rooms of a partition.
+/// A page of what a node announces to a new home about the rooms of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct RoomAnnouncement {
     /// The node.
@@ -234,18 +234,18 @@ pub struct RoomSize {
 /// A request about rooms to their home.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum RoomRequest {
-    /// Something changed on a node. The node is told of the room's changes from now on.
+    /// Something changed on a node. The node is notified of the room's changes from now on.
     Report(RoomReport),
-    /// A node tells everything, because the home is new to it.
+    /// A node announces everything, because the home is new to it.
     Announce(RoomAnnouncement),
-    /// A node asks what it has missed.
+    /// A node requests the updates that it has missed.
     CatchUp {
         /// The node.
         instance: NodeInstance,
         /// The rooms.
         rooms: Vec<KnownRoom>,
     },
-    /// Nobody on the node is in these rooms any more.
+    /// No one on the node is in these rooms anymore.
     Forget {
         /// The node.
         instance: NodeInstance,
@@ -277,21 +277,21 @@ pub enum RoomRequest {
         /// The user.
         user: UserId,
     },
-    /// The node is stopping. Its counted members are about to be counted on other nodes. Known since
+    /// The node is stopping. Its counted members are about to be counted on other nodes. Available since
     /// [`RULES_WITH_GRACE_CHECKS`](super::grace::RULES_WITH_GRACE_CHECKS).
     Stopping(NodeInstance),
 }
 
-/// The answer of a home.
+/// The response of a home.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum RoomReply {
     /// To `Report`.
     Reported {
-        /// The stay of the member that entered.
+        /// The membership of the member that entered.
         stay: Option<Stay>,
         /// What the node had missed, this change included.
         news: RoomNews,
-        /// How many there are now. The news may not have it yet, because a new total alone is not told at once.
+        /// How many there are now. The updates may not have it yet, because a new total alone is not sent immediately.
         total: u64,
     },
     /// To `Report`: there are as many as there may be. Nothing has changed.
@@ -303,7 +303,7 @@ pub enum RoomReply {
     Outdated,
     /// The home does not know all members yet, because some nodes have not announced theirs. Nothing has changed.
     NotReady,
-    /// To `CatchUp`: the news of as many of the rooms as fit into one message, in the order asked.
+    /// To `CatchUp`: the missed updates of as many of the rooms as fit into one message, in request order.
     Missed(Vec<RoomNews>),
     /// To `Members`.
     Members {
@@ -314,8 +314,8 @@ pub enum RoomReply {
     },
     /// To `Largest`.
     Sizes(Vec<RoomSize>),
-    /// To `Totals`, in the order asked.
+    /// To `Totals`, in request order.
     Totals(Vec<u64>),
-    /// To everything that needs no other answer.
+    /// To everything that needs no other response.
     Done,
 }

@@ -1,21 +1,21 @@
-//! A tenure is one period in which a node is a partition's home. All soft state of a home belongs to one tenure.
+//! A leader term is one period in which a node is a partition's home. All soft state of a home belongs to one leader term.
 
 use bincode::{Decode, Encode};
 use rollcall_presence::NodeInstance;
 
-/// One period in which a node is a partition's home. Nodes must tell each new tenure everything again.
+/// One period in which a node is a partition's home. Nodes must announce everything again in each new leader term.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Tenure {
     /// The node.
     pub instance: NodeInstance,
-    /// The term.
+    /// The Raft term.
     pub term: u64,
-    /// Counts the tenures of that node in this partition, since a home can end and begin again within one term.
+    /// Counts the leader terms of that node in this partition, since a home can end and begin again within one Raft term.
     pub number: u64,
 }
 
 impl Tenure {
-    /// Whether this tenure began later than `other`.
+    /// Whether this leader term began later than `other`.
     #[must_use]
     pub fn is_after(&self, other: &Self) -> bool {
         (self.term, self.number) > (other.term, other.number)

@@ -1,4 +1,4 @@
-//! Connects a node to its cluster: provides the links to other nodes, and carries out an operator's requests.
+//! Connects a node to its cluster: provides the links to other nodes, and executes an operator's requests.
 
 use super::PeerLinks;
 use crate::{
@@ -93,7 +93,7 @@ impl From<AdminError> for AdminRefusal {
     }
 }
 
-/// Why `node` cannot be drained: its clients and partitions would have nowhere to go. Repeating a drain is no fault.
+/// Why `node` cannot be drained: its clients and partitions would have nowhere to go. Repeating a drain is not an error.
 fn no_way_out(placement: &Placement, node: &NodeName) -> Option<&'static str> {
     let member = placement.members.get(node)?;
     if placement.members.len() == 1 {

@@ -1,6 +1,6 @@
-//! Sends questions and messages to other nodes, with a limited number of questions in flight to each.
+//! Sends requests and messages to other nodes, with a limited number of requests in flight to each.
 //!
-//! Relies on [`PeerLinks`] for the connections. Promises that nothing was sent if the result is `Unreachable` or `Busy`.
+//! Relies on [`PeerLinks`] for the connections. Guarantees that nothing was sent if the result is `Unreachable` or `Busy`.
 
 pub mod cluster_links;
 
@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, watch};
 
 /// The links to other nodes, and what the cluster has committed about its members.
 pub trait PeerLinks: Send + Sync + 'static {
-    /// Sends a question on the presence lane, and waits for the answer.
+    /// Sends a request on the presence lane, and waits for the response.
     fn ask<'a>(
         &'a self,
         peer: &'a NodeName,
@@ -34,44 +34,44 @@ pub trait PeerLinks: Send + Sync + 'static {
     /// Whether this node reaches a majority of the members. Otherwise it is cut off.
     fn reaches_majority(&self) -> watch::Receiver<bool>;
 
-    /// Whether a placement leader with a majority answers, so that the known state of the members is current. Clients are served without
+    /// Whether a placement leader with a majority responds, so that the known state of the members is current. Clients are served without
     /// one, too.
     fn is_led(&self) -> bool {
         *self.reaches_majority().borrow()
     }
 
-    /// Whether this node was told that it is no longer a member.
+    /// Whether this node has learned that it is no longer a member.
     fn is_removed(&self) -> bool {
         false
     }
 
-    /// Whether this node has heard the member `node` lately.
+    /// Whether this node has had contact with the member `node` recently.
     fn reaches(&self, node: &NodeName) -> bool {
         self.placement().borrow().members.get(node).is_some_and(|member| !member.is_down())
     }
 
-    /// How often this start of the node was declared dead, or may have been.
+    /// How often this incarnation of the node was declared dead, or may have been.
     fn deaths(&self) -> u64 {
         0
     }
 
     /// Waits until this node knows everything that was committed about the members before this call, including its own death. Returns
-    /// `false` if no answer came in time.
+    /// `false` if no response came in time.
     fn catch_up(&self) -> BoxFuture<'_, bool> {
         Box::pin(std::future::ready(true))
     }
 }
 
-/// Why there is no answer from a peer.
+/// Why there is no response from a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PeerError {
-    /// Too many questions to this node are in flight. Nothing was sent.
+    /// Too many requests to this node are in flight. Nothing was sent.
     #[error("too many requests in flight to the node")]
     Busy,
     /// There is no link to it. Nothing was sent.
     #[error("the node is unreachable")]
     Unreachable,
-    /// The question was sent, and may have taken effect.
+    /// The request was sent, and may have taken effect.
     #[error("the node did not respond")]
     Unanswered,
 }
@@ -108,7 +108,7 @@ impl PeerNodes {
         self.links.placement().borrow().clone()
     }
 
-    /// The version of the rules that every member knows. Nothing that needs newer ones may be sent yet.
+    /// The protocol version that every member supports. Nothing that needs a newer one may be sent yet.
     pub fn rules(&self) -> u16 {
         let links = self.links.placement();
         let placement = links.borrow();
@@ -116,10 +116,10 @@ impl PeerNodes {
         if placement.members.is_empty() { RULES_VERSION } else { placement.rules.min(RULES_VERSION) }
     }
 
-    /// Sends `node` a question, and waits for the answer.
+    /// Sends `node` a request, and waits for the response.
     ///
     /// # Errors
-    /// [`PeerError`]. The question may have taken effect only after `Unanswered`.
+    /// [`PeerError`]. The request may have taken effect only after `Unanswered`.
     pub async fn ask(
         &self,
         node: &NodeName,
@@ -161,18 +161,18 @@ impl PeerNodes {
             return instance.generation >= self.this.generation;
         }
         self.placement().members.get(&instance.node).is_some_and(|member| {
-            // A newer start than this node knows counts as live: the news of it has not arrived yet.
+            // A newer incarnation than this node knows counts as live: the placement update has not arrived yet.
             instance.generation > member.generation || (instance.generation == member.generation && !member.is_down())
         })
     }
-    /// Whether `instance` is a member of the cluster, even if it is down. An earlier start of a member's node does not count.
+    /// Whether `instance` is a member of the cluster, even if it is down. An earlier incarnation of a member's node does not count.
     #[must_use]
     pub fn is_member(&self, instance: &NodeInstance) -> bool {
         let is = self.placement().members.get(&instance.node).is_some_and(|m| instance.generation >= m.generation);
         is || (instance.node == self.this.node && instance.generation >= self.this.generation)
     }
 
-    /// Whether no later start of the same node is known. The node may be down, or not admitted yet.
+    /// Whether no later incarnation of the same node is known. The node may be down, or not admitted yet.
     #[must_use]
     pub fn is_of_now(&self, instance: &NodeInstance) -> bool {
         if instance.node == self.this.node {

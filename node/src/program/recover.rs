@@ -18,7 +18,7 @@ use std::{
 /// Most partitions that are named one by one. The rest are only counted, to fit a terminal.
 const NAMED_MAX: usize = 20;
 
-/// Which node recovers its cluster, and whether to ask first.
+/// Which node recovers its cluster, and whether to prompt for confirmation.
 #[derive(Debug, Args)]
 #[command(
     after_help = "Prefer `rollcall repair`, which keeps the data of all surviving nodes. This command keeps the data of one \
@@ -73,9 +73,9 @@ pub enum RecoverError {
     /// Nothing was changed.
     #[error("{typed:?} does not match the node name {node:?}: nothing was changed")]
     Declined {
-        /// The answer.
+        /// The response.
         typed: String,
-        /// The node's name, which would have been the right answer.
+        /// The node's name, which would have been the right input.
         node: String,
     },
     /// Nothing was changed.
@@ -92,7 +92,7 @@ pub enum RecoverError {
     Force(String),
 }
 
-/// Shows what may be lost, asks the operator, and recovers.
+/// Shows what may be lost, prompts for confirmation, and recovers.
 ///
 /// # Errors
 /// [`RecoverError`].
@@ -104,7 +104,7 @@ pub fn run(options: &RecoverOptions) -> Result<(), RecoverError> {
     talk(options, &ClusterRecovery(runtime), asked.then_some(&mut input), &mut anstream::stdout())
 }
 
-/// [`run`] with its input and output as parameters. Without `input` there is no operator to ask.
+/// [`run`] with its input and output as parameters. Without `input` there is no operator to prompt.
 fn talk<R: Recovery>(
     options: &RecoverOptions,
     recovery: &R,

@@ -1,4 +1,4 @@
-//! `rollcall serve`: runs a node until it is told to stop.
+//! `rollcall serve`: runs a node until it is stopped.
 //!
 //! Owns the options that are settings. Their values override the environment and the settings file.
 
@@ -59,7 +59,7 @@ pub enum ServeCommandError {
     /// The node did not start.
     #[error(transparent)]
     Serve(#[from] ServeError),
-    /// One of these. It was already said in JSON, as everything else.
+    /// One of these. It was already logged as JSON.
     #[error(transparent)]
     Said(Box<ServeCommandError>),
 }
@@ -76,7 +76,7 @@ impl ServeCommandError {
         }
     }
 
-    /// Says the error in JSON if that is the form of the log. The last line of a start that is refused tells why.
+    /// Logs the error as JSON if that is the log format, so that the last line of a failed start gives the reason.
     fn said_in(self, format: LogFormat) -> Self {
         if format == LogFormat::Text {
             return self;
@@ -106,7 +106,7 @@ fn overrides(options: &ServeOptions) -> Vec<Override> {
     given.into_iter().filter_map(|(option, key, value)| Some(Override { option, key, value: value? })).collect()
 }
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it is stopped.
 ///
 /// # Errors
 /// [`ServeCommandError`].

@@ -8,12 +8,12 @@ use crate::{
 use rollcall_presence::{PartitionId, PublicPresence, UserId};
 use std::time::Duration;
 
-/// What was told of a partition's changes.
+/// How far a partition's changes have been delivered.
 #[derive(Debug, Clone)]
 enum Progress {
     /// Everything up to this revision.
     Complete(u64),
-    /// Everybody who has changed since a revision is being listed.
+    /// The users who have changed since a revision are being listed.
     Listing {
         since: u64,
         /// Only users that are not offline.
@@ -24,20 +24,20 @@ enum Progress {
     },
 }
 
-/// What a partition has to tell.
+/// An event of a partition's change feed.
 #[derive(Debug)]
 pub(crate) enum PartitionNews {
     /// Who has changed, each with the latest state.
     Changed {
         presences: Vec<PublicPresence>,
-        /// The revision up to which everything is told then; `None` in the middle of a list.
+        /// The revision up to which everything is delivered after this event; `None` in the middle of a list.
         up_to: Option<u64>,
     },
     /// It is unknown what has changed: the follower has to start over.
     Unknown,
 }
 
-/// Follows one partition. A copy that was made before some news gets them again, or newer ones.
+/// Follows one partition. A copy that was made before an event gets that event again, or a newer one.
 #[derive(Debug, Clone)]
 pub(crate) struct ChangesFollower {
     partition: PartitionId,
@@ -50,12 +50,12 @@ impl ChangesFollower {
         Self { partition, progress: Progress::Complete(revision) }
     }
 
-    /// Follows everybody from the start: first all who are not offline, then the changes.
+    /// Follows all users from the start: first all who are not offline, then the changes.
     pub(crate) fn from_start(partition: PartitionId) -> Self {
         Self { partition, progress: Progress::Listing { since: 0, is_shown: true, after: None, up_to: None } }
     }
 
-    /// Waits for news.
+    /// Waits for the next event.
     pub(crate) async fn next(&mut self, homes: &Homes) -> PartitionNews {
         loop {
             let was_listing = matches!(self.progress, Progress::Listing { .. });
@@ -91,7 +91,7 @@ impl ChangesFollower {
         None
     }
 
-    /// Takes the end of an answer. Returns the revision up to which everything is told.
+    /// Advances past a response. Returns the revision up to which everything is delivered.
     fn advance(&mut self, up_to: u64, next: Option<UserId>) -> Option<u64> {
         let (progress, reached) = match self.progress {
             Progress::Complete(_) => (Progress::Complete(up_to), Some(up_to)),

@@ -1,7 +1,7 @@
 //! Sends each request to the home of its user: to this node if it leads the partition, otherwise to the leader, usually in one hop.
 //!
-//! A node that is not the home names the leader that it knows. That node is asked next, and remembered. If no leader is known, the nodes
-//! with replicas are asked in turn. Promises that a write that may have taken effect is never sent twice, and that the answer of a
+//! A node that is not the home names the leader that it knows. That node is tried next, and remembered. If no leader is known, the nodes
+//! with replicas are tried in turn. Guarantees that a write that may have taken effect is never sent twice, and that the response of a
 //! replica is marked as stale.
 
 use super::leader_lookup::LeaderLookup;
@@ -23,7 +23,7 @@ use rollcall_presence::{NodeName, PartitionId, RULES_WITH_ROOMS, RoomId, UserId,
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
-/// How many nodes are asked in a row before the request waits: the known leader, and the one that it names.
+/// How many nodes are tried in a row before the request waits: the known leader, and the one that it names.
 const HOPS_MAX: u32 = 2;
 
 /// All partitions, and the way to their homes.
@@ -46,7 +46,7 @@ enum Attempt {
 /// The attempts of one request so far.
 struct Attempts {
     began: Instant,
-    /// Whether another node was asked to pass the request on. One try is enough to get around a broken link.
+    /// Whether another node was used to relay the request. One try is enough to get around a broken link.
     passed: bool,
 }
 
@@ -58,7 +58,7 @@ impl Attempts {
     }
 }
 
-/// The attempt's result for the answer of a home.
+/// The attempt's result for the response of a home.
 fn tried(answer: Result<HomeReply, HomeError>) -> Attempt {
     match answer {
         Err(HomeError::NoHome) => Attempt::NowhereYet,
@@ -104,7 +104,7 @@ impl Homes {
         self.partitions.get(usize::from(id.0))
     }
 
-    /// The node to ask first: the known leader, or else a node that may know it.
+    /// The node to try first: the known leader, or else a node that may know it.
     fn asked_first(&self, partition: PartitionId, leader: Option<NodeName>) -> Option<NodeName> {
         leader.or_else(|| self.leader_lookup.next(partition, &self.peers.placement(), &self.peers.this().node))
     }
@@ -127,7 +127,7 @@ impl Homes {
         self.ask_home(self.of(user), request).await
     }
 
-    /// Answers a read about `user` at once, if this node is surely the home. `None` means that [`ask`](Self::ask) has to be used.
+    /// Serves a read about `user` at once, if this node is surely the home. `None` means that [`ask`](Self::ask) has to be used.
     #[must_use]
     pub fn read_now(&self, user: &UserId, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
         self.of(user).read_now(request)
@@ -163,7 +163,7 @@ impl Homes {
         }
     }
 
-    /// Asks the home of a partition who has changed.
+    /// Sends a change feed request to the home of a partition.
     ///
     /// # Errors
     /// [`HomeError`].
@@ -187,7 +187,7 @@ impl Homes {
     ) -> Result<HomeReply, HomeError> {
         let answer = match partition.read_now(&request) {
             Some(answer) => answer,
-            // Boxed, so that a read does not carry the room for everything that the others may need.
+            // Boxed, so that a read does not pay for the large future that other requests need.
             None => Box::pin(self.ask_patiently(partition, request)).await,
         };
         if matches!(answer, Err(HomeError::Busy | HomeError::NoHome | HomeError::Unknown | HomeError::Storage)) {
@@ -242,7 +242,7 @@ impl Homes {
         if may_be_stale(request) && !(begins_watch && is_reached) { STALE_AFTER_MS } else { HOME_WAIT_MS }
     }
 
-    /// Asks the home known here. If that node is not the home, asks the one that it names.
+    /// Tries the home known here. If that node is not the home, tries the one that it redirects to.
     async fn try_home(&self, partition: &Arc<HomePartition>, request: &HomeRequest, tries: &mut Attempts) -> Attempt {
         let mut at = match partition.role() {
             Role::Leader { .. } => return tried(partition.serve(request.clone()).await),
@@ -274,7 +274,7 @@ impl Homes {
         Attempt::NowhereYet
     }
 
-    /// Asks other nodes to pass the request on to `home`, which this node cannot reach: the link may be broken while both nodes live.
+    /// Relays the request through other nodes to `home`, which this node cannot reach: the link may be broken while both nodes are up.
     async fn pass(
         &self,
         home: &NodeName,
@@ -302,7 +302,7 @@ impl Homes {
         Attempt::NowhereYet
     }
 
-    /// The answer while no home can be reached: from a replica here or on another node, and marked as stale.
+    /// The response while no home can be reached: from a replica here or on another node, and marked as stale.
     async fn without_home(&self, partition: &Arc<HomePartition>, request: HomeRequest) -> Result<HomeReply, HomeError> {
         if !may_be_stale(&request) {
             return Err(HomeError::NoHome);
@@ -322,7 +322,7 @@ impl Homes {
         Err(HomeError::NoHome)
     }
 
-    /// Sends `question` to the home of `partition` once, without waiting for a home. `None` if no home answered.
+    /// Sends `question` to the home of `partition` once, without waiting for a home. `None` if no home responded.
     pub async fn ask_once(
         &self,
         partition: PartitionId,
@@ -350,7 +350,7 @@ impl Homes {
         None
     }
 
-    /// Answers a question to a home or a replica, if this node is that.
+    /// Serves a request to a home or a replica, if this node is that.
     pub async fn answer(&self, question: PeerQuestion) -> PeerReply {
         match question {
             PeerQuestion::Home { partition, request } => {
@@ -392,7 +392,7 @@ impl Homes {
         }
     }
 
-    /// Asks `to` for a node that cannot reach it.
+    /// Relays a request to `to` for a node that cannot reach it.
     async fn passed(&self, to: &NodeName, partition: PartitionId, request: HomeRequest) -> PeerReply {
         let question = PeerQuestion::Home { partition, request };
         if *to == self.peers.this().node {
@@ -405,7 +405,7 @@ impl Homes {
         }
     }
 
-    /// Sends the home of `user` a request that needs no answer. It is lost if the home cannot be reached.
+    /// Sends the home of `user` a request that needs no response. It is lost if the home cannot be reached.
     pub fn tell(&self, user: &UserId, request: HomeRequest) {
         let partition = self.of(user);
         match partition.role() {
@@ -417,7 +417,7 @@ impl Homes {
         }
     }
 
-    /// Tells the replicas of the partitions led here when sessions were last heard, if that is new for them.
+    /// Sends new last-seen times to the replicas of the partitions that this node leads.
     pub fn tell_heard(&self) {
         for home in self.partitions.iter().filter(|home| home.tenure().is_some()) {
             home.guard("replicating last-seen times", || self.tell_heard_of(home));
@@ -438,7 +438,7 @@ impl Homes {
         }
     }
 
-    /// Handles a request that needs no answer, if this node is the home.
+    /// Handles a request that needs no response, if this node is the home.
     pub fn handle_message(&self, partition: PartitionId, request: HomeRequest) {
         if let Some(home) = self.partition(partition)
             && matches!(home.role(), Role::Leader { .. })
@@ -448,7 +448,7 @@ impl Homes {
     }
 }
 
-/// Remembers `node` as the home of `partition`, because it answered as such.
+/// Remembers `node` as the home of `partition`, because it responded as such.
 fn found(partition: &HomePartition, node: NodeName) {
     if matches!(partition.role(), Role::Follower { leader: None }) {
         partition.group().heard_hint(Some(node));
@@ -463,7 +463,7 @@ fn answered_by_home(reply: PeerReply) -> Result<PeerReply, Option<NodeName>> {
     }
 }
 
-/// Whether a request can safely be carried out twice: reads, signs of life, and writes with an idempotency key.
+/// Whether a request can safely be executed twice: reads, liveness signals, and writes with an idempotency key.
 fn may_repeat(request: &HomeRequest) -> bool {
     !matches!(
         request,

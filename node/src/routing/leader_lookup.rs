@@ -1,7 +1,7 @@
-//! Finds the leader of a partition when this node knows none: asks the nodes with replicas, one after the other.
+//! Finds the leader of a partition when this node knows none: queries the nodes with replicas, one after the other.
 //!
-//! A node without a replica knows a leader only from what other nodes say, and a node that is asked during an election knows none either.
-//! Therefore all nodes with replicas get their turn, at a limited rate.
+//! A node without a replica knows a leader only from what other nodes report, and a node that is queried during an election knows none
+//! either. Therefore all nodes with replicas get their turn, at a limited rate.
 
 use crate::bounds::HOME_LOOK_MS;
 use parking_lot::Mutex;
@@ -19,12 +19,13 @@ struct Turn {
 }
 
 impl LeaderLookup {
-    /// No node was asked yet.
+    /// No node was queried yet.
     pub(crate) fn new(partitions: usize) -> Self {
         Self((0..partitions).map(|_| Mutex::default()).collect())
     }
 
-    /// The next node to ask for the leader of `partition`. `None` if another node was asked just now, or if no other node has a replica.
+    /// The next node to query for the leader of `partition`. `None` if another node was queried just now, or if no other node has a
+    /// replica.
     pub(crate) fn next(&self, partition: PartitionId, placement: &Placement, this: &NodeName) -> Option<NodeName> {
         let mut turn = self.0.get(usize::from(partition.0))?.lock();
         let now = Instant::now();

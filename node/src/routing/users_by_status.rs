@@ -11,7 +11,7 @@ use futures::future::try_join_all;
 use rollcall_api::service::{ByStatus, Page, ServiceError, UserPlace};
 use rollcall_presence::{PartitionId, PublicPresence, RULES_WITH_USERS_BY_STATUS, Status, UserId};
 
-/// What a home answers.
+/// The response of a home.
 struct FoundUsers {
     presences: Vec<PublicPresence>,
     /// The last user that the home looked at; `None` if there are no others.
@@ -22,7 +22,7 @@ impl Homes {
     /// One page of the users that are shown with one of the wanted statuses. It may be short, or empty, before the end.
     ///
     /// # Errors
-    /// `Unavailable` if a home does not answer, and while a node runs a version that cannot list users.
+    /// `Unavailable` if a home does not respond, and while a node runs a version that cannot list users.
     pub async fn users_by_status(&self, wanted: ByStatus) -> Result<Page<PublicPresence, UserPlace>, ServiceError> {
         if self.peers().rules() < RULES_WITH_USERS_BY_STATUS {
             let why = "a node runs an older version that cannot list users by status; upgrade all nodes";
@@ -31,7 +31,7 @@ impl Homes {
         let ByStatus { statuses, limit, after } = wanted;
         let mut place = after.unwrap_or(UserPlace { partition: PartitionId(0), after: None });
         let mut items = Vec::new();
-        // One partition may fill the page. If it does not, the others are probably as empty: ask more of them at once.
+        // One partition may fill the page. If it does not, the others are probably as empty: query more of them concurrently.
         let mut at_once = 1;
         for _ in 0..BY_STATUS_ROUNDS {
             let room = limit - items.len();
@@ -63,7 +63,7 @@ impl Homes {
         Ok(Page { items, next: Some(place) })
     }
 
-    /// Asks the partitions from `place` up to `end`, which is not included.
+    /// Queries the partitions from `place` up to `end`, which is not included.
     async fn found(
         &self,
         place: &UserPlace,

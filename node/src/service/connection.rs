@@ -1,6 +1,6 @@
 //! One connection: its session, its watches, and the future that follows the contacts of its user.
 //!
-//! The node that holds the socket is responsible for ending the session, and repeats the request until the home answers. A connection
+//! The node that holds the socket is responsible for ending the session, and repeats the request until the home responds. A connection
 //! that is dropped without `close` counts as lost at that moment.
 
 use super::rooms::EnteringConnection;
@@ -37,7 +37,7 @@ use std::{
 };
 use tokio::task::JoinHandle;
 
-/// How often a session's home is told that the session is alive, ms. `last_seen` loses at most this much when this node dies.
+/// How often a session's home is notified that the session is alive, ms. `last_seen` loses at most this much when this node dies.
 const HEARD_EVERY_MS: u64 = 10_000;
 
 /// A connection that this node serves.
@@ -49,7 +49,7 @@ pub struct LiveConnection {
     /// The device of the session.
     device: Option<Device>,
     told_at: UnixMs,
-    /// When the client was last heard, by the cluster's clock. The API goes by this machine's, which may be wrong.
+    /// When the client was last seen, by the cluster's clock. The API goes by this machine's, which may be wrong.
     heard_at: UnixMs,
     following: Option<BoxFuture<'static, ()>>,
     cleaned_up: bool,
@@ -92,7 +92,7 @@ impl LiveConnection {
         let user = self.user().clone();
         let closing = matches!(ending, Ending::Closed).then(|| self.node.sockets.closing());
         if let (Some(held), Ending::Lost { heard_at: at }) = (&self.session, ending) {
-            // Tell the home when the session was last heard: what it knows may be older, and this node may be gone before the grace
+            // Report to the home when the session was last seen: what it knows may be older, and this node may be gone before the grace
             // period is over.
             self.node.homes.tell(&user, HomeRequest::Heard { user: user.clone(), session: held.id.clone(), at });
         }
@@ -108,7 +108,7 @@ impl LiveConnection {
     }
 }
 
-/// Waits until `ms` have passed in which clients could have been heard. A pause of this process counts as one step at most.
+/// Waits until `ms` have passed in which clients could have been seen. A pause of this process counts as one step at most.
 async fn pass(ms: u64) {
     let mut left_ms = ms;
     while left_ms > 0 {
@@ -123,11 +123,11 @@ async fn pass(ms: u64) {
 pub(crate) enum LostSession {
     /// This session.
     Known(HeldSession),
-    /// The home's answer was lost: end the session that this connection holds there, if there is one.
+    /// The home's response was lost: end the session that this connection holds there, if there is one.
     HeldBy(ConnectionAt),
 }
 
-/// Ends a session, at once or after its grace period. Repeats the request until the home answers.
+/// Ends a session, immediately or after its grace period. Repeats the request until the home responds.
 pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession, ending: Ending) {
     let (cause, heard_at) = match ending {
         Ending::Closed => (EndCause::Closed, node.clock.unix_ms()),
@@ -155,13 +155,13 @@ pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession
     }
 }
 
-/// Watches added contacts, and stops watching removed ones. If the homes do not answer, the added contacts go back to the outbox for a
+/// Watches added contacts, and stops watching removed ones. If the homes do not respond, the added contacts go back to the outbox for a
 /// later attempt, where an `unwatch` can still remove them.
 async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, ContactChange>) {
     let mut unwatched = Vec::new();
     let mut added = Vec::new();
-    // Watch all of them at once, before anything is awaited, and treat all as vetted at the oldest revision among them. If the viewer's
-    // home has decided anything since then, `watch` asks it again.
+    // Watch all of them at once, before anything is awaited, and treat all as checked at the oldest revision among them. If the viewer's
+    // home has decided anything since then, `watch` checks again.
     let mut vetted_at = u64::MAX;
     for (user, change) in changes {
         match change {
@@ -311,7 +311,7 @@ impl Connection for LiveConnection {
         };
         let ends = self.clean_up(ending);
         if let (Some(ends), Ending::Closed) = (ends, ending) {
-            let _ = ends.await; // the task is cancelled only when the program ends
+            let _ = ends.await; // the task is canceled only when the process ends
         }
     }
 }

@@ -10,7 +10,7 @@ impl LiveConnection {
     /// Watches the user's contacts, now and as they change, and returns them. The client is sent nothing before the snapshot.
     ///
     /// # Errors
-    /// `LimitExceeded`, `Unavailable`. The home may go on telling this connection of its contacts.
+    /// `LimitExceeded`, `Unavailable`. The home may keep sending contact changes to this connection.
     pub(super) async fn follow_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
         let user = self.user().clone();
         let request = HomeRequest::Follow { user: user.clone(), at: self.at.clone() };
@@ -48,7 +48,7 @@ impl LiveConnection {
         Ok(FollowedContacts { presences, unwatched, count })
     }
 
-    /// Ignores from now on what the home tells of the contacts. There is no message that would make the home stop, so the node goes on
+    /// Ignores from now on the contact changes that the home sends. There is no message that would make the home stop, so the node goes on
     /// to announce that this connection follows them.
     fn stop_following(&self) {
         self.outbox.drop_contacts();

@@ -1,6 +1,6 @@
-//! Follows everybody's changes, in all partitions, for one client.
+//! Serves the change feed of all partitions to one client.
 //!
-//! Each partition's home is asked for what is newer than the client knows. While the client does not read, the homes are not asked, and
+//! Each partition's home is polled for what is newer than the client knows. While the client does not read, the homes are not polled, and
 //! the latest state of each user stands for all changes since.
 
 use crate::{
@@ -84,7 +84,7 @@ async fn serve(node: Arc<Node>, mut place: FollowedPlace, mut is_reset: bool, cl
 }
 
 impl Node {
-    /// Everybody's changes from this place on. The first news are empty, and name the place.
+    /// The change feed from this position on. The first event is empty, and only gives the position.
     pub(super) async fn follow_everybody(
         self: &Arc<Self>,
         from: FollowFrom,

@@ -1,4 +1,4 @@
-//! Decides whether this node takes connections. It takes none while it starts, is cut off from the cluster, or is being drained.
+//! Decides whether this node accepts connections. It accepts none while it starts, is cut off from the cluster, or is being drained.
 
 use crate::bounds::RETRY_AFTER_MS;
 use rollcall_api::service::ServiceError;
@@ -7,20 +7,20 @@ use std::{
     time::Duration,
 };
 
-/// Whether requests and connections are taken.
+/// Whether requests and connections are accepted.
 #[derive(Debug, Default)]
 pub struct Admission {
     starting: AtomicBool,
     isolated: AtomicBool,
     draining: AtomicBool,
-    /// Whether a load balancer asks if this node is ready.
+    /// Whether a load balancer probes this node's readiness.
     is_watched: AtomicBool,
     notice_ms: AtomicU64,
 }
 
 impl Admission {
     /// Sets whether the node is starting. It serves nothing until it has found the homes of its partitions: a replica that is behind
-    /// would answer with old data, and another node can answer sooner.
+    /// would respond with old data, and another node can respond sooner.
     pub fn set_starting(&self, is: bool) {
         self.starting.store(is, Ordering::Release);
     }
@@ -35,17 +35,17 @@ impl Admission {
         self.draining.store(is, Ordering::Release);
     }
 
-    /// Sets how long load balancers may take to notice that this node is not ready any more.
+    /// Sets how long load balancers may take to notice that this node is not ready anymore.
     pub fn set_notice_ms(&self, notice_ms: u64) {
         self.notice_ms.store(notice_ms, Ordering::Release);
     }
 
-    /// Records that a load balancer has asked whether this node is ready.
+    /// Records that a load balancer has probed this node's readiness.
     pub fn set_watched(&self) {
         self.is_watched.store(true, Ordering::Release);
     }
 
-    /// How long this node goes on as before once it is not ready any more. No time if nobody watches it.
+    /// How long this node goes on as before once it is not ready anymore. No time if no one watches it.
     pub fn notice(&self) -> Duration {
         let notice_ms =
             if self.is_watched.load(Ordering::Acquire) { self.notice_ms.load(Ordering::Acquire) } else { 0 };

@@ -1,15 +1,16 @@
-//! Limits how many connections are opened at once, and tells refused clients when to come back.
+//! Limits how many connections are opened at once, and gives rejected clients a time to retry.
 //!
-//! The queue is virtual: a refused client takes no memory here, and only learns when its turn is. Turns are spaced by the measured rate
-//! of openings, so that a crowd of clients comes back in the order in which they were refused. [`TurnQueue`] is pure: the time is passed in.
+//! The queue is virtual: a rejected client takes no memory here, and only learns when its turn is. Turns are spaced by the measured rate
+//! of openings, so that a crowd of clients comes back in the order in which they were rejected. [`TurnQueue`] is pure: the time is passed
+//! in.
 
 use parking_lot::Mutex;
 use rollcall_api::service::ServiceError;
 use std::time::Instant;
 
-/// The shortest wait of a refused client, ms: the openings under way have ended by then.
+/// The shortest wait of a rejected client, ms: the openings in flight have ended by then.
 const SOONEST_MS: u64 = 500;
-/// The longest wait, ms. Clients beyond that all come at the end of it, and some are refused again.
+/// The longest wait, ms. Clients beyond that all come at the end of it, and some are rejected again.
 const LATEST_MS: u64 = 60_000;
 /// The assumed rate before anything was measured, openings a second.
 const FIRST_PACE_PER_S: u64 = 1_000;
@@ -46,7 +47,7 @@ impl TurnQueue {
             return Err(self.turn(now_ms));
         }
         if self.in_flight == 0 {
-            // No opening was under way, so the time before says nothing about the rate.
+            // No opening was in flight, so the time before says nothing about the rate.
             (self.counted_from_ms, self.counted) = (now_ms, 0);
         }
         self.in_flight += 1;

@@ -1,4 +1,4 @@
-//! What a connection is told about its own user: changes of the contacts, which it watches, and of the status setting.
+//! What a connection is sent about its own user: changes of the contacts, which it watches, and of the manual status.
 
 use super::{
     contact_changes::{ContactChange, ContactsState},
@@ -11,7 +11,7 @@ use rollcall_presence::{Setting, UserId};
 use std::collections::{BTreeSet, HashSet};
 
 impl Outbox {
-    /// Takes changes of the contacts, made at `revision`.
+    /// Applies changes of the contacts, made at `revision`.
     pub fn follow(&self, changes: impl Iterator<Item = (UserId, ContactChange)>, revision: u64) {
         let mut inner = self.inner.lock();
         if inner.followed.ignored || (revision <= inner.followed.whole && inner.followed.whole > 0) {
@@ -30,7 +30,7 @@ impl Outbox {
         inner.wake();
     }
 
-    /// Takes the complete list of contacts at `revision`, each with whether the user blocks it, and follows the differences from the
+    /// Applies the complete list of contacts at `revision`, each with whether the user blocks it, and follows the differences from the
     /// known ones. Returns `false`, and does nothing, if a newer change is known already. Does nothing either while changes are ignored.
     pub fn follow_all(&self, contacts: Vec<VettedUser>, revision: u64) -> bool {
         let known = self.contacts();
@@ -57,12 +57,12 @@ impl Outbox {
         true
     }
 
-    /// Takes changes of the contacts from now on.
+    /// Accepts changes of the contacts from now on.
     pub(crate) fn take_contacts(&self) {
         self.inner.lock().followed.ignored = false;
     }
 
-    /// Whether the connection has stopped following its contacts, although its home takes it for one that does.
+    /// Whether the connection has stopped following its contacts, although its home assumes that it still does.
     pub(crate) fn ignores_contacts(&self) -> bool {
         self.inner.lock().followed.ignored
     }
@@ -111,7 +111,7 @@ impl Outbox {
         }
     }
 
-    /// All contacts that this connection was told of, whether it watches them or not.
+    /// All contacts that this connection knows of, whether it watches them or not.
     #[must_use]
     pub fn contacts(&self) -> BTreeSet<UserId> {
         let inner = self.inner.lock();
@@ -126,41 +126,42 @@ impl Outbox {
         contacts
     }
 
-    /// Whether the viewer blocks a watched user, or may do so because its home has not answered yet.
+    /// Whether the viewer blocks a watched user, or may do so because its home has not responded yet.
     #[must_use]
     pub fn has_blocks(&self) -> bool {
         self.inner.lock().slots.iter().flatten().any(|slot| !slot.is(VIEWER_ALLOWS))
     }
 
-    /// Tells the client that contacts are no longer watched.
+    /// Notifies the client that contacts are no longer watched.
     pub fn tell_unwatched(&self, users: Vec<UserId>) {
         let mut inner = self.inner.lock();
         inner.unwatched.extend(users);
         inner.wake();
     }
 
-    /// The client is sent its user's setting from now on.
+    /// The client is sent its user's manual status from now on.
     pub fn follow_setting(&self) {
         self.inner.lock().setting.get_or_insert_default().is_sent = true;
     }
 
-    /// The node follows the user's setting from now on, to know whether the user is invisible.
+    /// The node follows the user's manual status from now on, to know whether the user is invisible.
     pub(crate) fn note_setting(&self) {
         self.inner.lock().setting.get_or_insert_default();
     }
 
-    /// Whether the user has chosen to be invisible, as far as the node has heard.
+    /// Whether the user has chosen to be invisible, as far as the node knows.
     pub(crate) fn is_invisible(&self) -> bool {
         self.inner.lock().setting.as_ref().is_some_and(|own| own.is_invisible())
     }
 
-    /// Whether the node follows the user's setting.
+    /// Whether the node follows the user's manual status.
     #[must_use]
     pub fn follows_setting(&self) -> bool {
         self.inner.lock().setting.is_some()
     }
 
-    /// Takes the user's setting as it was at `revision` of the user's partition. Returns whether the user has turned invisible or visible.
+    /// Applies the user's manual status as it was at `revision` of the user's partition. Returns whether the user has turned invisible or
+    /// visible.
     pub fn set_setting(&self, setting: Setting, revision: u64) -> bool {
         let mut inner = self.inner.lock();
         let Some(own) = &mut inner.setting else { return false };

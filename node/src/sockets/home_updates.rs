@@ -15,10 +15,10 @@ use rollcall_api::service::GoodbyeReason;
 use rollcall_presence::PartitionId;
 use std::{collections::HashMap, sync::atomic::Ordering};
 
-/// Everything that this node tells the home of a partition.
+/// Everything that this node announces to the home of a partition.
 #[derive(Debug)]
 pub struct Announcement {
-    /// Connections and watches, in pages of bounded size.
+    /// Connections and watches, in pages of limited size.
     pub pages: Vec<AnnouncementPage>,
     /// Connections from this number on are not included.
     pub below: u64,

@@ -7,10 +7,10 @@ use rollcall_api::wire::EncodedPresence;
 use rollcall_presence::PublicPresence;
 use std::{collections::HashSet, sync::Arc};
 
-/// Stands for a version while the client was sent nothing about the subject.
+/// The sentinel version while the client was sent nothing about the subject.
 pub(super) const NOTHING_SENT: u64 = u64::MAX;
 
-/// How much this node knows of the home's decisions about who may see a user, when it takes a presence of that user.
+/// How much this node knows of the home's decisions about who may see a user, when it receives a presence of that user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum KnownDecisions {
     /// It knows all decisions that the home had made by then.
@@ -18,7 +18,7 @@ pub enum KnownDecisions {
     Complete,
     /// Some may be missing: a message that ended a permission may have been lost.
     Partial,
-    /// Some may still be under way: the presence is the answer to a request, and has overtaken the home's batches.
+    /// Some may still be in flight: the presence is the response to a request, and has overtaken the home's batches.
     Ahead,
 }
 
@@ -108,7 +108,7 @@ impl LatestPresence {
         other.is_some_and(|held| if revision > held.until { decisions != KnownDecisions::Complete } else { stale })
     }
 
-    /// Takes a presence read at `revision`, unless it is older than the latest. Returns whether there may be news for a watcher.
+    /// Applies a presence read at `revision`, unless it is older than the latest. Returns whether there may be an update for a watcher.
     pub(super) fn take(
         &mut self,
         presence: &PublicPresence,
@@ -168,7 +168,7 @@ impl LatestPresence {
         }
     }
 
-    /// Notes that the home has confirmed `version` as the latest at `revision`. Returns whether there may be news for a watcher.
+    /// Notes that the home has confirmed `version` as the latest at `revision`. Returns whether there may be an update for a watcher.
     pub(super) fn confirm(&mut self, version: Option<u64>, revision: u64) -> bool {
         if self.held.as_ref().map(KnownPresence::version) != version {
             return false;

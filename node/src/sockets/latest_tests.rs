@@ -22,7 +22,7 @@ fn what_came_ahead_of_the_homes_decisions_is_for_those_allowed_since() {
     carol.outbox.granted(&user("alice"), allowed_at(1), allowed_at(5), false);
     carol.outbox.begin([user("alice")].iter());
     assert_eq!(carol.versions(), [told("alice", 5)], "she was allowed at that revision");
-    // The home's own batch comes later. It is of an earlier revision than the answer that was read.
+    // The home's own batch comes later. It is of an earlier revision than the response that was read.
     watch.set_presence("alice", 5, 4);
     assert_eq!(watch.versions(), [told("alice", 5)]);
 }
@@ -147,7 +147,7 @@ fn what_was_asked_for_waits_for_the_homes_own_word() {
     let alice = watch.subjects.get(&user("alice")).unwrap();
     alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Ahead);
     assert_eq!(watch.outbox.outdated(&[unblocked("alice")], false), [unblocked("alice")]);
-    // The home answers a request that was sent before it made its decision.
+    // The home serves a request that was sent before it made its decision.
     alice.confirm(Some(1), 4);
     alice.complete_decisions();
     assert_eq!(watch.versions(), [], "the end of the permission may be on its way");

@@ -43,7 +43,7 @@ pub(super) struct OutboxState {
     /// One more than the revision of the latest decision of the viewer's home, about any user; 0 before the first.
     viewer_decided: u64,
     pub(super) unwatched: Vec<UserId>,
-    /// The user's own status setting, if the client is sent it or the node needs it.
+    /// The user's own manual status, if the client is sent it or the node needs it.
     pub(super) setting: Option<Box<OwnSetting>>,
     /// What there is to be sent about rooms; `None` for a client that was in none.
     rooms: Option<Box<RoomQueue>>,
@@ -53,13 +53,13 @@ pub(super) struct OutboxState {
     conflated: u64,
 }
 
-/// Rooms with news for the client. What the news are is found out when the socket is ready to send.
+/// Rooms with pending updates for the client. The updates are computed when the socket is ready to send.
 #[derive(Debug, Default)]
 struct RoomQueue {
     marked: VecDeque<Arc<LocalRoom>>,
     /// Rooms that the client was removed from.
     removed: VecDeque<RoomId>,
-    /// Whether these news waited while presences were sent. They come next then.
+    /// Whether these updates waited while presences were sent. They come next then.
     has_waited: bool,
 }
 
@@ -89,7 +89,7 @@ pub(crate) enum OutboxItem {
     Delivery(Delivery),
     /// Contact changes, which must be handled first.
     Follows(BTreeMap<UserId, ContactChange>),
-    /// A room that may have news for the client.
+    /// A room that may have updates for the client.
     Room(Arc<LocalRoom>),
 }
 
@@ -111,7 +111,7 @@ impl Outbox {
         self.inner.lock().mark_changed(slot);
     }
 
-    /// Takes a decision of the subject's home about the viewer.
+    /// Applies a decision of the subject's home about the viewer.
     pub(super) fn subject_decides(&self, slot: u32, decision: Decision, confirmed: bool) {
         self.apply_subject_decision(slot, decision, confirmed, false);
     }
@@ -148,7 +148,7 @@ impl Outbox {
         }
     }
 
-    /// Takes a decision of the viewer's home about whether the viewer blocks the subject.
+    /// Applies a decision of the viewer's home about whether the viewer blocks the subject.
     pub fn viewer_decides(&self, subject: &UserId, decision: Decision) {
         let mut inner = self.inner.lock();
         inner.viewer_decided = inner.viewer_decided.max(decision.revision + 1);
@@ -182,28 +182,28 @@ impl Outbox {
         self.inner.lock().by_user.len()
     }
 
-    /// Notes that a room has news for the client. The room does so once until they are taken, so there is one entry for each room.
+    /// Notes that a room has updates for the client. The room does so once until they are taken, so there is one entry for each room.
     pub(super) fn mark_room(&self, room: Arc<LocalRoom>) {
         let mut inner = self.inner.lock();
         inner.rooms.get_or_insert_default().marked.push_back(room);
         inner.wake();
     }
 
-    /// Tells the client that it was removed from a room.
+    /// Notifies the client that it was removed from a room.
     pub(crate) fn tell_removed(&self, room: RoomId) {
         let mut inner = self.inner.lock();
         inner.rooms.get_or_insert_default().removed.push_back(room);
         inner.wake();
     }
 
-    /// The client has entered or left a room since: it is not told any more that it was removed from it before.
+    /// The client has joined or left a room since: a pending notice of its earlier removal is dropped.
     pub(crate) fn forget_removed(&self, room: &RoomId) {
         if let Some(rooms) = &mut self.inner.lock().rooms {
             rooms.removed.retain(|removed| removed != room);
         }
     }
 
-    /// Asks the connection to close.
+    /// Signals the connection to close.
     pub fn goodbye(&self, reason: GoodbyeReason, after_ms: u64) {
         let mut inner = self.inner.lock();
         if inner.goodbye.is_none() {
@@ -258,7 +258,7 @@ impl Outbox {
         true
     }
 
-    /// Takes the first decisions of both homes, unless newer ones have come in the meantime. `stale` means that no home has confirmed the
+    /// Applies the first decisions of both homes, unless newer ones have come in the meantime. `stale` means that no home has confirmed the
     /// subject's decision.
     pub fn granted(&self, subject: &UserId, by_viewer: Decision, by_subject: Decision, stale: bool) {
         let mut inner = self.inner.lock();
@@ -491,7 +491,7 @@ impl OutboxState {
     fn take_dirty(&mut self) -> Vec<Arc<EncodedPresence>> {
         let mut presences = Vec::new();
         let mut looked_at = 0;
-        // Users without news are skipped, so that they do not delay the others.
+        // Users without a change are skipped, so that they do not delay the others.
         while let Some(slot) = self.dirty.get(looked_at).copied().filter(|_| presences.len() < DELIVERY_MAX) {
             looked_at += 1;
             let Some(Some(held)) = self.slots.get_mut(slot as usize) else { continue };

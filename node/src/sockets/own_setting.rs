@@ -1,12 +1,12 @@
-//! The user's own status setting, as a connection is sent it. Only the latest one waits for a slow client.
+//! The user's own manual status, as a connection is sent it. Only the latest one waits for a slow client.
 
 use rollcall_presence::{ManualStatus, Setting};
 use std::sync::Arc;
 
-/// What a connection knows of its user's setting.
+/// What a connection knows of its user's manual status.
 #[derive(Debug, Default)]
 pub(super) struct OwnSetting {
-    /// The latest setting, and the revision at which it was read; `None` until the home has answered.
+    /// The latest status, and the revision at which it was read; `None` until the home has responded.
     latest: Option<(u64, Arc<Setting>)>,
     /// Whether the client is sent it at all. Otherwise only the node needs it.
     pub(super) is_sent: bool,
@@ -25,12 +25,12 @@ impl OwnSetting {
         self.latest.as_ref().is_some_and(|(_, setting)| setting.status == ManualStatus::Invisible)
     }
 
-    /// Takes out the setting that the client has not been sent yet.
+    /// Takes out the status that the client has not been sent yet.
     pub(super) fn take(&mut self) -> Option<Arc<Setting>> {
         std::mem::take(&mut self.is_new).then(|| self.latest.as_ref().map(|(_, setting)| setting.clone())).flatten()
     }
 
-    /// Takes the setting as it was at `revision`, unless a newer one is known.
+    /// Applies the status as it was at `revision`, unless a newer one is known.
     pub(super) fn set(&mut self, setting: Setting, revision: u64) {
         let is_news = match &self.latest {
             Some((known, _)) if revision < *known => return, // a late message

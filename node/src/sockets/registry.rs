@@ -44,7 +44,7 @@ pub struct RegisteredConnection {
     pub session: Option<HeldSession>,
     /// Whether it follows the changes of its user's contacts.
     pub follows: bool,
-    /// When it was last heard, as its home was told.
+    /// When it was last seen, as reported to its home.
     pub heard_at: UnixMs,
 }
 
@@ -203,7 +203,7 @@ impl Sockets {
 
     /// Makes room for new contacts of the user of `outbox`. If there is none, the newest connections that follow contacts are closed
     /// until there is. All of the user's connections get the contacts at about the same time, and must not all close. Returns `false` if
-    /// `outbox` itself is closed: its client comes back, and is told then why it cannot follow its contacts.
+    /// `outbox` itself is closed: its client reconnects, and then gets an error that says why it cannot follow its contacts.
     pub(crate) fn make_room<'a>(&self, outbox: &Arc<Outbox>, users: impl Iterator<Item = &'a UserId> + Clone) -> bool {
         while self.has_room(outbox, users.clone()).is_err() {
             let follows = |of: &RegisteredConnection| of.follows && !of.outbox.ignores_contacts();
@@ -247,7 +247,7 @@ impl Sockets {
         self.table.lock().by_number.get(&number).is_some_and(|of| of.follows)
     }
 
-    /// Remembers when a connection was last heard.
+    /// Remembers when a connection was last seen.
     pub fn record_heard(&self, number: u64, at: UnixMs) {
         if let Some(of) = self.table.lock().by_number.get_mut(&number) {
             of.heard_at = at;
@@ -280,7 +280,7 @@ impl Sockets {
         PartitionConnections { connections, below: self.next.load(Ordering::Relaxed) }
     }
 
-    /// The connections of a partition's users that are sent their users' own status settings.
+    /// The connections of a partition's users that are sent their users' own manual statuses.
     #[must_use]
     pub fn told_settings(&self, partition: PartitionId) -> Vec<ConnectionOutbox> {
         let all = self.of_partition(partition).connections.into_iter().filter(|of| of.outbox.follows_setting());
@@ -305,7 +305,7 @@ impl Sockets {
         self.count() == 0 && Arc::strong_count(&self.closing) == 1
     }
 
-    /// Asks all connections to close.
+    /// Signals all connections to close.
     pub fn goodbye_all(&self, reason: GoodbyeReason, after_ms: impl Fn() -> u64) {
         for outbox in self.outboxes() {
             outbox.goodbye(reason, after_ms());
@@ -384,14 +384,14 @@ impl Sockets {
         None
     }
 
-    /// Takes the setting of a connection's user as it was at `revision` of the user's partition.
+    /// Applies the manual status of a connection's user as it was at `revision` of the user's partition.
     pub(crate) fn set_setting(&self, number: u64, setting: Setting, revision: u64) {
         if self.outbox(number).is_some_and(|outbox| outbox.set_setting(setting, revision)) {
             self.rooms.visibility_changed(number);
         }
     }
 
-    /// Asks a connection to close.
+    /// Signals a connection to close.
     pub(crate) fn close_connection(&self, number: u64, reason: GoodbyeReason) {
         if let Some(outbox) = self.outbox(number) {
             outbox.goodbye(reason, 0);

@@ -16,7 +16,7 @@ pub(super) const CONTACT: u16 = 2;
 pub(super) const DIRTY: u16 = 4;
 pub(super) const SUBJECT_ALLOWS: u16 = 8;
 pub(super) const VIEWER_ALLOWS: u16 = 16;
-/// Changes are sent. This is set with the snapshot that answers the watch, and nothing is sent before.
+/// Changes are sent. This is set with the snapshot that is the response to the watch, and nothing is sent before.
 pub(super) const LIVE: u16 = 32;
 pub(super) const SENT_STALE: u16 = 64;
 /// The viewer may always see the subject: it is the same user, or a service.
@@ -28,7 +28,7 @@ pub(super) const UNCONFIRMED: u16 = 512;
 /// Why a user is watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WatchReason {
-    /// The client asked for the user.
+    /// The client watches the user explicitly.
     Asked,
     /// The user is a contact.
     Contact,
@@ -75,7 +75,7 @@ impl WatchSlot {
         if on { self.flags |= flag } else { self.flags &= !flag }
     }
 
-    /// What the viewer may see of the subject now; `None` until the home has answered.
+    /// What the viewer may see of the subject now; `None` until the home has responded.
     pub(super) fn visible(&self) -> Option<Arc<EncodedPresence>> {
         self.subject.latest().map(|latest| self.allowed(latest))
     }
@@ -132,7 +132,7 @@ impl WatchSlot {
         if self.is_allowed() { latest } else { self.hidden(false) }
     }
 
-    /// Takes a decision of the subject's home. Returns `false` if it is not newer than the last one.
+    /// Applies a decision of the subject's home. Returns `false` if it is not newer than the last one.
     pub(super) fn subject_decides(&mut self, Decision { allowed, revision }: Decision) -> bool {
         let newer = revision >= self.subject_decided || planted::is(PlantedFault::LateFrameAfterRevoke);
         if newer {
@@ -150,7 +150,7 @@ impl WatchSlot {
         confirms
     }
 
-    /// Takes a decision of the viewer's home. Returns `false` if it is not newer than the last one.
+    /// Applies a decision of the viewer's home. Returns `false` if it is not newer than the last one.
     pub(super) fn viewer_decides(&mut self, Decision { allowed, revision }: Decision) -> bool {
         let newer = revision >= self.viewer_decided || planted::is(PlantedFault::LateFrameAfterRevoke);
         if newer {

@@ -1,7 +1,7 @@
 //! The users that this node's connections watch. Each has one entry, with its latest presence and its watchers.
 //!
 //! Locks are always taken in this order: shard, watchers of a subject, outbox, latest presence of a subject. When the last watcher
-//! leaves, the subject is removed and its home is told.
+//! leaves, the subject is removed and its home is notified.
 
 use super::{
     latest::{KnownDecisions, LatestPresence, WatcherProgress},
@@ -48,7 +48,7 @@ impl Subject {
         &self.user
     }
 
-    /// The latest presence known; `None` until the home has answered.
+    /// The latest presence known; `None` until the home has responded.
     #[must_use]
     pub fn latest(&self) -> Option<Arc<EncodedPresence>> {
         self.latest.lock().presence().cloned()
@@ -75,7 +75,7 @@ impl Subject {
         self.latest.lock().count_before()
     }
 
-    /// Takes a presence read at `revision` of the subject's partition. If it is newer, it is marked for every watcher.
+    /// Applies a presence read at `revision` of the subject's partition. If it is newer, it is marked for every watcher.
     pub fn set_presence(&self, presence: &PublicPresence, revision: u64, stale: bool, decisions: KnownDecisions) {
         tracing::trace!(target: "rollcall::path", hop = "Subject::set_presence");
         let watchers = self.watchers.lock();
@@ -152,7 +152,7 @@ impl Subject {
         viewers
     }
 
-    /// Takes the decisions of the subject's home for those viewers for which `allowed` returns one. `confirmed` is `false` if the home
+    /// Applies the decisions of the subject's home for those viewers for which `allowed` returns one. `confirmed` is `false` if the home
     /// could not confirm its lease.
     pub fn decide(&self, revision: u64, confirmed: bool, allowed: impl Fn(&Outbox) -> Option<bool>) {
         for watcher in self.watchers.lock().iter() {

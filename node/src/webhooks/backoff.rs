@@ -1,6 +1,6 @@
 //! When to retry after a failure. Pure: times are milliseconds of a monotonic clock, and randomness is passed in.
 
-/// The first delay after a failure, and the longest. Contract, section 13.
+/// The first delay after a failure, and the longest. See docs/reference/webhooks.md.
 pub(super) const FIRST_DELAY_MS: u64 = 5_000;
 const DELAY_MAX_MS: u64 = 3_600_000;
 /// The longest interval between probes. It limits how long a rejected item can delay others when nothing else is being accepted.
@@ -18,7 +18,7 @@ pub(super) struct Moment {
     pub(super) now: u64,
     /// How many requests it has accepted.
     pub(super) accepted: u64,
-    /// Until when it has asked to get no requests.
+    /// Until when requests are paused at the receiver's request.
     pub(super) held_until: u64,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct Backoff {
 }
 
 impl Backoff {
-    /// Schedules the next attempt. A wait that the receiver asked for replaces the doubling delay.
+    /// Schedules the next attempt. A wait that the receiver requested replaces the doubling delay.
     pub(super) fn fail(&mut self, moment: Moment, random: u64) {
         let Moment { now, accepted, held_until } = moment;
         self.was_early = now < self.due && !self.was_early;

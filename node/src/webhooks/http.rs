@@ -6,7 +6,7 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-/// How long a receiver may take to respond. Contract, section 13.
+/// How long a receiver may take to respond. See docs/reference/webhooks.md.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest wait that a receiver can request, so that a wrong header cannot stop a webhook for good.
 pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);

@@ -1,4 +1,4 @@
-//! Posts each change of a public presence to the receivers in the settings. Source: contract, section 13.
+//! Posts each change of a public presence to the receivers in the settings. Source: See docs/reference/webhooks.md.
 //!
 //! The home of each partition posts the changes of its own users. The partition's group stores how far a receiver
 //! is, so that the next home goes on from there. Each change is posted at least once.
@@ -55,7 +55,7 @@ pub enum WebhookError {
         /// The cause.
         source: SecretError,
     },
-    /// The system has no certificate authorities, or TLS cannot be spoken.
+    /// The system has no CA certificates, or TLS cannot be initialized.
     #[error("webhooks cannot be sent: {0}")]
     Client(String),
 }

@@ -41,10 +41,10 @@ pub(super) struct ReceiverStatus {
     pub(super) held_until: u64,
     /// Whether it has responded with 410, and with nothing else after the wait.
     pub(super) is_gone: bool,
-    /// Whether a round has failed for no known reason, and nothing was accepted since.
+    /// Whether an attempt has failed for no known reason, and nothing was accepted since.
     pub(super) seems_down: bool,
     pub(super) probes: ProbeLimit,
-    /// Limits the rounds that retry rejected users while it seems down. Separate from `probes`, which new changes need.
+    /// Limits the attempts that retry rejected users while it seems down. Separate from `probes`, which new changes need.
     pub(super) retries: ProbeLimit,
     /// The backlog of each partition whose sender runs here.
     pub(super) backlogs: BTreeMap<PartitionId, Backlog>,
@@ -95,7 +95,7 @@ impl Receiver {
         Moment { now: clock.monotonic_ms(), accepted: status.accepted, held_until: status.held_until }
     }
 
-    /// Posts one event. Sends nothing while the receiver has asked for a wait.
+    /// Posts one event. Sends nothing while the receiver has requested a delay.
     pub(super) async fn post(&self, clock: &dyn Clock, log: &mut RequestLog, event: &str, data: &str) -> Response {
         let _permit = self.permits.acquire().await;
         let moment = self.moment(clock);
@@ -142,7 +142,7 @@ impl Receiver {
         response
     }
 
-    /// Classifies a response, and notes the wait that it asks for.
+    /// Classifies a response, and notes the delay that it requests.
     fn read(&self, clock: &dyn Clock, response: &reqwest::Response) -> Response {
         let (code, now) = (response.status(), clock.monotonic_ms());
         let is_gone = code == StatusCode::GONE;

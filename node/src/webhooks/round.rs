@@ -1,6 +1,6 @@
 //! One attempt to deliver a list of items: packs them into requests, splits failed requests, and finds the items that the receiver rejects.
 //!
-//! Pure, and independent of what the items are. A status code cannot tell a bad item from a broken receiver, so a round keeps splitting
+//! Pure, and independent of what the items are. A status code cannot tell a bad item from a broken receiver, so an attempt keeps splitting
 //! only while the receiver also accepts something. Without such evidence it sends a few single items as probes, and then stops.
 
 use std::collections::VecDeque;
@@ -9,9 +9,9 @@ use std::collections::VecDeque;
 pub(super) const BODY_MAX_BYTES: usize = 64 * 1_024;
 /// The part of a body that is reserved for the JSON around the items.
 const ENVELOPE_BYTES: usize = 256;
-/// Consecutive failures after which a round needs new evidence that the receiver is up. Enough to bisect a full body.
+/// Consecutive failures after which an attempt needs new evidence that the receiver is up. Enough to bisect a full body.
 const FAILURES_MAX: u32 = 12;
-/// The most probes in a round, and the most consecutive `Unavailable` responses in a round of retries.
+/// The most probes in an attempt, and the most consecutive `Unavailable` responses in an attempt of retries.
 const PROBES_MAX: u32 = 3;
 
 /// The latest state of one key.
@@ -36,7 +36,7 @@ pub(super) enum Response {
 }
 
 impl Response {
-    /// Whether this failure is split after `failures` earlier rounds have failed.
+    /// Whether this failure is split after `failures` earlier attempts have failed.
     pub(super) fn is_split_after(self, failures: u32) -> bool {
         match self {
             Self::TooLarge => true,
@@ -47,12 +47,12 @@ impl Response {
     }
 }
 
-/// What the sender knows before a round.
+/// What the sender knows before an attempt.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Plan {
     /// Whether the items are known to be rejected. They are then retried together, and one by one once a probe is accepted.
     pub(super) is_retry: bool,
-    /// How many rounds in a row have failed.
+    /// How many attempts in a row have failed.
     pub(super) failures: u32,
     /// Whether there is evidence that the receiver is up.
     pub(super) is_up: bool,
@@ -69,13 +69,13 @@ pub(super) enum Fate {
     Rejected,
 }
 
-/// A round in progress. Alternate [`next_request`](Self::next_request) and [`record`](Self::record) until there is no request.
+/// An attempt in progress. Alternate [`next_request`](Self::next_request) and [`record`](Self::record) until there is no request.
 #[derive(Debug)]
 pub(super) struct Round<K> {
     plan: Plan,
     /// The items, oldest first, and then the canary if there is one.
     items: Vec<Item<K>>,
-    /// The fate of each item but the canary.
+    /// The outcome of each item but the canary.
     fates: Vec<Fate>,
     /// The requests still to send, as indexes of items.
     queue: VecDeque<Vec<usize>>,
@@ -88,7 +88,7 @@ pub(super) struct Round<K> {
     is_probing: bool,
     failures_left: u32,
     max_bytes: usize,
-    /// The failure that ended the round early.
+    /// The failure that ended the attempt early.
     stall: Option<Response>,
 }
 
@@ -111,7 +111,7 @@ impl<K> Round<K> {
         if plan.may_probe {
             probes.extend(canary.is_some().then_some(count));
             if count > 1 {
-                // The newest item, then others that differ from round to round.
+                // The newest item, then others that differ from attempt to attempt.
                 probes.push_back(count - 1);
                 probes.extend((0..2).map(|n| (plan.failures as usize % count * 2 + n) * 7_919 % (count - 1)));
             }
@@ -160,7 +160,7 @@ impl<K> Round<K> {
         }
     }
 
-    /// Each item with its fate, and the failure that ended the round early, if any.
+    /// Each item with its outcome, and the failure that ended the attempt early, if any.
     pub(super) fn finish(mut self) -> (Vec<(Item<K>, Fate)>, Option<Response>) {
         if self.stall.is_none() {
             self.reject_suspects();
@@ -224,7 +224,7 @@ impl<K> Round<K> {
         if request.len() > 1 {
             self.queue.extend(request.iter().map(|index| vec![*index]));
         }
-        // New changes wait for the round, so a few timeouts end it.
+        // New changes wait for the attempt, so a few timeouts end it.
         let is_slow = response == Response::Unavailable && self.plan.is_up;
         self.failures_left = self.failures_left.saturating_sub(if is_slow { FAILURES_MAX / PROBES_MAX } else { 1 });
         match self.failures_left {

@@ -15,7 +15,7 @@ pub struct Client {
     pub connection: Box<dyn Connection>,
     /// The latest presence of every watched user.
     pub held: HashMap<UserId, Value>,
-    /// The texts of its own status settings, in the order in which they were sent.
+    /// The texts of its own manual statuses, in the order in which they were sent.
     pub settings: Vec<Option<Box<str>>>,
     /// Every presence it was sent, in order.
     pub told: Vec<Value>,
@@ -47,7 +47,7 @@ impl Client {
         Ok(Self { welcome, connection, held, settings: Vec::new(), told, goodbye: None })
     }
 
-    /// An observer that is sent the user's own status setting.
+    /// An observer that is sent the user's own manual status.
     pub async fn picker(stage: &impl Services, at: usize, user: &UserId) -> Self {
         Self::open(stage, at, user, None, true).await.unwrap()
     }

@@ -106,7 +106,7 @@ async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offline_and_requests_find_a_way_around() {
     let real = Real::new().await;
-    // The placement leader must reach all nodes. It declares a node dead if its leases do not arrive, even if other nodes still hear it.
+    // The placement leader must reach all nodes. It declares a node dead if its leases do not arrive, even if other nodes still reach it.
     assert_eq!(real.nodes[1].as_ref().unwrap().cluster.placement_leader(), Some(node_name(0)));
     let (alice, bob) = (real.user_at(1, 0), real.user_at(0, 0));
     real.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;

@@ -127,7 +127,7 @@ async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_th
     let session = online.welcome.session.clone().unwrap();
     let cause = EndCause::NodeLost;
     stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, heard_at: 0 }).await.unwrap();
-    // The death is committed, but the node has not heard of it when its links are back. By its own clocks it was never away.
+    // The death is committed, but the node has not learned of it when its links are back. By its own clocks it was never away.
     stage.nodes[2].links.deaths[0].store(1, Ordering::SeqCst);
     stage.net.heal();
     online.until("told to come back", |c| c.goodbye == Some(GoodbyeReason::Isolated)).await;
@@ -229,7 +229,8 @@ async fn a_handed_over_session_gets_no_fresh_time_to_live_and_its_last_sign_of_l
     stage.write(0, &alice, http(&SessionId::new("http").unwrap())).await.unwrap();
     friend.until("online", |c| c.sees(&alice, "status", "online")).await;
     graces(&stage, 1).await;
-    // His session begins after hers and before the hand-over. He must stay online longer, which he would not if her TTL began anew.
+    // His session begins after hers and before the leadership transfer. He must stay online longer, which he would not if her TTL began
+    // again.
     stage.write(2, &dave, http(&SessionId::new("later").unwrap())).await.unwrap();
     friend.until("online", |c| c.sees(&dave, "status", "online")).await;
     graces(&stage, 1).await;
@@ -259,7 +260,7 @@ async fn replicas_know_when_sessions_were_last_heard() {
     let last = heard().await;
     stage.nodes[0].assembled.node.homes.tell_heard();
     let partition = partition_of(&alice, PARTITIONS);
-    // Messages arrive in order, so once this question is answered, the times have arrived, too.
+    // Messages arrive in order, so once this request has a response, the times have arrived, too.
     stage.nodes[0]
         .assembled
         .node
@@ -304,7 +305,7 @@ async fn a_sign_of_life_counts_at_a_new_home_also_while_nothing_else_happens_to_
     stage.until("time has passed", || stage.nodes[2].clock.unix_ms() > opened).await;
     let at = stage.nodes[2].clock.unix_ms();
     stage.nodes[2].assembled.node.homes.tell(&alice, HomeRequest::Heard { user: alice.clone(), session, at });
-    // Messages arrive in order, so the sign of life arrives before this request.
+    // Messages arrive in order, so the liveness signal arrives before this request.
     assert_eq!(stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat, at);
     drop(online);
     stage.end().await;

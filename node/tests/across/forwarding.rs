@@ -1,4 +1,4 @@
-//! Every node accepts every request. It takes one hop to the home, and one more if the known leader is outdated, but the answer is always
+//! Every node accepts every request. It takes one hop to the home, and one more if the known leader is outdated, but the response is always
 //! right.
 
 use super::{
@@ -108,7 +108,7 @@ async fn without_a_home_presences_are_stale_and_everything_else_is_refused() {
     stage.no_home(partition_of(&user, PARTITIONS));
     let viewer = Viewer { user: user.clone(), service: false };
     for held in [true, false] {
-        // With `held` set to `false`, node 2 has no replica, and another node's replica answers.
+        // With `held` set to `false`, node 2 has no replica, and another node's replica responds.
         stage.group(2, &user).held.store(held, Ordering::Relaxed);
         let seen = stage.nodes[2].service.presences(&viewer, std::slice::from_ref(&user)).await.unwrap();
         assert!(seen[0].stale, "{seen:?}");
@@ -126,7 +126,7 @@ async fn a_write_whose_answer_is_lost_is_not_sent_again() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
     let (home, other) = (stage.nodes[0].instance.node.clone(), stage.nodes[2].instance.node.clone());
-    stage.net.cut(&home, &other); // questions arrive, but answers do not
+    stage.net.cut(&home, &other); // requests arrive, but responses do not
     let unknown = stage.write(2, &user, status("once")).await;
     assert!(matches!(unknown, Err(ServiceError::Unavailable { .. })), "{unknown:?}");
     let reasons = stage.reasons(0, &user).await;

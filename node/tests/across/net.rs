@@ -66,7 +66,7 @@ impl Net {
         }
     }
 
-    /// Loses the next `count` messages from one node to another. Questions are not affected.
+    /// Loses the next `count` messages from one node to another. Requests are not affected.
     pub fn lose(&self, from: &NodeName, to: &NodeName, count: u32) {
         self.losing.lock().unwrap().insert((from.clone(), to.clone()), count);
     }

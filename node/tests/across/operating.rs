@@ -1,4 +1,4 @@
-//! What operators and clients of a node see when it is cut off or drained, or when they ask for the state of the cluster.
+//! What operators and clients of a node see when it is cut off or drained, or when they request the state of the cluster.
 
 use super::{
     client::{Client, Services},

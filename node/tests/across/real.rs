@@ -1,4 +1,4 @@
-//! Three complete nodes in one process, connected by a switchboard instead of sockets.
+//! Three complete nodes in one process, connected by an in-memory network instead of sockets.
 
 use super::{
     client::Services,
@@ -147,7 +147,7 @@ impl Real {
         assert!(tokio::time::timeout(DEADLINE, met).await.is_ok(), "never: {what}");
     }
 
-    /// Ends a node without telling the others.
+    /// Ends a node without notifying the others.
     pub async fn kill(&mut self, index: usize) {
         self.board.unplug(&node_name(index));
         let gone = self.nodes[index].take().unwrap();

@@ -21,7 +21,7 @@ const LONG_GRACE_MS: u64 = 600_000;
 async fn stage(rules: u16, grace_ms: u64, home: usize) -> (Stage, RoomId) {
     let stage = Stage::with(|settings| settings.presence.grace_ms = grace_ms).await;
     stage.net.placement.send_modify(|placement| Arc::make_mut(placement).rules = rules);
-    // New tenures, to which the nodes announce their rooms.
+    // New leader terms, to which the nodes announce their rooms.
     (0..PARTITIONS).for_each(|p| stage.make_home(PartitionId(p), usize::from(p) % 3));
     let mut rooms = (0..).map(|n| RoomId::new(&format!("room{n}")).unwrap());
     let room = rooms.find(|room| usize::from(partition_of_room(room, PARTITIONS).0) % 3 == home).unwrap();

@@ -1,4 +1,4 @@
-//! A connection is told its user's own status setting, even if links lose batches or the home moves.
+//! A connection is sent its user's own manual status, even if links lose batches or the home moves.
 
 use super::{
     client::{Client, Services},

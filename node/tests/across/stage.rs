@@ -50,7 +50,7 @@ pub struct Shared {
     pub breaks_confirming: AtomicBool,
     /// How many commands were proposed.
     pub proposed: AtomicU32,
-    /// While a test holds this, attempts to confirm the lease wait, and with them what the home is asked.
+    /// While a test holds this, attempts to confirm the lease wait, and with them all requests to the home.
     pub confirming: tokio::sync::Mutex<()>,
     /// How many such attempts there were.
     pub asked_to_confirm: AtomicU32,
@@ -244,7 +244,7 @@ impl Stage {
         }
     }
 
-    /// Sets which node the node `at`, which is not the home, believes to be the home.
+    /// Sets which node the node `at`, which is not the home, considers the home.
     pub fn believe(&self, partition: PartitionId, at: usize, leader: Option<usize>) {
         let leader = leader.map(node_name);
         self.nodes[at].groups[usize::from(partition.0)].role.send_replace(Role::Follower { leader });

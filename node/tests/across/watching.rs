@@ -86,7 +86,7 @@ async fn after_a_cut_heals_a_watcher_holds_what_the_home_holds() {
     for (from, to) in [(0, 2), (2, 0)] {
         stage.net.cut(&node_name(from), &node_name(to));
     }
-    // Node 2 cannot be told of these changes: a new text, and that bob may no longer see dave.
+    // Node 2 cannot be notified of these changes: a new text, and that bob may no longer see dave.
     stage.put(0, &alice, "meanwhile").await;
     stage.list(0, &dave, ListKind::Contacts, &[], &[&bob]).await;
     friend.until("stale", |c| c.sees(&alice, "stale", true) && c.sees(&dave, "stale", true)).await;
@@ -210,7 +210,7 @@ async fn a_watcher_on_a_node_that_the_home_takes_for_down_is_told_all_the_same()
     let online = Client::connect(&stage, 0, &alice).await;
     let mut friend = Client::connect(&stage, 2, &bob).await;
     friend.watch(&[&alice]).await;
-    // Node 2 is back and has announced everything, but the home has not heard yet that it is up.
+    // Node 2 is back and has announced everything, but the home has not learned yet that it is up.
     stage.member(2, |member| member.state = MemberState::Down(MemberPhase::Staying));
     stage.put(0, &alice, "meanwhile").await;
     friend.until("the text", |c| c.sees(&alice, "text", "meanwhile")).await;
@@ -247,7 +247,7 @@ async fn contacts_that_cannot_be_followed_leave_the_connection_as_it_was() {
     hold(true);
     stage.make_home(partition, 0);
     stage.until("announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.are_settled())).await;
-    // Its home still knows the session of this connection, which ignores what it hears of contacts.
+    // Its home still knows the session of this connection, which ignores contact changes.
     friend.watch(&[&bob]).await;
     stage.list(0, &bob, ListKind::Contacts, &[&carol], &[]).await;
     stage.put(0, &bob, "later").await;

@@ -175,7 +175,7 @@ pub fn open() -> Intent {
     }
 }
 
-/// An intent that changes the status setting, which adds an entry to the history.
+/// An intent that changes the manual status, which adds an entry to the history.
 pub fn status(expires_in_s: u64) -> Intent {
     let (status, meta) = (ManualStatus::Dnd, Meta::empty());
     Intent::PutStatus { status, text: None, meta, expires_in_s: Some(expires_in_s) }

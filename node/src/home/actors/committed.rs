@@ -1,6 +1,6 @@
-//! What a user's actor does with the outcome of a proposal: it answers the request, and tells the user's own connections what changed.
+//! What a user's actor does with the outcome of a proposal: it responds to the request, and notifies the user's own connections.
 //!
-//! Outcomes may come back in another order than they were applied. Connections are therefore told the current state in the store, not the
+//! Outcomes may come back in another order than they were applied. Connections are therefore sent the current state in the store, not the
 //! outcome.
 
 use super::{
@@ -61,7 +61,7 @@ impl UserState {
                         self.time_session(&now);
                     }
                     if !reply.send(Ok(HomeReply::Connected { session: Some(session), resumed: resumes })) {
-                        // The request was given up. The node treats the session as lost, and ends it by this connection.
+                        // The request was abandoned. The node treats the session as lost, and ends it by this connection.
                         self.partition.connections.remove(&self.user, &at);
                     }
                 }
@@ -77,7 +77,7 @@ impl UserState {
         Ok(())
     }
 
-    /// Updates the state in memory after a change of the user's record, and tells the user's connections.
+    /// Updates the state in memory after a change of the user's record, and notifies the user's connections.
     pub(crate) fn learn(&mut self, outcome: &Outcome) -> Result<(), ActorProcessingErr> {
         if !outcome.record_changed && !outcome.deleted {
             return Ok(());
@@ -119,7 +119,7 @@ impl UserState {
         }
     }
 
-    /// Tells the user's connections which contacts were added or removed, and which users are now blocked or unblocked.
+    /// Notifies the user's connections which contacts were added or removed, and which users are now blocked or unblocked.
     fn tell_lists(&self, outcome: &Outcome) -> Result<(), ActorProcessingErr> {
         if outcome.rows.is_empty() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Counts how often a partition's actor fails, and decides when it is not started again at once.
+//! Counts how often a partition's actor fails, and decides when it is not started again immediately.
 
 use super::messages::SupervisorMsg;
 use crate::bounds::{FAILURES_MAX, FAILURES_WITHIN_MS};
@@ -9,7 +9,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-/// The recent failures of a partition's actor, and whether the partition was given up because of them.
+/// The recent failures of a partition's actor, and whether the partition was suspended because of them.
 #[derive(Debug, Default)]
 pub(crate) struct Failures {
     /// When it failed within the last minute, by the monotonic clock, ms.
@@ -34,7 +34,7 @@ impl Failures {
         self.is_given_up.load(Ordering::Acquire)
     }
 
-    /// Whether the partition was given up, and its pause is over.
+    /// Whether the partition was suspended, and the suspension is over.
     pub(crate) fn has_rested(&self, now: u64) -> bool {
         self.is_given_up() && self.failed.lock().last().is_none_or(|at| now.saturating_sub(*at) >= FAILURES_WITHIN_MS)
     }

@@ -11,13 +11,13 @@ use std::sync::Arc;
 /// The messages of a user's actor.
 #[derive(Debug)]
 pub enum UserMsg {
-    /// Carry out a write.
+    /// Execute a write.
     Write {
         /// What the user wants to change.
         intent: Intent,
         /// The client's idempotency key.
         key: Option<RequestKey>,
-        /// Where the answer goes.
+        /// Where the response goes.
         reply: Responder,
     },
     /// A heartbeat of an HTTP session.
@@ -26,18 +26,18 @@ pub enum UserMsg {
         session: SessionId,
         /// Its activity, if the client sent one.
         activity: Option<Activity>,
-        /// What the session carries from now on, if the client sent that.
+        /// The new session status, if the client sent one.
         carried: Option<Carried>,
         /// The client's idempotency key.
         key: Option<RequestKey>,
-        /// Where the answer goes.
+        /// Where the response goes.
         reply: Responder,
     },
-    /// A sign of life of a WebSocket session.
+    /// A liveness signal of a WebSocket session.
     Heard {
         /// The session.
         session: SessionId,
-        /// When it was heard.
+        /// When it was seen.
         at: UnixMs,
     },
     /// A connection begins.
@@ -46,21 +46,21 @@ pub enum UserMsg {
         at: ConnectionAt,
         /// The session that it wants; `None` if it only observes.
         wanted: Option<SessionWanted>,
-        /// Where the answer goes.
+        /// Where the response goes.
         reply: Responder,
     },
-    /// A connection asks for the user's contacts and their later changes.
+    /// A connection subscribes to the user's contacts and their later changes.
     Follow {
         /// The connection.
         at: ConnectionAt,
-        /// Where the answer goes.
+        /// Where the response goes.
         reply: Responder,
     },
     /// A request for the live sessions.
     Sessions(Responder),
     /// A timer has fired.
     Due(UserTimer),
-    /// Nobody has asked for anything lately: stop, unless there is work in flight.
+    /// The actor has been idle: stop, unless there is work in flight.
     Rest,
     /// The outcome of a proposal that a failed predecessor of this actor made.
     Learn(Arc<Outcome>),
@@ -78,16 +78,16 @@ pub enum UserMsg {
 pub enum UserTimer {
     /// A session may have been silent for too long.
     Session(SessionId),
-    /// The status setting expires.
+    /// The manual status expires.
     Setting,
 }
 
 /// What to do with the result of a proposal.
 #[derive(Debug)]
 pub enum AfterCommit {
-    /// Answer the request.
+    /// Respond to the request.
     Reply(Responder),
-    /// Remember the connection, and answer the request.
+    /// Remember the connection, and respond to the request.
     Connected {
         /// The connection.
         at: ConnectionAt,
@@ -95,7 +95,7 @@ pub enum AfterCommit {
         wanted: SessionWanted,
         /// Whether it resumes a session.
         resumes: bool,
-        /// Where the answer goes.
+        /// Where the response goes.
         reply: Responder,
     },
     /// Set the timer again if the proposal failed.
@@ -110,7 +110,7 @@ impl AfterCommit {
         }
     }
 
-    /// Stores the result, in case the actor stops before it can answer. A session that has opened is the exception: without the actor it
+    /// Stores the result, in case the actor stops before it can respond. A session that has opened is the exception: without the actor it
     /// is never linked to its connection, so the outcome stays unknown to the caller, which then ends the session.
     pub(crate) fn learn(&mut self, result: &Result<Arc<Outcome>, ProposeError>) {
         match self {

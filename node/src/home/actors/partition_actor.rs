@@ -87,7 +87,7 @@ impl Actor for PartitionActor {
 impl HomePartition {
     /// Advances the partition's timers. Call it every [`TICK_MS`](crate::bounds::TICK_MS), even if nothing is due.
     ///
-    /// Time during which this home could not take signs of life does not count as silence.
+    /// Time during which this home could not receive liveness signals does not count as silence.
     pub fn tick(&self) {
         let now = self.clock.monotonic_ms();
         self.end_rest(now);
@@ -113,7 +113,7 @@ impl HomePartition {
         }
     }
 
-    /// Checks whether this home can take signs of life. It cannot while it is unable to confirm its lease. Call it every
+    /// Checks whether this home can receive liveness signals. It cannot while it is unable to confirm its lease. Call it every
     /// [`QUORUM_LOOK_MS`](crate::bounds::QUORUM_LOOK_MS).
     pub async fn look_for_quorum(&self) {
         let matters = self.term().is_some() && !self.deadlines.lock().is_empty();
@@ -229,7 +229,7 @@ impl HomePartition {
         self.time_session_since(user, session, 0);
     }
 
-    /// The same for a session that was last heard `ago_ms` ago.
+    /// The same for a session that was last seen `ago_ms` ago.
     fn time_session_since(&self, user: &UserId, session: &Session, ago_ms: u64) {
         let in_ms = match session.kind {
             SessionKind::Http => Some(self.rules.session_ttl_ms.saturating_sub(ago_ms)),
@@ -242,7 +242,7 @@ impl HomePartition {
         }
     }
 
-    /// Sets the timer for the expiry of the user's status setting, or clears it.
+    /// Sets the timer for the expiry of the user's manual status, or clears it.
     pub(crate) fn time_setting(&self, user: &UserId, record: &UserRecord) {
         match record.setting.expires_at {
             Some(at) => self.expiries.lock().set(user.clone(), at),

@@ -1,5 +1,5 @@
-//! Returns the answer of a user's actor to the caller. The actor may stop at any moment, because its home moves or because it fails. The
-//! caller then gets the best answer known so far: a committed write still counts, and a write that was never proposed can go to the next
+//! Returns the response of a user's actor to the caller. The actor may stop at any moment, because its home moves or because it fails. The
+//! caller then gets the best response known so far: a committed write still counts, and a write that was never proposed can go to the next
 //! home.
 
 use crate::messages::request::{HomeError, HomeReply};
@@ -8,19 +8,19 @@ use rollcall_presence::Outcome;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// The answer of a home.
+/// The response of a home.
 pub type HomeResult = Result<HomeReply, HomeError>;
 
-/// The way back for the answer to one request. It answers exactly once, even if the actor stops.
+/// The response channel of one request. It responds exactly once, even if the actor stops.
 #[derive(Debug)]
 pub struct Responder {
     to: Option<oneshot::Sender<HomeResult>>,
-    /// The answer to give if this is dropped.
+    /// The response to give if this is dropped.
     known: HomeResult,
 }
 
 impl Responder {
-    /// A new reply, and the receiver of its answer.
+    /// A new reply, and the receiver of its response.
     #[must_use]
     pub fn new() -> (Self, oneshot::Receiver<HomeResult>) {
         let (to, answer) = oneshot::channel();
@@ -37,7 +37,7 @@ impl Responder {
         self.known = answer(result).map(HomeReply::Written);
     }
 
-    /// Sends the answer. Returns whether the caller was still waiting.
+    /// Sends the response. Returns whether the caller was still waiting.
     pub fn send(mut self, answer: HomeResult) -> bool {
         self.to.take().is_some_and(|to| to.send(answer).is_ok())
     }
@@ -58,7 +58,7 @@ impl Drop for Responder {
     }
 }
 
-/// The caller's answer for the result of a proposal.
+/// The caller's response for the result of a proposal.
 pub(crate) fn answer(result: &Result<Arc<Outcome>, ProposeError>) -> Result<rollcall_presence::Answer, HomeError> {
     match result {
         Ok(outcome) => outcome.answer.clone().map_err(HomeError::Refused),

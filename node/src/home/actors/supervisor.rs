@@ -1,6 +1,6 @@
 //! Supervises the actors of all partitions. An actor that fails is restarted, and starts as if this node had just become the home.
 //!
-//! Relies on all nodes announcing their connections and watches to it again. Promises that a failure affects only its own partition.
+//! Relies on all nodes announcing their connections and watches to it again. Guarantees that a failure affects only its own partition.
 //! After [`FAILURES_MAX`] failures within a minute, the partition stays stopped for a minute, has no home during that time, and a log
 //! message says so.
 
@@ -95,13 +95,13 @@ async fn start_anew(partition: &Arc<HomePartition>, above: &ActorRef<SupervisorM
 }
 
 impl HomePartition {
-    /// Whether the partition's actor failed too often to be restarted at once. The partition has no home then.
+    /// Whether the partition's actor failed too often to be restarted immediately. A suspended partition has no home.
     #[must_use]
     pub fn is_given_up(&self) -> bool {
         self.failures.is_given_up()
     }
 
-    /// Starts the partition again once its pause is over.
+    /// Starts the partition again once its suspension is over.
     pub(crate) fn end_rest(&self, now: u64) {
         if self.failures.has_rested(now)
             && let Some(above) = self.failures.above.get()

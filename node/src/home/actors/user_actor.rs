@@ -1,7 +1,7 @@
 //! The actor of a user. It handles the user's requests and timers, turns them into intents, and keeps the live status in memory.
 //!
 //! The actor exists while the user has work in flight or HTTP sessions, which send it heartbeats. If the user has only connections, it
-//! stops once nobody has asked it for anything for a while, or a new connection has got its contacts.
+//! stops once it has been idle for a while, or a new connection has got its contacts.
 //! It never awaits a commit: it proposes in the order of its mailbox, and the
 //! outcome comes back as a message. The store holds the truth; everything here can be rebuilt from it and from the nodes that hold the
 //! user's sockets.
@@ -48,7 +48,7 @@ pub struct UserState {
     in_flight: u32,
     /// Sessions of which a change was proposed since nothing was in flight: the record may not have it yet.
     changing: Vec<SessionId>,
-    /// Whether nobody has asked for anything since the actor was told to rest, or a connection got its contacts.
+    /// Whether no request has arrived since the idle check, or a connection got its contacts.
     may_rest: bool,
 }
 
@@ -66,7 +66,7 @@ impl Actor for UserActor {
         let (in_flight, changing, may_rest) = (0, Vec::new(), false);
         let mut state = UserState { user, partition, record, queued, in_flight, changing, may_rest };
         if again {
-            // The failed actor's signs of life are lost, so silence counts from now.
+            // The failed actor's liveness signals are lost, so silence counts from now.
             for session in state.record.sessions.clone() {
                 state.hear(&session.id, None);
                 state.time_session(&session);
@@ -85,7 +85,8 @@ impl Actor for UserActor {
     ) -> Result<(), ActorProcessingErr> {
         if !matches!(message, UserMsg::Committed { .. }) {
             state.queued.fetch_sub(1, Ordering::AcqRel);
-            // A new connection asks for its contacts last. In a storm of connections, actors that stayed would take as much memory as the sockets.
+            // A new connection requests its contacts last. In a storm of connections, actors that stayed would take as much memory as the
+            // sockets.
             state.may_rest = matches!(message, UserMsg::Rest | UserMsg::Follow { .. });
         }
         match message {
@@ -170,7 +171,7 @@ impl UserState {
         }
     }
 
-    /// Takes a sign of life of a session, and the `change` that the client asks for with it.
+    /// Records a liveness signal of a session, and applies the `change` that came with it.
     fn heartbeat(
         &mut self,
         myself: &ActorRef<UserMsg>,
@@ -189,7 +190,7 @@ impl UserState {
             self.hear(session, None);
         }
         match change {
-            // With a key, the answer must be remembered, a refusal too, and only committed answers are remembered.
+            // With a key, the response must be remembered, a rejection too, and only committed responses are remembered.
             Some(change) if is_new || key.is_some() => self.propose(myself, change, key, AfterCommit::Reply(reply)),
             _ => {
                 let refused = HomeError::Refused(rollcall_presence::Refusal::UnknownSession);

@@ -21,7 +21,7 @@ use std::{
 };
 
 impl HomePartition {
-    /// Sends the user's actor a request, and waits for the answer.
+    /// Sends the user's actor a request, and waits for the response.
     pub(crate) async fn ask_actor(
         self: &Arc<Self>,
         user: UserId,
@@ -36,7 +36,7 @@ impl HomePartition {
         self.send(&user, message(reply))?;
         match tokio::time::timeout(Duration::from_millis(HOME_DEADLINE_MS), answer).await {
             Ok(Ok(answer)) => answer,
-            // The group does not answer, so the outcome is unknown.
+            // The group does not respond, so the outcome is unknown.
             Ok(Err(_)) | Err(_) => Err(HomeError::Unknown),
         }
     }
@@ -48,7 +48,7 @@ impl HomePartition {
         }
     }
 
-    /// Stops the actors that nobody has asked for anything lately. Nothing is lost by that: what they know of live sessions is in the
+    /// Stops idle actors. Nothing is lost by that: what they know of live sessions is in the
     /// store and in the tables of the partition.
     pub(crate) fn rest_idle_actors(&self, now: u64) {
         if now.saturating_sub(self.idle_looked_at.load(Ordering::Relaxed)) < ACTOR_IDLE_MS {

@@ -1,8 +1,8 @@
 //! The rooms of a partition at their home. Nothing of them is stored: the node that holds a member's socket owns the membership, and
 //! announces it again to each new home.
 //!
-//! A new home answers nothing until every node that it reaches has announced its members, so that nobody seems to leave and return. The members of
-//! a node that died stay for the grace period: their clients may come back to another node.
+//! A new home serves no requests until every node that it reaches has announced its members, so that no one seems to leave and return. The
+//! members of a node that died stay for the grace period: their clients may come back to another node.
 
 mod partition_rooms;
 mod room;
@@ -29,7 +29,7 @@ impl HomePartition {
         Moment { unix_ms: self.clock.unix_ms(), monotonic_ms: self.clock.monotonic_ms() }
     }
 
-    /// Answers a request about rooms. A home that is cut off knows nothing for certain, and answers nothing.
+    /// Serves a request about rooms. A home that is cut off may be outdated, so it rejects the request.
     pub(super) async fn serve_room(&self, request: RoomRequest) -> Result<HomeReply, HomeError> {
         self.confirm_lease().await?;
         let (reply, _) = self.serve_room_for(request, &[])?;
@@ -52,7 +52,7 @@ impl HomePartition {
         let reply = rooms.serve(request, self.moment(), self.rules.room_members, is_gone, &mut updates);
         self.send_room_updates(updates);
         if matches!(reply, RoomReply::NotReady) {
-            self.look_at_room_nodes(&mut rooms); // it may have heard the last one just now
+            self.look_at_room_nodes(&mut rooms); // the last announcement may have just arrived
         }
         let is_complete = !live.is_empty()
             && rooms.has_members_of(live)

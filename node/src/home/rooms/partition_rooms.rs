@@ -1,4 +1,4 @@
-//! All rooms of one partition in one tenure of their home. It is pure.
+//! All rooms of one partition in one leader term of their home. It is pure.
 
 use super::room::{HomeRoom, Orphan, RefusedEntry, ReportOrigin};
 use crate::{
@@ -37,7 +37,7 @@ pub(super) struct Moment {
 /// Updates to send, each with the nodes that it is for.
 pub(super) type RoomUpdates = Vec<(Vec<NodeInstance>, RoomUpdate)>;
 
-/// A node that this home has heard of, itself or by others.
+/// A node that this home knows of, directly or through other nodes.
 #[derive(Debug, Default)]
 struct KnownNode {
     /// The number of its latest announcement.
@@ -58,7 +58,7 @@ struct KnownNode {
 #[derive(Debug, Default)]
 pub(in crate::home) struct PartitionRooms {
     tenure: Option<Tenure>,
-    /// Counts the changes of all rooms in this tenure.
+    /// Counts the changes of all rooms in this leader term.
     change: u64,
     rooms: HashMap<RoomId, HomeRoom>,
     nodes: HashMap<NodeInstance, KnownNode>,
@@ -72,7 +72,7 @@ pub(in crate::home) struct PartitionRooms {
 }
 
 impl PartitionRooms {
-    /// The rooms in a new tenure, which waits until `waits_until` for the announcements of all nodes.
+    /// The rooms in a new leader term, which waits until `waits_until` for the announcements of all nodes.
     pub(in crate::home) fn begin(tenure: Tenure, waits_until: u64) -> Self {
         Self { tenure: Some(tenure), waits_until, ..Self::default() }
     }
@@ -122,14 +122,14 @@ impl PartitionRooms {
         RoomVersion { term, tenure, change: self.change }
     }
 
-    /// Makes the update of a changed room for its nodes, and drops the room if nobody is there.
+    /// Builds the update of a changed room for its nodes, and drops the room if no one is there.
     fn publish_changes(&mut self, id: &RoomId, now: Moment, updates: &mut RoomUpdates) {
         let latest = self.version();
         let version = RoomVersion { change: latest.change + 1, ..latest };
         let Some(room) = self.rooms.get_mut(id) else { return };
         if let Some(update) = room.take_update(version, now.monotonic_ms) {
             self.change += 1;
-            // No updates are sent until all nodes have announced. Each node then asks for what it missed.
+            // No updates are sent until all nodes have announced. Each node then requests what it missed.
             if self.has_heard_all {
                 updates.push((room.nodes().cloned().collect(), update));
             }
@@ -154,7 +154,7 @@ impl PartitionRooms {
         self.rooms.entry(id.clone()).or_insert_with(|| HomeRoom::new(id.clone(), version))
     }
 
-    /// Answers a request.
+    /// Serves a request.
     pub(super) fn serve(
         &mut self,
         request: RoomRequest,

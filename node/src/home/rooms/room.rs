@@ -25,7 +25,7 @@ const MEMBER_ID_BYTES: usize = 12;
 #[derive(Debug)]
 struct HeldMember {
     shown: RoomMember,
-    /// Its session; `None` while only other nodes have told of the member.
+    /// Its session; `None` while only other nodes have reported the member.
     session: Option<HeldSession>,
     /// The order of the last report about it.
     order: u64,
@@ -92,7 +92,7 @@ pub(super) struct HomeRoom {
     sent_at: u64,
 }
 
-/// The id of a session's stay in a room. It can be computed only from the session's id, by which a new home recognises the member.
+/// The id of a session's membership in a room. It can be computed only from the session's id, by which a new home recognizes the member.
 fn member_id(session: &SessionId, room: &RoomId, since: UnixMs) -> MemberId {
     let mut hash = Sha256::new();
     for part in [session.as_bytes(), room.as_bytes(), &since.to_le_bytes()] {
@@ -104,7 +104,7 @@ fn member_id(session: &SessionId, room: &RoomId, since: UnixMs) -> MemberId {
     MemberId::from_hash(id)
 }
 
-/// The start of a stay that replaces one that started at `before`. It must differ, or both would have the same id.
+/// The start of a membership that replaces one that started at `before`. It must differ, or both would have the same id.
 fn next_since(before: UnixMs, now: UnixMs) -> UnixMs {
     if is_ahead(before, now) { now } else { now.max(before + 1) }
 }
@@ -166,7 +166,7 @@ impl HomeRoom {
         }
     }
 
-    /// Whether nobody is here, and no node has to be told of anybody.
+    /// Whether the room has no members and no subscribed nodes.
     pub(super) fn is_empty(&self) -> bool {
         self.members.is_empty() && self.hidden.is_empty() && self.nodes.is_empty()
     }
@@ -176,7 +176,7 @@ impl HomeRoom {
         self.nodes.iter().map(|node| &node.instance)
     }
 
-    /// Takes how many members of a node are only counted. From now on, the node is one of the room's nodes.
+    /// Records how many members of a node are only counted. From now on, the node is one of the room's nodes.
     pub(super) fn count(&mut self, from: ReportOrigin<'_>, counted: u32) {
         let ReportOrigin { instance, order, announcement } = from;
         match self.nodes.iter_mut().find(|node| node.instance == *instance) {
@@ -223,7 +223,7 @@ impl HomeRoom {
                 return Err(RefusedEntry::Outdated);
             }
             if held.shown.device != device {
-                // Others cannot be told of another device. The user may have hidden it, so the old one must not stay.
+                // An update cannot change a member's device. The user may have hidden it, so the old one must not stay.
                 let since = next_since(held.shown.since, now);
                 self.remove(&member);
                 return Ok(self.admit(from, EnteringSession { session, user, device, state, not_before }, since));
@@ -240,12 +240,12 @@ impl HomeRoom {
         if self.members.len() >= max as usize {
             return Err(RefusedEntry::Full);
         }
-        // A time that a wrong clock had put ahead must not come back with the next stay.
+        // A time that a wrong clock had put ahead must not come back with the next membership.
         let since = if is_ahead(not_before, now) { now } else { now.max(not_before) };
         Ok(self.admit(from, EnteringSession { session, user, device, state, not_before }, since))
     }
 
-    /// Begins a stay.
+    /// Begins a membership.
     fn admit(&mut self, from: ReportOrigin<'_>, entering: EnteringSession, since: UnixMs) -> Stay {
         let EnteringSession { session, user, device, state, .. } = entering;
         let member = member_id(&session.id, &self.room, since);
@@ -295,7 +295,7 @@ impl HomeRoom {
         self.hidden.retain(|held| !which(held));
     }
 
-    /// A session is no listed member any more, unless a newer connection has entered it since.
+    /// Removes a session's listed member, unless a newer connection of the session has joined since.
     pub(super) fn leave(&mut self, from: ReportOrigin<'_>, session: &HeldSession) {
         self.left.push_back(LeftSession {
             session: session.clone(),
@@ -320,7 +320,7 @@ impl HomeRoom {
         }
     }
 
-    /// Takes what a node announces of this room. `others` are taken only while the home does not know all members yet, and only those
+    /// Applies what a node announces of this room. `others` are taken only while the home does not know all members yet, and only those
     /// for which `is_awaited` is true.
     pub(super) fn announced(
         &mut self,
@@ -373,7 +373,7 @@ impl HomeRoom {
         self.drop_unannounced(instance, u64::MAX);
     }
 
-    /// The node has no clients in the room any more.
+    /// The node has no clients in the room anymore.
     pub(super) fn forget(&mut self, instance: &NodeInstance) {
         self.nodes.retain(|node| node.instance != *instance);
     }
@@ -388,8 +388,8 @@ impl HomeRoom {
         self.total() != self.sent_total
     }
 
-    /// Makes an update of what has changed since the last one, and takes `version` as the room's version. Returns `None`, and leaves the
-    /// version, if there is nothing to tell yet: a new total alone may have to wait.
+    /// Builds an update of what has changed since the last one, and takes `version` as the room's version. Returns `None`, and leaves the
+    /// version, if there is nothing to send yet: a new total alone may have to wait.
     pub(super) fn take_update(&mut self, version: RoomVersion, now: u64) -> Option<RoomUpdate> {
         let total = self.total();
         let has_members = !self.joined.is_empty() || !self.changed.is_empty() || !self.gone.is_empty();

@@ -198,7 +198,7 @@ fn a_report_that_comes_late_undoes_nothing() {
     home.report("n2", leave(session("bob", 1)), 0);
     assert_eq!(home.users(), ["alice", "bob"], "the session has moved on");
     home.report("n1", leave(session("alice", 1)), 0);
-    home.order -= 3; // a report that was under way all the time
+    home.order -= 3; // a report that was in flight all the time
     let entering = EnteringSession {
         session: session("alice", 1),
         user: UserId::new("alice").unwrap(),

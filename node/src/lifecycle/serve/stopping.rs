@@ -1,5 +1,5 @@
-//! Stops a node. First load balancers get time to notice, and the partitions are handed over. Then requests in flight are answered, and
-//! clients are told where to go. The actors, the groups and the store end last.
+//! Stops a node. First load balancers get time to notice, and leadership is transferred. Then requests in flight are completed, and
+//! clients are sent a goodbye. The actors, the groups and the store end last.
 
 use super::RunningNode;
 use crate::{
@@ -15,12 +15,12 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// How long clients may take to leave after they were told that the node stops, ms.
+/// How long clients may take to leave after they were notified that the node stops, ms.
 const LEAVE_MS: u64 = 3_000;
-/// How long a stopping node tries to hand over its partitions, ms. A hand-over takes milliseconds, and clients wait for it.
+/// How long a stopping node tries to transfer its partitions, ms. A leadership transfer takes milliseconds, and clients wait for it.
 const HAND_OVER_MS: u64 = 5_000;
-/// How long a stopping node still answers other nodes that it is no longer the home, ms. If the link ended at once, a write that another
-/// node has just sent would have an unknown outcome. The others learn the new leader within a few heartbeats.
+/// How long a stopping node still responds to other nodes that it is no longer the home, ms. If the link ended at once, a write that
+/// another node has just sent would have an unknown outcome. The others learn the new leader within a few heartbeats.
 const KNOWN_ELSEWHERE_MS: u64 = 500;
 
 impl RunningNode {
@@ -44,7 +44,7 @@ impl RunningNode {
         }
     }
 
-    /// Stops the node: hands over its partitions, tells clients to go, and then ends actors, groups and the store.
+    /// Stops the node: transfers leadership, disconnects clients, and then ends actors, groups and the store.
     pub async fn stop(self) {
         tracing::info!("stopping");
         let _ = self.api.announce_shutdown();

@@ -1,4 +1,4 @@
-//! Takes connections into rooms and out of them.
+//! Adds connections to rooms and removes them.
 
 mod grace;
 mod handover;
@@ -68,7 +68,7 @@ impl Node {
             .ok_or(unavailable("a node runs an older version that does not support rooms; upgrade all nodes"))
     }
 
-    /// Takes a connection into a room, or changes how it is there. Returns the list that answers the client.
+    /// Adds a connection to a room, or changes its membership. Returns the member list for the client.
     pub(in crate::service) async fn join_room(
         &self,
         of: EnteringConnection<'_>,
@@ -95,7 +95,7 @@ impl Node {
         let list = room.place(of.number, wanted, stay);
         of.outbox.forget_removed(&id);
         self.sockets.rooms().enter(of.number, room);
-        // The user may have turned invisible while the home was asked.
+        // The user may have turned invisible while the request was in flight.
         self.sockets.rooms().visibility_changed(of.number);
         self.announce_moved_session(&id, of.session);
         Ok(list)
@@ -132,7 +132,7 @@ impl Node {
                 let Some(local) = room.local(number).filter(|local| local.entry.is_some()) else { continue };
                 let Ok(device) = self.permitted_device(user, &local.own_device).await else { continue };
                 if device != local.device {
-                    // If the home cannot be asked, the device is shown as before until the member joins again.
+                    // If the home is unreachable, the device is shown as before until the member joins again.
                     let _ = self.show_again(&room.id, number, local.shown_with(device)).await;
                 }
             }
@@ -154,7 +154,7 @@ impl Node {
     /// Shows or hides the devices of a user's members on every node.
     pub(in crate::service) async fn refresh_devices_everywhere(self: &Arc<Self>, user: &UserId) {
         if self.knows_rooms().is_err() {
-            return; // nobody is in a room yet
+            return; // no one is in a room yet
         }
         self.refresh_devices(user).await;
         let question = PeerQuestion::RefreshRoomDevices(user.clone());
@@ -186,8 +186,8 @@ impl Node {
         Ok(())
     }
 
-    /// Takes a connection and its session out of a room. Its client is told nothing more of it. Only if the home does not answer, it learns
-    /// it later.
+    /// Removes a connection and its session from a room. Its client gets no further updates of the room. Only if the home does not respond,
+    /// it learns it later.
     pub(in crate::service) async fn leave_room(
         self: &Arc<Self>,
         number: u64,
@@ -219,15 +219,15 @@ impl Node {
         }
     }
 
-    /// Tells a room's home how many members are only counted here. If it does not answer, the next check of the room repeats it.
+    /// Reports to a room's home how many members are only counted here. If it does not respond, the next check of the room repeats it.
     async fn tell_count(&self, id: &RoomId) {
         // Connection 0 does not exist: only the count is reported.
         let telling = self.report_until_heard(id, 0, None);
         let _ = tokio::time::timeout(Duration::from_millis(HOME_WAIT_MS), telling).await;
     }
 
-    /// Takes a connection out of a room. The home is told at once if it was a listed member. The next check of the room reports a changed
-    /// count.
+    /// Removes a connection from a room. The home is notified immediately if it was a listed member. The next check of the room reports a
+    /// changed count.
     async fn take_out(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
         let _changing = room.lock_member(number).await;
         if let Departure::Listed(session) = room.take_out(number) {
@@ -235,7 +235,7 @@ impl Node {
         }
     }
 
-    /// Tells a room's home until it has heard that a session is no member any more.
+    /// Reports to a room's home that a session has left. Retries until the home acknowledges it.
     async fn tell_left(self: &Arc<Self>, room: &Arc<LocalRoom>, session: HeldSession) {
         let (node, room) = (self.clone(), room.clone());
         let order = self.sockets.rooms().next_order();
@@ -257,7 +257,7 @@ impl Node {
         let _ = tokio::time::timeout(Duration::from_millis(HOME_WAIT_MS), tokio::spawn(telling)).await;
     }
 
-    /// Reports a connection as `wanted` to the room's home, and waits while the home still has to hear the other nodes.
+    /// Reports a connection as `wanted` to the room's home, and waits while the home still waits for the announcements of other nodes.
     async fn report_until_heard(
         &self,
         id: &RoomId,
@@ -321,7 +321,7 @@ impl Node {
             let outbox = room.local(number).and_then(|local| local.outbox);
             self.sockets.rooms().leave(number, id);
             let departure = room.take_out(number);
-            // Only now, so that the client is told nothing of the room afterwards.
+            // Only now, so that the client gets no update of the room afterwards.
             if let (Some(outbox), false) = (&outbox, matches!(departure, Departure::Nobody)) {
                 outbox.tell_removed(id.clone());
             }

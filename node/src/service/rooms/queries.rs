@@ -1,4 +1,4 @@
-//! Answers what backends ask about rooms.
+//! Serves the room queries of backends.
 
 use super::{unavailable, unexpected};
 use crate::{

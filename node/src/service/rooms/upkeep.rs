@@ -1,4 +1,4 @@
-//! Looks after the rooms of this node: changes that were missed, members of lost connections, and users who turned invisible.
+//! Maintains the rooms of this node: changes that were missed, members of lost connections, and users who turned invisible.
 
 use crate::{
     messages::room::{KnownRoom, RoomReply, RoomRequest},
@@ -34,7 +34,7 @@ impl Node {
         }
     }
 
-    /// Looks after the rooms of this node. Call it every [`ROOMS_LOOK_MS`](crate::bounds::ROOMS_LOOK_MS).
+    /// Maintains the rooms of this node. Call it every [`ROOMS_LOOK_MS`](crate::bounds::ROOMS_LOOK_MS).
     pub(crate) fn look_after_rooms(self: &Arc<Self>) {
         let mut behind: BTreeSet<PartitionId> = BTreeSet::new();
         let mut empty: BTreeSet<PartitionId> = BTreeSet::new();
@@ -75,7 +75,7 @@ impl Node {
         }
     }
 
-    /// Asks the home of a partition what was missed of its rooms.
+    /// Fetches the missed updates of a partition's rooms from their home.
     async fn ask_what_was_missed(&self, partition: PartitionId) {
         let rooms = self.sockets.rooms();
         let mut behind = rooms.behind(partition);
@@ -83,7 +83,7 @@ impl Node {
             let known: Vec<KnownRoom> = behind.iter().map(|room| room.begin_catch_up()).collect();
             let request = RoomRequest::CatchUp { instance: self.sockets.instance().clone(), rooms: known };
             let Ok(RoomReply::Missed(news)) = self.homes.ask_room(partition, request).await else {
-                behind.iter().for_each(|room| room.set_behind()); // the next check asks again
+                behind.iter().for_each(|room| room.set_behind()); // the next check retries
                 return;
             };
             let answered = news.len().max(1).min(behind.len());
@@ -93,7 +93,7 @@ impl Node {
         }
     }
 
-    /// Drops the rooms of a partition that nobody here is in, and tells the home.
+    /// Drops the rooms of a partition that no one here is in, and notifies the home.
     async fn forget_empty_rooms(&self, partition: PartitionId) {
         let rooms = self.sockets.rooms();
         let _announcing = rooms.announcing(partition).await;

@@ -1,6 +1,6 @@
 //! A node's copy of a room's list, and what each of its connections has missed of it. It is pure.
 //!
-//! Connections have no queue: each only remembers up to which revision of this list it was told. What it has missed is the difference, so
+//! Connections have no queue: each only remembers up to which revision of this list it was sent. What it has missed is the difference, so
 //! a slow client costs no more than a fast one.
 
 use crate::{
@@ -44,7 +44,7 @@ pub(super) enum Changed {
 pub(super) enum Missed {
     Nothing,
     Changes(Arc<RoomChanges>),
-    /// Too much to tell one by one.
+    /// Too much to send one by one.
     Everything,
 }
 
@@ -59,7 +59,7 @@ pub(super) struct Mirror {
     revision: u64,
     total_changed: u64,
     gone: VecDeque<GoneMember>,
-    /// Changes up to this revision cannot be told one by one any more.
+    /// Changes up to this revision cannot be sent one by one anymore.
     forgotten: u64,
     /// Updates that came before one that they build on.
     ahead: BTreeMap<RoomVersion, RoomUpdate>,
@@ -120,7 +120,7 @@ impl Mirror {
         others.map(|member| member.shown.clone()).collect()
     }
 
-    /// Takes an answer of the home to a node that knew the room at version `known`. Its total counts only if no later update has come
+    /// Applies a response of the home to a node that knew the room at version `known`. Its total counts only if no later update has come
     /// meanwhile.
     pub(super) fn take_answer(&mut self, news: RoomNews, total: u64, known: Option<RoomVersion>) -> Changed {
         let version = match &news {
@@ -140,7 +140,7 @@ impl Mirror {
         Changed::Total
     }
 
-    /// Takes an update from the home. One that comes early waits for those before it.
+    /// Applies an update from the home. One that comes early waits for those before it.
     pub(super) fn update(&mut self, update: RoomUpdate) -> Changed {
         if self.version.is_some_and(|version| update.version <= version) {
             return Changed::Nothing;
@@ -148,7 +148,7 @@ impl Mirror {
         self.ahead.insert(update.version, update);
         let changed = self.catch_up();
         while self.ahead.len() > ROOM_UPDATES_AHEAD {
-            self.ahead.pop_first(); // there is a gap, so the node asks for everything soon
+            self.ahead.pop_first(); // there is a gap, so the node fetches everything soon
         }
         changed
     }
@@ -197,7 +197,7 @@ impl Mirror {
         if has_members { Changed::Members } else { Changed::Total }
     }
 
-    /// Takes the whole list. What is the same stays, so that clients are told only the difference.
+    /// Applies the whole list. What is the same stays, so that clients are sent only the difference.
     fn replace(&mut self, whole: WholeRoom) -> Changed {
         let WholeRoom { version, members, total, .. } = whole;
         if self.version.is_some_and(|known| version <= known) {
@@ -251,7 +251,7 @@ impl Mirror {
         }
     }
 
-    /// What a connection has missed that was told everything up to the revision `told`.
+    /// What a connection has missed that was sent everything up to the revision `told`.
     pub(super) fn missed_since(&mut self, told: u64) -> Missed {
         if told < self.forgotten {
             return Missed::Everything;
@@ -272,7 +272,7 @@ impl Mirror {
                 changed.push(member.encoded.clone());
             }
         }
-        // The client never heard of members that came and left since then.
+        // The client never saw members that joined and left since then.
         let left = self.gone.iter().filter(|gone| gone.left > told && gone.joined <= told);
         let left = left.filter(|_| !planted::is(PlantedFault::LeavingUntold));
         let left: Vec<MemberId> = left.map(|gone| gone.member.clone()).collect();

@@ -37,12 +37,12 @@ pub(crate) struct LocalRooms {
     by_connection: Mutex<HashMap<u64, BTreeMap<RoomId, Arc<LocalRoom>>>>,
     /// Held for reading during a report, and for writing during an announcement, for each partition.
     telling: Vec<RwLock<()>>,
-    /// Whether the home of a partition is being asked what was missed.
+    /// Whether a catch-up request to the home of a partition is in flight.
     asking: Vec<AtomicBool>,
     order: AtomicU64,
     /// Connections whose users have turned invisible or visible.
     visibility_changes: Mutex<BTreeSet<u64>>,
-    /// Rooms that a home told of although nobody here is in them.
+    /// Rooms that a home sent updates of although no one here is in them.
     unknown: Mutex<HashSet<RoomId>>,
     /// Whether members of lost nodes may be missing from rooms.
     pub(crate) node_losses: Mutex<NodeLosses>,
@@ -106,13 +106,13 @@ impl LocalRooms {
         &self.rooms[usize::from(partition.0) % self.rooms.len()]
     }
 
-    /// The room, which is made if there is none. Call it while a report is held, so that it is not dropped meanwhile.
+    /// The room, which is created if there is none. Call it while a report is held, so that it is not dropped meanwhile.
     pub(crate) fn open(&self, id: &RoomId) -> Arc<LocalRoom> {
         let partition = self.partition_of(id);
         self.of(partition).lock().entry(id.clone()).or_insert_with(|| LocalRoom::new(id.clone(), partition)).clone()
     }
 
-    /// The room, if anybody here is or was in it lately.
+    /// The room, if anyone here is or was in it recently.
     pub(crate) fn get(&self, id: &RoomId) -> Option<Arc<LocalRoom>> {
         self.of(self.partition_of(id)).lock().get(id).cloned()
     }
@@ -127,7 +127,7 @@ impl LocalRooms {
         self.by_connection.lock().entry(number).or_default().insert(room.id.clone(), room);
     }
 
-    /// Notes that a connection is not in a room any more.
+    /// Notes that a connection is not in a room anymore.
     pub(crate) fn leave(&self, number: u64, id: &RoomId) {
         let mut all = self.by_connection.lock();
         if let Some(of) = all.get_mut(&number) {
@@ -153,7 +153,7 @@ impl LocalRooms {
         self.by_connection.lock().remove(&number).into_iter().flat_map(BTreeMap::into_values).collect()
     }
 
-    /// Whether anybody here is in a room whose home is the partition's.
+    /// Whether anyone here is in a room whose home is the partition's.
     pub(crate) fn has_any_of(&self, partition: PartitionId) -> bool {
         !self.of(partition).lock().is_empty()
     }
@@ -162,7 +162,7 @@ impl LocalRooms {
         self.of(partition).lock().values().cloned().collect()
     }
 
-    /// Takes an update from a room's home.
+    /// Applies an update from a room's home.
     pub(crate) fn update(&self, update: RoomUpdate) {
         match self.get(&update.room) {
             Some(room) => room.update(update),
@@ -182,12 +182,12 @@ impl LocalRooms {
         std::mem::take(&mut self.visibility_changes.lock())
     }
 
-    /// The rooms of a partition whose home must be asked what was missed.
+    /// The rooms of a partition whose home must be queried for missed updates.
     pub(crate) fn behind(&self, partition: PartitionId) -> Vec<Arc<LocalRoom>> {
         self.of_partition(partition).into_iter().filter(|room| room.is_behind()).collect()
     }
 
-    /// What a new home of a partition is told, in pages of bounded size; at least one. The home is asked afterwards what was missed.
+    /// The announcement for a new home of a partition, in pages of limited size; at least one. Missed updates are fetched afterwards.
     pub(crate) fn announcement(
         &self,
         partition: PartitionId,
@@ -221,19 +221,19 @@ impl LocalRooms {
         worked.filter(|(work, _)| has_work(work)).map(|(work, room)| (room, work)).collect()
     }
 
-    /// Takes out rooms of a partition that nobody here has been in for a while. Call it while an announcement is held.
+    /// Takes out rooms of a partition that no one here has been in for a while. Call it while an announcement is held.
     pub(crate) fn take_empty(&self, partition: PartitionId) -> Vec<RoomId> {
         let empty_for = Duration::from_millis(ROOM_EMPTY_MS);
         self.of(partition).lock().extract_if(|_, room| room.check(empty_for).is_empty).map(|(id, _)| id).collect()
     }
 
-    /// The rooms that homes told of although nobody here is in them.
+    /// The rooms that homes sent updates of although no one here is in them.
     pub(crate) fn take_unknown(&self) -> HashSet<RoomId> {
         let unknown = std::mem::take(&mut *self.unknown.lock());
         unknown.into_iter().filter(|id| self.get(id).is_none()).collect()
     }
 
-    /// Begins to ask the home of a partition what was missed, unless that is being done.
+    /// Begins a catch-up with the home of a partition, unless one is in flight.
     pub(crate) fn begin_asking(&self, partition: PartitionId) -> bool {
         self.asking.get(usize::from(partition.0)).is_some_and(|asking| !asking.swap(true, Ordering::AcqRel))
     }

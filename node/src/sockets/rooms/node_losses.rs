@@ -13,7 +13,7 @@ pub(crate) struct NodeLosses {
 }
 
 impl NodeLosses {
-    /// Takes the current live nodes. If one is missing or has restarted, a grace period of `grace_ms` begins.
+    /// Applies the current live nodes. If one is missing or has restarted, a grace period of `grace_ms` begins.
     pub(crate) fn observe(&mut self, live: &[NodeInstance], now: u64, grace_ms: u64) {
         if self.live.iter().any(|node| !live.contains(node)) {
             self.until = self.until.max(now + grace_ms);
@@ -22,7 +22,7 @@ impl NodeLosses {
         live.clone_into(&mut self.live);
     }
 
-    /// Takes the longest remaining grace period of all homes, from requests that were sent at `sent_at`.
+    /// Applies the longest remaining grace period of all homes, from requests that were sent at `sent_at`.
     pub(crate) fn confirm(&mut self, sent_at: u64, remaining_ms: u64, now: u64) {
         if remaining_ms > 0 {
             self.until = self.until.max(now + remaining_ms);

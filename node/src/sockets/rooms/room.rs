@@ -26,7 +26,7 @@ use std::{
 };
 use tokio::sync::OwnedMutexGuard;
 
-/// Ended stays that a room remembers.
+/// Ended memberships that a room remembers.
 const PAST_STAYS_MAX: usize = 256;
 
 /// A connection of this node in a room, or the member that a lost connection has left behind.
@@ -49,9 +49,9 @@ pub(crate) struct LocalMember {
     pub(crate) leaves_at: Option<Instant>,
     /// Held while the member changes, which waits for the room's home. Two concurrent changes would overwrite each other.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
-    /// The stay of a listed member.
+    /// The membership of a listed member.
     stay: Option<Stay>,
-    /// The revision of the list up to which the client was told everything.
+    /// The revision of the list up to which the client was sent everything.
     told: u64,
     /// Whether the connection knows that there is something to send.
     is_marked: bool,
@@ -103,7 +103,7 @@ impl LocalMember {
     }
 }
 
-/// How many members the home was told are only counted here.
+/// The number of counted members that was last reported to the home.
 #[derive(Debug, Clone, Copy, Default)]
 struct ReportedCount {
     counted: u32,
@@ -118,12 +118,12 @@ struct RoomState {
     by_session: HashMap<SessionId, u64>,
     counted: u32,
     reported_count: ReportedCount,
-    /// For each session, the start of its latest ended stay. A new stay must start later, or it would get the same id.
+    /// For each session, the start of its latest ended membership. A new membership must start later, or it would get the same id.
     past_stays: HashMap<SessionId, UnixMs>,
-    /// Whether the home must be asked what was missed.
+    /// Whether the home must be queried for missed updates.
     is_behind: bool,
     marked_at: Option<Instant>,
-    /// Whether there is something to tell that has to wait.
+    /// Whether an update is waiting because of throttling.
     is_due: bool,
     empty_since: Option<Instant>,
 }
@@ -141,7 +141,7 @@ pub(crate) struct LocalRoom {
 pub(crate) enum Departure {
     /// It was not there.
     Nobody,
-    /// Nobody was told of it.
+    /// It was not visible to others.
     Watcher,
     /// It was only counted.
     Counted,
@@ -152,11 +152,11 @@ pub(crate) enum Departure {
 /// What is to be done for a room.
 #[derive(Debug, Default)]
 pub(crate) struct RoomWork {
-    /// The home must be asked what was missed.
+    /// The home must be queried for missed updates.
     pub(crate) is_behind: bool,
     /// The home does not know how many members are only counted.
     pub(crate) has_unsent_count: bool,
-    /// Nobody has been here for a while.
+    /// No one has been here for a while.
     pub(crate) is_empty: bool,
     /// The numbers of lost connections whose grace period is over.
     pub(crate) expired: Vec<u64>,
@@ -270,7 +270,7 @@ impl LocalRoom {
         }
     }
 
-    /// Takes the home's answer to a report about how many members are only counted.
+    /// Applies the home's response to a report about how many members are only counted.
     pub(crate) fn count_reported(&self, order: u64, counted: u32) {
         let mut state = self.state.lock();
         if order > state.reported_count.order {
@@ -278,32 +278,32 @@ impl LocalRoom {
         }
     }
 
-    /// Takes the news that came with an answer. `known` is the version that this node knew when it asked.
+    /// Applies the updates that came with a response. `known` is the version that this node knew when it sent the request.
     pub(crate) fn take_answer(self: &Arc<Self>, news: RoomNews, total: u64, known: Option<RoomVersion>) {
         let mut state = self.state.lock();
         let changed = state.mirror.take_answer(news, total, known);
         state.mark(self, changed);
     }
 
-    /// Takes what this node had missed.
+    /// Applies what this node had missed.
     pub(crate) fn catch_up(self: &Arc<Self>, news: RoomNews) {
         let mut state = self.state.lock();
         let changed = state.mirror.take_news(news);
         state.mark(self, changed);
     }
 
-    /// The connection is in the room from now on, or in another way than before. Returns the list that answers its client.
+    /// The connection is in the room from now on, or in another way than before. Returns the list for its client.
     pub(crate) fn place(&self, number: u64, wanted: LocalMember, stay: Option<Stay>) -> RoomList {
         let mut state = self.state.lock();
         state.place(number, wanted, stay);
         state.list(&self.id, number)
     }
 
-    /// A connection that is in the room is shown in another way from now on. Its client is sent the list anew. Returns `false`, and changes
-    /// nothing, if it has left.
+    /// A connection that is in the room is shown in another way from now on. Its client is sent the list again. Returns `false`, and
+    /// changes nothing, if it has left.
     pub(crate) fn place_again(self: &Arc<Self>, number: u64, wanted: LocalMember, stay: Option<Stay>) -> bool {
         let mut state = self.state.lock();
-        // The connection may have been lost while the home was asked.
+        // The connection may have been lost while the request was in flight.
         let Some((outbox, leaves_at)) = state.locals.get(&number).map(|now| (now.outbox.clone(), now.leaves_at)) else {
             return false;
         };
@@ -322,7 +322,7 @@ impl LocalRoom {
         }
     }
 
-    /// The connection is not in the room any more. Returns how it was there.
+    /// The connection is not in the room anymore. Returns how it was there.
     pub(crate) fn take_out(&self, number: u64) -> Departure {
         match self.state.lock().take_out(number) {
             None => Departure::Nobody,
@@ -340,7 +340,7 @@ impl LocalRoom {
         }
     }
 
-    /// The connection is lost. A member stays until `leaves_at`, so that its client can come back; others are gone at once.
+    /// The connection is lost. A member stays until `leaves_at`, so that its client can reconnect; others are gone at once.
     pub(crate) fn lose(&self, number: u64, leaves_at: Instant) {
         let mut state = self.state.lock();
         match state.locals.get_mut(&number) {
@@ -368,32 +368,32 @@ impl LocalRoom {
         Some(Delivery::RoomList(Box::new(state.list(&self.id, number))))
     }
 
-    /// Takes an update from the home.
+    /// Applies an update from the home.
     pub(super) fn update(self: &Arc<Self>, update: RoomUpdate) {
         let mut state = self.state.lock();
         let changed = state.mirror.update(update);
         state.mark(self, changed);
     }
 
-    /// The home must be asked what was missed, because it is a new one or may have sent more than arrived.
+    /// The home must be queried for missed updates, because it is a new one or may have sent more than arrived.
     pub(crate) fn set_behind(&self) {
         self.state.lock().is_behind = true;
     }
 
-    /// Whether the home must be asked what was missed.
+    /// Whether the home must be queried for missed updates.
     pub(super) fn is_behind(&self) -> bool {
         let state = self.state.lock();
         state.is_behind || state.mirror.has_gap()
     }
 
-    /// Begins to ask the home what was missed. Returns what this node knows.
+    /// Begins a catch-up with the home. Returns what this node knows.
     pub(crate) fn begin_catch_up(&self) -> KnownRoom {
         let mut state = self.state.lock();
         state.is_behind = false;
         KnownRoom { room: self.id.clone(), known: state.mirror.version() }
     }
 
-    /// What a new home is told. It is told of other nodes' members only if this list was of another home.
+    /// The announcement for a new home. It includes other nodes' members only if this list was of another home.
     pub(crate) fn announced(&self, instance: &NodeInstance, order: u64, tenure: &Tenure) -> AnnouncedRoom {
         let mut state = self.state.lock();
         state.reported_count = ReportedCount { counted: state.counted, order };
@@ -438,7 +438,7 @@ impl LocalRoom {
 }
 
 impl LocalMember {
-    /// Tells the connection that there is something to send.
+    /// Notifies the connection that there is something to send.
     fn mark(&mut self, room: &Arc<LocalRoom>) {
         if let Some(outbox) = self.outbox.as_ref().filter(|_| !self.is_marked) {
             self.is_marked = true;
@@ -475,7 +475,7 @@ impl RoomState {
                 self.by_session.remove(&session.id);
             }
             if let Some(stay) = &local.stay {
-                // They matter for a millisecond. The map is emptied rather than sorted out.
+                // They matter for a millisecond. The map is cleared rather than pruned.
                 if self.past_stays.len() >= PAST_STAYS_MAX {
                     self.past_stays.clear();
                 }
@@ -494,7 +494,7 @@ impl RoomState {
         RoomList { room: room.clone(), me, members: self.mirror.list(), total: self.mirror.total() }
     }
 
-    /// Marks the connections that have something to be sent. What need not be told at once waits, so that it comes once a second at most.
+    /// Marks the connections that have something to be sent. Updates that are not urgent are throttled to one a second.
     fn mark(&mut self, room: &Arc<LocalRoom>, changed: Changed) {
         let now = Instant::now();
         let waits = match changed {

@@ -1,4 +1,4 @@
-//! Delivers presences in rounds: decides when a round is due, runs it against the receiver, and keeps track of the rejected users.
+//! Delivers presences in attempts: decides when an attempt is due, runs it against the receiver, and keeps track of the rejected users.
 
 use super::{PartitionSender, Stall};
 use crate::webhooks::{
@@ -9,11 +9,11 @@ use crate::webhooks::{
 use rollcall_api::wire::EncodedPresence;
 use rollcall_presence::{PublicPresence, UserId, webhook::REJECTED_USERS_MAX};
 
-/// Rejected users that are retried in one round, and named in one log line. New changes get their turn between rounds.
+/// Rejected users that are retried in one attempt, and named in one log line. New changes get their turn between attempts.
 const REJECTED_PER_ROUND: usize = 100;
 
 impl PartitionSender {
-    /// The plan for the next round, or `None` if it is not due. The partition is at `revision`.
+    /// The plan for the next attempt, or `None` if it is not due. The partition is at `revision`.
     pub(super) fn plan(&self, revision: u64) -> Option<Plan> {
         let moment = self.receiver.moment(&*self.node.clock);
         let limit = if stores_state(&self.node) { REJECTED_USERS_MAX } else { 0 };
@@ -66,7 +66,7 @@ impl PartitionSender {
         if plan.room > rejected.len() {
             self.receiver.status.lock().seems_down = true;
         }
-        // A lone user cannot be told from a broken receiver, but the name helps the operator.
+        // A lone user cannot be distinguished from a broken receiver, but the name helps the operator.
         let is_suspect = undelivered.len() == 1 && response == Response::Rejected && plan.failures > 0;
         let user = undelivered.first().filter(|_| is_suspect).map(tracing::field::display);
         let (webhook, partition, error) = (self.name(), self.home.id(), &self.log.error);
@@ -121,7 +121,7 @@ impl PartitionSender {
         self.publish_backlog();
     }
 
-    /// The current presence of the user who was accepted last, if it can serve as a probe in a round with `items`.
+    /// The current presence of the user who was accepted last, if it can serve as a probe in an attempt with `items`.
     fn canary_for(&self, items: &[Item<UserId>], plan: Plan) -> Option<Item<UserId>> {
         let user = self.canary.clone().filter(|user| plan.may_probe && !self.rejections.contains(user))?;
         if items.iter().any(|item| item.key == user) {

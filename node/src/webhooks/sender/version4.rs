@@ -69,7 +69,7 @@ impl PartitionSender {
                 }
             };
             let request = ChangesRequest::Posted { webhook: self.name().into(), revision };
-            // If this fails, that partition asks for a reset once more.
+            // If this fails, that partition requests a reset once more.
             let _ = node.homes.ask_changes(home.id(), request).await;
         }
     }
