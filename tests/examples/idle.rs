@@ -3,7 +3,7 @@
 //! `cargo run --release -p rollcall-tests --example idle -- target/release/rollcall [PARTITIONS] [SECONDS]`
 //!
 //! This needs Linux, since it reads `/proc`.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use rollcall_tests::{FORMING_MAX, ProcessCluster, processor_time, resident_kib, use_program};
 use std::{env, path::Path, time::Duration};
@@ -19,7 +19,7 @@ const SETTLING: Duration = Duration::from_secs(10);
 #[tokio::main]
 async fn main() {
     let mut args = env::args().skip(1);
-    use_program(Path::new(&args.next().expect("the program to measure")));
+    use_program(Path::new(&args.next().expect("the path of the rollcall binary")));
     let mut number = |default| args.next().map_or(default, |n| n.parse().expect("a number"));
     let (partitions, seconds) = (number(PARTITIONS), number(SECONDS));
     let mut cluster = ProcessCluster::plan(3).set("cluster.partitions", partitions).prepare().await;

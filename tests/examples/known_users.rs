@@ -3,7 +3,7 @@
 //! `cargo run --release -p rollcall-tests --example known_users -- target/release/rollcall [USERS]`
 //!
 //! The users come in through `POST /v1/cluster/restore`, each with a status setting and one entry of history.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use futures::{StreamExt as _, stream};
 use rollcall_cluster::backup::Item;
@@ -44,7 +44,7 @@ async fn fill(server: &Server, users: usize) {
         let body: Vec<u8> = items.flat_map(|item| item.sealed()).collect();
         let request = http.post(&url).bearer_auth(&token).header("content-type", "application/octet-stream").body(body);
         async move {
-            let answer = request.send().await.expect("an answer");
+            let answer = request.send().await.expect("a response");
             assert!(answer.status().is_success(), "{:?}", answer.text().await);
         }
     });
@@ -74,15 +74,15 @@ fn say(what: &str, server: &Server) {
 #[tokio::main]
 async fn main() {
     let mut args = env::args().skip(1);
-    use_program(Path::new(&args.next().expect("the program to measure")));
+    use_program(Path::new(&args.next().expect("the path of the rollcall binary")));
     let users = args.next().map_or(USERS, |n| n.parse().expect("a number"));
     // A start may also copy the database to give disk back. That is another matter, so it is turned off.
     let mut server = Server::launch().set("cluster.partitions", PARTITIONS).set("limits.compaction_s", 0).start();
     say("empty", &server);
     let begun = Instant::now();
     fill(&server, users).await;
-    println!("{users} users came in within {:.0} s", begun.elapsed().as_secs_f64());
-    say("with them", &server);
+    println!("{users} users restored in {:.0} s", begun.elapsed().as_secs_f64());
+    say("after the restore", &server);
     let after_kill = first_write(&mut server).await;
     println!("after kill -9 the first write is acknowledged {:.2} s after the start", after_kill.as_secs_f64());
     say("then", &server);

@@ -2,7 +2,7 @@
 //! Nothing may be lost or shown wrongly.
 //!
 //! `cargo run --release -p rollcall-tests --example rolling -- target/release/rollcall [ROUNDS]`
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, use_program};
 use std::{env, path::Path, time::Duration};
@@ -19,7 +19,7 @@ const BETWEEN: usize = USERS * 20;
 #[tokio::main]
 async fn main() {
     let mut args = env::args().skip(1);
-    use_program(Path::new(&args.next().expect("the program to measure")));
+    use_program(Path::new(&args.next().expect("the path of the rollcall binary")));
     let rounds: usize = args.next().map_or(2, |n| n.parse().expect("a number of rounds"));
     let mut cluster =
         ProcessCluster::plan(3).set("cluster.partitions", 32).set("limits.history_entries", HISTORY).start().await;
@@ -33,7 +33,7 @@ async fn main() {
             cluster.restart(at);
             cluster.await_formed(FORMING_MAX).await;
             println!(
-                "round {}, {}: stopped ({status}) in {:.2?}, back and formed after {:.2?}",
+                "round {}, {}: stopped ({status}) in {:.2?}, restarted and healthy after {:.2?}",
                 round + 1,
                 cluster.name(at),
                 stopped - begun,
@@ -44,6 +44,6 @@ async fn main() {
     load.more(BETWEEN).await;
     let verdict = load.settle().await;
     println!("{}", verdict.summary());
-    println!("longest failing time of any user's requests: {:.3?}", verdict.longest_failing());
+    println!("longest unavailability for any user: {:.3?}", verdict.longest_failing());
     verdict.must_be_faultless();
 }

@@ -11,7 +11,7 @@
 //! - A slow reader costs more than [`SLOW_MAX_KIB`].
 //! - A slow reader that continues to read does not get the latest state of every user.
 //! - The socket that has read nothing for 30 s is not closed with the reason `slow`.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use futures::future::join_all;
 use rollcall_tests::{ChangeRound, DEADLINE, ReaderGroup, Server, Socket, Speed, resident_kib, slow_way};
@@ -80,12 +80,12 @@ fn tell(name: &str, audience: &ReaderGroup, server: &Server, round: &ChangeRound
 async fn main() -> ExitCode {
     let server = Server::launch().set("presence.visibility", "everyone").start();
     let mut audience = ReaderGroup::gather(&server, STARS, READERS).await;
-    println!("{} quick readers of {STARS} users", STARS * READERS);
+    println!("{} fast readers of {STARS} users", STARS * READERS);
     let meta = json!({"filler": "x".repeat(FILLER_BYTES)});
     let round = audience.round(CHANGES / 4, PAUSE, &meta).await;
     tell("warming up", &audience, &server, &round);
     let without = audience.round(CHANGES, PAUSE, &meta).await;
-    let mut kept = tell("without slow ones", &audience, &server, &without);
+    let mut kept = tell("without slow readers", &audience, &server, &without);
     let quiet_kib = resident_kib(server.process());
 
     let (speed, slow_speed) = watch::channel(Speed::Full);
@@ -100,7 +100,7 @@ async fn main() -> ExitCode {
     let began = Instant::now();
     let with = audience.round(CHANGES, PAUSE, &meta).await;
     let slow_kib = resident_kib(server.process());
-    kept &= tell("with slow ones", &audience, &server, &with);
+    kept &= tell("with slow readers", &audience, &server, &with);
     let each_kib = slow_kib.saturating_sub(quiet_kib) / (SLOW as u64 + 1);
     println!("one slow reader cost {each_kib} KiB");
 
@@ -110,21 +110,19 @@ async fn main() -> ExitCode {
     let caught_up = frames.iter().flatten().count();
     let most = frames.iter().flatten().max().copied().unwrap_or(0);
     println!(
-        "{caught_up} of {SLOW} slow ones hold the latest states, after {most} frames at most, of {CHANGES} changes"
+        "{caught_up} of {SLOW} slow readers have the latest states, after at most {most} frames for {CHANGES} changes"
     );
     sleep(SILENT_FOR.saturating_sub(began.elapsed())).await;
     silence.send(Speed::Full).expect("a tap");
     let ended = silent.ended().await;
-    println!("the one that read nothing: {ended:?}");
+    println!("the stalled reader: {ended:?}");
     let told = ended.code == Some(4004) && ended.goodbye.as_ref().is_some_and(|g| g["reason"] == "slow");
 
     let slowed = with.p99 > without.p99 * 2 && with.p99 > without.p99 + NOISE;
     if !kept || slowed || each_kib > SLOW_MAX_KIB || caught_up < SLOW || !told {
-        println!("FAILED: kept {kept}, slowed {slowed}, {each_kib} KiB each, {caught_up} caught up, told {told}");
+        println!("FAILED: kept {kept}, slowed {slowed}, {each_kib} KiB each, {caught_up} caught up, notified {told}");
         return ExitCode::FAILURE;
     }
-    println!(
-        "kept: nobody slowed, memory bounded, the latest state for all that read on, `slow` for the one that did not"
-    );
+    println!("PASSED: no slowdown, memory bounded, slow readers caught up, the stalled reader was closed with `slow`");
     ExitCode::SUCCESS
 }

@@ -8,7 +8,7 @@
 //! of both medians (95 % each, so it is rather too wide).
 //!
 //! Exits with 1 if an interval reaches 20 µs. Fails if an answer differs in any byte.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use rollcall_tests::{Client, FORMING_MAX, ProcessCluster, Server, use_program};
 use serde_json::json;
@@ -131,7 +131,7 @@ fn measured(title: &str, viewer: &Client, subjects: &[Vec<Client>], samples: usi
                 }
                 let nobody = &subjects[0][0].id;
                 let unseen = String::from_utf8(asker.ask(question, nobody).1).expect("text").replace(nobody, subject);
-                assert_eq!(String::from_utf8_lossy(&answer), unseen, "{}: another answer", KINDS[kind]);
+                assert_eq!(String::from_utf8_lossy(&answer), unseen, "{}: the response differs", KINDS[kind]);
             }
         }
         let base = median(&mut times[0]);
@@ -151,7 +151,7 @@ fn measured(title: &str, viewer: &Client, subjects: &[Vec<Client>], samples: usi
 #[tokio::main]
 async fn main() -> ExitCode {
     let mut args = env::args().skip(1);
-    use_program(Path::new(&args.next().expect("the program to measure")));
+    use_program(Path::new(&args.next().expect("the path of the rollcall binary")));
     let samples = args.next().map_or(SAMPLES, |n| n.parse().expect("a number of samples"));
 
     // The rate limits are off, since the viewer asks as fast as one connection can.

@@ -5,7 +5,7 @@
 //!
 //! The nodes run in this process, so that the bytes between them can be counted. Each link must carry one frame for each change, however
 //! many sockets there are.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use futures::{StreamExt, stream};
 use rollcall_tests::{Client, Socket, TestCluster};
@@ -78,9 +78,9 @@ async fn main() {
     println!("{sockets} sockets, {changes} changes, {} deliveries", delays.len());
     println!("frames sent by the home on {}, to each of {names:?}: {frames:?}", names[home]);
     println!(
-        "from the home to the other nodes: {} bytes a change and node, log entries and heartbeats included",
+        "from the home to the other nodes: {} bytes per change and node, log entries and heartbeats included",
         bytes / (changes as u64 * 2)
     );
-    println!("to a socket: half {:.2?}, worst {:.2?}", delays[delays.len() / 2], delays[delays.len() - 1]);
+    println!("delivery latency: p50 {:.2?}, max {:.2?}", delays[delays.len() / 2], delays[delays.len() - 1]);
     cluster.stop().await;
 }

@@ -5,7 +5,7 @@
 //!
 //! The program prints a line for each zone. It fails if somebody waited too long, an acknowledged write was lost or a connected user was
 //! shown offline.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 use rollcall_tests::{FORMING_MAX, Load, LoadPlan, ProcessCluster, Roll, StatusAnswer, use_program};
 use std::{collections::BTreeSet, env, path::Path, time::Duration};
@@ -39,7 +39,7 @@ async fn until_spread(cluster: &ProcessCluster) {
 
 #[tokio::main]
 async fn main() {
-    use_program(Path::new(&env::args().nth(1).expect("the program to measure")));
+    use_program(Path::new(&env::args().nth(1).expect("the path of the rollcall binary")));
     let plan = ProcessCluster::plan(NODES).set("cluster.partitions", 32).set("limits.history_entries", HISTORY);
     let mut cluster = plan.prepare().await;
     for at in 0..NODES {
@@ -67,11 +67,8 @@ async fn main() {
         let mut waits: Vec<Duration> = verdict.first_sent_after(at).into_values().collect();
         waits.sort();
         let (half, worst) = (waits[waits.len() / 2], waits[waits.len() - 1]);
-        println!(
-            "{zone} lost: {} of {USERS} users wrote again, half after {half:.2?}, all after {worst:.2?}",
-            waits.len()
-        );
-        assert!(waits.len() == USERS && worst <= WAIT_MAX, "everybody writes again within {WAIT_MAX:?}");
+        println!("{zone} lost: {} of {USERS} users wrote again, p50 {half:.2?}, max {worst:.2?}", waits.len());
+        assert!(waits.len() == USERS && worst <= WAIT_MAX, "all users can write again within {WAIT_MAX:?}");
     }
     verdict.must_be_faultless();
 }

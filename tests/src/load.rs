@@ -239,7 +239,7 @@ mod tests {
         assert_eq!(faults(|r| r.foreign.push("500".into())), ["answers are those of the contract"]);
         assert_eq!(faults(|r| r.history.quiet_at = None), ["the load proves something"]);
         let gone = |r: &mut LoadResult| drop(r.history.pages[0].entries.remove(1));
-        assert!(faults(gone).contains(&"acknowledged is never lost"));
+        assert!(faults(gone).contains(&"acknowledged writes are never lost"));
         let offline = |r: &mut LoadResult| r.history.sightings[1].presence = Some(presence("offline", None, 2));
         assert_eq!(faults(offline), ["nobody is shown offline"]);
         let came_and_went = |r: &mut LoadResult| {

@@ -20,7 +20,7 @@ use std::{
 const KINDS: &str = "kill,kill-all,pause-lease,rolling-restart,wiped,slow-readers,cut-minority,full-disk,power-cut-all";
 
 /// This promise cannot be judged if every process was restarted, since there are no earlier samples to compare with. `judged.rs` tests it.
-const RESOURCES: &str = "memory, file descriptors and actors return";
+const RESOURCES: &str = "memory, file descriptors and actors are released";
 
 /// Performs a run and prints its report. Every promise must hold, and each except those in `untried` must have been tested. Up to `beyond`
 /// kinds of faults may be missing because the host cannot inject them.
@@ -74,6 +74,7 @@ async fn ten_power_cuts_of_all_nodes_lose_nothing_acknowledged() {
         ..ChaosPlan::default()
     };
     // All nodes are down at the same time, so no node is cut off, and none can take over.
-    let untried = ["the cut-off side acknowledges nothing, says stale", "the living stand in for the dead", RESOURCES];
+    let untried =
+        ["an isolated node rejects writes and reports stale", "a majority stays available during a fault", RESOURCES];
     must_hold(plan, 10, 1, &untried).await;
 }

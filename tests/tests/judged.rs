@@ -100,8 +100,8 @@ async fn a_killed_node_under_a_recorded_load_breaks_no_promise() {
     // These need a cut, or a longer time without faults. Chaos runs test them.
     let untried = [
         "no gap follows a snapshot",
-        "no revoked view is revived",
-        "the cut-off side acknowledges nothing, says stale",
+        "revoked visibility stays revoked",
+        "an isolated node rejects writes and reports stale",
     ];
     let tried = judgement.verdicts.iter().map(|v| v.promise).filter(|promise| !untried.contains(promise));
     must_have_tried(&judgement, &tried.collect::<Vec<_>>());
@@ -134,6 +134,6 @@ async fn a_node_cut_off_under_a_recorded_load_breaks_no_promise() {
     cluster.await_formed(FORMING_MAX).await;
     observed.more(LOAD).await;
     let judgement = must_hold(&observed.settle().await);
-    must_have_tried(&judgement, &["the cut-off side acknowledges nothing, says stale", "each user is linearizable"]);
+    must_have_tried(&judgement, &["an isolated node rejects writes and reports stale", "each user is linearizable"]);
     cluster.stop().await;
 }

@@ -50,9 +50,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The watcher that receives a decision late.
 const LATE: &str = "late";
 
-const ALIVE: &str = "nobody alive is shown offline";
-const EQUAL: &str = "all is equal after quiescence";
-const REVOKED: &str = "no revoked view is revived";
+const ALIVE: &str = "connected users never go offline";
+const EQUAL: &str = "all nodes and watchers converge";
+const REVOKED: &str = "revoked visibility stays revoked";
 
 fn promises() -> Promises {
     Promises {

@@ -25,9 +25,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// How long the lists may differ in the end. Runs with a fault wait for all of it.
 const SETTLING: Duration = Duration::from_secs(10);
 
-const FRAMES: &str = "the frames of a room lead to who is there";
-const ALIVE: &str = "nobody alive leaves a room";
-const DEAD: &str = "the dead leave a room in time, once";
+const FRAMES: &str = "room frames converge to the actual members";
+const ALIVE: &str = "connected members never leave a room";
+const DEAD: &str = "disconnected members leave a room in time, exactly once";
 
 /// Lets runs follow one another, since a planted fault applies to the whole process.
 static TURN: Mutex<()> = Mutex::const_new(());

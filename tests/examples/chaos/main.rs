@@ -4,7 +4,7 @@
 //! `cargo run --release -p rollcall-tests --example chaos -- target/release/rollcall --seconds 120 --seed 7 --faults all`
 //!
 //! Exits with 0 if every promise holds, 1 if one is broken, and 2 if the run proves nothing. `--help` lists the faults.
-#![allow(clippy::print_stdout, reason = "a program that prints a table")]
+#![allow(clippy::print_stdout, reason = "this tool prints a report")]
 
 mod options;
 
@@ -36,7 +36,7 @@ fn keep(report: &Report, wanted: Option<PathBuf>) {
     };
     if let Some(path) = wanted.or_else(unasked) {
         match report.history.keep(&path) {
-            Ok(()) => println!("the history is in {}", path.display()),
+            Ok(()) => println!("history saved to {}", path.display()),
             Err(why) => eprintln!("{}: {why}", path.display()),
         }
     }

@@ -4,11 +4,11 @@ use clap::{CommandFactory as _, Parser, error::ErrorKind};
 use rollcall_tests::chaos::{ChaosPlan, FaultKind};
 use std::{fs, path::PathBuf, time::Duration};
 
-/// Runs a cluster of real processes under faults, and judges what its clients saw.
+/// Injects faults into a cluster of real processes, and checks the recorded history against the invariants.
 #[derive(Debug, Parser)]
 #[command(after_help = kinds())]
 pub(crate) struct Options {
-    /// The program `rollcall`.
+    /// The path of the `rollcall` binary.
     pub(crate) program: PathBuf,
     /// The number of nodes.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=7))]
@@ -19,7 +19,7 @@ pub(crate) struct Options {
     /// The exact number of passes, instead of a time.
     #[arg(long)]
     rounds: Option<usize>,
-    /// The seed for the order, victims and lengths of faults.
+    /// The seed for the order, targets and durations of faults.
     #[arg(long)]
     seed: Option<u64>,
     /// The names of faults, separated by commas, or `all`.
@@ -37,10 +37,10 @@ pub(crate) struct Options {
     /// The number of users who stay online by heartbeats.
     #[arg(long, default_value_t = 8)]
     heartbeats: usize,
-    /// The factor that extends all promised times: 1 suits an optimised build on an idle machine.
+    /// The multiplier for all time limits: 1 suits an optimized build on an idle machine.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=10))]
     slack: u64,
-    /// Saves the history to this file in any case.
+    /// Saves the history to this file, even if the run passes.
     #[arg(long)]
     pub(crate) keep: Option<PathBuf>,
 }
@@ -68,7 +68,7 @@ impl Options {
     pub(crate) fn read() -> Self {
         let options = Self::parse();
         if options.previous.is_some() && !options.faults.0.contains(&FaultKind::RollingRestart) {
-            let why = "--previous needs the fault rolling-restart: no node would ever run the program under test";
+            let why = "--previous needs the fault rolling-restart: no node would ever run the binary under test";
             Self::command().error(ErrorKind::ArgumentConflict, why).exit();
         }
         options

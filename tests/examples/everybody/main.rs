@@ -4,7 +4,7 @@
 //! `cargo run --release -p rollcall-tests --example everybody -- target/release/rollcall`
 //!
 //! Prints a line for each kill, and what both were told. Exits with 1 if one of them lacks something. `--help` lists the options.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 mod people;
 mod reader;
@@ -30,11 +30,11 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// How many differences are printed at most.
 const SHOWN_MAX: usize = 10;
 
-/// Checks that a client that follows everybody misses nothing while nodes are killed.
+/// Checks that consumers of the change feed miss nothing while nodes are killed.
 #[derive(Debug, Parser)]
 #[command(arg_required_else_help = true)]
 struct Options {
-    /// The program `rollcall`.
+    /// The path of the `rollcall` binary.
     program: PathBuf,
     /// How many users there are.
     #[arg(long, default_value_t = 200)]
@@ -101,19 +101,24 @@ async fn main() -> ExitCode {
         let held = people.held(&cluster.service(0)).await;
         let now = [taken(&receiver), reader.told()].map(|told| differences(&told, &held).len());
         if now != lacking {
-            println!("after {:.0?} the receiver lacks {} users, the reader {}", begun.elapsed(), now[0], now[1]);
+            println!(
+                "after {:.0?} the webhook receiver is missing {} users, the feed reader {}",
+                begun.elapsed(),
+                now[0],
+                now[1]
+            );
         }
         lacking = now;
     }
     let held = people.held(&cluster.service(0)).await;
     let posted = receiver.posted();
     let failed = posted.iter().filter(|posted| !posted.is_taken).count();
-    println!("{} requests were posted, each signed; {failed} were refused", posted.len());
-    println!("the reader came back {} times", reader.returns());
+    println!("{} requests were posted, each signed; {failed} were rejected", posted.len());
+    println!("the reader reconnected {} times", reader.returns());
     let mut holds = people.is_tried(&held) && failed > 0 && reader.returns() > 0;
     for (name, told) in [("the receiver", taken(&receiver)), ("the reader", reader.told())] {
         let lacking = differences(&told, &held);
-        println!("{name} was told {} presences, {} resets", told.presences, told.resets);
+        println!("{name} received {} presences, {} resets", told.presences, told.resets);
         lacking.iter().take(SHOWN_MAX).for_each(|difference| println!("  {difference}"));
         holds &= lacking.is_empty();
     }

@@ -70,7 +70,7 @@ impl People {
 
     /// What the home of each user holds now.
     pub(crate) async fn held(&self, service: &Client) -> BTreeMap<String, Value> {
-        assert!(self.living.iter().all(|living| !living.is_finished()), "everybody lives on");
+        assert!(self.living.iter().all(|living| !living.is_finished()), "all user tasks are running");
         let mut held = BTreeMap::new();
         for name in &self.names {
             held.insert(name.clone(), service.sees(name).await);

@@ -30,8 +30,8 @@ impl Reader {
     }
 
     pub(crate) fn told(&self) -> Told {
-        assert!(!self.reading.is_finished(), "the reader reads on");
-        self.told.lock().expect("the reader reads on").clone()
+        assert!(!self.reading.is_finished(), "the reader is running");
+        self.told.lock().expect("the reader is running").clone()
     }
 
     /// How often it came back.

@@ -39,7 +39,7 @@ pub(crate) fn differences(told: &Told, held: &BTreeMap<String, Value>) -> Vec<St
             Some(told) => told == is,
             None => is["status"] == "offline",
         };
-        (!is_same).then(|| format!("{user} is {is}, but was told as {}", told.unwrap_or(&Value::Null)))
+        (!is_same).then(|| format!("{user} is {is}, but was delivered as {}", told.unwrap_or(&Value::Null)))
     };
     held.iter().filter_map(differs).collect()
 }

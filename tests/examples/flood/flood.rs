@@ -54,8 +54,10 @@ pub(crate) async fn run(address: SocketAddr, half_open: usize, kinds: &str, toke
     thread::spawn(move || {
         let _ = std::io::stdin().read(&mut [0]);
         let Done { half_open, opened, garbage, frames, requests, pings } = &*told;
-        println!("the flood: {half_open:?} half-open at its end, {opened:?} opened in all;");
-        println!("  {garbage:?} connections of garbage, {frames:?} odd frames, {requests:?} requests, {pings:?} pings");
+        println!("flood: {half_open:?} half-open at the end, {opened:?} opened in total;");
+        println!(
+            "  {garbage:?} connections with garbage, {frames:?} malformed frames, {requests:?} requests, {pings:?} pings"
+        );
         process::exit(0);
     });
     let bearer = format!("Bearer {token}");

@@ -10,7 +10,7 @@
 //! - An event was lost, or a socket was closed.
 //! - The p99 has more than doubled and risen by more than [`NOISE`].
 //! - The flood costs more memory than [`GROWTH_MAX_KIB`], or the second half of it [`CREEP_MAX_KIB`] more than the first.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 mod flood;
 
@@ -51,7 +51,7 @@ fn start_flood(server: &Server, half_open: usize, kinds: &str) -> Child {
     let mallory = server.client("mallory", "user");
     Command::new("chrt")
         .args(FLOOD_SCHEDULED)
-        .arg(env::current_exe().expect("this program"))
+        .arg(env::current_exe().expect("the current executable"))
         .args(["--flood", &server.address, &half_open.to_string(), kinds, &mallory.token])
         .stdin(Stdio::piped())
         .stdout(Stdio::inherit())
@@ -108,11 +108,11 @@ async fn main() -> ExitCode {
     let grew = during.1.max(still.1).saturating_sub(before.1);
     let crept = still.1.saturating_sub(during.1);
     let missed = !(before.2 && during.2 && still.2 && after.2);
-    println!("memory: {grew} KiB for the flood, {crept} KiB while it went on");
+    println!("memory: {grew} KiB for the flood, {crept} KiB of further growth during it");
     if missed || slow || grew > GROWTH_MAX_KIB || crept > CREEP_MAX_KIB {
         println!("FAILED: missed {missed}, slow {slow}, grew {grew} KiB, crept {crept} KiB");
         return ExitCode::FAILURE;
     }
-    println!("kept: nothing lost, nobody closed, p99 at most doubled, memory flat");
+    println!("PASSED: nothing lost, no connection closed, p99 at most doubled, memory flat");
     ExitCode::SUCCESS
 }

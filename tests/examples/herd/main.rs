@@ -11,7 +11,7 @@
 //! - A user was shown offline, or an event was lost.
 //! - After [`NORMAL_AFTER`] a client was not back, or events were slower than before.
 //! - The memory of a node grew by more than [`GROWTH_MAX_KIB`].
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 mod people;
 
@@ -71,7 +71,7 @@ fn allow_files(wanted: u64) {
     let limit = format!("--nofile={wanted}:{wanted}");
     let set = Command::new("prlimit").args(["--pid", &process::id().to_string(), &limit]).status();
     if !set.is_ok_and(|status| status.success()) {
-        println!("not allowed to have {wanted} files open");
+        println!("cannot raise the open file limit to {wanted}");
     }
 }
 
@@ -82,7 +82,7 @@ impl fmt::Display for Spread {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = |percent: usize| self.0.get((self.0.len() * percent / 100).min(self.0.len().saturating_sub(1)));
         let [half, most, last] = [50, 99, 100].map(|percent| at(percent).copied().unwrap_or_default());
-        write!(f, "half {half:.1?}, 99 % {most:.1?}, last {last:.1?}")
+        write!(f, "p50 {half:.1?}, p99 {most:.1?}, max {last:.1?}")
     }
 }
 
@@ -94,15 +94,15 @@ fn spread(durations: impl Iterator<Item = Duration>) -> Spread {
 
 /// Prints how the clients returned. Returns whether all did so in time.
 fn tell_returns(returns: &[Return], sockets: usize) -> bool {
-    println!("back: {} of {sockets}; since the cut: {}", returns.len(), spread(returns.iter().map(|r| r.after)));
+    println!("reconnected: {} of {sockets}; since the cut: {}", returns.len(), spread(returns.iter().map(|r| r.after)));
     let refused: Vec<&Return> = returns.iter().filter(|r| r.refused > 0).collect();
     let again = returns.iter().filter(|r| r.refused > 1).count();
-    println!("refused with a time to come back: {}; more than once: {again}", refused.len());
-    println!("  told to come back in: {}", spread(refused.iter().map(|r| r.told)));
-    println!("  admitted after the time they were told: {}", spread(refused.iter().map(|r| r.late)));
+    println!("rejected with Retry-After: {}; more than once: {again}", refused.len());
+    println!("  requested delay: {}", spread(refused.iter().map(|r| r.told)));
+    println!("  admitted after the requested delay: {}", spread(refused.iter().map(|r| r.late)));
     let broken: u32 = returns.iter().map(|r| r.broken).sum();
     let resumed = returns.iter().filter(|r| r.resumed).count();
-    println!("  broken off: {broken} tries; {resumed} went on with the session they had");
+    println!("  aborted: {broken} attempts; {resumed} sessions resumed");
     returns.len() == sockets && returns.iter().all(|r| r.after <= NORMAL_AFTER)
 }
 
@@ -120,19 +120,19 @@ async fn main() -> ExitCode {
     let processes: Vec<u32> = (0..cluster.len()).map(|at| cluster.node(at).process()).collect();
     let mut audience = ReaderGroup::gather(cluster.node(0), STARS, READERS).await;
     let herd = Herd::gather(&cluster, sockets).await;
-    println!("{sockets} people on {nodes} nodes, all connected; {} frames of watchers", herd.sightings());
+    println!("{sockets} users on {nodes} nodes, all connected; {} watcher frames", herd.sightings());
     let none = json!({});
     println!("warming up: {}", audience.round(CHANGES, PAUSE, &none).await);
     let before = audience.round(CHANGES, PAUSE, &none).await;
     let memory = largest(&processes);
-    println!("before: {before}; {memory} KiB a node at most");
+    println!("before: {before}; {memory} KiB per node at most");
 
     let (peak, over) = (Arc::<Peak>::default(), Arc::new(AtomicBool::new(false)));
     let looking = tokio::spawn(peak.clone().look(processes.clone(), over.clone()));
     let cut_at = Instant::now();
     herd.cut();
     let during = audience.round(CHANGES, PAUSE, &none).await;
-    println!("from the cut on: {during}");
+    println!("during recovery: {during}");
     sleep_until(cut_at + NORMAL_AFTER).await;
     let returns = herd.returns();
     let all_back = tell_returns(&returns, sockets);
@@ -140,13 +140,13 @@ async fn main() -> ExitCode {
     over.store(true, Ordering::Relaxed);
     looking.await.expect("a look");
     let (peak, now) = (peak.0.load(Ordering::Relaxed), largest(&processes));
-    println!("after {NORMAL_AFTER:.0?}: {after}; {now} KiB a node at most, {peak} KiB at the peak");
+    println!("after {NORMAL_AFTER:.0?}: {after}; {now} KiB per node at most, {peak} KiB at the peak");
 
     let (offline, ends) = (herd.shown_offline(), audience.ends());
     for line in offline.iter().take(10).chain(ends.iter().take(10)) {
         println!("  {line}");
     }
-    println!("shown offline: {}; sockets of the audience that ended: {}", offline.len(), ends.len());
+    println!("shown offline: {}; watcher sockets closed: {}", offline.len(), ends.len());
     let lost = during.lost + during.refused;
     let grew = now.saturating_sub(memory);
     if !all_back
@@ -156,9 +156,9 @@ async fn main() -> ExitCode {
         || !is_well(&after, &before)
         || grew > GROWTH_MAX_KIB
     {
-        println!("FAILED: all back {all_back}, lost {lost}, grew {grew} KiB");
+        println!("FAILED: all reconnected {all_back}, lost {lost}, grew {grew} KiB");
         return ExitCode::FAILURE;
     }
-    println!("kept: nobody was shown offline, nothing lost, all as before after {NORMAL_AFTER:.0?}");
+    println!("PASSED: no user went offline, nothing lost, back to baseline after {NORMAL_AFTER:.0?}");
     ExitCode::SUCCESS
 }

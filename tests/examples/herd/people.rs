@@ -94,7 +94,7 @@ impl Herd {
             let mut socket = watcher.connect("session=false&watch=none").await;
             for some in watched.chunks(WATCHED_A_FRAME) {
                 let shown = socket.watch(json!(some)).await;
-                assert!(shown.iter().all(|p| p["status"] == "online"), "everybody is connected");
+                assert!(shown.iter().all(|p| p["status"] == "online"), "all users are connected");
             }
             tokio::spawn(look(socket, herd.seen.clone()));
         }

@@ -43,7 +43,7 @@ struct Sockets {
 impl Sockets {
     /// Opens `count` sockets at the node with this address, for users numbered from `first`.
     async fn open(program: &Path, cluster: &ProcessCluster, at: usize, first: usize, count: usize) -> Self {
-        let mut process = Command::new(env::current_exe().expect("this program"))
+        let mut process = Command::new(env::current_exe().expect("the current executable"))
             .arg(program)
             .args(["sockets", &cluster.node(at).address, &first.to_string(), &count.to_string()])
             .stdin(Stdio::piped())
@@ -157,10 +157,13 @@ pub(crate) async fn run(program: &Path, wanted: usize) -> bool {
 
     let each = |from: u64, to: u64| to.saturating_sub(from) as f64 / count.max(1) as f64;
     println!("{count} counted members and {LISTED} listed ones");
-    println!("memory of all nodes a connection: {:.2} KiB", each(empty_kib, connected_kib));
-    println!("memory of all nodes a counted member, beside its connection: {:.2} KiB", each(connected_kib, joined_kib));
+    println!("memory of all nodes per connection: {:.2} KiB", each(empty_kib, connected_kib));
     println!(
-        "one more, when half are there: {:.1} µs of the home, {:.1} µs of all nodes, which tell everybody the total",
+        "memory of all nodes per counted member, excluding its connection: {:.2} KiB",
+        each(connected_kib, joined_kib)
+    );
+    println!(
+        "CPU time per join at half occupancy: {:.1} µs on the home, {:.1} µs on all nodes, which broadcast the total",
         micros_each(home_used, count - half),
         micros_each(all_used, count - half)
     );

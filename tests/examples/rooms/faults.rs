@@ -75,7 +75,9 @@ impl Load {
         let away = history.views.iter().flat_map(|view| &view.absences).filter(|absence| absence.to <= history.end);
         let longest = Duration::from_micros(away.map(|absence| absence.to - absence.from).max().unwrap_or_default());
         let judgement = judge_rooms(&history);
-        println!("{name}: {living} members lived and {mortal} died, {changes} changes; away for {longest:.1?} at most");
+        println!(
+            "{name}: {living} members stayed and {mortal} were killed, {changes} changes; longest disconnect {longest:.1?}"
+        );
         println!("{judgement}");
         let is_tried = judgement.verdicts.iter().all(|v| v.judged > 0 || (mortal == 0 && v.promise.contains("dead")));
         is_tried && judgement.finding() == Finding::Holds

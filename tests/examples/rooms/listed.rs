@@ -55,7 +55,7 @@ async fn few(cluster: &ProcessCluster, meter: &Meter) {
     changes(&crowd, CHANGES, PAUSE).await;
     let (used, delays) = (meter.since(&begun), crowd.take_delays());
     println!(
-        "a room of {FEW}: {CHANGES} changes, {} delivered; {:.1} µs of the servers each; half {:.1?}, p99 {:.1?}",
+        "a room of {FEW}: {CHANGES} changes, {} delivered; {:.1} µs of server CPU time each; p50 {:.1?}, p99 {:.1?}",
         delays.len(),
         micros_each(used, delays.len()),
         at_percent(&delays, 50),
@@ -72,7 +72,7 @@ async fn friends(cluster: &ProcessCluster, meter: &Meter) {
     let round = audience.round(CHANGES, PAUSE, &none).await;
     let (used, delivered) = (meter.since(&begun), round.due - round.lost);
     println!(
-        "presences of {FEW} friends: {CHANGES} changes, {delivered} delivered; {:.1} µs of the servers each; half {:.1?}, p99 {:.1?}",
+        "presences of {FEW} friends: {CHANGES} changes, {delivered} delivered; {:.1} µs of server CPU time each; p50 {:.1?}, p99 {:.1?}",
         micros_each(used, delivered),
         round.half,
         round.p99
@@ -107,7 +107,7 @@ async fn many(cluster: &ProcessCluster, meter: &Meter, members: usize, slow: usi
         }
     }
     crowd.all_are_in(PATIENCE).await;
-    println!("{members} members are there after {:.1?}; {slow} read one byte a second from now on", begun.elapsed());
+    println!("{members} members joined in {:.1?}; {slow} read one byte per second from now on", begun.elapsed());
     let _entering = crowd.take_delays();
     speed.send_replace(Speed::ByteASecond);
     let pause = EACH_EVERY / u32::try_from(members).expect("a number of members");
@@ -116,7 +116,7 @@ async fn many(cluster: &ProcessCluster, meter: &Meter, members: usize, slow: usi
     changes(&crowd, count, pause).await;
     let (used, delays) = (meter.since(&begun), crowd.take_delays());
     println!(
-        "{count} changes, {} delivered; {:.1} µs of the servers each; half {:.1?}, p99 {:.1?}; {} KiB of memory on all nodes",
+        "{count} changes, {} delivered; {:.1} µs of server CPU time each; p50 {:.1?}, p99 {:.1?}; {} KiB of memory on all nodes",
         delays.len(),
         micros_each(used, delays.len()),
         at_percent(&delays, 50),
@@ -130,7 +130,7 @@ async fn many(cluster: &ProcessCluster, meter: &Meter, members: usize, slow: usi
     history.views.iter_mut().take(slow).for_each(|view| view.absences.push(away));
     let home = history.lists.get("many");
     let equal = history.views.iter().filter(|view| view.list.is_some() && view.list.as_ref() == home).count();
-    println!("{equal} of {members} hold the members and states that the home has");
+    println!("{equal} of {members} have the same members and states as the home");
     let judgement = judge_rooms(&history);
     println!("{judgement}");
     equal == members && judgement.finding() == Finding::Holds

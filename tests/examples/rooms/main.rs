@@ -7,7 +7,7 @@
 //! - `faults`: kills a room's home, a node full of members, and both in one, and cuts a link, all under load.
 //!
 //! Exits with 1 if what it checks does not hold. `--help` lists the options. This needs Linux, since it reads `/proc`.
-#![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
+#![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 mod counted;
 mod faults;
@@ -19,11 +19,11 @@ use clap::{Parser, Subcommand};
 use rollcall_tests::use_program;
 use std::{net::SocketAddr, path::PathBuf, process::ExitCode};
 
-/// Measures rooms on three nodes of a program, and checks what their members are shown.
+/// Benchmarks rooms on a three-node cluster, and checks what their members receive.
 #[derive(Debug, Parser)]
 #[command(arg_required_else_help = true)]
 struct Options {
-    /// The program `rollcall`.
+    /// The path of the `rollcall` binary.
     program: PathBuf,
     /// What to measure.
     #[command(subcommand)]
@@ -37,7 +37,7 @@ enum Measurement {
         /// The number of members.
         #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(3..=5_000))]
         members: u16,
-        /// How many of them read one byte a second.
+        /// How many of them read one byte per second.
         #[arg(long, default_value_t = 20)]
         slow: u16,
         /// How long they change their state.
@@ -46,7 +46,7 @@ enum Measurement {
     },
     /// A room with ten listed members, and many who are only counted.
     Counted {
-        /// The number of counted members, if the machine opens as many.
+        /// The number of counted members, up to the open file limit.
         #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1_000..=500_000))]
         members: u32,
     },

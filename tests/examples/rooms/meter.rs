@@ -68,7 +68,7 @@ pub(crate) fn allow_files(wanted: usize) -> usize {
         let limit = format!("--nofile={wanted}:{wanted}");
         let set = Command::new("prlimit").args(["--pid", &process::id().to_string(), &limit]).status();
         if !set.is_ok_and(|status| status.success()) {
-            println!("not allowed to have {wanted} files open, but {}", allowed());
+            println!("cannot raise the open file limit to {wanted}; it is {}", allowed());
         }
     }
     allowed()

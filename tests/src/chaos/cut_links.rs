@@ -34,7 +34,7 @@ impl CutLinks {
         let nodes: Vec<u64> = members.all().iter().map(|at| *at as u64).collect();
         let dead = rng.random_bool(0.5).then(|| nodes[rng.random_range(0..nodes.len())]);
         let reach = Reach::draw(&nodes, dead, |below| rng.random_range(0..below));
-        let first = members.sound().first().copied().ok_or("no sound node")?;
+        let first = members.sound().first().copied().ok_or("no healthy node")?;
         let status = members.cluster.status(first).await.ok_or("no status")?;
         let place = |name: &Value| members.all().into_iter().find(|at| *name == members.name(*at)).map(|at| at as u64);
         let voters =
@@ -71,12 +71,13 @@ impl CutLinks {
         let mut wrong = Vec::new();
         for at in members.all() {
             if self.reach.is_in_touch(at as u64) == Some(true) && !is_ready(members, at).await {
-                wrong.push(format!("{} reaches a majority and is not ready in {:?}", members.name(at), self.reach));
+                wrong.push(format!("{} reaches a majority but is not ready within {:?}", members.name(at), self.reach));
             }
         }
         for (partition, voters) in self.voters.iter().enumerate().filter(|(_, voters)| self.reach.serves(voters)) {
             if !self.writes(members, partition, voters).await {
-                wrong.push(format!("nobody writes in partition {partition} of {voters:?} in {:?}", self.reach));
+                wrong
+                    .push(format!("no write succeeded in partition {partition} of {voters:?} within {:?}", self.reach));
             }
         }
         wrong
@@ -127,7 +128,7 @@ pub(super) async fn all_ready(members: &ClusterMembers) -> Result<(), String> {
         }
         Some(())
     });
-    ready.await.ok_or_else(|| format!("not all were ready {most:?} after links were whole"))
+    ready.await.ok_or_else(|| format!("not all nodes were ready {most:?} after the links were restored"))
 }
 
 /// The minimum duration of this fault in milliseconds. It cannot be judged earlier.

@@ -64,7 +64,7 @@ impl Heartbeats {
     pub(super) async fn end(self) -> Result<(), String> {
         self.over.store(true, Ordering::Relaxed);
         for person in self.people {
-            person.await.map_err(|e| format!("somebody who sends heartbeats: {e}"))?;
+            person.await.map_err(|e| format!("a heartbeat client: {e}"))?;
         }
         Ok(())
     }

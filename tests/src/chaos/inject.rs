@@ -91,7 +91,7 @@ pub(super) async fn begin(
 
 /// The nodes that a fault hits. For a cut these are the smaller side.
 async fn victims(members: &ClusterMembers, kind: FaultKind, draw: u64) -> Result<Vec<usize>, String> {
-    let none = || format!("{kind}: no sound node");
+    let none = || format!("{kind}: no healthy node");
     match kind {
         FaultKind::KillAll
         | FaultKind::PowerCutAll
@@ -179,7 +179,7 @@ async fn strike(
             HeldFault::Links(cut)
         }
         FaultKind::SlowReaders => match slow_readers(members, users).await {
-            none if none.is_empty() => return Err("none was connected".into()),
+            none if none.is_empty() => return Err("no client was connected".into()),
             readers => HeldFault::Slow(readers),
         },
         _ => cut(members, equipment, step.kind, struck)?,
@@ -262,12 +262,12 @@ async fn take_back(
         // fault.
         HeldFault::Rules(nodes) => {
             if heal(equipment, nodes)? == 0 {
-                members.fail(format!("{kind} hit no packet"));
+                members.fail(format!("{kind} affected no packets"));
             }
         }
         HeldFault::Links(cut) => {
             if heal(equipment, members.all())? == 0 {
-                members.fail(format!("{kind} hit no packet"));
+                members.fail(format!("{kind} affected no packets"));
             }
             cut.dead().into_iter().for_each(|at| members.cluster.awake(at));
             cut_links::all_ready(members).await?;
@@ -275,9 +275,9 @@ async fn take_back(
         HeldFault::Slowed(nodes, delays) => {
             heal(equipment, nodes)?;
             let bytes = delays.into_iter().map(Delay::end).sum::<Result<u64, String>>()?;
-            eprintln!("  {bytes} bytes came late");
+            eprintln!("  {bytes} bytes were delayed");
             if bytes == 0 {
-                members.fail(format!("{kind} held up no byte"));
+                members.fail(format!("{kind} delayed no bytes"));
             }
         }
         HeldFault::Full(at) => {
@@ -285,7 +285,7 @@ async fn take_back(
             let ended = members.ends_late(at).await;
             if ended.is_none() {
                 // The database still had free space in its own file.
-                eprintln!("  {} did not notice it", members.name(at));
+                eprintln!("  {} was not affected", members.name(at));
             }
             restart_ended(members, at, kind, ended, "the disk is full");
         }
@@ -296,9 +296,9 @@ async fn take_back(
         }
         HeldFault::SlowDisk(slow) => {
             let stops = slow.end()?;
-            eprintln!("  it stood still {stops} times");
+            eprintln!("  the disk stalled {stops} times");
             if stops == 0 {
-                members.fail(format!("{kind} stopped nothing"));
+                members.fail(format!("{kind} stalled no writes"));
             }
         }
         HeldFault::Skewed(at) => equipment.clocks.as_ref().ok_or("no clocks")?.set(at, 0)?,
@@ -327,9 +327,9 @@ fn restart_ended(members: &mut ClusterMembers, at: usize, kind: FaultKind, ended
     members.excused.insert(at, word);
     if let Some(printed) = ended {
         let name = members.name(at);
-        eprintln!("  {name} ended: {}", printed.lines().last().unwrap_or_default());
+        eprintln!("  {name} exited: {}", printed.lines().last().unwrap_or_default());
         if !printed.to_lowercase().contains(word) {
-            members.find(format!("{name} ended under {kind} without a word of it:\n{printed}"));
+            members.find(format!("{name} exited under {kind} without logging the cause:\n{printed}"));
         }
         members.cluster.awake(at);
     }
@@ -340,11 +340,11 @@ async fn damaged(members: &mut ClusterMembers, at: usize) -> Result<(), String> 
     members.cluster.awake(at);
     match members.serves(at).await {
         Ok(()) => {
-            eprintln!("  {} started on it", members.name(at));
+            eprintln!("  {} started with the damaged store", members.name(at));
             Ok(())
         }
         Err(printed) => {
-            eprintln!("  refused: {}", printed.lines().rfind(|l| !l.is_empty()).unwrap_or_default());
+            eprintln!("  failed to start: {}", printed.lines().rfind(|l| !l.is_empty()).unwrap_or_default());
             replace(members, at).await
         }
     }

@@ -94,14 +94,21 @@ const ROWS: [FaultRow; 26] = [
     ),
     row(FaultKind::CutHome, "cut-home", CUT_OFF, LOST_MS, NETWORK, "the node that leads most partitions cut off"),
     row(FaultKind::CutAll, "cut-all", CUT_ALL, 8_000, NETWORK, "every node cut off from every other"),
-    row(FaultKind::CutOneWay, "cut-one-way", "cut_one_way", 8_000, NETWORK, "a node that is not heard, but hears"),
+    row(
+        FaultKind::CutOneWay,
+        "cut-one-way",
+        "cut_one_way",
+        8_000,
+        NETWORK,
+        "one-way partition: a node receives but cannot send",
+    ),
     row(
         FaultKind::CutBridge,
         "cut-bridge",
         "cut_bridge",
         8_000,
         NETWORK,
-        "two sides that do not hear each other, and one node that hears both",
+        "two partitioned sides, and one node that reaches both",
     ),
     row(
         FaultKind::CutLinks,
@@ -109,22 +116,15 @@ const ROWS: [FaultRow; 26] = [
         "cut_links",
         HOLD_MS,
         NETWORK,
-        "single links between nodes cut at random, and perhaps a node dead",
+        "single links between nodes cut at random, and possibly one node killed",
     ),
     row(FaultKind::Loss, "loss", "loss", 8_000, NETWORK, "30 % of the packets between nodes lost"),
     row(FaultKind::Delay, "delay", "delay", 8_000, NETWORK, "all links of a node slow: 50 to 150 ms each way"),
-    row(FaultKind::PowerCut, "power-cut", KILL, 1_000, VOLUME, "power cut of a node: what was not synced is gone"),
+    row(FaultKind::PowerCut, "power-cut", KILL, 1_000, VOLUME, "power cut of a node: unsynced data is lost"),
     row(FaultKind::PowerCutAll, "power-cut-all", KILL, 500, VOLUME, "power cut of all nodes at once"),
     row(FaultKind::FullDisk, "full-disk", "full_disk", 5_000, VOLUME, "a node's disk is full"),
-    row(FaultKind::FrozenDisk, "frozen-disk", "frozen_disk", 5_000, VOLUME, "a node's disk takes no write for 5 s"),
-    row(
-        FaultKind::SlowDisk,
-        "slow-disk",
-        "slow_disk",
-        8_000,
-        VOLUME,
-        "a node's disk stands still for 200 ms again and again",
-    ),
+    row(FaultKind::FrozenDisk, "frozen-disk", "frozen_disk", 5_000, VOLUME, "a node's disk accepts no writes for 5 s"),
+    row(FaultKind::SlowDisk, "slow-disk", "slow_disk", 8_000, VOLUME, "a node's disk repeatedly stalls for 200 ms"),
     row(
         FaultKind::ClockJump,
         "clock-jump",
@@ -133,17 +133,10 @@ const ROWS: [FaultRow; 26] = [
         Some(MachineNeed::Clock),
         "a node's wall clock an hour off",
     ),
-    row(FaultKind::TornTail, "torn-tail", KILL, 500, None, "a stopped node's log loses its end"),
+    row(FaultKind::TornTail, "torn-tail", KILL, 500, None, "a stopped node's log is truncated"),
     row(FaultKind::FlippedBits, "flipped-bits", KILL, 500, None, "bits of a stopped node's store are flipped"),
-    row(FaultKind::Wiped, "wiped", KILL, 500, None, "a node loses its directory"),
-    row(
-        FaultKind::RollingRestart,
-        "rolling-restart",
-        "rolling_restart",
-        0,
-        None,
-        "one node after the other stopped and started",
-    ),
+    row(FaultKind::Wiped, "wiped", KILL, 500, None, "a node loses its data directory"),
+    row(FaultKind::RollingRestart, "rolling-restart", "rolling_restart", 0, None, "nodes restarted one at a time"),
     row(FaultKind::JoinAndLeave, "join-leave", "join_leave", 500, None, "a node joins, and is removed again"),
     row(FaultKind::CutSockets, "cut-sockets", "cut_sockets", 1_000, NETWORK, "all client sockets reset at once"),
     row(FaultKind::SlowReaders, "slow-readers", "slow_readers", 8_000, None, "watchers that read nothing"),
@@ -250,7 +243,9 @@ impl FromStr for FaultKind {
 
     fn from_str(word: &str) -> Result<Self, String> {
         let names = || Self::all().map(Self::name).collect::<Vec<_>>().join(", ");
-        Self::all().find(|kind| kind.name() == word).ok_or_else(|| format!("{word:?} is none of {}", names()))
+        Self::all()
+            .find(|kind| kind.name() == word)
+            .ok_or_else(|| format!("unknown fault {word:?}: expected one of {}", names()))
     }
 }
 

@@ -87,7 +87,7 @@ impl ClusterMembers {
 
     /// Records that the run itself failed to do something.
     pub(super) fn fail(&mut self, what: String) {
-        eprintln!("  not done: {what}");
+        eprintln!("  incomplete: {what}");
         self.failures.push(what);
     }
 
@@ -175,7 +175,7 @@ impl ClusterMembers {
             if let Some(printed) = self.has_ended(at) {
                 let name = self.name(at);
                 if !self.excused.get(&at).is_some_and(|word| printed.to_lowercase().contains(word)) {
-                    self.find(format!("{name} ended by itself after {after}:\n{printed}"));
+                    self.find(format!("{name} exited unexpectedly after {after}:\n{printed}"));
                 }
                 self.cluster.awake(at);
             }
@@ -204,13 +204,15 @@ impl ClusterMembers {
                     None => Err("nothing".into()),
                 };
                 if let Err(why) = formed {
-                    missing.replace(format!("{} says {why}", self.cluster.name(*at)));
+                    missing.replace(format!("{} reports {why}", self.cluster.name(*at)));
                     return None;
                 }
             }
             Some(())
         });
-        found.await.ok_or_else(|| format!("{WHOLE_MAX:?} after {after} not whole: {}", missing.borrow()))
+        found
+            .await
+            .ok_or_else(|| format!("the cluster is not healthy {WHOLE_MAX:?} after {after}: {}", missing.borrow()))
     }
 
     /// Checks that in the end all replicas of a partition have applied the same entries. Clients would notice a difference only after a
@@ -230,7 +232,7 @@ impl ClusterMembers {
         });
         if found.await.is_none() {
             let differing = differing.take();
-            self.find(format!("replicas have not applied the same {WHOLE_MAX:?} after the end: {differing}"));
+            self.find(format!("replicas have not converged {WHOLE_MAX:?} after the run: {differing}"));
         }
     }
 

@@ -50,7 +50,7 @@ impl fmt::Display for Programs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Some(previous) = &self.previous else { return Ok(()) };
         let (upgraded, back) = self.restarts;
-        write!(f, ": {upgraded} from {} to the program under test, {back} back", previous.display())
+        write!(f, ": {upgraded} from {} to the binary under test, {back} back", previous.display())
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
             used.push(programs.now().cloned());
         }
         assert_eq!(used, [Some(previous.clone()), None, Some(previous), None]);
-        assert_eq!(programs.to_string(), ": 8 from /previous to the program under test, 4 back");
+        assert_eq!(programs.to_string(), ": 8 from /previous to the binary under test, 4 back");
     }
 
     #[test]

@@ -82,7 +82,7 @@ fn worst(all: impl Iterator<Item = Option<Micros>>) -> Option<Option<Micros>> {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let history = &self.history;
-        writeln!(f, "{:<16} {:>5}  {:>17} {:>17}  what", "fault", "times", "worst, from begin", "worst, from end")?;
+        writeln!(f, "{:<16} {:>5}  {:>17} {:>17}  description", "fault", "count", "max from start", "max from end")?;
         for kind in FaultKind::all() {
             let times: Vec<&Injected> = self.injected.iter().filter(|i| i.kind == kind).collect();
             if !times.is_empty() {
@@ -99,13 +99,13 @@ impl fmt::Display for Report {
         let of = |outcome| history.ops.iter().filter(|op| op.outcome == outcome).count();
         let (ok, fail, unknown) = (of(RequestOutcome::Ok), of(RequestOutcome::Fail), of(RequestOutcome::Unknown));
         let (frames, connections) = (history.sightings.len(), history.links.iter().filter(|link| link.up).count());
-        writeln!(f, "\n{} operations: {ok} acknowledged, {fail} refused, {unknown} unknown", history.ops.len())?;
-        writeln!(f, "{frames} presences shown over {connections} connections of watchers\n")?;
+        writeln!(f, "\n{} operations: {ok} acknowledged, {fail} rejected, {unknown} unknown", history.ops.len())?;
+        writeln!(f, "{frames} presences received over {connections} watcher connections\n")?;
         write!(f, "{}", self.judgement)?;
         if self.injected.is_empty() {
             writeln!(f, "\ninvalid: nothing was injected")?;
         }
-        writeln!(f, "\nin all: {:?}", self.finding())
+        writeln!(f, "\noverall: {:?}", self.finding())
     }
 }
 

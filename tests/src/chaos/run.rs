@@ -149,7 +149,7 @@ impl Running<'_> {
         recorder.push(Record::Promises(Promises { nodes: names, ..promises }));
         let history = observed.settle_with(&heartbeats.users, &[watcher]).await;
         over.store(true, Ordering::Relaxed);
-        let ended = [heartbeats.end().await, joined("a watcher", watching).await, joined("a look", looking).await];
+        let ended = [heartbeats.end().await, joined("a watcher", watching).await, joined("a monitor", looking).await];
         self.members.findings.extend(ended.into_iter().filter_map(Result::err));
         self.members.look_for_ended("the end");
         self.members.replicas_are_equal().await;
@@ -191,7 +191,7 @@ impl Running<'_> {
             for round in schedule.pass() {
                 let places = round.steps.iter().filter(|step| step.kind.takes_a_place()).count();
                 if self.members.cluster.len() + places > self.equipment.nodes() {
-                    eprintln!("  no place is left for a node that joins: the run ends");
+                    eprintln!("  no slot is left for a joining node: ending the run");
                     return;
                 }
                 if rounds > 0 && rounds % CALM_EVERY == 0 {

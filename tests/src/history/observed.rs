@@ -99,7 +99,7 @@ impl Observed {
         let people: Vec<RecordedPerson> = users.iter().enumerate().map(person).collect();
         let mut staying: Vec<JoinHandle<()>> =
             people.iter().map(|p| tokio::spawn(p.clone().run(over.clone()))).collect();
-        eventually("everybody is online", async || people.iter().all(|p| p.connections() > 0).then_some(())).await;
+        eventually("all users are online", async || people.iter().all(|p| p.connections() > 0).then_some(())).await;
         let passer = |(at, user): (usize, &String)| {
             let writer = RecordedWriter::new(recorder, roll, user, user, at);
             tokio::spawn(pass(writer, plan.heartbeat, silence.clone()))
@@ -108,7 +108,7 @@ impl Observed {
         let opened = async || {
             recorder.look(|history| history.acknowledged(OpKind::OpenSession).count() >= passing.len()).then_some(())
         };
-        eventually("the passing are online", opened).await;
+        eventually("the short-lived users are online", opened).await;
         let all: Vec<String> = users.iter().chain(&passing).cloned().collect();
         let services = (0..plan.watchers).map(|at| (format!("{}-w{at}", plan.stem), (SERVICE, "service"), at));
         let eyes = friends.iter().enumerate().map(|(at, friend)| (friend.clone(), (friend.as_str(), "user"), at));
@@ -116,7 +116,7 @@ impl Observed {
             |(name, viewer, at): (String, _, _)| RecordedWatcher::new(recorder, roll, &name, viewer, at).watching(&all);
         let watchers: Vec<RecordedWatcher> = services.chain(eyes).map(watcher).collect();
         staying.extend(watchers.iter().map(|w| tokio::spawn(w.clone().run(over.clone()))));
-        eventually("everybody is watched", async || watchers.iter().all(|w| w.count() == all.len()).then_some(()))
+        eventually("all users are watched", async || watchers.iter().all(|w| w.count() == all.len()).then_some(()))
             .await;
         let writer = |(at, user): (usize, &String)| {
             let name = format!("{}-{at}", plan.stem);
@@ -155,7 +155,7 @@ impl Observed {
 
     /// Waits until every watcher sees the silent users as offline.
     pub async fn all_are_shown_offline(&self) {
-        eventually_within(MORE_MAX, "the silent are shown offline", async || self.are_shown_offline().then_some(()))
+        eventually_within(MORE_MAX, "the silent users go offline", async || self.are_shown_offline().then_some(()))
             .await;
     }
 
@@ -170,7 +170,7 @@ impl Observed {
         self.people.iter().for_each(RecordedPerson::goes_on);
         let has_gone_on = |(person, before): (&RecordedPerson, &usize)| person.connections() > *before;
         let gone_on = async || self.people.iter().zip(&before).all(has_gone_on).then_some(());
-        eventually("everybody is online at another node", gone_on).await;
+        eventually("all users are online at another node", gone_on).await;
     }
 
     /// The users who can fall silent.

@@ -132,7 +132,7 @@ impl RecordedPerson {
                 Ok(SocketEvent::Text(text)) => {
                     heard = Instant::now();
                     ping_at = heard + PING_EVERY;
-                    let frame = Frame::read(&text).expect("a frame of the contract");
+                    let frame = Frame::read(&text).expect("a valid frame");
                     match &*frame.kind {
                         "pong" => self.recorder.connection(&self.user, Sign::Alive, node),
                         "goodbye" => away = Duration::from_millis(frame.after_ms.unwrap_or(0)),

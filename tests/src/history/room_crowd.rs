@@ -94,7 +94,7 @@ impl RoomCrowd {
     /// # Panics
     /// If this does not happen within `deadline`.
     pub async fn all_are_in(&self, deadline: Duration) {
-        eventually_within(deadline, "everybody is in the room", async || {
+        eventually_within(deadline, "all members are in the room", async || {
             let mut alive: BTreeMap<&str, usize> = BTreeMap::new();
             for member in self.alive() {
                 *alive.entry(&member.room).or_default() += 1;

@@ -32,7 +32,7 @@ pub(super) async fn settle(recorder: &Recorder, roll: &Roll, users: &[String], w
     for reader in &readers {
         let node = recorder.name_of(&reader.address);
         let Some(read) = looked_for(ANSWER_MAX, async || presences(reader, users).await).await else {
-            let what = format!("{node} did not tell {} of everybody in the end", reader.id);
+            let what = format!("{node} did not return the final state of all users to {}", reader.id);
             recorder.push(Record::Failure { what });
             continue;
         };

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// Judges all acknowledged writes of users whose histories were read.
 #[must_use]
 pub fn acknowledged_is_never_lost(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("acknowledged is never lost");
+    let mut verdict = Verdict::of("acknowledged writes are never lost");
     let mut newest: BTreeMap<&str, u64> = BTreeMap::new();
     for op in history.ops.iter().filter(|op| op.kind.is_durable() && op.outcome == RequestOutcome::Ok) {
         let newest = newest.entry(&op.user).or_default();
@@ -23,10 +23,7 @@ pub fn acknowledged_is_never_lost(history: &History) -> Verdict {
         let acknowledged = newest.get(read.user.as_str()).copied().unwrap_or(0);
         let shown = read.presence.version;
         verdict.judge((shown < acknowledged).then(|| {
-            format!(
-                "{} says of {} in the end version {shown}, and {acknowledged} was acknowledged",
-                read.node, read.user
-            )
+            format!("{} reports {} at final version {shown}, but {acknowledged} was acknowledged", read.node, read.user)
         }));
     }
     judge_contacts(history, &mut verdict);
@@ -57,7 +54,7 @@ fn judge_contacts(history: &History, verdict: &mut Verdict) {
         let (sees, may_see) = (read.presence.version > 0, last.kind == OpKind::AddContact);
         verdict.judge((sees != may_see).then(|| {
             format!(
-                "{} shows {} to {} in the end: {sees}; {:?} was acknowledged at {} µs, and nothing after it",
+                "{} shows {} to {} at the end: {sees}; {:?} was acknowledged at {} µs, and nothing after it",
                 read.node, read.user, read.viewer, last.kind, last.end
             )
         }));
@@ -80,17 +77,17 @@ fn judge_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
             Some(entries) => match entries.iter().find(|entry| entry.version == version) {
                 Some(entry) => kept::status_of(op)
                     .filter(|status| entry.status != *status)
-                    .map(|status| format!("was set with the status {status} and is there with {}", entry.status)),
+                    .map(|status| format!("was written with the status {status} but recorded with {}", entry.status)),
                 None => {
                     let versions: Vec<u64> = entries.iter().map(|entry| entry.version).collect();
-                    Some(format!("was answered with version {version} and is there with {versions:?}"))
+                    Some(format!("was acknowledged with version {version} but recorded with {versions:?}"))
                 }
             },
             // The history keeps no text while a user is offline, so an entry with the right version and no text counts for this write.
             None if kept::take(&mut unnamed, version) => None,
-            None => Some(format!("with version {version}, acknowledged by {} at {} µs, is gone", op.node, op.end)),
+            None => Some(format!("with version {version}, acknowledged by {} at {} µs, is missing", op.node, op.end)),
         };
-        verdict.judge(broken.map(|how| format!("{serial} of {} {how} ({}'s word)", op.user, pages.node)));
+        verdict.judge(broken.map(|how| format!("{serial} of {} {how} (according to {})", op.user, pages.node)));
     }
 }
 
@@ -110,19 +107,19 @@ mod tests {
         let told = broken_by(acknowledged_is_never_lost, |h| {
             h.pages[0].entries.retain(|e| e.text.as_deref() != Some("s-a-2"));
         });
-        assert!(told.contains("is gone"), "{told}");
+        assert!(told.contains("is missing"), "{told}");
     }
 
     #[test]
     fn an_entry_of_another_version_than_was_answered_is_seen() {
         let told = broken_by(acknowledged_is_never_lost, |h| h.pages[0].entries[2].version = 9);
-        assert!(told.contains("is there with [9]"), "{told}");
+        assert!(told.contains("recorded with [9]"), "{told}");
     }
 
     #[test]
     fn an_older_state_in_the_end_is_seen() {
         let told = broken_by(acknowledged_is_never_lost, |h| h.reads[0].presence.version = 3);
-        assert!(told.contains("in the end version 3"), "{told}");
+        assert!(told.contains("at final version 3"), "{told}");
     }
 
     #[test]
@@ -132,7 +129,7 @@ mod tests {
             read.presence.version = 0;
         };
         let told = broken_by(acknowledged_is_never_lost, never_seen);
-        assert!(told.contains("in the end version 0"), "{told}");
+        assert!(told.contains("at final version 0"), "{told}");
     }
 
     #[test]
@@ -166,7 +163,7 @@ mod tests {
         assert!(acknowledged_is_never_lost(&history).holds(), "set while offline");
         for (status, version) in [("offline", 1), ("dnd", 3)] {
             let told = broken_by(acknowledged_is_never_lost, |h| nameless(h, status, version));
-            assert!(told.contains("is gone"), "{told}");
+            assert!(told.contains("is missing"), "{told}");
         }
     }
 

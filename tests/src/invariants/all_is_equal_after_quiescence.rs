@@ -11,15 +11,15 @@ use std::collections::BTreeMap;
 /// read used the same viewer.
 #[must_use]
 pub fn all_is_equal_after_quiescence(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("all is equal after quiescence");
+    let mut verdict = Verdict::of("all nodes and watchers converge");
     let mut said: BTreeMap<(&str, &str), &FinalRead> = BTreeMap::new();
     for read in &history.reads {
         let first = *said.entry((&read.viewer, &read.user)).or_insert(read);
         let broken = if read.presence.stale {
-            Some(format!("{} says of {} in the end that it is stale", read.node, read.user))
+            Some(format!("{} reports {} as stale at the end", read.node, read.user))
         } else if read.presence != first.presence {
             Some(format!(
-                "{} says of {} {:?}, and {} says {:?}",
+                "{} reports {} as {:?}, but {} reports {:?}",
                 read.node, read.user, read.presence, first.node, first.presence
             ))
         } else {
@@ -30,7 +30,7 @@ pub fn all_is_equal_after_quiescence(history: &History) -> Verdict {
     for watch in watches::all(history) {
         let connected = watch.connection_at(history.quiet_at.unwrap_or(0)).is_some_and(|c| c.until == u64::MAX);
         if connected && watch.shown.last().is_some_and(|sighting| sighting.presence.is_none()) {
-            verdict.judge(Some(format!("{} was told that it no longer watches {}", watch.watcher, watch.subject)));
+            verdict.judge(Some(format!("{} was notified that it no longer watches {}", watch.watcher, watch.subject)));
             continue;
         }
         let last = watch.shown.last().and_then(|sighting| sighting.presence.as_ref());
@@ -39,7 +39,10 @@ pub fn all_is_equal_after_quiescence(history: &History) -> Verdict {
             continue;
         };
         verdict.judge((*held != read.presence).then(|| {
-            format!("{} holds of {} {held:?}, and {} says {:?}", watch.watcher, watch.subject, read.node, read.presence)
+            format!(
+                "{} has {} as {held:?}, but {} reports {:?}",
+                watch.watcher, watch.subject, read.node, read.presence
+            )
         }));
     }
     verdict
@@ -62,9 +65,9 @@ mod tests {
     #[test]
     fn a_node_that_says_something_else_is_seen() {
         let told = broken_by(all_is_equal_after_quiescence, |h| h.reads[4].presence.version += 1);
-        assert!(told.contains("says of"), "{told}");
+        assert!(told.contains("reports"), "{told}");
         let told = broken_by(all_is_equal_after_quiescence, |h| h.reads[4].presence.digest += 1);
-        assert!(told.contains("says of"), "another device or time: {told}");
+        assert!(told.contains("reports"), "another device or time: {told}");
     }
 
     #[test]
@@ -72,7 +75,7 @@ mod tests {
         let told = broken_by(all_is_equal_after_quiescence, |h| {
             h.reads.iter_mut().for_each(|read| read.presence.stale = true);
         });
-        assert!(told.contains("in the end that it is stale"), "{told}");
+        assert!(told.contains("as stale at the end"), "{told}");
     }
 
     #[test]
@@ -80,7 +83,7 @@ mod tests {
         let told = broken_by(all_is_equal_after_quiescence, |h| {
             h.sightings.retain(|s| s.watcher != "w1" || s.presence.as_ref().is_none_or(|p| p.version != 6));
         });
-        assert!(told.contains("w1 holds of alice"), "{told}");
+        assert!(told.contains("w1 has alice as"), "{told}");
     }
 
     #[test]
@@ -88,7 +91,7 @@ mod tests {
         let told = broken_by(all_is_equal_after_quiescence, |h| {
             h.sightings.last_mut().expect("one").presence.as_mut().expect("shown").stale = true;
         });
-        assert!(told.contains("w2 holds of alice"), "{told}");
+        assert!(told.contains("w2 has alice as"), "{told}");
     }
 
     #[test]
@@ -97,7 +100,7 @@ mod tests {
             let last = h.sightings.iter_mut().rfind(|s| s.watcher == "w1" && s.subject == "alice").expect("one");
             (last.source, last.presence) = (Source::Removed, None);
         });
-        assert!(told.contains("w1 was told that it no longer watches alice"), "{told}");
+        assert!(told.contains("w1 was notified that it no longer watches alice"), "{told}");
     }
 
     #[test]

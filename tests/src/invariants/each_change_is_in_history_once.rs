@@ -9,7 +9,7 @@ use crate::history::{History, OpKind, Pages, RequestOutcome};
 /// Judges all changes of status of users whose histories were read.
 #[must_use]
 pub fn each_change_is_in_history_once(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("each change is in history once");
+    let mut verdict = Verdict::of("each change is in the history exactly once");
     for pages in &history.pages {
         judge_pages(history, pages, &mut verdict);
     }
@@ -36,9 +36,9 @@ fn judge_pages(history: &History, pages: &Pages, verdict: &mut Verdict) {
                 verdict.unjudged += 1;
                 continue;
             }
-            RequestOutcome::Ok if count != 1 => Some(format!("acknowledged, is there {count} times")),
-            RequestOutcome::Unknown if count > 1 => Some(format!("without an answer, is there {count} times")),
-            RequestOutcome::Fail if count > 0 => Some(format!("refused, is there {count} times")),
+            RequestOutcome::Ok if count != 1 => Some(format!("acknowledged, recorded {count} times")),
+            RequestOutcome::Unknown if count > 1 => Some(format!("outcome unknown, recorded {count} times")),
+            RequestOutcome::Fail if count > 0 => Some(format!("rejected, recorded {count} times")),
             _ => None,
         };
         verdict.judge(broken.map(|how| format!("{serial} of {}, {how}", op.user)));
@@ -68,12 +68,12 @@ mod tests {
         let told = broken_by(each_change_is_in_history_once, |h| {
             h.pages[0].entries.remove(1);
         });
-        assert!(told.contains("acknowledged, is there 0 times"), "{told}");
+        assert!(told.contains("acknowledged, recorded 0 times"), "{told}");
         let told = broken_by(each_change_is_in_history_once, |h| {
             let again = h.pages[0].entries[1].clone();
             h.pages[0].entries.insert(2, again);
         });
-        assert!(told.contains("acknowledged, is there 2 times"), "{told}");
+        assert!(told.contains("acknowledged, recorded 2 times"), "{told}");
     }
 
     #[test]
@@ -106,7 +106,7 @@ mod tests {
             let again = h.pages[0].entries[3].clone();
             h.pages[0].entries.insert(4, again);
         });
-        assert!(told.contains("without an answer, is there 2 times"), "{told}");
+        assert!(told.contains("outcome unknown, recorded 2 times"), "{told}");
     }
 
     #[test]
@@ -114,7 +114,7 @@ mod tests {
         let told = broken_by(each_change_is_in_history_once, |h| {
             h.pages[0].entries[3].text = Some("s-a-5".into());
         });
-        assert!(told.contains("refused, is there 1 times"), "{told}");
+        assert!(told.contains("rejected, recorded 1 times"), "{told}");
     }
 
     #[test]

@@ -169,7 +169,7 @@ impl Windows<'_> {
             let count = ops.len();
             let user = self.user;
             verdict.judge(Some(format!(
-                "no order of the {count} ops on {user} from {begins} to {ends} µs fits what was read"
+                "no order of the {count} ops on {user} from {begins} to {ends} µs is consistent with the reads"
             )));
         }
     }

@@ -8,7 +8,7 @@ use crate::history::{RoomHistory, RoomList};
 /// Judges every client of a room by its frames, and by its list at the end if it was connected then.
 #[must_use]
 pub fn frames_lead_to_who_is_there(history: &RoomHistory) -> Verdict {
-    let mut verdict = Verdict::of("the frames of a room lead to who is there");
+    let mut verdict = Verdict::of("room frames converge to the actual members");
     for view in &history.views {
         let (watcher, room) = (&view.watcher, &view.room);
         for broken in &view.broken {
@@ -33,10 +33,10 @@ fn difference(held: &RoomList, home: &RoomList) -> Option<String> {
     let missing = home.members.keys().find(|member| !held.members.contains_key(*member));
     let other = held.members.iter().find(|(member, shown)| home.members.get(*member) != Some(*shown));
     Some(match (ghost, missing, other) {
-        (Some(ghost), ..) => format!("still holds {}", held.members[ghost]),
-        (None, Some(missing), _) => format!("does not hold {}", home.members[missing]),
-        (None, None, Some((member, shown))) => format!("holds {shown}, and the home {}", home.members[member]),
-        (None, None, None) => format!("holds the total {}, and the home {}", held.total, home.total),
+        (Some(ghost), ..) => format!("still lists {}", held.members[ghost]),
+        (None, Some(missing), _) => format!("does not list {}", home.members[missing]),
+        (None, None, Some((member, shown))) => format!("has {shown}, but the home has {}", home.members[member]),
+        (None, None, None) => format!("has the total {}, but the home has {}", held.total, home.total),
     })
 }
 

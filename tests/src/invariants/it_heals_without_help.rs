@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// before the time limit is over.
 #[must_use]
 pub fn it_heals_without_help(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("it heals without help");
+    let mut verdict = Verdict::of("the cluster recovers without intervention");
     judge_moments(history, &ends(history), &mut verdict);
     if let Some(quiet) = history.quiet_at {
         judge_end(history, quiet, &mut verdict);
@@ -48,8 +48,8 @@ impl Moment<'_> {
 /// For each moment, judges the users who wrote and the users who were read after it.
 pub(super) fn judge_moments(history: &History, moments: &[Moment<'_>], verdict: &mut Verdict) {
     let is_fresh = |op: &Op| op.seen.as_ref().is_some_and(|seen| !seen.stale);
-    judge_tries(history, moments, "has no write acknowledged", |op| op.kind.is_durable(), |_| true, verdict);
-    judge_tries(history, moments, "is not read but as stale", |op| op.kind == OpKind::Read, is_fresh, verdict);
+    judge_tries(history, moments, "has no acknowledged write", |op| op.kind.is_durable(), |_| true, verdict);
+    judge_tries(history, moments, "has only stale reads", |op| op.kind == OpKind::Read, is_fresh, verdict);
 }
 
 /// Judges the requests that `of` selects. For each user, one of them must be acknowledged and fulfil `is_good` within the time limit.
@@ -96,16 +96,13 @@ fn judge_tries(
 fn judge_end(history: &History, quiet: Micros, verdict: &mut Verdict) {
     for (watcher, connections) in history.connections() {
         let is_connected = connections.iter().any(|c| c.link.at <= quiet && quiet < c.until);
-        verdict.judge((!is_connected).then(|| format!("{watcher} has no connection in the end, at {quiet} µs")));
+        verdict.judge((!is_connected).then(|| format!("{watcher} has no connection at the end, at {quiet} µs")));
     }
     for (user, lives) in history.lives_by_user() {
         let last = lives.iter().rev().find(|life| life.at <= quiet);
         if let Some(last) = last.filter(|last| last.sign == Sign::Alive) {
             verdict.judge((last.at.saturating_add(last.lasts_us) < quiet).then(|| {
-                format!(
-                    "{user}, who did not leave, was heard at {} µs for the last time before the end at {quiet} µs",
-                    last.at
-                )
+                format!("{user}, who did not leave, was last seen at {} µs, before the end at {quiet} µs", last.at)
             }));
         }
     }
@@ -150,7 +147,7 @@ mod tests {
     #[test]
     fn a_fault_after_which_a_user_is_not_served_in_time_is_seen() {
         let told = broken_by(it_heals_without_help, |h| silent(h, 8_000_000, 14_000_000));
-        assert!(told.contains("kill of n3 ended at 8000000 µs, and alice has no write"), "{told}");
+        assert!(told.contains("kill of n3 ended at 8000000 µs, and alice has no acknowledged write"), "{told}");
     }
 
     #[test]
@@ -160,7 +157,7 @@ mod tests {
             h.ops.retain(|op| op.kind != OpKind::Read);
             h.ops.extend([8_500, 12_900, 16_000].map(|at| read(at, stale.clone(), "n2")));
         });
-        assert!(told.contains("alice is not read but as stale"), "{told}");
+        assert!(told.contains("alice has only stale reads"), "{told}");
     }
 
     #[test]
@@ -170,7 +167,7 @@ mod tests {
             (gone.up, gone.at) = (false, 26_000_000);
             h.links.push(gone);
         });
-        assert!(told.contains("w1 has no connection in the end"), "{told}");
+        assert!(told.contains("w1 has no connection at the end"), "{told}");
         let told = broken_by(it_heals_without_help, |h| h.lives.retain(|l| l.user != "alice" || l.at < 26_000_000));
         assert!(told.contains("alice, who did not leave"), "{told}");
     }

@@ -68,7 +68,7 @@ impl Judgement {
 
 impl fmt::Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:<58} {:>9} {:>9} {:>9}", "promise", "judged", "unjudged", "broken")?;
+        writeln!(f, "{:<58} {:>9} {:>9} {:>9}", "invariant", "checked", "unchecked", "violated")?;
         for verdict in &self.verdicts {
             let Verdict { promise, judged, unjudged, broken, .. } = verdict;
             let untried = if *judged == 0 { "  never tried" } else { "" };
@@ -114,10 +114,10 @@ mod tests {
         let mut history = holding();
         history.failures.push("a cut hit no packet".into());
         assert_eq!(judge(&history).finding(), Finding::Invalid);
-        history.findings.push("n2 ended by itself".into());
+        history.findings.push("n2 exited unexpectedly".into());
         let judgement = judge(&history);
         assert_eq!(judgement.finding(), Finding::Violated);
-        assert!(judgement.to_string().contains("violated: n2 ended by itself"), "{judgement}");
+        assert!(judgement.to_string().contains("violated: n2 exited unexpectedly"), "{judgement}");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 /// Judges all final reads of users with recorded signs of life. Living users are left out if they made themselves invisible.
 #[must_use]
 pub fn no_ghost_stays_after_healing(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("no ghost stays after healing");
+    let mut verdict = Verdict::of("no ghost sessions remain after recovery");
     let lives = history.lives_by_user();
     let hidden: BTreeSet<&str> =
         history.ops.iter().filter(|op| op.status.as_deref() == Some("invisible")).map(|op| op.user.as_str()).collect();
@@ -26,12 +26,15 @@ pub fn no_ghost_stays_after_healing(history: &History) -> Verdict {
         match (dead, alive) {
             (true, _) => verdict.judge((!shown).then(|| {
                 format!(
-                    "{} says in the end that {user} is {}, who ended at {} µs",
+                    "{} reports {user} as {} at the end, but the session ended at {} µs",
                     read.node, read.presence.status, last.at
                 )
             })),
             (_, true) => verdict.judge(shown.then(|| {
-                format!("{} says in the end that {user} is offline, who was heard at {} µs", read.node, last.at)
+                format!(
+                    "{} reports {user} as offline at the end, but the user was last seen at {} µs",
+                    read.node, last.at
+                )
             })),
             _ => verdict.unjudged += 1,
         }
@@ -56,13 +59,13 @@ mod tests {
             let ghost = h.reads.iter_mut().find(|r| r.user == "carol" && r.node == "n3").expect("one");
             ghost.presence.status = "online".into();
         });
-        assert!(told.contains("n3 says in the end that carol is online"), "{told}");
+        assert!(told.contains("n3 reports carol as online"), "{told}");
     }
 
     #[test]
     fn somebody_alive_who_is_offline_in_the_end_is_seen() {
         let told = broken_by(no_ghost_stays_after_healing, |h| h.reads[0].presence.status = "offline".into());
-        assert!(told.contains("alice is offline"), "{told}");
+        assert!(told.contains("alice as offline"), "{told}");
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 /// Judges everything that watchers were shown after their viewer lost a permission.
 #[must_use]
 pub fn no_revoked_view_is_revived(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("no revoked view is revived");
+    let mut verdict = Verdict::of("revoked visibility stays revoked");
     let writes = history.ops_by_user();
     let lists: Vec<&Op> = history.ops.iter().filter(|op| op.other.is_some() && op.may_have_happened()).collect();
     for watch in watches::all(history) {
@@ -46,7 +46,7 @@ fn judge_later(watch: &watches::WatchedPair<'_>, written: &[&Op], revoke: &Op, a
     let mut texts = shown.filter_map(|sighting| Some((sighting.at, sighting.presence.as_ref()?.text.as_deref()?)));
     verdict.judge(texts.find(|(_, text)| later.contains_key(text)).map(|(at, text)| {
         let (watcher, subject, end) = (watch.watcher, watch.subject, revoke.end);
-        format!("{watcher} is shown {text} of {subject} at {at} µs, written after the permission had ended at {end} µs")
+        format!("{watcher} received {text} of {subject} at {at} µs, written after the permission had ended at {end} µs")
     }));
 }
 
@@ -63,7 +63,7 @@ fn judge_one(history: &History, watch: &watches::WatchedPair<'_>, revoke: &Op, a
         } else if gone.is_some() {
             let (at, version) = (sighting.at, presence.version);
             verdict.judge((version > 0).then(|| {
-                format!("{watcher} is shown {subject} with version {version} at {at} µs, after the never-seen user")
+                format!("{watcher} received {subject} with version {version} at {at} µs, after the never-seen user")
             }));
         }
     }
@@ -77,7 +77,7 @@ fn judge_one(history: &History, watch: &watches::WatchedPair<'_>, revoke: &Op, a
         verdict.judge(held.filter(|held| held.version > 0).map(|held| {
             let (version, end) = (held.version, revoke.end);
             format!(
-                "{watcher} still holds {subject} with version {version} at {until} µs; it was taken away at {end} µs"
+                "{watcher} still holds {subject} with version {version} at {until} µs; access was revoked at {end} µs"
             )
         }));
     } else {

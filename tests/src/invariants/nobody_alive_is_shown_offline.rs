@@ -24,7 +24,7 @@ const CLOCK_JUMP: &str = "clock_jump";
 /// invisible are left out of the former.
 #[must_use]
 pub fn nobody_alive_is_shown_offline(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("nobody alive is shown offline");
+    let mut verdict = Verdict::of("connected users never go offline");
     let hidden: BTreeSet<&str> =
         history.ops.iter().filter(|op| op.status.as_deref() == Some("invisible")).map(|op| op.user.as_str()).collect();
     let mut alive: BTreeMap<&str, Vec<(Micros, Micros)>> = BTreeMap::new();
@@ -72,7 +72,7 @@ pub fn nobody_alive_is_shown_offline(history: &History) -> Verdict {
             verdict.judge(within.map(|((at, _), entry)| {
                 let (version, reason) = (entry.version, &entry.reason);
                 format!(
-                    "in the history of {user}, alive from {from} to {to} µs, version {version} is {reason:?} at {at} µs"
+                    "in the history of {user}, connected from {from} to {to} µs, version {version} is {reason:?} at {at} µs"
                 )
             }));
         }
@@ -103,7 +103,7 @@ fn judge_watch(watch: &WatchedPair<'_>, spans: &[(Micros, Micros)], settled: Mic
             verdict.judge(None);
         } else if seen_alive == Some(*from) || from.saturating_add(settled) <= at {
             let (watcher, user, version) = (watch.watcher, watch.subject, presence.version);
-            verdict.judge(Some(format!("{watcher} is shown {user} offline with version {version} at {at} µs")));
+            verdict.judge(Some(format!("{watcher} saw {user} offline with version {version} at {at} µs")));
         } else {
             verdict.unjudged += 1;
         }
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn a_false_death_is_seen_also_if_it_is_stale() {
         let told = broken_by(nobody_alive_is_shown_offline, |h| offline(h, 9_200_000));
-        assert!(told.contains("shown alice offline"), "{told}");
+        assert!(told.contains("saw alice offline"), "{told}");
         broken_by(nobody_alive_is_shown_offline, |h| {
             offline(h, 9_200_000);
             h.sightings.iter_mut().filter(|s| s.at == 9_200_000).for_each(|s| {

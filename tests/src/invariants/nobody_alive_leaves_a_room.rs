@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// Judges every user that a client was shown, by the first departure without a cause.
 #[must_use]
 pub fn nobody_alive_leaves_a_room(history: &RoomHistory) -> Verdict {
-    let mut verdict = Verdict::of("nobody alive leaves a room");
+    let mut verdict = Verdict::of("connected members never leave a room");
     let absences = history.absences();
     for view in &history.views {
         let mut shown: BTreeMap<&str, Option<&RoomSighting>> = BTreeMap::new();
@@ -31,7 +31,8 @@ pub fn nobody_alive_leaves_a_room(history: &RoomHistory) -> Verdict {
                 continue;
             }
             let (watcher, room) = (&view.watcher, &view.room);
-            verdict.judge(left.map(|left| format!("{watcher} in {room} is shown at {} µs that {user} left", left.at)));
+            verdict
+                .judge(left.map(|left| format!("{watcher} in {room} was notified at {} µs that {user} left", left.at)));
         }
     }
     verdict
@@ -54,7 +55,7 @@ mod tests {
             shows(&mut h.views[0], 5_000, "bob", false);
             shows(&mut h.views[0], 5_100, "bob", true);
         });
-        assert!(told.contains("alice in lobby is shown at 5000000 µs that bob left"), "{told}");
+        assert!(told.contains("alice in lobby was notified at 5000000 µs that bob left"), "{told}");
     }
 
     #[test]

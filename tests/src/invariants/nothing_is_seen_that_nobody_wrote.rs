@@ -10,14 +10,14 @@ use std::collections::BTreeMap;
 /// Judges every text in frames, reads and histories.
 #[must_use]
 pub fn nothing_is_seen_that_nobody_wrote(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("nothing is seen that nobody wrote");
+    let mut verdict = Verdict::of("only written values are observed");
     let writes = history.ops.iter().filter(|op| op.kind == OpKind::SetStatus);
     let written: BTreeMap<(&str, &str), &Op> =
         writes.filter_map(|op| Some(((op.user.as_str(), op.serial.as_deref()?), op))).collect();
     let mut judge = |by: &str, at: Micros, user: &str, shown: JudgedParts<'_>| {
         if let Some(text) = shown.text {
             let broken = guilt(written.get(&(user, text)).copied(), at, &shown);
-            verdict.judge(broken.map(|how| format!("{by} is shown {text:?} of {user} at {at} µs: {how}")));
+            verdict.judge(broken.map(|how| format!("{by} received {text:?} of {user} at {at} µs: {how}")));
         }
     };
     for sighting in &history.sightings {
@@ -36,7 +36,7 @@ pub fn nothing_is_seen_that_nobody_wrote(history: &History) -> Verdict {
     for pages in &history.pages {
         for entry in &pages.entries {
             let shown = JudgedParts { text: entry.text.as_deref(), status: &entry.status, version: u64::MAX };
-            judge("who reads the history", Micros::MAX, &pages.user, shown);
+            judge("the history reader", Micros::MAX, &pages.user, shown);
         }
     }
     verdict
@@ -58,16 +58,16 @@ impl<'a> From<&'a Presence> for JudgedParts<'a> {
 /// What is wrong with showing the text of `written` at this time, if anything.
 fn guilt(written: Option<&Op>, at: Micros, shown: &JudgedParts<'_>) -> Option<String> {
     match written {
-        None => Some("nobody wrote it".into()),
-        Some(op) if !op.may_have_happened() => Some("it was refused".into()),
+        None => Some("it was never written".into()),
+        Some(op) if !op.may_have_happened() => Some("it was rejected".into()),
         Some(op) if at < op.start => Some(format!("it was sent at {} µs", op.start)),
         Some(op) if kept::status_of(op).is_some_and(|status| status != shown.status) => {
-            Some(format!("as {}, and it was sent as {:?}", shown.status, op.status))
+            Some(format!("as {}, but it was sent as {:?}", shown.status, op.status))
         }
         Some(op) => {
             let version = shown.version;
             let acknowledged = op.version.filter(|v| version < *v)?;
-            Some(format!("with version {version}, and it was acknowledged with {acknowledged}"))
+            Some(format!("with version {version}, but it was acknowledged with {acknowledged}"))
         }
     }
 }
@@ -90,17 +90,17 @@ mod tests {
     #[test]
     fn an_invented_text_is_seen_in_a_frame_a_read_and_a_history() {
         let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| text(h, 3, "torn"));
-        assert!(told.contains("nobody wrote it"), "{told}");
+        assert!(told.contains("it was never written"), "{told}");
         let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| h.reads[0].presence.text = Some("torn".into()));
-        assert!(told.contains("nobody wrote it"), "{told}");
+        assert!(told.contains("it was never written"), "{told}");
         let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| h.pages[1].entries[0].text = Some("s-a-1".into()));
-        assert!(told.contains("nobody wrote it"), "another user's: {told}");
+        assert!(told.contains("it was never written"), "another user's: {told}");
     }
 
     #[test]
     fn a_refused_text_is_seen() {
         let told = broken_by(nothing_is_seen_that_nobody_wrote, |h| text(h, 3, "s-a-5"));
-        assert!(told.contains("it was refused"), "{told}");
+        assert!(told.contains("it was rejected"), "{told}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use crate::history::{History, Micros, Op, OpKind, RequestOutcome};
 /// it would mean that the user's state is lost.
 #[must_use]
 pub fn reads_see_acknowledged_writes(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("reads that are not stale see every acknowledged write");
+    let mut verdict = Verdict::of("non-stale reads see every acknowledged write");
     for (user, ops) in history.ops_by_user() {
         let mut known: Vec<(Micros, u64, &Op)> =
             ops.iter().filter_map(|op| Some((op.end, established(op)?, *op))).collect();
@@ -36,7 +36,7 @@ pub fn reads_see_acknowledged_writes(history: &History) -> Verdict {
             verdict.judge(floor.filter(|(version, _)| seen.version < *version).map(|(version, op)| {
                 let (client, node, start, shown) = (&read.client, &read.node, read.start, seen.version);
                 format!(
-                    "{client} reads {user} at {node} from {start} µs on and is shown version {shown}; {version} was there at \
+                    "{client} read {user} from {node} at {start} µs and got version {shown}; {version} was visible at \
                      {} µs ({})",
                     op.end, op.node
                 )
@@ -70,7 +70,7 @@ mod tests {
     fn a_read_that_misses_an_acknowledged_write_is_seen() {
         let missing = read(3_200, presence("dnd", Some("s-a-1"), 2), "n3");
         let told = broken_by(reads_see_acknowledged_writes, |h| h.ops.push(missing));
-        assert!(told.contains("version 2; 3 was there"), "{told}");
+        assert!(told.contains("version 2; 3 was visible"), "{told}");
     }
 
     #[test]
@@ -80,14 +80,14 @@ mod tests {
             h.ops.push(read(7_600, unknown(), "n1"));
             h.ops.push(read(7_700, presence("dnd", Some("s-a-2"), 3), "n2"));
         });
-        assert!(told.contains("version 3; 4 was there"), "{told}");
+        assert!(told.contains("version 3; 4 was visible"), "{told}");
     }
 
     #[test]
     fn a_user_who_is_shown_to_himself_as_never_seen_is_seen() {
         let never_seen = || read(3_200, presence("offline", None, 0), "n3");
         let told = broken_by(reads_see_acknowledged_writes, |h| h.ops.push(Op { sees_all: true, ..never_seen() }));
-        assert!(told.contains("version 0; 3 was there"), "{told}");
+        assert!(told.contains("version 0; 3 was visible"), "{told}");
         let mut history = holding();
         history.ops.push(never_seen());
         assert!(reads_see_acknowledged_writes(&history).holds(), "Bob may not see Alice");

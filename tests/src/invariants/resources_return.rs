@@ -12,7 +12,7 @@ type Figure = fn(&Sample) -> Option<u64>;
 /// Compares every node's last sample after the faults with the highest one before them.
 #[must_use]
 pub fn resources_return(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("memory, file descriptors and actors return");
+    let mut verdict = Verdict::of("memory, file descriptors and actors are released");
     let promises = &history.promises;
     for node in &promises.nodes {
         let of = |phase: Phase| history.samples.iter().filter(move |s| s.node == *node && s.phase == phase);
@@ -32,7 +32,7 @@ pub fn resources_return(history: &History) -> Verdict {
                 continue;
             };
             verdict.judge((now > before.saturating_add(slack)).then(|| {
-                format!("{node} had {before} {what} before, and has {now} afterwards; {slack} more are allowed")
+                format!("{node} had {before} {what} before, and has {now} afterwards; {slack} more is the limit")
             }));
         }
     }

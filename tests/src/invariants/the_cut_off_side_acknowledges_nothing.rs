@@ -19,7 +19,7 @@ const LOOKS_US: Micros = 30_000_000;
 /// Judges all requests to cut-off nodes that were answered during the cut, and everything that these nodes showed to watchers.
 #[must_use]
 pub fn the_cut_off_side_acknowledges_nothing(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("the cut-off side acknowledges nothing, says stale");
+    let mut verdict = Verdict::of("an isolated node rejects writes and reports stale");
     let promises = &history.promises;
     let cuts: Vec<Fault> = history.faults.iter().flat_map(sides).collect();
     let cuts = cuts.iter().filter(|cut| cut.nodes.len() * 2 < promises.nodes.len());
@@ -44,7 +44,7 @@ pub fn the_cut_off_side_acknowledges_nothing(history: &History) -> Verdict {
             }
             let (watcher, subject, node, at) = (&sighting.watcher, &sighting.subject, &link.node, sighting.at);
             verdict.judge((!presence.stale).then(|| {
-                format!("{watcher} is shown {subject} as if confirmed by {node}, which is cut off, at {at} µs")
+                format!("{watcher} received {subject} as non-stale from {node}, which is cut off, at {at} µs")
             }));
         }
         // Once the node has given up the lost home, it marks that home's users as stale for its watchers.
@@ -56,7 +56,7 @@ pub fn the_cut_off_side_acknowledges_nothing(history: &History) -> Verdict {
             let (watcher, subject, node) = (watch.watcher, watch.subject, &connection.link.node);
             verdict.judge((!held.stale).then(|| {
                 format!(
-                    "{watcher} still holds {subject} as if confirmed by {node}, cut off since {} µs, at {told} µs",
+                    "{watcher} still holds {subject} as non-stale from {node}, cut off since {} µs, at {told} µs",
                     cut.start
                 )
             }));
@@ -110,7 +110,7 @@ fn judge_op(op: &Op, alone: Micros, verdict: &mut Verdict) {
         );
     } else if let Some(seen) = op.seen.as_ref().filter(|seen| seen.version > 0 && op.start > alone) {
         verdict.judge(
-            (!seen.stale).then(|| format!("{node}, cut off, shows {user} as if confirmed to a read at {start} µs")),
+            (!seen.stale).then(|| format!("{node}, cut off, shows {user} as non-stale to a read at {start} µs")),
         );
     }
 }
@@ -144,7 +144,7 @@ mod tests {
             h.sightings.sort_by_key(|s| s.at);
         };
         let told = broken_by(the_cut_off_side_acknowledges_nothing, |h| watched_there(h, false));
-        assert!(told.contains("w3 still holds alice as if confirmed by n3"), "{told}");
+        assert!(told.contains("w3 still holds alice as non-stale from n3"), "{told}");
         let mut history = holding();
         watched_there(&mut history, true);
         assert!(the_cut_off_side_acknowledges_nothing(&history).holds());
@@ -163,7 +163,7 @@ mod tests {
         let told = broken_by(the_cut_off_side_acknowledges_nothing, |h| {
             h.ops.push(read(22_000, presence("dnd", Some("s-a-4"), 5), "n3"));
         });
-        assert!(told.contains("as if confirmed"), "{told}");
+        assert!(told.contains("as non-stale"), "{told}");
         let mut history = holding();
         history.ops.push(read(20_500, presence("dnd", Some("s-a-4"), 5), "n3"));
         assert!(the_cut_off_side_acknowledges_nothing(&history).holds(), "by its lease");
@@ -176,7 +176,7 @@ mod tests {
             h.links.push(Link { watcher, viewer, connection: 1, node, at: 22_000_000, up: true });
             shown_again(h, |s| (s.watcher, s.at) = ("w3".into(), 22_100_000));
         });
-        assert!(told.contains("w3 is shown alice"), "{told}");
+        assert!(told.contains("w3 received alice"), "{told}");
     }
 
     #[test]

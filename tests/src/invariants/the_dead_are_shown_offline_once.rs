@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// Judges every watcher of each user who fell silent or left early enough before the end.
 #[must_use]
 pub fn the_dead_are_shown_offline_once(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("the dead are shown offline in time, once");
+    let mut verdict = Verdict::of("disconnected users go offline in time, exactly once");
     // Records after the final rest do not come from the watchers.
     let end = history.quiet_at.unwrap_or(0);
     let watches = watches::all(history);
@@ -74,7 +74,7 @@ fn judge_death(history: &History, watch: &watches::WatchedPair<'_>, life: &Life,
         verdict.unjudged += 1; // the watcher may have missed it
         return;
     }
-    verdict.judge(broken.map(|how| format!("{watcher} is shown {user}, silent since {since} µs, {how}")));
+    verdict.judge(broken.map(|how| format!("{watcher} saw {user}, silent since {since} µs, {how}")));
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use crate::history::{Absence, Micros, RoomHistory, RoomSighting, RoomView};
 /// Judges every client that was shown a user who was lost for good early enough before the end.
 #[must_use]
 pub fn the_dead_leave_a_room_once(history: &RoomHistory) -> Verdict {
-    let mut verdict = Verdict::of("the dead leave a room in time, once");
+    let mut verdict = Verdict::of("disconnected members leave a room in time, exactly once");
     for dead in &history.views {
         let Some(death) = dead.absences.iter().find(|absence| absence.to == Micros::MAX) else { continue };
         let deadline = death.from + history.grace_us + history.late_us;
@@ -25,7 +25,7 @@ pub fn the_dead_leave_a_room_once(history: &RoomHistory) -> Verdict {
             let is_in_time = |at: Micros| at <= deadline || view.absences.iter().any(was_away);
             let broken = told_wrongly(view, &sightings, death.from, is_in_time);
             let (watcher, room, user) = (&view.watcher, &view.room, &dead.watcher);
-            verdict.judge(broken.map(|how| format!("{watcher} in {room} is shown {user}, {how}")));
+            verdict.judge(broken.map(|how| format!("{watcher} in {room} saw {user}, {how}")));
         }
     }
     verdict
@@ -42,11 +42,11 @@ fn told_wrongly(
     let left: Vec<Micros> = after.iter().filter(|s| !s.is_there).map(|s| s.at).collect();
     let back = after.iter().find(|s| s.is_there);
     match (&left[..], back) {
-        (_, Some(back)) => Some(format!("dead since {death} µs, again at {} µs", back.at)),
-        ([], None) => Some(format!("dead since {death} µs, until the end, after {} frames", view.frames)),
+        (_, Some(back)) => Some(format!("disconnected since {death} µs, again at {} µs", back.at)),
+        ([], None) => Some(format!("disconnected since {death} µs, until the end, after {} frames", view.frames)),
         ([at], None) if is_in_time(*at) => None,
-        ([at], None) => Some(format!("dead since {death} µs, until {at} µs")),
-        (times, None) => Some(format!("dead since {death} µs, leave more than once: {times:?}")),
+        ([at], None) => Some(format!("disconnected since {death} µs, until {at} µs")),
+        (times, None) => Some(format!("disconnected since {death} µs, leaving more than once: {times:?}")),
     }
 }
 
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn one_who_is_dead_and_stays_or_leaves_too_late_is_seen() {
         let told = broken_by(the_dead_leave_a_room_once, |h| h.views[0].sightings.retain(|s| s.is_there));
-        assert!(told.contains("alice in lobby is shown carol, dead since 10000000 µs, until the end"), "{told}");
+        assert!(told.contains("alice in lobby saw carol, disconnected since 10000000 µs, until the end"), "{told}");
         let told = broken_by(the_dead_leave_a_room_once, |h| {
             let left = h.views[0].sightings.iter_mut().find(|s| !s.is_there).expect("carol leaves");
             left.at = 15_000 * MS;

@@ -13,7 +13,7 @@ use crate::history::{CUT_OFF, Fault, History, KILL, Micros, PAUSE};
 /// time limit.
 #[must_use]
 pub fn the_living_stand_in_for_the_dead(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("the living stand in for the dead");
+    let mut verdict = Verdict::of("a majority stays available during a fault");
     let moments: Vec<Moment<'_>> =
         history.faults.iter().enumerate().filter_map(|(number, fault)| loss(history, number, fault)).collect();
     judge_moments(history, &moments, &mut verdict);
@@ -80,7 +80,7 @@ mod tests {
             h.ops.extend([4_200, 4_600, 9_500].map(|at| read(at, stale.clone(), node)));
         };
         let told = broken_by(the_living_stand_in_for_the_dead, |h| reads(h, "n1"));
-        assert!(told.contains("alice is not read but as stale"), "{told}");
+        assert!(told.contains("alice has only stale reads"), "{told}");
         let mut history = holding();
         reads(&mut history, "n3");
         assert!(the_living_stand_in_for_the_dead(&history).holds());

@@ -15,28 +15,28 @@ pub fn validity(history: &History) -> Vec<String> {
     let load = history.acknowledged(OpKind::SetStatus).filter(|op| op.end < first).count();
     if load < promises.load_min {
         reasons.push(format!(
-            "{load} writes were acknowledged before the first fault, {} are demanded",
+            "{load} writes were acknowledged before the first fault, {} are required",
             promises.load_min
         ));
     }
     for kind in &promises.required_faults {
         if !history.faults.iter().any(|fault| fault.kind == *kind && fault.end.is_some()) {
-            reasons.push(format!("no fault {kind:?} came and went"));
+            reasons.push(format!("no fault {kind:?} was injected and healed"));
         }
     }
     if history.dropped > 0 {
-        reasons.push(format!("{} records were left out", history.dropped));
+        reasons.push(format!("{} records were dropped", history.dropped));
     }
     let Some(quiet) = history.quiet_at else {
-        reasons.push("it never came to rest".into());
+        reasons.push("the run never reached quiescence".into());
         return reasons;
     };
     let last = history.faults.iter().map(|f| f.end.unwrap_or(Micros::MAX)).max().unwrap_or(0);
     if quiet < last {
-        reasons.push("it was called quiet before the last fault had ended".into());
+        reasons.push("quiescence was declared before the last fault had ended".into());
     }
     if let Some(op) = history.ops.iter().find(|op| op.kind.is_durable() && op.start > quiet) {
-        reasons.push(format!("{} wrote at {} µs, after it was called quiet", op.client, op.start));
+        reasons.push(format!("{} wrote at {} µs, after quiescence was declared", op.client, op.start));
     }
     let written: BTreeSet<&str> =
         history.ops.iter().filter(|op| op.serial.is_some()).map(|op| op.user.as_str()).collect();
@@ -46,7 +46,7 @@ pub fn validity(history: &History) -> Vec<String> {
         }
         for node in &promises.nodes {
             if !history.reads.iter().any(|read| read.user == user && read.node == *node) {
-                reasons.push(format!("{node} was not asked for {user} in the end"));
+                reasons.push(format!("{node} was not queried for {user} at the end"));
             }
         }
     }
@@ -78,19 +78,19 @@ mod tests {
 
     #[test]
     fn a_run_of_which_something_was_left_out_proves_nothing() {
-        assert!(reason(|h| h.dropped = 1).contains("left out"));
+        assert!(reason(|h| h.dropped = 1).contains("dropped"));
     }
 
     #[test]
     fn a_run_that_did_not_come_to_rest_proves_nothing() {
-        assert!(reason(|h| h.quiet_at = None).contains("never came to rest"));
+        assert!(reason(|h| h.quiet_at = None).contains("never reached quiescence"));
         assert!(reason(|h| h.quiet_at = Some(21_000_000)).contains("before the last fault"));
-        assert!(reason(|h| h.quiet_at = Some(25_500_000)).contains("after it was called quiet"));
+        assert!(reason(|h| h.quiet_at = Some(25_500_000)).contains("after quiescence was declared"));
     }
 
     #[test]
     fn a_run_whose_end_was_not_read_proves_nothing() {
         assert!(reason(|h| drop(h.pages.remove(0))).contains("the history of alice"));
-        assert!(reason(|h| h.reads.retain(|r| r.node != "n3")).contains("n3 was not asked"));
+        assert!(reason(|h| h.reads.retain(|r| r.node != "n3")).contains("n3 was not queried"));
     }
 }

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Judges every presence that watchers were shown.
 #[must_use]
 pub fn versions_rise_per_watcher(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("versions rise per watcher");
+    let mut verdict = Verdict::of("versions are monotonic per watcher");
     let mut states: BTreeMap<(&str, u64), u64> = BTreeMap::new();
     let services: BTreeSet<&str> =
         history.links.iter().filter(|link| link.viewer == SERVICE).map(|link| link.watcher.as_str()).collect();
@@ -46,7 +46,7 @@ pub fn versions_rise_per_watcher(history: &History) -> Verdict {
                 None
             };
             let at = sighting.at;
-            verdict.judge(broken.map(|how| format!("{watcher} is shown {subject} at {at} µs with {how}")));
+            verdict.judge(broken.map(|how| format!("{watcher} received {subject} at {at} µs with {how}")));
             (highest, highest_told) = (highest.max(version), highest_told.max(version));
             held = Some(sighting);
         }

@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 /// Judges every text in frames and reads of users whose histories were read.
 #[must_use]
 pub fn what_is_seen_is_not_undone(history: &History) -> Verdict {
-    let mut verdict = Verdict::of("what is seen is not undone");
+    let mut verdict = Verdict::of("observed changes are never rolled back");
     let kept: BTreeMap<&str, &Pages> = history.pages.iter().map(|pages| (pages.user.as_str(), pages)).collect();
     let mut judge = |by: &str, user: &str, shown: &Presence| {
         let (Some(text), Some(pages)) = (&shown.text, kept.get(user)) else { return };
         let Some(entry) = entry_of(&pages.entries, shown.version) else {
             if pages.complete {
-                verdict.judge(Some(format!("{by} was shown {text:?} of {user}, who has no history of then")));
+                verdict.judge(Some(format!("{by} received {text:?} of {user}, who has no history for that time")));
             } else {
                 verdict.unjudged += 1;
             }
@@ -23,7 +23,7 @@ pub fn what_is_seen_is_not_undone(history: &History) -> Verdict {
         };
         verdict.judge((entry.text.as_ref() != Some(text)).then(|| {
             let (version, kept) = (shown.version, &entry.text);
-            format!("{by} was shown {text:?} of {user} as version {version}, of which the history has {kept:?}")
+            format!("{by} received {text:?} of {user} as version {version}, but the history has {kept:?}")
         }));
     };
     for sighting in &history.sightings {
@@ -61,10 +61,7 @@ mod tests {
         let told = broken_by(what_is_seen_is_not_undone, |h| {
             h.pages[0].entries.retain(|entry| entry.text.as_deref() != Some("s-a-3"));
         });
-        assert!(
-            told.contains(r#"shown "s-a-3" of alice as version 4, of which the history has Some("s-a-2")"#),
-            "{told}"
-        );
+        assert!(told.contains(r#"shown "s-a-3" of alice as version 4, but the history has Some("s-a-2")"#), "{told}");
     }
 
     #[test]
@@ -73,7 +70,7 @@ mod tests {
             h.sightings.clear();
             h.pages[0].entries[1].text = Some("s-a-9".into());
         });
-        assert!(told.starts_with("bob was shown"), "{told}");
+        assert!(told.starts_with("bob received"), "{told}");
     }
 
     #[test]
