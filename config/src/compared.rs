@@ -9,7 +9,7 @@ use crate::{
 use figment::value::Value;
 use std::collections::BTreeMap;
 
-/// Settings that describe one node, its machine or its place in the network.
+/// Settings that are specific to one node, its host or its network addresses.
 const LOCAL: &[&str] = &[
     "node.name",
     "node.zone",

@@ -1,8 +1,8 @@
-//! Recognises environment variables that start with `ROLLCALL_` but are not settings: Kubernetes and Docker set them.
+//! Recognizes environment variables that start with `ROLLCALL_` but are not settings: Kubernetes and Docker set them.
 //!
 //! Kubernetes describes every Service to every container, in variables that start with the Service's name. `docker
 //! --link` does the same for linked containers. If such a name starts with `rollcall`, the variables look like
-//! settings. No setting is ever mistaken for one of these variables, and no misspelt setting either.
+//! settings. Neither a setting nor a misspelled setting is ever mistaken for one of these variables.
 
 /// What can follow the port number in such a variable, as in `7700_TCP_ADDR`.
 const OF_A_PORT: [&str; 8] = ["", "PROTO", "PORT", "ADDR", "START", "END", "PORT_START", "PORT_END"];

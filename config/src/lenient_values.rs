@@ -1,11 +1,11 @@
-//! Takes values as people write them for what they mean: `"20s"`, `"64MB"`, `"Everyone"`, numbers as text.
+//! Normalizes human-friendly values: `"20s"`, `"64MB"`, `"Everyone"`, numbers in quotes.
 
 use crate::table::Bound;
 use figment::value::Value;
 
-/// How many milliseconds a unit of time has.
+/// Milliseconds per time unit.
 const TIMES: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
-/// How many bytes a unit of memory has.
+/// Bytes per size unit.
 const SIZES: [(&str, u64); 7] = [
     ("b", 1),
     ("kb", 1_000),
@@ -16,7 +16,7 @@ const SIZES: [(&str, u64); 7] = [
     ("gib", 1 << 30),
 ];
 
-/// What `given` means for a setting with this bound. A value that means nothing else is returned as it is.
+/// Normalizes `given` for a setting with this constraint. A value that is not recognized is returned unchanged.
 pub(crate) fn meant(bound: &Bound, given: Value) -> Value {
     if let (Bound::Keys, Value::Array(tag, keys)) = (bound, &given) {
         return Value::Array(*tag, keys.iter().cloned().map(key).collect());
@@ -45,7 +45,7 @@ pub(crate) fn meant(bound: &Bound, given: Value) -> Value {
     meant.unwrap_or(given)
 }
 
-/// Origins without the slash that people copy from the address bar.
+/// Strips the trailing slash that an origin has when it is copied from the address bar.
 fn origins(given: Value) -> Value {
     let Value::Array(tag, origins) = given else { return given };
     let plain = |origin: Value| match origin.as_str() {
@@ -55,7 +55,7 @@ fn origins(given: Value) -> Value {
     Value::Array(tag, origins.into_iter().map(plain).collect())
 }
 
-/// What an entry of the keys that sign tokens means.
+/// Normalizes an entry of `auth.keys`.
 fn key(given: Value) -> Value {
     const ALGORITHMS: Bound = Bound::OneOf(&["HS256", "ES256", "EdDSA", "RS256"]);
     const SCOPES: Bound = Bound::OneOf(&["user", "service", "admin"]);
@@ -101,7 +101,7 @@ fn flag(text: &str) -> Option<bool> {
     is(&["false", "no", "off", "0"]).then_some(false)
 }
 
-/// What a value for this bound may look like, if the rule does not say it all.
+/// An example value to append to the rule in an error message, or an empty string.
 pub(crate) fn example(bound: &Bound) -> &'static str {
     match bound {
         Bound::Integer { unit: "ms", max, .. } if *max < 20_000 => ", such as \"500ms\"",

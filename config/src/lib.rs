@@ -1,7 +1,7 @@
-//! The settings of a node. Each is declared once, with its type, default, bound and reason.
+//! The settings of a node. Each is declared once, with its type, default, constraint and rationale.
 //!
-//! Options of the program win over environment variables (`ROLLCALL_PRESENCE__GRACE_MS=15000`), these over the TOML
-//! file, and the file over the defaults.
+//! Precedence, highest first: command-line flags, environment variables (`ROLLCALL_PRESENCE__GRACE_MS=15000`), the TOML file,
+//! the defaults.
 
 pub mod compared;
 mod injected;

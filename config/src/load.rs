@@ -1,4 +1,4 @@
-//! Loads the settings from defaults, file, environment and options, in this order: later ones win. Records where each value came from.
+//! Loads the settings from defaults, file, environment and flags; later sources win. Records where each value came from.
 //!
 //! The caller passes the environment in. An unknown setting is an error that names the setting and where it was given. Settings that load
 //! are valid.
@@ -24,10 +24,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The prefix of all environment variables for this program.
+/// The prefix of all Rollcall environment variables.
 pub(crate) const PREFIX: &str = "ROLLCALL_";
 
-/// Environment variables that the program's client commands read. They are not settings.
+/// Environment variables that the CLI's client commands read. They are not settings.
 pub const CLIENT_VARIABLES: [&str; 3] = ["ROLLCALL_URL", "ROLLCALL_TOKEN", "ROLLCALL_CA_FILE"];
 
 /// Where a value came from.
@@ -41,7 +41,7 @@ pub enum Origin {
     File(PathBuf),
     /// An environment variable.
     Environment(String),
-    /// An option of the program.
+    /// A command-line flag.
     Option(&'static str),
 }
 
@@ -57,7 +57,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A setting given by an option of the program.
+/// A setting given by a command-line flag.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Override {
     /// The option as the user types it: `--http`.
@@ -108,7 +108,7 @@ pub enum LoadError {
         source: io::Error,
     },
     /// The file is not valid TOML.
-    #[error("{} is not TOML: {why}", path.display())]
+    #[error("{} is not valid TOML: {why}", path.display())]
     Syntax {
         /// The file.
         path: PathBuf,
@@ -135,7 +135,7 @@ pub enum LoadError {
         /// What was found, and what was expected.
         why: String,
     },
-    /// Several of these, in the order in which they were found.
+    /// Several errors, in the order in which they were found.
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Several(Vec<LoadError>),
     /// The values break one or more rules.
@@ -166,7 +166,7 @@ fn with_origins(invalid: &InvalidSettings, origins: &[(&'static str, Origin)]) -
 /// `environment` is the whole environment of the process; variables of other programs are ignored.
 ///
 /// # Errors
-/// [`LoadError`], which names all that is wrong and where it was given.
+/// [`LoadError`], which lists every problem and its source.
 pub fn load(
     file: Option<&Path>,
     environment: impl IntoIterator<Item = (OsString, OsString)>,
@@ -201,7 +201,7 @@ pub fn load(
     LoadError::all(wrong).map_or(Ok(Loaded { settings, effective }), Err)
 }
 
-/// Loads only what the node's own commands need to sign in: the `auth` settings and the data directory. Other settings are not checked,
+/// Loads only what local CLI commands need to authenticate: the `auth` settings and the data directory. Other settings are not checked,
 /// because they may need things that only the running node has.
 ///
 /// # Errors
@@ -223,7 +223,7 @@ pub fn load_auth(
     Ok((auth, data_dir))
 }
 
-/// How the log is to be written, also if other settings are wrong.
+/// The log format, even if other settings are invalid.
 #[must_use]
 pub fn log_format(file: Option<&Path>, environment: impl IntoIterator<Item = (OsString, OsString)>) -> LogFormat {
     let mut wrong = Vec::new();
@@ -293,11 +293,11 @@ fn follow(settings: &mut Settings, origin_at: &impl Fn(&str) -> Origin) -> Vec<(
     all
 }
 
-/// The broken rules that no error in `wrong` explains: the defaults that stand in for unusable values may break them, too.
+/// The violations that no error in `wrong` explains. A default that replaces an unusable value can cause a violation of its own.
 fn refused(mut invalid: InvalidSettings, effective: &[Effective], wrong: &[LoadError]) -> Option<LoadError> {
     let is_explained =
         |key: &&str| wrong.iter().any(|error| matches!(error, LoadError::Mistyped { key: of, .. } if of == key));
-    // What a file would have set is not known then.
+    // The file's values are unknown in this case.
     if wrong.iter().any(|error| matches!(error, LoadError::Syntax { .. } | LoadError::Unreadable { .. })) {
         return None;
     }
@@ -325,11 +325,11 @@ fn mistyped(layers: &[Layer], error: Error) -> LoadError {
     LoadError::Mistyped { key: error.path.join("."), origin, why: in_words(&error.kind) }
 }
 
-/// What is wrong in an entry of a list.
+/// Describes an error in a list entry.
 fn in_words(kind: &Kind) -> String {
     match kind {
         Kind::UnknownVariant(found, known) => format!("found {found:?}, expected one of {}", known.join(", ")),
-        Kind::UnknownField(found, known) => format!("there is no {found:?}, but {}", known.join(", ")),
+        Kind::UnknownField(found, known) => format!("unknown field {found:?}, expected one of {}", known.join(", ")),
         kind => kind.to_string(),
     }
 }
@@ -347,11 +347,11 @@ impl Layer {
         let text = saved_text::decode(&bytes).map_err(|why| syntax(why.to_string()))?;
         let table = read_table(&text).map_err(syntax)?;
         let values = Value::serialize(table).map_err(|e| syntax(e.to_string()))?;
-        let values = values.into_dict().ok_or_else(|| syntax("no table".into()))?;
+        let values = values.into_dict().ok_or_else(|| syntax("the document is not a table".into()))?;
         Ok(Self { origin: Origin::File(path.to_path_buf()), values })
     }
 
-    /// `None` for a variable that is not a setting of this program.
+    /// `None` for a variable that is not a Rollcall setting.
     fn of_variable(name: OsString, value: OsString) -> Option<Result<Self, LoadError>> {
         let name = name.into_string().ok()?;
         let rest = name.strip_prefix(PREFIX)?;
@@ -365,7 +365,7 @@ impl Layer {
         let origin = Origin::Environment(name.clone());
         Some(match value.into_string() {
             Ok(value) => Self::of_text(&key, &value, origin),
-            Err(_) => Err(LoadError::Mistyped { key, origin, why: "the value is not UTF-8".into() }),
+            Err(_) => Err(LoadError::Mistyped { key, origin, why: "the value is not valid UTF-8".into() }),
         })
     }
 
@@ -379,12 +379,12 @@ impl Layer {
         Ok(Self { origin, values: figment::util::nest(key, value).into_dict().unwrap_or_default() })
     }
 
-    /// Takes values for what they mean. Removes what is unknown or mistyped, and adds it to `wrong`.
+    /// Normalizes the values. Removes unknown and mistyped ones, and adds an error for each to `wrong`.
     fn clean(&mut self, wrong: &mut Vec<LoadError>) {
         let origin = &self.origin;
         self.values.retain(|section, value| {
             if row(section).is_some() && value.as_array().is_some() {
-                return true; // a list that is no section, such as the webhooks
+                return true; // a top-level list, such as the webhooks
             }
             let Value::Dict(_, values) = value else {
                 wrong.push(unknown(section, origin.clone()));
@@ -453,22 +453,22 @@ fn expected(row: &SettingRow, found: &str) -> String {
     format!("found {found}, expected {}{}", row.bound.rule(), example(&row.bound))
 }
 
-/// Parses a file. Takes the line ends and spaces of some editors for what they mean.
+/// Parses a file. Tolerates the unusual line endings and spaces that some editors write.
 fn read_table(text: &str) -> Result<toml::Table, String> {
     toml::from_str(text).or_else(|error| {
         let plain = saved_text::with_plain_spaces(text);
         toml::from_str(&plain).map_err(|_| match unquoted(text, &error) {
-            Some(quoted) => format!("{error}write text in quotes: {quoted}"),
+            Some(quoted) => format!("{error}strings must be quoted: {quoted}"),
             None => error.to_string(),
         })
     })
 }
 
-/// The setting at the place of the error, in quotes, if it is text without them.
+/// The line of the error with its value quoted, if the value is an unquoted string.
 fn unquoted(text: &str, error: &toml::de::Error) -> Option<String> {
     let start = text[..error.span()?.start].rfind('\n').map_or(0, |end| end + 1);
     let (key, value) = text[start..].lines().next()?.split_once('=')?;
-    // Word processors write quotes that TOML does not know.
+    // Word processors write typographic quotes, which TOML does not accept.
     let value = value.split('#').next()?.trim().trim_matches(['“', '”', '„', '‘', '’']);
     let is_bare = !value.is_empty() && !value.contains(['"', '\'', '[', '{', '\\']);
     is_bare.then(|| format!("{} = \"{value}\"", key.trim()))

@@ -1,14 +1,14 @@
-//! Finds the setting that a misspelt name probably means.
+//! Suggests the setting that a misspelled name probably refers to.
 
 use crate::{
     load::{CLIENT_VARIABLES, Origin, PREFIX},
     table::table,
 };
 
-/// The least similarity for a suggestion. Below half, two names have too little in common.
+/// The minimum similarity for a suggestion. Below half, two names have too little in common.
 const LIKE_MIN: f64 = 0.5;
 
-/// What the options of `rollcall serve` are called in the settings.
+/// The settings that correspond to the flags of `rollcall serve`.
 const OPTIONS: [(&str, &str); 8] = [
     ("auth_key", "auth.key_file"),
     ("cluster_key", "cluster.key_file"),

@@ -10,23 +10,33 @@ use crate::{
 use std::fmt::Write as _;
 
 const ABOUT: &str = "\
-# Settings of a node
+# Settings
 
-Generated from the declarations in `config/src/settings.rs`; change them there, then run
-`cargo run -p rollcall-config --example write_reference`.
+This page lists every setting of a Rollcall node. A setting can come from three sources. Later sources override earlier ones:
 
-Each setting may be given in a TOML file (`rollcall serve --config FILE`), by a variable of the environment
-(`presence.grace_ms` is `ROLLCALL_PRESENCE__GRACE_MS`) or by an option of the program; the later of these wins. In the
-environment a text is written without quotes, a list as `[\"a\", \"b\"]` or `a,b`, and an empty text means none. Relative
-paths start at the working directory. Times and sizes may have a unit: `\"20s\"`, `\"64MB\"`. An unknown key is an error; what
-Kubernetes sets for a Service whose name begins with `rollcall` is passed over. `rollcall config` prints what is in effect
-and where each value came from; `rollcall config --check` only says whether it is valid.
+1. A TOML file: `rollcall serve --config FILE`.
+2. An environment variable: `presence.grace_ms` is `ROLLCALL_PRESENCE__GRACE_MS`.
+3. A command-line flag, such as `--http`.
+
+`rollcall config` prints the effective values and their sources. `rollcall config --check` only validates them.
+
+- Durations and sizes accept a unit: `\"20s\"`, `\"64MB\"`.
+- Relative paths are resolved against the working directory.
+- In environment variables, write strings without quotes and lists as `[\"a\", \"b\"]` or `a,b`. An empty value unsets an optional setting.
+- An unknown setting is an error. Variables that Kubernetes injects for a Service whose name starts with `rollcall` are ignored.
+
+This page is generated from `config/src/settings.rs` by `cargo run -p rollcall-config --example write_reference`.
 ";
 
+const COLUMNS: &str = "| Setting | Default | Allowed values | Description | Notes |\n|---|---|---|---|---|\n";
+
 const KEYS: &str = "\
-# Keys that sign tokens, each with one algorithm: HS256 (the file is the secret, at least 32 bytes), ES256, EdDSA, RS256
-# (the file is a public key in PEM). `scopes` is what its tokens may be granted at most; `default = true` marks the one
-# that tokens without `kid` are tried against. Without any key, one is generated in the data directory.
+# Keys that verify tokens. If no key is configured, the node generates one in the data directory.
+#   kid        Key id, matched against the token's `kid` header.
+#   algorithm  HS256, ES256, EdDSA or RS256.
+#   file       For HS256, the secret (at least 32 bytes). Otherwise, a public key in PEM format.
+#   scopes     The scopes that this key's tokens can be granted: user (the default), service, admin.
+#   default    Whether this key verifies tokens without a `kid`. At most one key can be the default.
 #
 # [[auth.keys]]
 # kid = \"2026-11\"
@@ -37,9 +47,11 @@ const KEYS: &str = "\
 ";
 
 const WEBHOOKS: &str = "\
-# Receivers that are posted each change of a public presence. `secret_file` has the secret (`whsec_` and base64) that signs
-# each request; while it is changed, both, each on its line. With `users`, only users whose id begins so are told of. Each
-# name has a progress of its own: a new one starts with the changes from then on. Every node needs the same ones.
+# Endpoints that receive every change to a public presence. Configure the same webhooks on every node.
+#   name         Identifies the delivery progress. A new name starts with the changes made after it is added.
+#   url          The URL to post to.
+#   secret_file  The signing secret: `whsec_` followed by base64. During rotation, both secrets, one per line.
+#   users        Optional. Limits deliveries to user ids with this prefix.
 #
 # [[webhooks]]
 # name = \"crm\"
@@ -62,10 +74,10 @@ pub fn page() -> String {
     for row in table() {
         if row.section != section {
             section = row.section;
-            let _ = write!(page, "\n## {section}\n| key | default | may be | what and why |\n|---|---|---|---|\n");
+            let _ = write!(page, "\n## {section}\n\n{COLUMNS}");
         }
         let (default, rule) = (default_of(row), row.bound.rule());
-        let _ = writeln!(page, "| `{}` | `{default}` | {rule} | {} Why: {}. |", row.key, row.what.trim(), row.reason);
+        let _ = writeln!(page, "| `{}` | `{default}` | {rule} | {} | {}. |", row.key, row.what.trim(), row.reason);
     }
     page
 }
@@ -74,9 +86,9 @@ pub fn page() -> String {
 /// commented out, and so are recommended values that differ from the default.
 #[must_use]
 pub fn example() -> String {
-    let mut file =
-        "# Every setting of a Rollcall node at its default. Generated; the reference is docs/reference/settings.md.\n"
-            .to_owned();
+    let mut file = "# Rollcall configuration with every setting at its default. This file is generated.\n# Reference: \
+         docs/reference/settings.md\n"
+        .to_owned();
     let mut section = "";
     let mut keys = false;
     for row in table() {
@@ -97,7 +109,7 @@ pub fn example() -> String {
             continue;
         }
         let name = row.key.trim_start_matches(section).trim_start_matches('.');
-        let _ = writeln!(file, "# {}\n# Must be {}. Why: {}.", row.what.trim(), row.bound.rule(), row.reason);
+        let _ = writeln!(file, "# {}\n# {}.\n# Must be {}.", row.what.trim(), row.reason, row.bound.rule());
         let _ = match (row.bound, row.bound.example()) {
             (Bound::Flag { recommended: Some(choice) }, _) => writeln!(file, "# Recommended:\n# {name} = {choice}"),
             (_, Some(example)) => writeln!(file, "# {name} = {example:?}"),

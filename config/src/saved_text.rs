@@ -1,8 +1,8 @@
 //! Reads text files as editors, Windows and spreadsheets save them: in UTF-8 or UTF-16, with or without a byte-order mark.
 
-/// Why the bytes of a file are not taken for text.
+/// The file is not text in a supported encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("it is no text in UTF-8 or UTF-16: save it as UTF-8")]
+#[error("the file is not UTF-8 or UTF-16 text; save it as UTF-8")]
 pub struct NotText;
 
 /// The text in `bytes`, without a byte-order mark.
@@ -18,18 +18,18 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
         [0xEF, 0xBB, 0xBF, text @ ..] => String::from_utf8(text.to_vec()).map_err(|_| NotText),
         [0xFF, 0xFE, text @ ..] => utf_16(text, u16::from_le_bytes),
         [0xFE, 0xFF, text @ ..] => utf_16(text, u16::from_be_bytes),
-        // No text of ours begins with a NUL or has one in second place, unless it is UTF-16 without its mark.
+        // A NUL in the first or second byte indicates UTF-16 without a byte-order mark.
         [first, 0, ..] if *first != 0 => utf_16(bytes, u16::from_le_bytes),
         [0, second, ..] if *second != 0 => utf_16(bytes, u16::from_be_bytes),
         _ => String::from_utf8(bytes.to_vec()).map_err(|_| NotText),
     }
 }
 
-/// What people and programs put around a secret: quotes as keyboards and word processors write them.
+/// Straight and typographic quotes that may surround a secret.
 const QUOTES: [(char, char); 4] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’')];
 
-/// The secret in `bytes` without the quotes, spaces, line ends, marks that do not show, and commas after a quote that people and programs
-/// put around it. `None` if it is no text, or empty.
+/// The secret in `bytes` without surrounding quotes, whitespace, invisible characters, or a comma after the closing quote. `None` if
+/// it is empty or not text.
 #[must_use]
 pub fn bare_secret(bytes: &[u8]) -> Option<String> {
     let text = decode(bytes).ok()?;
@@ -37,12 +37,12 @@ pub fn bare_secret(bytes: &[u8]) -> Option<String> {
     (!secret.is_empty() && !secret.chars().any(char::is_control)).then(|| secret.to_owned())
 }
 
-/// One line or value without what was put around it.
+/// Strips surrounding quotes, whitespace and invisible characters from a line or value.
 #[must_use]
 pub fn bare(text: &str) -> &str {
     let is_around = |c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}'..='\u{200d}' | '\u{2060}');
     let text = text.trim_matches(is_around);
-    // A secret may end in these itself, so they are a spreadsheet's only after a quote.
+    // A secret may itself end in a comma or semicolon, so these count as CSV separators only after a quote.
     let cell = text.trim_end_matches(|c: char| is_around(c) || matches!(c, ',' | ';'));
     unquoted(text).or_else(|| unquoted(cell)).unwrap_or(text)
 }
@@ -51,7 +51,7 @@ fn unquoted(text: &str) -> Option<&str> {
     QUOTES.iter().find_map(|(open, close)| text.strip_prefix(*open)?.strip_suffix(*close))
 }
 
-/// The text of a PEM file: without spaces around its lines, and without empty ones. Bytes that are no text come back as they are.
+/// The text of a PEM file, with lines trimmed and empty lines removed. Bytes that are not text are returned unchanged.
 #[must_use]
 pub fn pem(bytes: &[u8]) -> Vec<u8> {
     let Ok(text) = decode(bytes) else { return bytes.to_vec() };
@@ -59,8 +59,8 @@ pub fn pem(bytes: &[u8]) -> Vec<u8> {
     lines.flat_map(|line| [line, "\n"]).collect::<String>().into_bytes()
 }
 
-/// The text with plain line ends, and with plain spaces outside quotes. Old editors end lines with `\r`, and word processors and web pages put
-/// spaces that do not break between words.
+/// Normalizes line endings, and non-breaking spaces outside quotes. Old editors end lines with `\r`, and word processors and web pages
+/// insert non-breaking spaces.
 pub(crate) fn with_plain_spaces(text: &str) -> String {
     let quotes = ['"', '\''];
     let plain = |part: &str| part.replace('\u{a0}', " ");

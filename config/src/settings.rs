@@ -1,4 +1,4 @@
-//! Declares all settings, each once: meaning, type, default, bound and reason.
+//! Declares every setting once: description, type, default, constraint and rationale.
 //!
 //! A section's declaration creates its struct, its defaults and its rows in the [table](crate::table::table). The reference page and the
 //! example file are generated from these rows, so the `///` texts of fields in a `section!` appear there.
@@ -43,133 +43,136 @@ macro_rules! section {
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Settings {
-    /// This node.
+    /// Node identity and storage.
     pub node: Node,
-    /// Where clients connect.
+    /// The client listener.
     pub http: Http,
-    /// Where other nodes connect.
+    /// The listener for other nodes.
     pub peer: Peer,
-    /// How tokens are checked.
+    /// Token verification.
     pub auth: Auth,
-    /// How presence works.
+    /// Session timing and visibility.
     pub presence: Presence,
-    /// How the cluster works.
+    /// Cluster membership and replication.
     pub cluster: Cluster,
-    /// The limits.
+    /// Resource and rate limits.
     pub limits: Limits,
-    /// What is logged, and how.
+    /// Logging.
     pub log: Log,
-    /// Who is posted the changes of presences.
+    /// Endpoints that receive presence changes.
     pub webhooks: Vec<Webhook>,
 }
 
 section! {
-    /// This node.
+    /// Node identity and storage.
     Node as "node" {
-        /// Its name, unique in the cluster.
+        /// Node name. Must be unique in the cluster.
         name: String = "n1".into(), Bound::NodeName,
-            "it stands in every session record and in the cluster's status";
-        /// What this node shares its fate with, such as a data centre; the replicas of each partition spread over zones.
+            "It appears in every session record and in the cluster status";
+        /// The node's failure domain, such as an availability zone. The replicas of each partition are spread across zones.
         zone: Option<String> = None, Bound::OptionalName { example: "eu-west-1a" },
-            "with nodes in three zones, the loss of any one of them stops nobody";
-        /// The directory where everything durable is kept.
+            "With nodes in three zones, the cluster survives the loss of any one zone";
+        /// Directory for all persistent state.
         data_dir: PathBuf = "rollcall-data".into(), Bound::Path,
-            "one process at a time holds it";
+            "Only one process can use it at a time";
     }
 }
 
 section! {
-    /// Where clients connect.
+    /// The client listener.
     Http as "http" {
-        /// Address to listen on.
+        /// Address to listen on for clients.
         listen: String = "127.0.0.1:7700".into(), Bound::Listen,
-            "this machine only until somebody decides otherwise; port 0 takes a free one";
-        /// Address that other nodes and clients are told; as `listen` if absent.
+            "The default accepts local connections only. Port 0 selects a free port";
+        /// Client address advertised to other nodes and to clients. Defaults to `http.listen`.
         advertise: Option<String> = None, Bound::Address { example: "presence-1.example.net:7700" },
-            "what a node listens on is often not what others reach it by";
-        /// Health and metrics on another address; as `listen` if absent.
+            "Set it when clients reach the node at an address other than the listen address";
+        /// Separate address for health checks and metrics. Defaults to `http.listen`.
         ops_listen: Option<String> = None, Bound::OptionalListen { example: "127.0.0.1:7790" },
-            "they need no token, and may have to stay inside";
-        /// The certificate that clients are shown, PEM, with those between it and an authority behind it.
+            "These endpoints need no token, so you may want to keep them on an internal network";
+        /// TLS certificate for clients: a PEM file with the full certificate chain.
         certificate: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/http.pem" },
-            "with it clients are served over TLS only (`ops_listen` stays plain); a changed file is taken up while serving";
-        /// The certificate's private key, PEM.
+            "When set, clients must use TLS; `http.ops_listen` stays plain HTTP. A changed file is reloaded \
+             without a restart";
+        /// Private key for `http.certificate`, in PEM format.
         private_key: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/http.key" },
-            "certificate and private key are given together or not at all";
-        /// Origins whose pages may call the API and open a WebSocket; `*` is any.
+            "Set both the certificate and the private key, or neither";
+        /// Origins allowed to call the API (CORS) and open WebSockets. `*` allows any origin.
         allowed_origins: Vec<String> = Vec::new(), Bound::Origins,
-            "a browser sends tokens for any page that asks; none is allowed by default";
-        /// How long a client may take to send a request's header, ms.
+            "The default allows no cross-origin requests";
+        /// Timeout for receiving the request headers, in milliseconds.
         header_timeout_ms: u64 = 10_000, Bound::Integer { min: 10, max: 600_000, unit: "ms" },
-            "slow headers must not hold connections for ever";
-        /// How long a connection may rest between two requests, ms; never less than `http.header_timeout_ms`.
+            "Prevents slow clients from holding connections indefinitely";
+        /// Idle timeout between requests on a connection, in milliseconds. Raised to `http.header_timeout_ms` if it is lower.
         keep_alive_timeout_ms: u64 = 75_000, Bound::Integer { min: 10, max: 3_600_000, unit: "ms" },
-            "longer than balancers keep theirs (60 s as a rule), or they send a request into a connection that is just being closed";
-        /// How long a client may take to send a request's body, ms.
+            "Keep it above the load balancer's idle timeout (typically 60 s), or the load balancer may reuse a \
+             connection as it closes";
+        /// Timeout for receiving the request body, in milliseconds.
         body_timeout_ms: u64 = 10_000, Bound::Integer { min: 10, max: 600_000, unit: "ms" },
-            "slow bodies must not hold connections for ever";
-        /// How long a stopping node goes on as before while `/readyz` already says 503, ms; not at all where nobody has asked `/readyz`.
+            "Prevents slow clients from holding connections indefinitely";
+        /// How long a stopping node keeps serving after `/readyz` turns 503, in milliseconds. Skipped if `/readyz` was never requested.
         shutdown_delay_ms: u64 = 4_000, Bound::Integer { min: 0, max: 600_000, unit: "ms" },
-            "balancers send requests until they have noticed: HAProxy after three checks, a second apart";
-        /// Addresses and networks of proxies whose `X-Forwarded-For` is believed; the client is the last address in it that is none of these.
+            "Gives load balancers time to notice. HAProxy needs three failed checks, one second apart";
+        /// Proxies whose `X-Forwarded-For` header is trusted. The client address is the last one in the header that is not a trusted proxy.
         trusted_proxies: Vec<String> = Vec::new(), Bound::Networks,
-            "anybody can send that header; only a proxy of one's own says the truth in it";
+            "Any client can send this header, so list only proxies that you control";
     }
 }
 
 section! {
-    /// Where other nodes connect.
+    /// The listener for other nodes.
     Peer as "peer" {
-        /// Address to listen on.
+        /// Address to listen on for other nodes.
         listen: String = "127.0.0.1:7701".into(), Bound::Listen,
-            "this machine only until somebody decides otherwise; port 0 takes a free one";
-        /// Address that other nodes are told; as `listen` if absent.
+            "The default accepts local connections only. Port 0 selects a free port";
+        /// Peer address advertised to other nodes. Defaults to `peer.listen`.
         advertise: Option<String> = None, Bound::Address { example: "presence-1.example.net:7701" },
-            "what a node listens on is often not what others reach it by";
-        /// This node's certificate, PEM, shown to other nodes whether it dials or is dialled.
+            "Set it when other nodes reach this node at an address other than the listen address";
+        /// This node's TLS certificate for both inbound and outbound peer connections, in PEM format.
         certificate: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/peer.pem" },
-            "with it links between nodes are encrypted; the cluster key is demanded with and without";
-        /// The certificate's private key, PEM.
+            "Enables encryption between nodes. The cluster key is required with or without TLS";
+        /// Private key for `peer.certificate`, in PEM format.
         private_key: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/peer.key" },
-            "certificate, private key and authorities are given together or not at all";
-        /// The authorities whose certificates other nodes may show, PEM.
+            "Set all of `peer.certificate`, `peer.private_key` and `peer.authorities`, or none";
+        /// CA certificates used to verify other nodes, in PEM format.
         authorities: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/peer-ca.pem" },
-            "an authority of the cluster's own keeps everybody else's certificates out";
+            "Use a CA dedicated to the cluster, so that no other certificates are accepted";
     }
 }
 
 section! {
-    /// How tokens are checked.
+    /// Token verification.
     Auth as "auth" {
-        /// Required `iss` of a token, if any.
+        /// Required `iss` claim. Not checked if unset.
         issuer: Option<String> = None, Bound::OptionalText { example: "https://login.example.net" },
-            "tokens of another system signed with the same key are refused";
-        /// Required `aud` of a token, if any.
+            "Rejects tokens that another issuer signed with the same key";
+        /// Required `aud` claim. Not checked if unset.
         audience: Option<String> = None, Bound::OptionalText { example: "rollcall" },
-            "tokens meant for another service are refused";
-        /// Whether tokens that name an audience are refused while `auth.audience` is none.
+            "Rejects tokens intended for another service";
+        /// Whether to reject tokens that have an `aud` claim while `auth.audience` is unset.
         refuse_unconfigured_audience: bool = false, Bound::Flag { recommended: Some(true) },
-            "such a token was made for a service, and none says that it is this one; configurations without `auth.audience` rely on it all the same";
-        /// The keys that sign tokens; none: one is generated as `auth.key` in the data directory, `kid` `local`, all scopes.
+            "Such a token may be intended for another service. Off by default because configurations without \
+             `auth.audience` rely on accepting it";
+        /// Keys that verify tokens. Without any key, the node generates `auth.key` in the data directory (`kid` `local`, all scopes).
         keys: Vec<AuthKey> = Vec::new(), Bound::Keys,
-            "a `kid` names one key, and a token without `kid` must not be tried against several";
-        /// A file with an HMAC key (`kid` `local`, all scopes) instead of the generated one (`--auth-key`).
+            "Each `kid` must be unique. At most one key is the default for tokens without a `kid`";
+        /// File with an HMAC secret (`kid` `local`, all scopes) to use instead of the generated key. Flag: `--auth-key`.
         key_file: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/auth.key" },
-            "nodes of one cluster share the key";
+            "All nodes of a cluster must use the same key";
     }
 }
 
-/// One key that signs tokens.
+/// A key that verifies tokens.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AuthKey {
-    /// The `kid` of tokens it signs.
+    /// The key id, matched against the token's `kid` header.
     pub kid: String,
     /// The only algorithm it is used with.
     pub algorithm: Algorithm,
     /// The file with the key: an HMAC secret, or a public key in PEM.
     pub file: PathBuf,
-    /// The most scopes that its tokens can have; `["user"]` if absent.
+    /// The scopes that its tokens can be granted. Defaults to `["user"]`.
     #[serde(default = "user_scope")]
     pub scopes: Vec<Scope>,
     /// Whether it is used for tokens without a `kid`.
@@ -181,17 +184,17 @@ fn user_scope() -> Vec<Scope> {
     vec![Scope::User]
 }
 
-/// A receiver that is posted each change of a public presence.
+/// An endpoint that receives every change to a public presence.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Webhook {
-    /// By which its progress is kept. A new name starts with the changes from then on.
+    /// Identifies the webhook's delivery progress. A new name starts with the changes made after it is added.
     pub name: String,
-    /// Where to post.
+    /// The URL to post to.
     pub url: String,
-    /// The file with the secret that signs each request: `whsec_` and base64. While it is changed, the file has both, each on its line.
+    /// The file with the signing secret: `whsec_` followed by base64. During rotation it holds both secrets, one per line.
     pub secret_file: PathBuf,
-    /// Only users whose id begins so.
+    /// Limits deliveries to user ids with this prefix.
     #[serde(default)]
     pub users: Option<String>,
 }
@@ -200,14 +203,14 @@ pub struct Webhook {
 pub(crate) const WEBHOOKS: &[SettingRow] = &[SettingRow {
     section: "webhooks",
     key: "webhooks",
-    what: "Receivers that are posted each change of a public presence, signed as Standard Webhooks 1.0 has it.",
+    what: "Endpoints that receive every change to a public presence, signed according to Standard Webhooks 1.0.",
     bound: Bound::Webhooks,
-    reason: "a backend that sends a push message or frees a seat need not hold a connection; every node needs the same ones",
+    reason: "Lets a backend react to changes without holding a connection. Configure the same webhooks on every node",
 }];
 
-/// A signature algorithm that the contract allows.
+/// A supported signature algorithm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs, reason = "the registered names say it all")]
+#[allow(missing_docs, reason = "these are the registered JWA names")]
 pub enum Algorithm {
     HS256,
     ES256,
@@ -228,168 +231,177 @@ pub enum Scope {
 }
 
 section! {
-    /// How presence works.
+    /// Session timing and visibility.
     Presence as "presence" {
-        /// How long a WebSocket's session survives its connection, ms.
+        /// Grace period: how long a WebSocket session outlives its connection, in milliseconds.
         grace_ms: u64 = 15_000, Bound::Integer { min: 0, max: 3_600_000, unit: "ms" },
-            "a tunnel or a change of network should not show as offline; a closed lid should";
-        /// How long an HTTP session lives without a heartbeat, ms.
+            "Long enough to hide a tunnel or a network switch, short enough that a closed laptop goes offline";
+        /// How long an HTTP session lives without a heartbeat, in milliseconds.
         session_ttl_ms: u64 = 90_000, Bound::Integer { min: 100, max: 86_400_000, unit: "ms" },
-            "two heartbeats may be lost; must be at least twice `presence.heartbeat_ms`";
-        /// How often clients are told to send a heartbeat, ms; unless set, a third of a `presence.session_ttl_ms` that is shorter than 90000.
+            "The default tolerates two lost heartbeats. Must be at least twice `presence.heartbeat_ms`";
+        /// Heartbeat interval sent to clients, in milliseconds. If unset and `presence.session_ttl_ms` is below 90000, a third of that.
         heartbeat_ms: u64 = 30_000, Bound::Integer { min: 20, max: 43_200_000, unit: "ms" },
-            "a heartbeat costs a mobile client its radio";
-        /// How often a WebSocket is pinged, ms; silent for twice that plus 5 s is dead.
+            "Each heartbeat wakes a mobile client's radio";
+        /// WebSocket ping interval, in milliseconds. A connection that is silent for two intervals plus 5 s is considered dead.
         ping_interval_ms: u64 = 20_000, Bound::Integer { min: 50, max: 3_600_000, unit: "ms" },
-            "shorter than the idle time-out of common proxies (60 s) and mobile networks (30 s)";
-        /// How often a busy connection is written to at most, ms.
+            "Shorter than the idle timeout of common proxies (60 s) and mobile networks (30 s)";
+        /// Minimum interval between writes to a busy connection, in milliseconds.
         flush_ms: u64 = 20, Bound::Integer { min: 0, max: 10_000, unit: "ms" },
-            "in bursts it divides the socket writes; nobody sees 20 ms";
-        /// Which users may see a presence.
+            "Batches socket writes during bursts. Users do not notice a 20 ms delay";
+        /// Who can see a user's presence.
         visibility: Visibility = Visibility::Contacts, Bound::OneOf(&["contacts", "everyone"]),
-            "seen by nobody unless asked for";
+            "The default keeps a presence private until the user has contacts";
     }
 }
 
 section! {
-    /// How the cluster works.
+    /// Cluster membership and replication.
     Cluster as "cluster" {
-        /// Partitions, fixed when the cluster is made.
+        /// Number of partitions. Fixed when the cluster is created.
         partitions: u16 = 32, Bound::Integer { min: 1, max: limits::PARTITIONS_MAX as u64, unit: "" },
-            "idle cost grows with each, and a node can lead none that does not exist: 32 feed ten nodes";
+            "Each partition adds idle cost, but the count limits how many nodes can lead one. 32 is enough for \
+             ten nodes";
         /// Replicas per partition, one or three.
         replication: u8 = 3, Bound::OneOfIntegers(&[1, 3]),
-            "three survive the loss of any one; two would survive none";
-        /// Raft's heartbeat, ms; where nothing is written, there is one every one and a half times that.
+            "Three replicas survive the loss of one node. Two would survive none";
+        /// Raft heartbeat interval, in milliseconds. An idle partition sends heartbeats at 1.5 times this interval.
         heartbeat_ms: u64 = 200, Bound::Integer { min: 10, max: 10_000, unit: "ms" },
-            "idle cost falls with it, failover takes longer with it";
-        /// Raft's shortest election timeout, ms; the longest is twice that.
+            "A longer interval lowers idle cost and slows failover";
+        /// Minimum Raft election timeout, in milliseconds. The maximum is twice this value.
         election_ms: u64 = 600, Bound::Integer { min: 30, max: 60_000, unit: "ms" },
-            "one heartbeat may be lost; must be at least three times `cluster.heartbeat_ms`";
-        /// Nodes to join; none: found a cluster of one. If nobody has a cluster yet, the node that is listed first founds it.
+            "Tolerates one lost heartbeat. Must be at least three times `cluster.heartbeat_ms`";
+        /// Peer addresses to join. If empty, the node bootstraps a single-node cluster. If no listed node has a cluster yet, the first one
+        /// in the list bootstraps it.
         join: Vec<String> = Vec::new(), Bound::Addresses,
-            "all nodes can start alike, and one that lost its disk founds no second cluster";
-        /// The key that nodes prove membership with; `cluster.key` in the data directory if absent.
+            "All nodes can use the same list, and a node that lost its disk does not bootstrap a second cluster";
+        /// File with the key that authenticates nodes to each other. Defaults to `cluster.key` in the data directory.
         key_file: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/cluster.key" },
-            "nodes of one cluster share the key";
-        /// The key before that one, which counts too while it is being changed on one node after the other.
+            "All nodes of a cluster must use the same key";
+        /// File with the previous cluster key, which is also accepted during a rolling key rotation.
         old_key_file: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/cluster.key.old" },
-            "the key can be changed while the cluster serves; taken out once every node has the new one";
-        /// How long a node may be gone before its replicas are rebuilt on others, ms.
+            "Allows rotation without downtime. Remove it once every node has the new key";
+        /// How long a node can be down before its replicas are rebuilt on other nodes, in milliseconds.
         replace_after_ms: u64 = 300_000, Bound::Integer { min: 1_000, max: 604_800_000, unit: "ms" },
-            "longer than a reboot, shorter than the wait for a second failure";
-        /// Within which time after `DELETE /v1/users/{user}` no log holds anything of the user, s.
+            "Longer than a reboot, but short enough to restore redundancy before a second failure";
+        /// Deadline for removing a user's data from all Raft logs after `DELETE /v1/users/{user}`, in seconds.
         erase_within_s: u64 = 3_600, Bound::Integer { min: 1, max: 86_400, unit: "s" },
-            "at half of it the state of a partition is recorded and its log given up; a follower that is further behind gets all anew";
+            "After half this time the partition takes a snapshot and truncates its log. A follower that is \
+             further behind receives the snapshot";
     }
 }
 
 section! {
-    /// The limits.
+    /// Resource and rate limits.
     Limits as "limits" {
-        /// Contacts per user.
+        /// Maximum contacts per user.
         contacts: u32 = limits::CONTACTS_MAX, Bound::Integer { min: 1, max: 100_000, unit: "" },
-            "each connection of the user watches all of them";
-        /// Blocks per user.
+            "Each of the user's connections watches all of them";
+        /// Maximum blocked users per user.
         blocks: u32 = limits::BLOCKS_MAX, Bound::Integer { min: 1, max: 100_000, unit: "" },
-            "they are read whenever a watch is checked";
-        /// Live sessions per user.
+            "The block list is read whenever a watch is authorized";
+        /// Maximum live sessions per user.
         sessions: u32 = limits::SESSIONS_MAX, Bound::Integer { min: 1, max: 256, unit: "" },
-            "all of them stand in the user's record, which every change rewrites";
-        /// Connections per user on one node.
+            "All sessions are stored in the user's record, which every change rewrites";
+        /// Maximum connections per user on one node.
         connections_per_user: u32 = 64, Bound::Integer { min: 1, max: 100_000, unit: "" },
-            "one user's tabs must not take the node";
-        /// WebSockets and event streams per node, or as many as the process may open files; further ones are answered 503.
+            "Prevents one user's tabs from exhausting the node";
+        /// Maximum WebSockets and event streams per node, capped by the open file limit. Further connections get 503.
         connections: u32 = 1_000_000, Bound::Integer { min: 1, max: 10_000_000, unit: "" },
-            "memory: up to 20 KiB each with 44 friends watched";
-        /// Explicit watches per connection.
+            "Each connection uses up to 20 KiB of memory when it watches 44 users";
+        /// Maximum explicit watches per connection.
         watches: u32 = limits::WATCHES_MAX, Bound::Integer { min: 1, max: 100_000, unit: "" },
-            "a connection holds one pending state for each";
-        /// Watches of all connections of a user on one node, contacts included; unless set, ten times a `limits.watches` or
-        /// `limits.contacts` that is above 5000. What two connections may have is always allowed: one may be dead, and not noticed yet.
-        /// Tokens of scope `service` or `admin` are not limited.
+            "A connection holds one pending update per watch";
+        /// Maximum watches across all of a user's connections on one node, including contacts. If unset and `limits.watches` or
+        /// `limits.contacts` is above 5000, ten times the larger one. Two connections can always use their full limits, because one may
+        /// be dead but not yet detected. Does not apply to `service` and `admin` tokens.
         watches_per_user: u32 = 50_000, Bound::Integer { min: 1, max: 100_000_000, unit: "" },
-            "ten connections may watch 5,000 users each; every one is memory here and work for a home";
-        /// Listed members per room. In addition, a room has at most a million members that are only counted.
+            "Allows ten connections with 5,000 watches each. Every watch costs memory on this node and work at \
+             the watched user's home";
+        /// Maximum listed members per room. A room can also have up to one million counted members.
         room_members: u32 = limits::ROOM_MEMBERS_MAX, Bound::Integer { min: 1, max: 10_000, unit: "" },
-            "each of them is sent all others, so what a room costs grows with the square";
-        /// Rooms per connection.
+            "Every listed member receives all the others, so the cost of a room grows quadratically";
+        /// Maximum rooms per connection.
         rooms: u32 = limits::ROOMS_MAX, Bound::Integer { min: 1, max: 10_000, unit: "" },
-            "after a reconnect the client joins each of them again";
-        /// History entries kept per user.
+            "After a reconnect, the client rejoins each room";
+        /// Maximum history entries per user.
         history_entries: u32 = limits::HISTORY_MAX_ENTRIES, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
-            "what one flapping user may hold on disk";
-        /// How long history entries are kept, s.
+            "Limits the disk space that one flapping user can consume";
+        /// History retention, in seconds.
         history_age_s: u64 = limits::HISTORY_AGE_S, Bound::Integer { min: 1, max: 315_360_000, unit: "s" },
-            "thirty days answer what happened lately; who was where for longer is nobody's business unless decided so";
-        /// Writes in flight per partition; further ones are answered 503.
+            "Thirty days covers recent activity. For privacy, longer retention is opt-in";
+        /// Maximum writes in flight per partition. Further writes get 503.
         writes_in_flight: u32 = 4_096, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
-            "about one second of what a disk takes; beyond it waiting helps nobody";
-        /// Pages of the store kept in memory, bytes. Cached users take up to as much again.
+            "About one second of disk throughput. A longer queue would only add latency";
+        /// Size of the store's page cache, in bytes. The user cache can use up to the same amount again.
         store_cache_bytes: u64 = 16 * 1_024 * 1_024, Bound::Integer { min: 1_048_576, max: 68_719_476_736, unit: "bytes" },
-            "an empty node stays below 100 MiB; more pays where many offline users are read";
-        /// How long a start may copy the store into a smaller file, s, when less than half of the file is in use; 0: never.
+            "Keeps an empty node below 100 MiB. Raise it if you read many offline users";
+        /// Time limit for compaction at startup, in seconds. Compaction runs if less than half of the store file is in use. 0 disables it.
         compaction_s: u64 = 60, Bound::Integer { min: 0, max: 86_400, unit: "s" },
-            "disk space comes back by a copy alone, and nobody is served meanwhile; never longer than half of `cluster.replace_after_ms`, or the node's replicas go elsewhere";
-        /// Requests and frames per user and second, on one node; 0: no limit. Tokens of scope `service` or `admin` are not limited.
+            "Only compaction reclaims disk space, and the node serves nothing meanwhile. Capped at half of \
+             `cluster.replace_after_ms`, so that the node keeps its replicas";
+        /// Requests and frames per second per user, on one node. 0 disables the limit. Does not apply to `service` and `admin` tokens.
         user_requests_per_s: u32 = 1_000, Bound::Integer { min: 0, max: 1_000_000, unit: "" },
-            "no person needs a tenth of it; a program that does is a service, or holds up nobody but itself";
-        /// Requests and frames that a user may send at once, after a rest.
+            "An interactive client needs less than a tenth of this. A backend that needs more should use a \
+             `service` token";
+        /// Burst size for `limits.user_requests_per_s`.
         user_requests_burst: u32 = 5_000, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
-            "a client that comes back sends a watch for each 500 friends, and a status";
-        /// Durable writes per user and second, on one node; unless set, as a `limits.user_requests_per_s` that is above 1000; 0, here or
-        /// there: no limit. Opening a WebSocket or an event stream counts as one.
+            "A reconnecting client sends its status and one watch frame per 500 users";
+        /// Durable writes per second per user, on one node. Opening a WebSocket or an event stream counts as one. If unset and
+        /// `limits.user_requests_per_s` is above 1000, the same as that. 0 in either setting disables the limit.
         user_writes_per_s: u32 = 200, Bound::Integer { min: 0, max: 1_000_000, unit: "" },
-            "each is synced to the disks of three nodes, which all users share; a ping costs nobody else anything";
-        /// Durable writes that a user may send at once, after a rest; unless set, as a `limits.user_requests_burst` that is above 5000.
+            "Each write is synced to the disks of three nodes, which all users share";
+        /// Burst size for `limits.user_writes_per_s`. If unset and `limits.user_requests_burst` is above 5000, the same as that.
         user_writes_burst: u32 = 2_000, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
-            "half of what may be in flight in a partition (`limits.writes_in_flight`), so that there is room for others";
-        /// Ids that a user may ask for per second, on one node; 0: no limit. Following one's contacts asks for each of them.
+            "About half of `limits.writes_in_flight`, which leaves room for other users of the partition";
+        /// User ids that a user can look up per second, on one node. Watching contacts counts each contact. 0 disables the limit.
         user_ids_per_s: u32 = 10_000, Bound::Integer { min: 0, max: 10_000_000, unit: "" },
-            "many ids in few requests would enumerate users just as well";
-        /// Ids that a user may ask for at once, after a rest; a request for more costs all of them.
+            "Slows user enumeration through large batch requests";
+        /// Burst size for `limits.user_ids_per_s`. A request for more ids consumes the whole burst.
         user_ids_burst: u32 = 50_000, Bound::Integer { min: 1, max: 10_000_000, unit: "" },
-            "ten connections that watch 5,000 users each may come back together";
-        /// Refused tokens and malformed requests per address and second; 0: no limit.
+            "Lets ten connections with 5,000 watches each reconnect at once";
+        /// Rejected tokens and malformed requests per second per client address. 0 disables the limit.
         address_refusals_per_s: u32 = 200, Bound::Integer { min: 0, max: 1_000_000, unit: "" },
-            "guessing gets slow; a whole company behind one address, whose tokens expire together, does not";
-        /// The same at once, after a rest.
+            "Slows token guessing without affecting an office behind one address whose tokens expire together";
+        /// Burst size for `limits.address_refusals_per_s`.
         address_refusals_burst: u32 = 4_000, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
-            "the tokens of many clients behind one address may expire together";
-        /// Requests per address and second; 0: no limit.
+            "The tokens of many clients behind one address can expire at the same time";
+        /// Requests per second per client address. 0 disables the limit.
         address_requests_per_s: u32 = 0, Bound::Integer { min: 0, max: 10_000_000, unit: "" },
-            "behind a load balancer all clients share its address; see `http.trusted_proxies`";
-        /// The same at once, after a rest.
+            "Disabled by default because all clients behind a load balancer share its address. See \
+             `http.trusted_proxies`";
+        /// Burst size for `limits.address_requests_per_s`.
         address_requests_burst: u32 = 10_000, Bound::Integer { min: 1, max: 10_000_000, unit: "" },
-            "an office that starts work at nine";
-        /// WebSockets and event streams that are being opened at once on a node; more are told when to come back.
+            "Covers a whole office connecting at the start of the day";
+        /// Maximum WebSockets and event streams being opened concurrently on a node. Further clients are rejected with a retry delay.
         connects_in_flight: u32 = 2_048, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
-            "each is a write to a quorum: about half a second of them, so that nobody waits until it gives up";
-        /// Connections per node that have not sent a whole first head yet; a new one waits until the oldest has had 1 s, which then gives
-        /// way.
+            "Each one is a quorum write. The default is about half a second of work, so clients do not time out \
+             in the queue";
+        /// Maximum connections per node that have not yet sent complete headers for their first request. At the limit, a new connection
+        /// waits until the oldest has been open for 1 s, then replaces it.
         heads_in_flight: u32 = 2_048, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
-            "a head takes milliseconds; connections that say nothing must not take the places of those that do";
+            "Sending headers takes milliseconds. Silent connections must not crowd out active ones";
     }
 }
 
 section! {
-    /// What is logged, and how.
+    /// Logging.
     Log as "log" {
-        /// Text for people, JSON for machines.
+        /// Log format: human-readable text, or JSON.
         format: LogFormat = LogFormat::Text, Bound::OneOf(&["text", "json"]),
-            "a newcomer reads it first";
-        /// What is logged, as `tracing` filters are written.
+            "Text is easier to read when getting started";
+        /// Log filter, in `tracing` filter syntax.
         filter: String = "warn,openraft=error,rollcall=info".into(), Bound::Filter,
-            "our own milestones, and others' troubles; openraft warns of every election";
+            "Shows Rollcall's main events and warnings from libraries. `openraft` is limited to errors because it \
+             warns about every election";
     }
 }
 
-/// The form of a log line.
+/// The log format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LogFormat {
-    /// Text for people.
+    /// Human-readable text.
     Text,
-    /// JSON for machines.
+    /// One JSON object per line.
     Json,
 }

@@ -1,4 +1,4 @@
-//! The table of all settings: one row each, with name, meaning, bound and reason.
+//! The table of all settings: one row each, with name, description, constraint and rationale.
 //!
 //! The rows come from the declarations in [`settings`](crate::settings). Loading, validation, the reference page and
 //! the example file all read this table, so they always agree on which settings exist.
@@ -20,7 +20,7 @@ pub struct SettingRow {
     pub what: &'static str,
     /// Which values are allowed.
     pub bound: Bound,
-    /// Why its default or bound is what it is.
+    /// The rationale for the default or the constraint: one or more sentences, without the final period.
     pub reason: &'static str,
 }
 
@@ -45,11 +45,11 @@ pub enum Bound {
     OneOfIntegers(&'static [u64]),
     /// One of these words.
     OneOf(&'static [&'static str]),
-    /// A text that is not empty.
+    /// A non-empty string.
     Text,
-    /// What is logged: levels, each perhaps for one part of the program.
+    /// A log filter: levels, each optionally for one module.
     Filter,
-    /// A text, or no value.
+    /// A string, or no value.
     OptionalText {
         /// A valid value.
         example: &'static str,
@@ -68,7 +68,7 @@ pub enum Bound {
         /// A valid value.
         example: &'static str,
     },
-    /// `host:port` to listen on; port 0 takes a free one.
+    /// `host:port` to listen on; port 0 selects a free port.
     Listen,
     /// `host:port` to listen on, or no value.
     OptionalListen {
@@ -124,15 +124,15 @@ impl Bound {
             Self::Flag { .. } => "true or false".into(),
             Self::OneOfIntegers(allowed) => one_of(allowed.iter().map(ToString::to_string)),
             Self::OneOf(allowed) => one_of(allowed.iter().map(|a| format!("\"{a}\""))),
-            Self::Text | Self::OptionalText { .. } => "a text that is not empty".into(),
-            Self::Filter => "levels, such as \"info\" or \"warn,rollcall=debug\"".into(),
+            Self::Text | Self::OptionalText { .. } => "a non-empty string".into(),
+            Self::Filter => "a log filter, such as \"info\" or \"warn,rollcall=debug\"".into(),
             Self::NodeName | Self::OptionalName { .. } => "1 to 64 bytes of A-Z a-z 0-9 . _ -".into(),
             Self::Path | Self::OptionalPath { .. } => "a path".into(),
             Self::Listen | Self::OptionalListen { .. } => "host:port".into(),
-            Self::Address { .. } => "host:port with a port other than 0".into(),
-            Self::Addresses => "a list of host:port with ports other than 0".into(),
-            Self::Origins => "a list of \"*\" or origins like \"https://app.example.net\" without a path".into(),
-            Self::Networks => "a list of IP addresses, or of networks like \"10.0.0.0/8\"".into(),
+            Self::Address { .. } => "host:port with a nonzero port".into(),
+            Self::Addresses => "a list of host:port with nonzero ports".into(),
+            Self::Origins => "a list of origins without a path, such as \"https://app.example.net\", or \"*\"".into(),
+            Self::Networks => "a list of IP addresses or CIDR ranges, such as \"10.0.0.0/8\"".into(),
             Self::Keys => "a list of keys".into(),
             Self::Webhooks => "a list of webhooks".into(),
         }
@@ -231,7 +231,7 @@ impl Settings {
     /// The settings as a tree of values, in which rows are looked up by name.
     pub(crate) fn as_value(&self) -> Value {
         // Only a path that is not valid Unicode fails to serialize. Every setting then looks absent, and validation
-        // refuses it.
+        // rejects it.
         Value::serialize(self).unwrap_or_else(|_| Value::from(figment::value::Dict::new()))
     }
 }

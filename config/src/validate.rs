@@ -1,6 +1,6 @@
-//! Checks settings: each value against its bound, and values that must fit each other.
+//! Validates settings: each value against its constraint, and values that depend on each other.
 //!
-//! An error names all broken rules at once, with the values, so that a file can be repaired in one go.
+//! An error lists all violations at once, with their values, so that a file can be fixed in one pass.
 
 use crate::{
     settings::Settings,
@@ -9,7 +9,7 @@ use crate::{
 use rollcall_presence::{NodeName, UserId};
 use std::{collections::BTreeSet, fmt, path::PathBuf};
 
-/// Why settings are refused.
+/// Why settings are rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub struct InvalidSettings {
     /// The broken rules, at least one.
@@ -100,13 +100,13 @@ impl Settings {
         demand(
             http != peer || http.ends_with(":0"),
             ["http.listen", "peer.listen"],
-            format!("http.listen ({http:?}) must be another address than peer.listen ({peer:?})"),
+            format!("http.listen ({http:?}) must differ from peer.listen ({peer:?})"),
         );
         let ops = self.http.ops_listen.as_ref();
         demand(
             ops != Some(peer) || peer.ends_with(":0"),
             ["http.ops_listen", "peer.listen"],
-            format!("http.ops_listen ({peer:?}) must be another address than peer.listen ({peer:?})"),
+            format!("http.ops_listen ({peer:?}) must differ from peer.listen ({peer:?})"),
         );
         violations
     }
@@ -120,7 +120,8 @@ impl Settings {
             return None;
         }
         let rule = format!(
-            "peer.listen ({listen:?}) is no address that others can dial: peer.advertise (none) must be given with cluster.join ({join:?})"
+            "peer.listen ({listen:?}) is a wildcard address that other nodes cannot connect to: peer.advertise \
+             (none) must be set together with cluster.join ({join:?})"
         );
         Some(InvalidSetting { keys: vec!["peer.listen", "peer.advertise", "cluster.join"], rule })
     }
@@ -138,16 +139,16 @@ impl Settings {
                 refuse(format!("webhooks[{i}].name ({name:?}) must be 1 to 64 bytes of A-Z a-z 0-9 . _ -"));
             }
             if !seen.insert(name) {
-                refuse(format!("webhooks[{i}].name ({name:?}) must be unique; an earlier webhook has it"));
+                refuse(format!("webhooks[{i}].name ({name:?}) must be unique; an earlier webhook uses it"));
             }
             let host = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
             let is_host =
                 |host: &str| host.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '[') && has_good_port(host);
             if !host.is_some_and(is_host) {
-                refuse(format!("webhooks[{i}].url ({url:?}) must be an address like https://crm.example.net/presence"));
+                refuse(format!("webhooks[{i}].url ({url:?}) must be a URL, such as https://crm.example.net/presence"));
             }
             if let Some(users) = webhook.users.as_ref().filter(|users| UserId::new(users).is_err()) {
-                refuse(format!("webhooks[{i}].users ({users:?}) must be what user ids begin with, such as \"eu-\""));
+                refuse(format!("webhooks[{i}].users ({users:?}) must be a user id prefix, such as \"eu-\""));
             }
             if webhook.secret_file.as_os_str().is_empty() {
                 refuse(format!("webhooks[{i}].secret_file (\"\") must be a path"));
@@ -166,7 +167,7 @@ impl Settings {
                 refuse(format!("auth.keys[{i}].kid ({kid:?}) must be 1 to {KID_MAX_BYTES} visible ASCII characters"));
             }
             if !seen.insert(kid) {
-                refuse(format!("auth.keys[{i}].kid ({kid:?}) must be unique; an earlier key has it"));
+                refuse(format!("auth.keys[{i}].kid ({kid:?}) must be unique; an earlier key uses it"));
             }
             if key.file.as_os_str().is_empty() {
                 refuse(format!("auth.keys[{i}].file (\"\") must be a path"));
@@ -175,7 +176,7 @@ impl Settings {
                 refuse(format!("auth.keys[{i}].scopes ([]) must name at least one scope"));
             }
             if kid == "local" && self.auth.key_file.is_some() {
-                refuse(format!("auth.keys[{i}].kid (\"local\") must not be \"local\" when auth.key_file is given"));
+                refuse(format!("auth.keys[{i}].kid (\"local\") must not be \"local\" when auth.key_file is set"));
             }
         }
         let default: Vec<&str> = self.auth.keys.iter().filter(|k| k.default).map(|k| k.kid.as_str()).collect();
@@ -196,13 +197,13 @@ fn bad_certificates(files: &[(&'static str, &Option<PathBuf>)]) -> Option<Invali
     }
     let value = |file: &Option<PathBuf>| file.as_ref().map_or_else(|| "none".into(), |f| format!("{f:?}"));
     let found: Vec<String> = files.iter().map(|(key, file)| format!("{key} ({})", value(file))).collect();
-    let rule = format!("{} must be given together or not at all", found.join(", "));
+    let rule = format!("{} must be set together or not at all", found.join(", "));
     Some(InvalidSetting { keys: files.iter().map(|(key, _)| *key).collect(), rule })
 }
 
 /// Longest `kid`, bytes. Every token's header contains it.
 const KID_MAX_BYTES: usize = 128;
-/// Most webhooks. Each reads all changes once more.
+/// The maximum number of webhooks. Each one reads the whole change feed.
 const WEBHOOKS_MAX: usize = 16;
 
 /// Whether an address without its scheme has no port, or one that exists.
@@ -240,7 +241,7 @@ mod tests {
         );
         assert_eq!(
             refusal(|s| s.peer.listen = "127.0.0.1:7700".into()),
-            "http.listen (\"127.0.0.1:7700\") must be another address than peer.listen (\"127.0.0.1:7700\")"
+            "http.listen (\"127.0.0.1:7700\") must differ from peer.listen (\"127.0.0.1:7700\")"
         );
     }
 
@@ -270,11 +271,11 @@ mod tests {
         assert!(refusal(|s| s.webhooks = vec![hook("a b", url)]).contains("webhooks[0].name (\"a b\")"));
         assert!(refusal(|s| s.webhooks = vec![hook("a", url), hook("a", url)]).contains("must be unique"));
         for bad in ["crm.example.net", "http://127.0.0.1:99999/x", "http://[::1]:x"] {
-            assert!(refusal(|s| s.webhooks = vec![hook("a", bad)]).contains("must be an address like https"), "{bad}");
+            assert!(refusal(|s| s.webhooks = vec![hook("a", bad)]).contains("must be a URL, such as https"), "{bad}");
         }
         assert!(
             refusal(|s| s.webhooks = vec![Webhook { users: Some("a b".into()), ..hook("a", url) }])
-                .contains("begin with")
+                .contains("user id prefix")
         );
         assert!(refusal(|s| s.webhooks = vec![Webhook { secret_file: "".into(), ..hook("a", url) }]).contains("path"));
     }
@@ -307,7 +308,7 @@ mod tests {
     #[test]
     fn the_files_of_a_certificate_come_together() {
         let alone = refusal(|s| s.http.certificate = Some("c.pem".into()));
-        assert_eq!(alone, "http.certificate (\"c.pem\"), http.private_key (none) must be given together or not at all");
+        assert_eq!(alone, "http.certificate (\"c.pem\"), http.private_key (none) must be set together or not at all");
         assert!(refusal(|s| s.peer.private_key = Some("k".into())).contains("peer.authorities (none)"));
     }
 

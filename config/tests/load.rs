@@ -1,4 +1,4 @@
-//! Settings are loaded in their order, with origins, and refused by name and place.
+//! Settings are loaded in their order, with origins, and rejected by name and place.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -225,15 +225,15 @@ fn a_file_that_is_missing_or_no_toml_is_refused() {
     let missing = PathBuf::from("there-is-no-such-file.toml");
     assert!(matches!(load(Some(&missing), [], []), Err(LoadError::Unreadable { .. })));
     let refusal = load(Some(&file("[presence\n").path), [], []).unwrap_err().to_string();
-    assert!(refusal.contains("is not TOML") && refusal.contains("line 1"), "{refusal}");
+    assert!(refusal.contains("is not valid TOML") && refusal.contains("line 1"), "{refusal}");
 }
 
 #[test]
 fn text_without_quotes_is_refused_with_what_to_write() {
     for (line, wanted) in [
-        ("flush_ms = 20s # soon", "write text in quotes: flush_ms = \"20s\""),
-        ("visibility = everyone", "write text in quotes: visibility = \"everyone\""),
-        ("visibility = ”everyone”", "write text in quotes: visibility = \"everyone\""),
+        ("flush_ms = 20s # soon", "strings must be quoted: flush_ms = \"20s\""),
+        ("visibility = everyone", "strings must be quoted: visibility = \"everyone\""),
+        ("visibility = ”everyone”", "strings must be quoted: visibility = \"everyone\""),
     ] {
         let refusal = load(Some(&file(&format!("[presence]\n{line}\n")).path), [], []).unwrap_err().to_string();
         assert!(refusal.ends_with(wanted), "{refusal}");
@@ -288,8 +288,7 @@ fn a_raised_limit_raises_those_that_came_out_of_it() {
 #[test]
 fn certificates_of_peers_come_together_or_not_at_all() {
     let refusal = from_environment(&[("ROLLCALL_PEER__CERTIFICATE", "peer.pem")]).unwrap_err().to_string();
-    let rule =
-        "peer.certificate (\"peer.pem\"), peer.private_key (none), peer.authorities (none) must be given together";
+    let rule = "peer.certificate (\"peer.pem\"), peer.private_key (none), peer.authorities (none) must be set together";
     assert!(refusal.starts_with(rule), "{refusal}");
     let all = ["CERTIFICATE", "PRIVATE_KEY", "AUTHORITIES"].map(|name| format!("ROLLCALL_PEER__{name}"));
     let all: Vec<(&str, &str)> = all.iter().map(|name| (name.as_str(), "file.pem")).collect();
