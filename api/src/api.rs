@@ -117,7 +117,7 @@ impl Api {
         }))
     }
 
-    /// Announces that the node will stop. From now on `/readyz` answers 503 and each connection closes after its next response;
+    /// Announces that the node will stop. From now on `/readyz` returns 503 and each connection closes after its next response;
     /// everything else continues. Returns whether `/readyz` was ever requested, because then a load balancer needs time to notice.
     #[must_use]
     pub fn announce_shutdown(&self) -> bool {
@@ -169,12 +169,12 @@ impl Api {
         &self.0.metrics
     }
 
-    /// The OpenAPI document, in JSON, made by `make` on the first call. It is made of the routes, which this type knows nothing of.
+    /// The OpenAPI document as JSON. `make` builds it on the first call, because this type does not know the routes.
     pub(crate) fn document(&self, make: fn() -> Bytes) -> Bytes {
         self.0.document.get_or_init(make).clone()
     }
 
-    /// Refuses a token whose `sub` needs newer rules than every node of the cluster knows.
+    /// Rejects a token whose `sub` needs a newer protocol version than the cluster's.
     ///
     /// # Errors
     /// 400.

@@ -13,12 +13,12 @@ pub(crate) fn now_ms() -> UnixMs {
     UnixMs::try_from(since.as_millis()).unwrap_or(UnixMs::MAX)
 }
 
-/// The clock that tokens are judged by. It is the machine's, unless another one is given.
+/// The clock used to check token times. Defaults to the system clock.
 #[derive(Clone)]
 pub struct TokenClock(Arc<dyn Fn() -> UnixMs + Send + Sync>);
 
 impl TokenClock {
-    /// A clock that shows what `read` returns.
+    /// A clock that calls `read`.
     pub fn new(read: impl Fn() -> UnixMs + Send + Sync + 'static) -> Self {
         Self(Arc::new(read))
     }

@@ -1,23 +1,23 @@
-//! The stream of everybody's changes: where a client begins, and the changes that it gets. Source: contract, section 9.
+//! The change feed (`watch=all`): where a client starts, and the updates that it receives. See docs/reference/sse.md.
 
 use crate::wire::EncodedPresence;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rollcall_presence::{UnixMs, codec};
 use std::sync::Arc;
 
-/// A client can continue from a place for this long, ms. After that, deletions are not known any more. Contract, section 9.
+/// How long a client can resume from a position, ms. Deletions are not retained for longer.
 const GOOD_FOR_MS: u64 = 86_400_000;
-/// The prefix of an event id that names a place. No other event id has it.
+/// The prefix of an event id that encodes a position. No other event id has it.
 const PREFIX: &str = "all.";
-/// The longest text of a place that is read, bytes: 1,024 partitions with ten bytes each, in base64.
+/// The longest encoded position that is parsed, bytes: 1,024 partitions with ten bytes each, in base64.
 const TEXT_MAX_BYTES: usize = 16 * 1_024;
 
-/// A place in the stream of everybody's changes. A client can continue from it.
+/// A position in the change feed, from which a client can resume.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FollowedPlace {
-    /// The time at which the client was at this place.
+    /// The time at which the client was at this position.
     pub at: UnixMs,
-    /// Identifies the cluster. A place is valid only in its own cluster.
+    /// Identifies the cluster. A position is valid only in its own cluster.
     pub cluster: u64,
     /// One revision for each partition. The client has received all changes up to it.
     pub revisions: Vec<u64>,
@@ -31,7 +31,7 @@ impl FollowedPlace {
         format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(bytes))
     }
 
-    /// Parses an event id; `None` if it does not name a place.
+    /// Parses an event id; `None` if it does not encode a position.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let encoded = text.strip_prefix(PREFIX).filter(|encoded| encoded.len() <= TEXT_MAX_BYTES)?;
@@ -39,7 +39,7 @@ impl FollowedPlace {
         Some(Self { at, cluster, revisions })
     }
 
-    /// Whether a client can continue from this place.
+    /// Whether a client can resume from this position.
     #[must_use]
     pub fn is_good(&self, now: UnixMs, cluster: u64, partitions: usize) -> bool {
         let age_ms = now.saturating_sub(self.at);
@@ -47,25 +47,25 @@ impl FollowedPlace {
     }
 }
 
-/// The point at which a client begins to follow everybody.
+/// Where a client starts in the change feed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FollowFrom {
     /// Now: the client gets only new changes.
     Now,
-    /// The start: the client first gets everybody who is not offline.
+    /// The start: the client first gets every user who is not offline.
     Start,
-    /// The place at which the client stopped before.
+    /// The position at which the client stopped.
     Place(FollowedPlace),
 }
 
-/// New changes for a client that follows everybody.
+/// An update from the change feed.
 #[derive(Debug, Clone)]
 pub struct EverybodyNews {
-    /// Whether the client must forget everything that it knows. It then gets everybody who is not offline.
+    /// Whether the client must discard its state. It then gets every user who is not offline.
     pub is_reset: bool,
     /// The latest presence of each user that changed.
     pub presences: Vec<Arc<EncodedPresence>>,
-    /// The client's place after these changes.
+    /// The client's position after these changes.
     pub place: Arc<FollowedPlace>,
 }
 

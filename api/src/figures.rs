@@ -1,28 +1,28 @@
-//! The figures that a node reports about itself for `/metrics`. They are read on request and not stored here.
+//! The statistics that a node reports about itself for `/metrics`. They are read on request and not stored here.
 //!
-//! No figure describes a single user.
+//! None of them describes a single user.
 
 use crate::warnings::Warning;
 use rollcall_presence::NodeName;
 use std::collections::BTreeMap;
 
-/// What was sent to the receiver of a webhook.
+/// Delivery statistics of a webhook.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct WebhookFigures {
-    /// Requests that it has taken.
+    /// Requests that the endpoint accepted.
     pub sent: u64,
-    /// Requests that it has not taken. They are sent again.
+    /// Requests that failed. They are retried.
     pub failed: u64,
-    /// For how long it has not taken a change, seconds; `None` if it is up to date.
+    /// How long delivery has been stalled, seconds; `None` if the endpoint is up to date.
     pub behind_s: Option<u64>,
 }
 
-/// How long something took, in buckets.
+/// A histogram of durations.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Durations {
-    /// The upper bound of each bucket, µs, and how often the time was in it.
+    /// The upper bound of each bucket, µs, and its number of samples.
     pub within: Vec<(u64, u64)>,
-    /// How often it took longer than the last bound.
+    /// The number of samples above the last bucket.
     pub longer: u64,
     /// The sum of all times, µs.
     pub sum_us: u64,
@@ -37,7 +37,7 @@ pub struct DiskSpace {
     pub size_bytes: u64,
 }
 
-/// The figures of one node. Counters start at zero when the process starts.
+/// The statistics of one node. Counters start at zero when the process starts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Figures {
     /// The node's name; empty if it has none.
@@ -68,7 +68,7 @@ pub struct Figures {
     pub open_files: Option<u64>,
     /// How many files and sockets the process may open.
     pub open_files_max: Option<u64>,
-    /// What the data directory takes on disk, bytes; `None` if that is not known.
+    /// The size of the data directory on disk, bytes; `None` if unknown.
     pub store_bytes: Option<u64>,
     /// The file system of the store; `None` if that is not known.
     pub disk: Option<DiskSpace>,
@@ -84,7 +84,7 @@ pub struct Figures {
     pub commits_took: Durations,
     /// Frames that the homes on this node sent, by watching node: one for each change and watching node.
     pub frames_sent: BTreeMap<NodeName, u64>,
-    /// The receivers of webhooks, by name.
+    /// The webhooks, by name.
     pub webhooks: BTreeMap<String, WebhookFigures>,
     /// When each kind of certificate in use expires, Unix seconds.
     pub certificate_expiry_s: BTreeMap<&'static str, u64>,

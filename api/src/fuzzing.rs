@@ -1,7 +1,7 @@
 //! Decoders of bytes that clients send. The fuzz targets in `fuzz/` and the test of their saved inputs call them.
 //!
 //! This module is compiled only for fuzzing and tests. Its functions never panic on any input unless accepted input breaks
-//! a bound of the contract.
+//! a limit of the API.
 
 use crate::{
     auth::keys::Keys,

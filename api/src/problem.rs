@@ -1,7 +1,7 @@
-//! Maps every error to an HTTP response. Each refusal is a [`Problem`], no matter which part of the server raised it.
+//! Maps every error to an HTTP response. Each rejection is a [`Problem`], no matter which part of the server raised it.
 //!
 //! A problem travels as an extension of an empty response. The envelope writes the body, because only the envelope knows the
-//! request id. Source: contract, section 3.
+//! request id.
 
 use crate::service::ServiceError;
 use axum::response::{IntoResponse, Response};
@@ -9,14 +9,14 @@ use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 use std::borrow::Cow;
 
-/// The contract's error codes.
+/// The error codes of the API. See docs/reference/errors.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Code {
     NotFound,
     MethodNotAllowed,
     Unauthenticated,
-    /// The token has a valid signature, but one of its claims is refused. Such a request is not charged as a guessed token, so
+    /// The token has a valid signature, but one of its claims is rejected. Such a request is not charged as a guessed token, so
     /// the client always learns that it needs a new one.
     #[serde(rename = "unauthenticated")]
     ClaimRefused,
@@ -27,7 +27,7 @@ pub(crate) enum Code {
     /// The request did not arrive in time.
     #[serde(rename = "invalid_request")]
     Late,
-    /// The head of the request is too large.
+    /// The request headers are too large.
     #[serde(rename = "invalid_request")]
     HeadTooLarge,
     UnknownSession,
@@ -76,7 +76,7 @@ impl Code {
         }
     }
 
-    /// A short title for people. It is the same for every occurrence.
+    /// A short human-readable title. It is the same for every occurrence.
     pub(crate) fn title(self) -> &'static str {
         match self {
             Self::NotFound => "Not found",
@@ -117,7 +117,7 @@ impl Code {
     }
 }
 
-/// Why a request or frame was refused, in the form that the client receives.
+/// Why a request or frame was rejected, in the form that the client receives.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Problem {
     pub(crate) code: Code,

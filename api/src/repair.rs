@@ -6,7 +6,7 @@ use serde::Serialize;
 /// What a repair still has to do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct RepairStatus {
-    /// How far the repair has come.
+    /// The progress of the repair.
     pub state: RepairState,
     /// The members that remain.
     pub survivors: Vec<NodeName>,
@@ -16,7 +16,7 @@ pub struct RepairStatus {
     pub partitions: Vec<RepairPartition>,
 }
 
-/// How far a repair has come.
+/// The progress of a repair.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RepairState {

@@ -1,4 +1,4 @@
-//! Rooms and their members, as the service reports them. Source: contract, section 12.
+//! Rooms and their members, as the service reports them.
 
 use crate::wire::raw;
 use rollcall_presence::{Device, MemberId, Meta, RoomId, UnixMs, UserId};
@@ -53,7 +53,7 @@ pub struct RoomList {
     pub room: RoomId,
     /// The connection's own member, if it is listed.
     pub me: Option<MemberId>,
-    /// The members, the own one included.
+    /// The members, including the connection's own.
     pub members: Vec<Arc<EncodedMember>>,
     /// The number of members, including those that are not listed.
     pub total: u64,

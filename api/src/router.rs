@@ -1,4 +1,4 @@
-//! The table of all routes. The router is built from it, and the OpenAPI document describes it. A request without a route is refused
+//! The table of all routes. The router is built from it, and the OpenAPI document describes it. A request without a route is rejected
 //! before its token is checked.
 
 use crate::{
@@ -30,7 +30,7 @@ pub(crate) struct Route {
     pub(crate) said: fn() -> RouteDescription,
     /// Whether `http.ops_listen` moves the route to a separate address.
     ops: bool,
-    /// Makes the route with the counters of its answers.
+    /// Builds the route with its response counters.
     call: Box<dyn FnOnce(Meter) -> MethodRouter<Api>>,
 }
 
@@ -71,7 +71,7 @@ fn delete<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, said: 
     Route::new(Method::DELETE, path, handler, said)
 }
 
-/// Every route of the contract.
+/// Every route of the API.
 pub(crate) fn table() -> Vec<Route> {
     let mut all = users();
     all.extend(lists());
@@ -179,9 +179,9 @@ fn metered((mut response, meter): (Response, Meter)) -> Response {
 }
 
 async fn no_route() -> Problem {
-    Problem::new(Code::NotFound, "there is nothing at this path")
+    Problem::new(Code::NotFound, "no such path; see /docs for the API")
 }
 
 async fn no_method() -> Problem {
-    Problem::new(Code::MethodNotAllowed, "this path has other methods, see Allow")
+    Problem::new(Code::MethodNotAllowed, "method not allowed for this path; see the Allow header")
 }

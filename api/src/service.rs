@@ -1,7 +1,7 @@
 //! The interface between the API and a node. The crate `node` implements it; the API's tests have their own implementation.
 //!
 //! The API validates users, sessions and settings before it calls the service. Every call ends within a few seconds. It fails with
-//! `Unavailable` if no home could be reached or if the home's answer is unknown.
+//! `Unavailable` if no home could be reached or if the home's response is unknown.
 
 use crate::{
     everybody::{EverybodyNews, FollowFrom},
@@ -40,15 +40,15 @@ pub struct LiveSession {
     pub session: SessionId,
     /// The device.
     pub device: Device,
-    /// Whether the person is active or idle.
+    /// Whether the user is active or idle.
     pub activity: Activity,
-    /// The status and text that the session carries.
+    /// The session status and its text.
     pub carried: Carried,
     /// How the session shows that it is alive.
     pub kind: SessionKind,
     /// When it was opened.
     pub opened: UnixMs,
-    /// The last sign of life that the home knows.
+    /// The last contact that the home knows of.
     pub last_heartbeat: UnixMs,
 }
 
@@ -81,33 +81,35 @@ pub struct ByStatus {
     pub statuses: Vec<Status>,
     /// The largest number of users, 1 to 1,000.
     pub limit: usize,
-    /// Only users after this place.
+    /// Only users after this position.
     pub after: Option<UserPlace>,
 }
 
-/// A place in the order of all users: by partition, then by id.
+/// A position in the order of all users: by partition, then by id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserPlace {
     /// The partition.
     pub partition: PartitionId,
-    /// The user before this place; `None` before the first user of the partition.
+    /// The user before this position; `None` before the first user of the partition.
     pub after: Option<UserId>,
 }
 
-/// Why the service refused a call or failed.
+/// Why the service rejected a call or failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServiceError {
     /// No live session has this id; nothing changed.
-    #[error("no such live session; open a new one")]
+    #[error("the session does not exist or has ended; open a new one")]
     UnknownSession,
     /// The idempotency key was used for another request; nothing changed.
-    #[error("the idempotency key was used for another request")]
+    #[error("the idempotency key was already used for a different request")]
     KeyReused,
-    /// The connection is no member of the room; nothing changed.
-    #[error("this connection is no member of the room: join it first; one without a session can only watch")]
+    /// The connection is not a member of the room; nothing changed.
+    #[error(
+        "this connection is not a member of the room: join it first; a connection without a session can only watch"
+    )]
     NotInRoom,
     /// A limit of the user or the connection is reached; nothing changed.
-    #[error("at most {max} {what}")]
+    #[error("limit exceeded: at most {max} {what}")]
     LimitExceeded {
         /// What is limited: `contacts`, `blocks`, `sessions`, `connections` or `watches`.
         what: &'static str,
@@ -123,7 +125,7 @@ pub enum ServiceError {
     /// There is no quorum, the home is unreachable, or the node is overloaded. A write may still take effect later.
     #[error("{why}")]
     Unavailable {
-        /// The reason, in words for people.
+        /// The human-readable reason.
         why: &'static str,
         /// How long the client should wait before it tries again, ms.
         after_ms: u64,
@@ -173,7 +175,7 @@ pub struct ConnectRequest {
     pub session: Option<NewSession>,
     /// Whether the connection watches the user's contacts, including later changes of that list.
     pub watch_contacts: bool,
-    /// Whether the connection is sent the user's own status setting, now and after each change.
+    /// Whether the connection is sent the user's own manual status, initially and after each change.
     pub setting: bool,
 }
 
@@ -246,7 +248,7 @@ pub enum Delivery {
     Presences(Vec<Arc<EncodedPresence>>),
     /// Contacts that are no longer watched.
     Unwatched(Vec<UserId>),
-    /// The user's own status setting, as it is now.
+    /// The user's current manual status.
     Setting(Arc<Setting>),
     /// The complete list of a room. It replaces the client's list.
     RoomList(Box<RoomList>),
@@ -268,7 +270,7 @@ pub enum Delivery {
 pub struct FollowedContacts {
     /// The presences that are newer than the known versions, and those of all contacts that the client did not know.
     pub presences: Vec<Arc<EncodedPresence>>,
-    /// Users that the client knows as contacts but that are no contacts any more.
+    /// Users that the client knows as contacts but that have been removed from the list.
     pub unwatched: Vec<UserId>,
     /// The number of contacts.
     pub count: usize,
@@ -281,7 +283,7 @@ pub enum Ending {
     Closed,
     /// The connection ended in any other way. The session stays alive for its grace period.
     Lost {
-        /// The last sign of life.
+        /// The last contact with the client.
         heard_at: UnixMs,
     },
 }
@@ -294,14 +296,14 @@ pub trait Connection: Send + 'static {
     fn poll_delivery(&mut self, cx: &mut Context<'_>) -> Poll<Delivery>;
 
     /// Ready when [`poll_delivery`](Self::poll_delivery) would return something. The delivery stays pending, and newer state may
-    /// still replace it. Otherwise the task is woken when there is something. An implementation that cannot tell may always return
+    /// still replace it. Otherwise the task is woken when there is something. An implementation that does not know may always return
     /// ready; this costs a timer for each delivery.
     fn poll_pending(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let _ = cx;
         Poll::Ready(())
     }
 
-    /// Starts watching `users`, each with the version that the client already has, if any. Returns the snapshot that answers the
+    /// Starts watching `users`, each with the version that the client already has, if any. Returns the snapshot for the
     /// request. For users with a known version it contains only newer presences, and version 0 for those that the client may no
     /// longer see. It includes everything that was pending for these users.
     ///
@@ -325,14 +327,14 @@ pub trait Connection: Send + 'static {
     /// Stops watching `users`. No delivery about them follows.
     async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError>;
 
-    /// Marks the session as active or idle, and replaces what it carries. `None` leaves either as it is. Returns once the change is
-    /// durable.
+    /// Marks the session as active or idle, and replaces its session status. `None` leaves either unchanged. Returns once the change
+    /// is durable.
     ///
     /// # Errors
     /// `UnknownSession` when it has ended, or `Unavailable`.
     async fn activity(&mut self, activity: Option<Activity>, carried: Option<Carried>) -> Result<(), ServiceError>;
 
-    /// Joins a room, or replaces how the connection is in it. `entry` is `None` for a connection without a session, which only watches.
+    /// Joins a room, or replaces the connection's entry in it. `entry` is `None` for a connection without a session, which only watches.
     /// The changes after the returned list are delivered.
     ///
     /// # Errors
@@ -345,7 +347,7 @@ pub trait Connection: Send + 'static {
     /// `NotInRoom`, or `Unavailable`; nothing changed.
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>>;
 
-    /// Leaves a room. Nothing of it is delivered any more.
+    /// Leaves a room and stops its deliveries.
     async fn leave_room(&mut self, room: &RoomId);
 
     /// The rooms that the connection is in.
@@ -356,7 +358,7 @@ pub trait Connection: Send + 'static {
         0
     }
 
-    /// Records a sign of life of the session at `at`. This is cheap and never writes to disk.
+    /// Records contact with the client at `at`. This is cheap and never writes to disk.
     fn heard(&mut self, at: UnixMs);
 
     /// Ends the connection. If the session ends [now](Ending::Closed), this returns once it has ended. The session ends even if the
@@ -373,8 +375,8 @@ pub trait PresenceService: Send + Sync + 'static {
     /// [`ServiceError`]. Only after `Unavailable` may the write still take effect.
     async fn write(&self, user: &UserId, intent: Intent, key: Option<RequestKey>) -> Result<Answer, ServiceError>;
 
-    /// Records a heartbeat of a session. Its activity and what it carries are made durable if they changed; `None` leaves either as it
-    /// is.
+    /// Records a heartbeat of a session. Its activity and session status are made durable if they changed; `None` leaves either
+    /// unchanged.
     ///
     /// # Errors
     /// `UnknownSession` when it has ended.
@@ -390,7 +392,7 @@ pub trait PresenceService: Send + Sync + 'static {
     /// The live sessions of a user, oldest first.
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError>;
 
-    /// The status setting and the presence of a user.
+    /// The manual status and the presence of a user.
     async fn status(&self, user: &UserId) -> Result<(Setting, Seen), ServiceError>;
 
     /// One page of a list, in byte order of the ids, starting after `after`.
@@ -402,7 +404,7 @@ pub trait PresenceService: Send + Sync + 'static {
         limit: usize,
     ) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError>;
 
-    /// The privacy setting of a user.
+    /// The privacy options of a user.
     async fn privacy(&self, user: &UserId) -> Result<Privacy, ServiceError>;
 
     /// The profile of a user as `viewer` may see it.
@@ -415,14 +417,14 @@ pub trait PresenceService: Send + Sync + 'static {
     /// that keeps such a status while the pages are read is on exactly one of them.
     ///
     /// # Errors
-    /// `Unavailable` if one of the homes does not answer.
+    /// `Unavailable` if one of the homes does not respond.
     async fn users_by_status(&self, wanted: ByStatus) -> Result<Page<PublicPresence, UserPlace>, ServiceError>;
 
-    /// Returns a stream of everybody's changes after a place. The first item has no changes, only the place. If the stream is read
-    /// slowly, it keeps only the latest state of each user.
+    /// Returns the change feed after a position. The first item has no changes, only the position. If the stream is read slowly, it
+    /// keeps only the latest state of each user.
     ///
     /// # Errors
-    /// `Unavailable` if one of the homes does not answer.
+    /// `Unavailable` if one of the homes does not respond.
     async fn follow_everybody(&self, from: FollowFrom) -> Result<BoxStream<'static, EverybodyNews>, ServiceError>;
 
     /// One page of a user's history, newest entry first.
@@ -437,7 +439,7 @@ pub trait PresenceService: Send + Sync + 'static {
     /// One page of a room's listed members, in the order of their ids.
     ///
     /// # Errors
-    /// `Unavailable` while the room's home does not answer, or does not know yet who is there.
+    /// `Unavailable` while the room's home does not respond, or does not know the members yet.
     async fn room_members(
         &self,
         room: &RoomId,
@@ -466,10 +468,10 @@ pub trait PresenceService: Send + Sync + 'static {
     /// The state of the whole cluster, as far as this node can confirm it.
     async fn cluster_status(&self) -> ClusterStatus;
 
-    /// The last 15 minutes of each node in figures.
+    /// The statistics of each node for the last 15 minutes.
     async fn cluster_figures(&self) -> ClusterFigures;
 
-    /// The version of the rules that every node of the cluster knows. The API refuses input that needs newer rules, because some
+    /// The cluster's protocol version: the highest that every node supports. The API rejects input that needs a newer one, because some
     /// nodes could not read it.
     fn rules(&self) -> u16;
 

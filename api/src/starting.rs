@@ -1,4 +1,4 @@
-//! Answers requests while a node is still starting: the node is alive but not ready. Opening a large store can take a while, and a new
+//! Responds to requests while a node is still starting: the node is alive but not ready. Opening a large store can take a while, and a new
 //! node waits until the cluster admits it.
 
 use crate::{
@@ -35,7 +35,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// The pause after `accept` fails.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Answers on `listener` that the process is alive but not ready, until the future is dropped. Pages of `allowed_origins` may read the
+/// Reports on `listener` that the process is alive but not ready, until the future is dropped. Pages of `allowed_origins` may read the
 /// responses.
 pub fn answer_while_starting<'a>(
     listener: &'a TcpListener,
@@ -73,7 +73,7 @@ async fn converse(stream: TcpStream, certificates: Option<&Certificates>, cors: 
         .serve_connection(TokioIo::new(stream), service_fn(|request| answer(request, cors, &upgrade)))
         .with_upgrades();
     if let Err(error) = served.await {
-        tracing::debug!(%error, "a connection broke while this node was starting");
+        tracing::debug!(%error, "connection failed while this node was starting");
     }
     let upgrade = upgrade.lock().take();
     if let Some(upgrade) = upgrade {
@@ -85,8 +85,8 @@ fn not_yet() -> Problem {
     Problem::new(Code::Unavailable, "this node is starting")
 }
 
-/// Answers a request. A WebSocket of a web page is stored in `upgrade`: it is refused in a frame, because the page cannot read an HTTP
-/// refusal.
+/// Responds to a request. A WebSocket of a web page is stored in `upgrade`: it is rejected in a frame, because the page cannot read an HTTP
+/// rejection.
 async fn answer(
     mut request: Request<Incoming>,
     cors: &Cors,
@@ -128,7 +128,7 @@ async fn answer(
     Ok(response)
 }
 
-/// The response that upgrades a web page's WebSocket. `None` for clients that can read an HTTP refusal.
+/// The response that upgrades a web page's WebSocket. `None` for clients that can read an HTTP rejection.
 fn readable(request: &Request<Incoming>) -> Option<Response> {
     let headers = request.headers();
     let is_page = auth::offered_token(headers).is_some() && handshake::offers_ours(headers);

@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-/// The kind of a warning. `docs/operations.md` says what to do about each.
+/// The kind of a warning. `docs/operations/monitor.md` says what to do about each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum WarningCode {
     /// Nodes have different values for a setting that affects results.

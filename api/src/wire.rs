@@ -5,7 +5,7 @@ use rollcall_presence::{Device, NodeName, PartitionId, PublicPresence, Status, U
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-/// A presence as JSON. Source: contract, section 4.
+/// A presence as JSON.
 #[derive(Debug, Serialize)]
 pub struct PresenceJson<'a> {
     user: &'a UserId,
@@ -75,10 +75,9 @@ impl EncodedPresence {
     }
 }
 
-/// The response of `GET /v1/cluster/status`. `None` means that this node cannot confirm the value. Source: contract,
-/// section 10.
+/// The response of `GET /v1/cluster/status`. `None` means that this node cannot confirm the value.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct ClusterStatus {
     pub cluster_id: String,
     pub version: String,
@@ -94,7 +93,7 @@ pub struct ClusterStatus {
 
 /// The ring, as part of the cluster status.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct RingStatus {
     pub partitions: u16,
     pub replication: u8,
@@ -103,7 +102,7 @@ pub struct RingStatus {
 
 /// A node, as part of the cluster status.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct NodeStatus {
     pub name: NodeName,
     pub zone: Option<ZoneName>,
@@ -123,7 +122,7 @@ pub struct NodeStatus {
 /// The state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "the contract names and explains the states")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the states")]
 pub enum NodeState {
     Joining,
     Up,
@@ -136,7 +135,7 @@ pub enum NodeState {
 
 /// A partition, as part of the cluster status.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct PartitionStatus {
     pub id: PartitionId,
     pub leader: Option<NodeName>,
@@ -151,7 +150,7 @@ pub struct PartitionStatus {
 
 /// A replica that moves to another node, as part of the cluster status.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct MoveStatus {
     pub partition: PartitionId,
     pub from: NodeName,
@@ -160,25 +159,25 @@ pub struct MoveStatus {
     pub done_percent: u8,
 }
 
-/// The response of `GET /v1/cluster/figures`. Source: contract, section 10.
+/// The response of `GET /v1/cluster/figures`.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct ClusterFigures {
     pub every_ms: u64,
     pub nodes: Vec<NodeFigures>,
 }
 
-/// The last minutes of one node.
+/// The recent statistics of one node.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct NodeFigures {
     pub name: NodeName,
     pub points: Vec<FigurePoint>,
 }
 
-/// What a node did and used in the time since the point before.
+/// A node's activity and resource use since the previous point.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct FigurePoint {
     pub at: UnixMs,
     pub changes: u64,
@@ -191,9 +190,9 @@ pub struct FigurePoint {
     pub rss_bytes: Option<u64>,
 }
 
-/// The response of `GET /v1/cluster/locate/{user}`. Source: contract, section 10.
+/// The response of `GET /v1/cluster/locate/{user}`.
 #[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "the contract names and explains the fields")]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
 pub struct Located {
     pub user: UserId,
     pub partition: PartitionId,

@@ -1,6 +1,6 @@
-//! Checks the claims of a token whose signature is valid. Source: contract, section 2.
+//! Checks the claims of a token whose signature is valid.
 //!
-//! The functions are pure; the caller passes the time. A refusal names the claim and the problem, but never contains the claim's
+//! The functions are pure; the caller passes the time. A rejection names the claim and the problem, but never contains the claim's
 //! value.
 
 use super::permitted_rooms::{PermittedRooms, RoomsClaimError};
@@ -14,20 +14,19 @@ use serde::{
 use serde_json::{Value, value::RawValue};
 use std::{collections::BTreeMap, fmt};
 
-/// The largest difference between clocks that is tolerated, seconds. Contract, section 2.
+/// The largest difference between clocks that is tolerated, seconds.
 const LEEWAY_S: u64 = 10;
-/// The only application of v1. Contract, section 1.
+/// The only application in v1.
 const APP: &str = "main";
 /// Detects a time in a wrong unit. If the time divided by 1,000, 10^6 or 10^9 falls into this range of seconds (the years 2001 to
 /// 2128), it was meant as ms, µs or ns. Far larger numbers mean "never" and are accepted.
 const LIKELY_S: std::ops::Range<f64> = 1e9..5e9;
 
-/// The claims of a token by name. A claim's value is parsed only when the claim is checked, so the claims that nobody checks may hold
-/// anything.
+/// The claims of a token by name. A value is parsed only when its claim is checked, so unchecked claims may hold anything.
 #[derive(Debug)]
 pub(crate) struct ClaimMap<'a>(BTreeMap<String, &'a RawValue>);
 
-/// The claim that caused the refusal, and why.
+/// The claim that caused the rejection, and why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{claim}: {rule}")]
 pub(crate) struct Wrong {
@@ -68,7 +67,8 @@ impl<'a> ClaimMap<'a> {
     fn value(&self, claim: &'static str) -> Result<Option<Value>, Wrong> {
         let Some(json) = self.0.get(claim) else { return Ok(None) };
         serde_json::from_str(json.get()).map(Some).map_err(|error| {
-            let rule = if is_cut(&error) { CUT } else { "has a number that is too large, or is nested too deeply" };
+            let rule =
+                if is_cut(&error) { CUT } else { "contains a number that is too large, or is nested too deeply" };
             Wrong { claim, rule }
         })
     }
@@ -135,22 +135,22 @@ impl Rules {
         let user = user(claims)?;
         self.issued(claims)?;
         self.addressed(claims)?;
-        // An explicit `null` is refused too.
+        // An explicit `null` is rejected too.
         if claims.value("app")?.is_some_and(|app| app != APP) {
-            return refuse("app", "must be \"main\", or be left out");
+            return refuse("app", "must be \"main\" or omitted");
         }
         let scope = scope(claims)?;
         if let Some(from) = claims.given("nbf")?
             && seconds("nbf", &from)? > now / 1_000 + LEEWAY_S
         {
-            return refuse("nbf", "the token is not valid yet; compare the clocks of its issuer and of this node");
+            return refuse("nbf", "the token is not valid yet; check the clocks of the issuer and this node");
         }
         let until = match claims.given("exp")? {
-            None => return refuse("exp", "is missing; a token must say when it expires"),
+            None => return refuse("exp", "is missing; a token must have an expiration time"),
             Some(exp) => end_of(seconds("exp", &exp)?),
         };
         if now >= until {
-            return refuse("exp", "the token has expired; get a fresh one");
+            return refuse("exp", "the token has expired; get a new one");
         }
         let for_anybody = self.audience.is_none() && claims.has("aud");
         Ok(Claimed { user, scope, until, for_anybody })
@@ -159,24 +159,24 @@ impl Rules {
     fn issued(&self, claims: &ClaimMap<'_>) -> Result<(), Wrong> {
         let Some(issuer) = &self.issuer else { return Ok(()) };
         match claims.given("iss")? {
-            None => refuse("iss", "is missing; it must be what auth.issuer says"),
+            None => refuse("iss", "is missing; it must match auth.issuer"),
             Some(iss) if names(&iss, issuer) => Ok(()),
-            Some(_) => refuse("iss", "is another issuer than auth.issuer says"),
+            Some(_) => refuse("iss", "does not match auth.issuer"),
         }
     }
 
     fn addressed(&self, claims: &ClaimMap<'_>) -> Result<(), Wrong> {
         let Some(audience) = &self.audience else {
             if self.refuse_unconfigured_audience && claims.has("aud") {
-                let rule = "the token is meant for a service, and auth.audience does not say that it is this one";
+                let rule = "the token has an audience, but auth.audience is not set";
                 return refuse("aud", rule);
             }
             return Ok(());
         };
         match claims.given("aud")? {
-            None => refuse("aud", "is missing; it must be what auth.audience says"),
+            None => refuse("aud", "is missing; it must match auth.audience"),
             Some(aud) if names(&aud, audience) => Ok(()),
-            Some(_) => refuse("aud", "the token is meant for another service than auth.audience says"),
+            Some(_) => refuse("aud", "does not match auth.audience; the token is for another service"),
         }
     }
 }
@@ -195,9 +195,9 @@ fn names(claim: &Value, name: &str) -> bool {
 
 fn user(claims: &ClaimMap<'_>) -> Result<UserId, Wrong> {
     match claims.given("sub")? {
-        None => refuse("sub", "is missing; it must be the user's id"),
+        None => refuse("sub", "is missing; it must be the user id"),
         Some(Value::String(id)) => UserId::new(&id).map_err(|e| Wrong { claim: "sub", rule: e.rule }),
-        Some(Value::Number(_)) => refuse("sub", "must be a string; an id that is a number stands in quotes"),
+        Some(Value::Number(_)) => refuse("sub", "must be a string; put a numeric id in quotes"),
         Some(_) => refuse("sub", "must be a string"),
     }
 }
@@ -216,12 +216,12 @@ fn scope(claims: &ClaimMap<'_>) -> Result<Vec<String>, Wrong> {
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a float's cast to an integer saturates")]
 fn seconds(claim: &'static str, time: &Value) -> Result<u64, Wrong> {
     let Some(s) = time.as_f64() else {
-        return refuse(claim, "must be a number, without quotes: seconds since 1970");
+        return refuse(claim, "must be a number (Unix time in seconds), without quotes");
     };
     let units = [
-        (1e3, "is in milliseconds, and must be in seconds"),
-        (1e6, "is in microseconds, and must be in seconds"),
-        (1e9, "is in nanoseconds, and must be in seconds"),
+        (1e3, "is in milliseconds, but must be in seconds"),
+        (1e6, "is in microseconds, but must be in seconds"),
+        (1e9, "is in nanoseconds, but must be in seconds"),
     ];
     match units.iter().find(|(per_s, _)| LIKELY_S.contains(&(s / per_s))) {
         Some(&(_, rule)) => refuse(claim, rule),
@@ -260,11 +260,11 @@ mod tests {
         let strict = Rules { issuer: Some("id.example".into()), audience: Some("rollcall".into()), ..Rules::default() };
         for (change, said) in [
             (json!({ "sub": null }), "sub: is missing"),
-            (json!({ "sub": 4711 }), "sub: must be a string; an id that is a number stands in quotes"),
+            (json!({ "sub": 4711 }), "sub: must be a string; put a numeric id in quotes"),
             (json!({ "sub": ["alice"] }), "sub: must be a string"),
             (json!({ "sub": "al ice" }), "sub: must be 1 to 128 bytes"),
             (json!({ "exp": null }), "exp: is missing"),
-            (json!({ "exp": EXP.to_string() }), "exp: must be a number, without quotes"),
+            (json!({ "exp": EXP.to_string() }), "exp: must be a number (Unix time in seconds), without quotes"),
             (json!({ "exp": { "s": 1 } }), "exp: must be a number"),
             (json!({ "exp": EXP * 1_000 }), "exp: is in milliseconds"),
             (json!({ "exp": EXP * 1_000_000 }), "exp: is in microseconds"),
@@ -285,11 +285,11 @@ mod tests {
         }
         for (change, said) in [
             (json!({ "aud": "rollcall" }), "iss: is missing"),
-            (json!({ "aud": "rollcall", "iss": "evil.example" }), "iss: is another issuer"),
+            (json!({ "aud": "rollcall", "iss": "evil.example" }), "iss: does not match auth.issuer"),
             (json!({ "iss": "id.example" }), "aud: is missing"),
-            (json!({ "iss": "id.example", "aud": "billing" }), "aud: the token is meant for another service"),
-            (json!({ "iss": "id.example", "aud": ["billing", "mail"] }), "aud: the token is meant for another"),
-            (json!({ "iss": "id.example", "aud": ["rollcall", 7] }), "aud: the token is meant for another"),
+            (json!({ "iss": "id.example", "aud": "billing" }), "aud: does not match auth.audience"),
+            (json!({ "iss": "id.example", "aud": ["billing", "mail"] }), "aud: does not match auth.audience"),
+            (json!({ "iss": "id.example", "aud": ["rollcall", 7] }), "aud: does not match auth.audience"),
         ] {
             let refused = judged(&strict, change.clone()).unwrap_err();
             assert!(refused.starts_with(said), "{change}: {refused}");
@@ -318,7 +318,7 @@ mod tests {
             (&strict, "iss", r#""iss":"\ud83d""#),
         ] {
             let refused = judged_json(rules, &with(json)).unwrap_err();
-            assert!(refused.starts_with(&format!("{claim}: holds half a character")), "{refused}");
+            assert!(refused.starts_with(&format!("{claim}: contains a truncated character")), "{refused}");
         }
         assert!(judged_json(&Rules::default(), "[]").unwrap_err().starts_with("claims: must be a JSON object"));
     }

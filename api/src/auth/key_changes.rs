@@ -1,4 +1,4 @@
-//! Tells open connections that the signing keys were replaced, because a connection outlives the check of its token.
+//! Notifies open connections when the signing keys are replaced, because a connection outlives the check of its token.
 //!
 //! A poll costs one atomic load. A connection registers its waker once and is woken only by a change, so idle connections cost
 //! nothing. No change is missed between two polls, nor before the first one.

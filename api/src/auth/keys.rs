@@ -1,7 +1,7 @@
 //! The keys that verify tokens. They are read from the files that the settings name. Each key has one algorithm and a list of
 //! scopes that it may grant.
 //!
-//! A reload replaces the whole set at once, so a verification never sees a mix of two sets. Open connections are then told to
+//! A reload replaces the whole set at once, so a verification never sees a mix of two sets. Open connections are then notified to
 //! check whether the key that signed their token is still valid.
 
 use super::{
@@ -24,7 +24,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-/// The shortest HMAC secret, bytes: the length of the hash. Contract, section 2.
+/// The shortest HMAC secret, bytes: the length of the hash.
 pub const HMAC_MIN_BYTES: usize = 32;
 /// The largest key file, bytes. This fits an RSA key of 16,384 bits in PEM.
 const FILE_MAX_BYTES: u64 = 16 * 1_024;
@@ -45,7 +45,7 @@ pub enum KeysError {
         source: std::io::Error,
     },
     /// A key file does not contain a key for its algorithm.
-    #[error("key {kid}: {} is no public key in PEM for {algorithm:?}: {why}", file.display())]
+    #[error("key {kid}: {} is not a PEM public key for {algorithm:?}: {why}", file.display())]
     NotAKey {
         /// The `kid` of the key.
         kid: String,
@@ -57,7 +57,7 @@ pub enum KeysError {
         why: String,
     },
     /// A key file is too large to be a key.
-    #[error("key {kid}: {} has over {FILE_MAX_BYTES} bytes and is no key", file.display())]
+    #[error("key {kid}: {} is too large for a key file (over {FILE_MAX_BYTES} bytes)", file.display())]
     TooLarge {
         /// The `kid` of the key.
         kid: String,
@@ -65,7 +65,7 @@ pub enum KeysError {
         file: PathBuf,
     },
     /// An HMAC secret is too short.
-    #[error("key {kid}: its secret{} has {bytes} bytes and must have at least {HMAC_MIN_BYTES}", within(file.as_deref()))]
+    #[error("key {kid}: the secret{} is {bytes} bytes long; it must be at least {HMAC_MIN_BYTES}", within(file.as_deref()))]
     TooShort {
         /// The `kid` of the key.
         kid: String,
@@ -74,11 +74,11 @@ pub enum KeysError {
         /// The length of the secret, bytes.
         bytes: usize,
     },
-    /// An HMAC secret is what anybody may have.
+    /// The HMAC secret is public key material.
     #[error(
-        "key {kid}: {} a public key or a certificate, with which anybody could sign: name it under [[auth.keys]] with its algorithm, ES256, \
-         EdDSA or RS256, or write a secret into it",
-        file.as_ref().map_or_else(|| "its file has".into(), |file| format!("{} has", file.display()))
+        "key {kid}: {} a public key or certificate, which anyone could use as an HMAC secret to forge tokens: \
+         list it under [[auth.keys]] with its algorithm (ES256, EdDSA or RS256), or replace it with a secret",
+        file.as_ref().map_or_else(|| "the file contains".into(), |file| format!("{} contains", file.display()))
     )]
     Public {
         /// The `kid` of the key.
@@ -87,13 +87,13 @@ pub enum KeysError {
         file: Option<PathBuf>,
     },
     /// Two keys have the same `kid`.
-    #[error("key {0} is configured twice; each kid belongs to one key")]
+    #[error("key {0} is configured twice; each kid must be unique")]
     Twice(String),
     /// Two keys are marked as the default.
-    #[error("keys {0} and {1} are both marked default; at most one may be")]
+    #[error("keys {0} and {1} are both marked as the default; only one can be")]
     TwoDefaults(String, String),
     /// No key is configured.
-    #[error("no key is configured: add one under [[auth.keys]], or give --auth-key")]
+    #[error("no key is configured: add one under [[auth.keys]], or pass --auth-key")]
     None,
 }
 
@@ -139,7 +139,7 @@ impl Mark {
 pub(crate) struct Key {
     pub(crate) mark: Arc<Mark>,
     pub(crate) decoding: DecodingKey,
-    /// The same secret without what an editor has put around it, if there is anything.
+    /// The same secret without surrounding quotes or whitespace, if the file has any.
     pub(crate) trimmed: Option<DecodingKey>,
     pub(crate) algorithm: Algorithm,
     pub(crate) grants: Vec<Scope>,
@@ -169,8 +169,8 @@ impl KeySet {
     pub(crate) fn lacks_audience(&self) {
         self.audience_told.get_or_init(|| {
             tracing::warn!(
-                "tokens name an audience, and it is not checked: set auth.audience to what they call this service, or \
-                 tokens for another service go on being accepted here"
+                "tokens have an aud claim that is not checked: set auth.audience, or tokens for other services \
+                 will be accepted"
             );
         });
     }
@@ -229,8 +229,8 @@ fn read(kid: &str, file: &PathBuf) -> Result<Vec<u8>, KeysError> {
     std::fs::read(file).map_err(unreadable)
 }
 
-/// The HMAC secret in a key file: the content without one trailing newline. Random bytes that are long enough only with such an end
-/// stay whole.
+/// The HMAC secret in a key file: the content without one trailing newline. A binary secret that would be too short without its
+/// last bytes is kept whole.
 #[must_use]
 pub fn secret_of(content: &[u8]) -> &[u8] {
     let line = content.strip_suffix(b"\n").unwrap_or(content);
@@ -251,8 +251,8 @@ fn hmac(kid: &str, file: Option<&Path>, content: &[u8]) -> Result<DecodingKey, K
     Ok(DecodingKey::from_secret(secret))
 }
 
-/// The secret in `content` without quotes, spaces, line ends and a byte-order mark around it, if it is a text with any of these. People
-/// who copy the secret into their backend leave them out.
+/// The secret in `content` without surrounding quotes, whitespace or byte-order mark, if it is text and has any of these. Developers
+/// omit them when they copy the secret into their backend.
 #[must_use]
 pub fn bare_secret_of(content: &[u8]) -> Option<String> {
     let secret = saved_text::bare_secret(content)?;
@@ -260,13 +260,13 @@ pub fn bare_secret_of(content: &[u8]) -> Option<String> {
     differs.then_some(secret)
 }
 
-/// The key for tokens that are signed with the bare secret, if there is another one than the file's content.
+/// The key for tokens that are signed with the bare secret, if that differs from the file's content.
 fn trimmed(kid: &str, content: &[u8]) -> Option<DecodingKey> {
     let secret = bare_secret_of(content)?;
     tracing::warn!(
         kid,
-        "the key file has more than its secret in it: quotes, spaces, empty lines or a byte-order mark, or it is saved as UTF-16. Tokens are \
-         accepted whether they are signed with or without that; save the secret alone, as UTF-8"
+        "the key file has quotes, whitespace or a byte-order mark around the secret, or is UTF-16; tokens signed \
+         with either the raw content or the bare secret are accepted. Save only the secret, as UTF-8"
     );
     Some(DecodingKey::from_secret(secret.as_bytes()))
 }
@@ -283,7 +283,7 @@ fn decoding(kid: &str, algorithm: Algorithm, file: &Path, content: &[u8]) -> Res
     let not_a_key = |why: String| KeysError::NotAKey { kid: kid.to_owned(), file: file.to_owned(), algorithm, why };
     let key = key.map_err(|e| not_a_key(e.to_string()))?;
     // A key may parse and still be unable to verify, for example a private key or one of another curve. Without this check it
-    // would refuse every token later.
+    // would reject every token later.
     token::proves(algorithm, &key).map_err(|e| not_a_key(e.to_string()))?;
     Ok(key)
 }
@@ -326,13 +326,13 @@ impl Keys {
         Self { rooms_limit, ..self }
     }
 
-    /// Judges tokens by `clock` from now on. A node passes the cluster's time, which is right even if its own clock is wrong.
+    /// Uses `clock` to check token times. A node passes the cluster time, which is correct even if its own clock is wrong.
     #[must_use]
     pub fn judged_by(self, clock: TokenClock) -> Self {
         Self { clock, ..self }
     }
 
-    /// Loads the keys again and replaces the current set. Tokens of removed keys are refused from then on. Open connections that
+    /// Loads the keys again and replaces the current set. Tokens of removed keys are rejected from then on. Open connections that
     /// depend on a removed key end within two seconds.
     ///
     /// # Errors
@@ -377,10 +377,10 @@ impl Keys {
         }
     }
 
-    /// Logs why a token is refused, because the client may not show the reason to anyone. The log line contains nothing of the
+    /// Logs why a token is rejected, because the client may not show the reason to anyone. The log line contains nothing of the
     /// token.
     pub(crate) fn refuse(&self, why: RefusedToken) -> RefusedToken {
-        self.refusals.line(|left_out| tracing::info!(%why, left_out, "a token was refused"));
+        self.refusals.line(|left_out| tracing::info!(%why, left_out, "token rejected"));
         why
     }
 
@@ -397,7 +397,7 @@ impl Keys {
         self.changes.hear()
     }
 
-    /// The clock that tokens are judged by.
+    /// The clock used to check token times.
     pub(crate) fn clock(&self) -> TokenClock {
         self.clock.clone()
     }
@@ -429,13 +429,13 @@ mod tests {
         let (long, short) = (dir.path().join("long"), dir.path().join("short"));
         std::fs::write(&long, [b'k'; 32]).unwrap();
         std::fs::write(&short, format!("{}\n", "k".repeat(31))).unwrap();
-        assert!(error(vec![key("a", &short, false)]).contains("/short has 31 bytes"));
+        assert!(error(vec![key("a", &short, false)]).contains("/short is 31 bytes long"));
         assert!(error(vec![key("a", &dir.path().join("none"), false)]).contains("key a: cannot read"));
         assert!(error(vec![key("a", &long, false), key("a", &long, false)]).contains("key a is configured twice"));
         assert!(error(vec![key("a", &long, true), key("b", &long, true)]).contains("keys a and b are both"));
         assert!(error(vec![]).contains("no key is configured"));
         let pem = AuthKey { algorithm: Algorithm::RS256, ..key("r", &long, false) };
-        assert!(error(vec![pem]).contains("no public key in PEM for RS256"));
+        assert!(error(vec![pem]).contains("not a PEM public key for RS256"));
     }
 
     #[test]

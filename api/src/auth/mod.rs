@@ -19,7 +19,7 @@ use keys::Keys;
 use std::sync::Arc;
 use token::{Identity, RefusedToken};
 
-/// The WebSocket subprotocol of the contract.
+/// The WebSocket subprotocol of the API.
 pub(crate) const SUBPROTOCOL: &str = "rollcall.v1";
 const BEARER: &str = "bearer.";
 

@@ -1,10 +1,10 @@
-//! The claim `rooms`: which rooms the user of a token may join. Source: contract, section 12.
+//! The claim `rooms`: which rooms the user of a token may join.
 
 use rollcall_presence::RoomId;
 use serde_json::Value;
 use std::sync::Arc;
 
-/// A claim may always have this many entries, and up to `limits.rooms` if that is more. Contract, section 12.
+/// A claim may always have this many entries, and up to `limits.rooms` if that is more.
 const ENTRIES_ALWAYS_ALLOWED: usize = 50;
 /// What a prefix must end with, so that `match-*` does not permit `matches`.
 const PREFIX_ENDS: [char; 4] = [':', '-', '.', '_'];
@@ -29,9 +29,7 @@ pub enum RoomsClaimError {
     #[error("entry {0} must be a string")]
     NotAString(usize),
     /// An entry uses `*` incorrectly.
-    #[error(
-        "entry {0} is not a valid pattern: * must stand alone, or end a room id prefix that ends in one of : - . _"
-    )]
+    #[error("entry {0} is not a valid pattern: use * alone, or after a room id prefix that ends in one of : - . _")]
     InvalidPattern(usize),
     /// An entry is not a room id.
     #[error("entry {0} is not a valid room id: it {1}")]
@@ -85,7 +83,7 @@ pub(crate) enum PermittedRooms {
     #[default]
     Absent,
     Patterns(Arc<[RoomPattern]>),
-    /// The claim is invalid. The contract counts it as absent, so it is never a reason to reject the token.
+    /// The claim is invalid. It counts as absent, so it is never a reason to reject the token.
     Void(RoomsClaimError),
 }
 
@@ -113,7 +111,8 @@ impl PermittedRooms {
                 format!("the token does not permit the room {room}, because its rooms claim is ignored: {error}")
             }
             Self::Absent | Self::Patterns(_) => format!(
-                "the token does not permit the room {room}: use one whose claim rooms names it, such as [\"chat-42\"] or [\"chat-*\"]"
+                "the token does not permit the room {room}: add it to the token's rooms claim, such as \
+                 [\"chat-42\"] or [\"chat-*\"]"
             ),
         }
     }

@@ -1,4 +1,4 @@
-//! Limits the log lines about refusals that an operator can fix. Any client can cause them, so a flood must not fill the
+//! Limits the log lines about rejections that an operator can fix. Any client can cause them, so a flood must not fill the
 //! disk.
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter};
@@ -11,7 +11,7 @@ use std::{
 /// Lines for each minute, and the largest burst: twenty. This shows several causes at once and cannot fill a disk.
 const LINES_A_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(19);
 
-/// Limits the lines about one kind of refusal.
+/// Limits the lines about one kind of rejection.
 pub(crate) struct RefusalLog {
     pace: DefaultDirectRateLimiter,
     left_out: AtomicU64,

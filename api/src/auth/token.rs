@@ -1,4 +1,4 @@
-//! Verifies tokens and mints tokens with the generated key. Source: contract, section 2.
+//! Verifies tokens and mints tokens with the generated key.
 //!
 //! `jsonwebtoken` checks the signatures. Each key has exactly one algorithm, so a token's header cannot choose another. Nothing that
 //! a header refers to is ever fetched. The claims are checked in [`claims`](crate::auth::claims).
@@ -15,16 +15,16 @@ use rollcall_presence::{RoomId, UnixMs, UserId, Viewer};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::{sync::Arc, time::Duration};
 
-/// Why a token is refused, in the words that the client receives.
+/// Why a token is rejected. The client receives these messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RefusedToken {
-    #[error("no token; send it as Authorization: Bearer")]
+    #[error("missing token; send it in the Authorization header as Bearer TOKEN")]
     Missing,
-    #[error("there must be one Authorization header, and it must be Bearer and a token")]
+    #[error("invalid Authorization header; send exactly one, as Bearer TOKEN")]
     Header,
-    #[error("the token is malformed, or signed by a key or algorithm that is not accepted here")]
+    #[error("the token is malformed, or is not signed with a trusted key and algorithm")]
     Untrusted,
-    #[error("the token names no kid, and no key in auth.keys is the default")]
+    #[error("the token has no kid, and auth.keys has no default key")]
     NoKid,
     /// The signature is valid, so this is not an attempt to guess a token.
     #[error("{0}")]
@@ -171,10 +171,10 @@ fn dropped(requested: &[&str], scopes: GrantedScopes) -> Vec<&'static str> {
 #[derive(Debug, thiserror::Error)]
 pub enum MintError {
     /// The secret is too short.
-    #[error("the key has {0} bytes and must have at least {HMAC_MIN_BYTES}")]
+    #[error("the key is {0} bytes long; it must be at least {HMAC_MIN_BYTES}")]
     TooShort(usize),
     /// The token could not be signed.
-    #[error("cannot sign: {0}")]
+    #[error("cannot sign the token: {0}")]
     Sign(#[from] jsonwebtoken::errors::Error),
 }
 
@@ -229,7 +229,7 @@ mod tests {
         assert!(verified(r#"{"sub":"alice","exp":253402300799,"name":"Ana \ud83d"}"#).is_ok());
         let refused = verified(r#"{"sub":"Ana \ud83d","exp":253402300799}"#).unwrap_err();
         assert!(matches!(refused, RefusedToken::Claim(_)), "{refused:?}");
-        assert!(refused.to_string().starts_with("sub: holds half a character"), "{refused}");
+        assert!(refused.to_string().starts_with("sub: contains a truncated character"), "{refused}");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! TLS certificates. That for clients is read from two PEM files and can be reloaded while the node serves.
+//! TLS certificates. The one for clients is read from two PEM files and can be reloaded while the node serves.
 //!
 //! A reload replaces the whole configuration at once; running handshakes finish with the old one. A certificate in use always
 //! matches its key, and a bad file changes nothing.
@@ -19,7 +19,7 @@ use tokio_rustls::{
     },
 };
 
-/// The largest PEM file, bytes. All authorities that a system knows take a quarter of a megabyte.
+/// The largest PEM file, bytes. A system trust store is about a quarter of a megabyte.
 const FILE_MAX_BYTES: u64 = 4 * 1_024 * 1_024;
 /// The only protocol that is offered through ALPN. The handshake fails for a client that offers only others.
 const PROTOCOL: &[u8] = b"http/1.1";
@@ -69,7 +69,7 @@ pub enum CertificatesError {
 }
 
 impl CertificatesError {
-    /// Whether a later start may find the files well: those for links may just be changed, or their disk not be there yet.
+    /// Whether a later start may succeed: the peer certificate files may be mid-rotation, or their volume not mounted yet.
     #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
@@ -132,15 +132,15 @@ pub fn certificates_in(setting: &'static str, file: &Path) -> Result<Vec<Certifi
     found.map_err(|why| not_pem(setting, file, &why, "CERTIFICATE"))
 }
 
-/// What `file` lacks, in words that say what to write. `wanted` is what its text must begin with.
+/// The error for a file without the expected PEM section. `wanted` is the section's label.
 fn not_pem(setting: &'static str, file: &Path, why: &pem::Error, wanted: &str) -> CertificatesError {
     let is_locked = read_pem(setting, file).is_ok_and(|text| text.windows(9).any(|part| part == b"ENCRYPTED"));
     let why = match why {
-        _ if is_locked => "has a key with a passphrase: save it without one, as `openssl pkey` does".to_owned(),
+        _ if is_locked => "contains a passphrase-protected key: remove the passphrase with `openssl pkey`".to_owned(),
         pem::Error::NoItemsFound => {
-            format!("has no -----BEGIN {wanted}-----: it must be text in PEM, as `openssl` writes it")
+            format!("has no -----BEGIN {wanted}----- section: the file must be in PEM format")
         }
-        why => format!("is damaged, or no text in PEM: {why:?}"),
+        why => format!("is not valid PEM: {why:?}"),
     };
     CertificatesError::NotPem { setting, file: file.to_path_buf(), why }
 }

@@ -1,7 +1,7 @@
-//! Limits the open connections of a listener. Each takes a place, because each takes a file descriptor.
+//! Limits the open connections of a listener. Each takes a slot, because each takes a file descriptor.
 //!
 //! Connections that are idle between two requests never keep new ones out for long. They stay open only while there are plenty
-//! of places, and are closed when none is left.
+//! of slots, and are closed when none is left.
 
 use std::{sync::Arc, time::Duration};
 use tokio::{
@@ -9,13 +9,13 @@ use tokio::{
     time::timeout,
 };
 
-/// Places in addition to those for WebSockets and event streams. They serve requests, above all health checks, and clients that
-/// must be told that the node is full.
+/// Slots in addition to those for WebSockets and event streams. They serve requests, above all health checks, and return errors to
+/// clients when the node is full.
 const BESIDES: u32 = 1_024;
-/// How long a new connection waits for a place before idle connections are closed.
+/// How long a new connection waits for a slot before idle connections are closed.
 const PATIENCE: Duration = Duration::from_millis(50);
 
-/// The place of one connection. An upgraded socket keeps it.
+/// The slot of one connection. An upgraded socket keeps it.
 pub(crate) type ConnectionPermit = Arc<OwnedSemaphorePermit>;
 
 /// How many of `all` client connections may be WebSockets and event streams. The rest is kept for requests.
@@ -24,23 +24,23 @@ pub fn streams_among(all: u32) -> u32 {
     all - BESIDES.min(all / 2)
 }
 
-/// The places of one listener.
+/// The connection slots of one listener.
 #[derive(Debug)]
 pub(crate) struct ConnectionLimit {
     all: u32,
     free: Arc<Semaphore>,
-    /// Tells connections, the oldest first, that other clients need their place.
+    /// Notifies connections, the oldest first, that other clients need their slot.
     wanted: Notify,
 }
 
 impl ConnectionLimit {
-    /// Creates places for `streams` WebSockets and event streams and for requests, but at most `max`.
+    /// Creates slots for `streams` WebSockets and event streams and for requests, but at most `max`.
     pub(crate) fn new(streams: u32, max: u32) -> Self {
         let all = streams.saturating_add(BESIDES).min(max);
         Self { all, free: Arc::new(Semaphore::new(all as usize)), wanted: Notify::new() }
     }
 
-    /// Waits for a place.
+    /// Waits for a slot.
     pub(crate) async fn take(&self) -> Option<ConnectionPermit> {
         loop {
             if let Ok(taken) = timeout(PATIENCE, self.free.clone().acquire_owned()).await {
@@ -50,7 +50,7 @@ impl ConnectionLimit {
         }
     }
 
-    /// If fewer places than this are free, connections close after each response.
+    /// If fewer slots than this are free, connections close after each response.
     fn scarce(&self) -> usize {
         (self.all / 4).min(BESIDES / 2) as usize
     }
@@ -65,7 +65,7 @@ impl ConnectionLimit {
         self.wanted.notified().await;
     }
 
-    /// Waits until all places are free.
+    /// Waits until all slots are free.
     pub(crate) async fn all_free(&self) {
         let _ = self.free.acquire_many(self.all).await;
     }

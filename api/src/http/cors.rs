@@ -26,14 +26,14 @@ impl Cors {
         Self { any, origins: origins.collect(), refusals: RefusalLog::default() }
     }
 
-    /// Logs that a page of `origin` is refused. The browser hides the reason from the page.
+    /// Logs that a page of `origin` is rejected. The browser hides the reason from the page.
     pub(crate) fn refuse(&self, origin: &HeaderValue) {
         let origin = clipped(&String::from_utf8_lossy(origin.as_bytes()));
         self.refusals.line(|left_out| {
             tracing::info!(
                 ?origin,
                 left_out,
-                "a page was refused: if it may call, add its origin to http.allowed_origins"
+                "cross-origin request rejected: to allow it, add the origin to http.allowed_origins"
             );
         });
     }

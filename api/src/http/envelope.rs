@@ -35,15 +35,15 @@ pub(crate) const HELD_BACK: Duration = Duration::from_millis(100);
 /// The path of the WebSocket.
 pub(crate) const WEBSOCKET_PATH: &str = "/v1/connect";
 
-/// Where a request for a WebSocket comes from. Its route needs this, because a browser can read a refusal only in a frame.
+/// Where a request for a WebSocket comes from. Its route needs this, because a browser can read a rejection only in a frame.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     pub(crate) address: IpAddr,
-    /// The refusal, if the address sends too many requests.
+    /// The rejection, if the address sends too many requests.
     pub(crate) limited: Option<Problem>,
 }
 
-/// Answers a request from `peer`. `refused` is the problem if the request was refused before routing.
+/// Responds to a request from `peer`. `refused` is the problem if the request was rejected before routing.
 pub(crate) async fn answer(
     api: &Api,
     router: Router,
@@ -112,7 +112,7 @@ pub(crate) async fn answer(
     response
 }
 
-/// Charges a request to its address. The refusal of a WebSocket is left to its route.
+/// Charges a request to its address. The rejection of a WebSocket is left to its route.
 fn charge(api: &Api, address: IpAddr, request: &mut Request<Body>) -> Result<(), Problem> {
     let charged = api.rates().request(address);
     let path = request.uri().path();
@@ -123,7 +123,7 @@ fn charge(api: &Api, address: IpAddr, request: &mut Request<Body>) -> Result<(),
     if path.starts_with("/v1/") { charged } else { Ok(()) }
 }
 
-/// Whether the refusal is charged to the client's address: this covers guessed tokens and invalid requests. A token with a valid
+/// Whether the rejection is charged to the client's address: this covers guessed tokens and invalid requests. A token with a valid
 /// signature is not a guess. If it were charged, one such client behind a proxy could use up the limit that all clients of the proxy
 /// share.
 fn is_refused(response: &Response) -> bool {

@@ -1,12 +1,12 @@
-//! The home that did not serve a request, for the line that the log has of it. The service notes it on the request's own task.
+//! Records which home failed to serve a request, for the failure log. The service records it on the request's own task.
 
 use rollcall_presence::{NodeName, PartitionId};
 use std::cell::RefCell;
 
-/// Tells the home which request it did not serve.
+/// Reports a failed request to the home.
 pub type TellHome = Box<dyn FnOnce(FailedRequest) + Send>;
 
-/// A request that failed, as its home is told of it.
+/// A failed request, as reported to its home.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailedRequest {
     /// The id that the client got.
@@ -27,12 +27,12 @@ tokio::task_local! {
     static LAST: RefCell<Option<FailedHome>>;
 }
 
-/// Notes that the home of `partition` did not serve the request that this task answers. Does nothing outside of a request.
+/// Records that the home of `partition` failed to serve this task's request. Does nothing outside of a request.
 pub fn note_failed_home(partition: PartitionId, node: Option<NodeName>, tell: TellHome) {
     let _ = LAST.try_with(|last| last.replace(Some(FailedHome { partition, node, tell })));
 }
 
-/// Serves a request. Returns also the last home that did not serve it.
+/// Serves a request. Also returns the last home that failed to serve it.
 pub(crate) async fn with_failed_home<T>(request: impl Future<Output = T>) -> (T, Option<FailedHome>) {
     let served = async {
         let answer = request.await;
@@ -41,7 +41,7 @@ pub(crate) async fn with_failed_home<T>(request: impl Future<Output = T>) -> (T,
     LAST.scope(RefCell::default(), served).await
 }
 
-/// Does `work` for the request of this task in a task of its own, which goes on if the client leaves. `None` if it panicked.
+/// Runs `work` for this task's request in a separate task, which continues if the client disconnects. `None` if it panicked.
 pub async fn apart<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Option<T> {
     let (answer, failed) = tokio::spawn(with_failed_home(work)).await.ok()?;
     if let Some(failed) = failed {

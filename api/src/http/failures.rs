@@ -1,4 +1,4 @@
-//! Logs requests that failed through no fault of the client, each with its id, so that a user's report leads to a line of the log.
+//! Logs server errors with their request id, so that a user's report can be traced to a log line.
 
 use super::failed_home::{FailedHome, FailedRequest};
 use crate::problem::Problem;
@@ -6,11 +6,11 @@ use parking_lot::Mutex;
 use rollcall_presence::NodeName;
 use std::time::{Duration, Instant};
 
-/// Most lines in [`WINDOW`]. In an outage thousands of requests fail for the same reason.
+/// Maximum lines per [`WINDOW`]. In an outage thousands of requests fail for the same reason.
 const LINES_MAX: u32 = 30;
 const WINDOW: Duration = Duration::from_secs(10);
 
-/// How many lines were written lately.
+/// Rate-limits the log lines.
 #[derive(Debug, Default)]
 pub(crate) struct FailureLog(Mutex<LinesLately>);
 
@@ -37,8 +37,8 @@ impl LinesLately {
 }
 
 impl FailureLog {
-    /// Logs a request that was answered with `problem`, if that was the server's fault. `at` is the home that did not serve it. It is told,
-    /// so that its log has the id, too.
+    /// Logs a request that failed with `problem`, if it is a server error. `at` is the home that failed to serve it. The home is
+    /// notified, so that its log has the id too.
     pub(crate) fn note(&self, problem: &Problem, request_id: &str, at: Option<FailedHome>) {
         if !problem.code.status().is_server_error() {
             return;
@@ -47,7 +47,7 @@ impl FailureLog {
         let (code, why) = (problem.code.name(), &problem.detail);
         let partition = at.as_ref().map(|at| at.partition.0);
         let home = at.as_ref().and_then(|at| at.node.as_ref()).map(NodeName::as_str);
-        tracing::warn!(request_id, code, %why, partition, home, left_out, "a request failed");
+        tracing::warn!(request_id, code, %why, partition, home, left_out, "request failed");
         if let Some(at) = at {
             (at.tell)(FailedRequest { id: request_id.to_owned(), code });
         }

@@ -1,7 +1,7 @@
-//! A stream between a client and hyper. It checks the head of every request before hyper reads it, and passes bodies through
-//! unchanged.
+//! A stream between a client and hyper. It checks the head (request line and headers) of every request before hyper reads it, and
+//! passes bodies through unchanged.
 //!
-//! A request that must be refused is passed on without its body, together with a [`Note`]. The service then answers it like any
+//! A request that must be rejected is passed on without its body, together with a [`Note`]. The service then handles it like any
 //! other request. Without the gate, hyper would close the connection without a response, or accept requests that two servers could
 //! read differently.
 //!
@@ -28,9 +28,9 @@ use tokio::{
 
 /// The largest head of a request, bytes: a query with 500 ids of 128 bytes each, and a token.
 pub(crate) const HEAD_MAX_BYTES: usize = 80 * 1_024;
-/// How much of a head that is too large is still read. The client can read the refusal only after it has finished sending.
+/// How much of a head that is too large is still read. The client can read the rejection only after it has finished sending.
 const DISCARD_MAX_BYTES: usize = 4 * 1_024 * 1_024;
-/// How long a refused client may take to close its side. If the server closed first, the client might not receive the reason.
+/// How long a rejected client may take to close its side. If the server closed first, the client might not receive the reason.
 const LINGER_MAX: Duration = Duration::from_secs(1);
 const SCRATCH_BYTES: usize = 4 * 1_024;
 
@@ -61,7 +61,7 @@ enum Mode {
     Clipping,
     /// The rest of the head is dropped.
     Discarding,
-    /// The request was refused. Anything that the client still sends is ignored.
+    /// The request was rejected. Anything that the client still sends is ignored.
     Refused,
 }
 
@@ -78,7 +78,7 @@ pub(crate) struct Gate<S> {
     /// Bytes that were dropped from the current head.
     left_out: usize,
     head_max: Duration,
-    /// Set while a head is incomplete or a refused client may still read. It is boxed because it is rarely needed.
+    /// Set while a head is incomplete or a rejected client may still read. It is boxed because it is rarely needed.
     timer: Option<Pin<Box<Sleep>>>,
 }
 
@@ -159,14 +159,14 @@ impl<S> Gate<S> {
         }
     }
 
-    /// Shortens a head of `len` bytes by clipping tokens. If it is still too large, it is refused.
+    /// Shortens a head of `len` bytes by clipping tokens. If it is still too large, it is rejected.
     fn shorten(&mut self, len: usize) {
         let behind = self.held.split_off(len);
         if head::clip(&mut self.held) {
             self.mode = Mode::Clipping;
         }
         if self.held.len() > HEAD_MAX_BYTES {
-            // If the head is complete, it is refused now. Otherwise the rest of it must be read first.
+            // If the head is complete, it is rejected now. Otherwise the rest of it must be read first.
             if head::ends(&self.held, 0) {
                 return self.refuse(Note::TooLarge, UNREADABLE);
             }
@@ -239,7 +239,7 @@ impl<S: AsyncRead + Unpin> Gate<S> {
         Poll::Ready(Ok(false))
     }
 
-    /// Called when no bytes arrive. Refuses an incomplete head after its timeout.
+    /// Called when no bytes arrive. Rejects an incomplete head after its timeout.
     fn poll_late(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
         if self.held.is_empty() && self.mode == Mode::Keeping {
             return Poll::Pending;
@@ -250,7 +250,7 @@ impl<S: AsyncRead + Unpin> Gate<S> {
         Poll::Ready(false)
     }
 
-    /// Reads and drops what a refused client still sends, up to a limit in time and size.
+    /// Reads and drops what a rejected client still sends, up to a limit in time and size.
     fn poll_linger(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let mut scratch = [0; SCRATCH_BYTES];
         while self.left_out <= DISCARD_MAX_BYTES {

@@ -1,6 +1,6 @@
-//! Parses the head of one request: decides whether hyper may read it, and how long the body is. The functions are pure.
+//! Parses the head of a request (request line and headers): whether hyper may read it, and the body's length. The functions are pure.
 //!
-//! The parser is hyper's own, so both read the same. A head is refused if two servers could read it differently: several
+//! The parser is hyper's own, so both read the same. A head is rejected if two servers could read it differently: several
 //! lengths, a length together with chunks, or several hosts. Source: RFC 9112, sections 3.2, 6.1 and 6.3.
 
 use bytes::BytesMut;
@@ -17,12 +17,12 @@ pub(crate) const CLIPPED_BYTES: usize = 1_024;
 const CLIP_MARK: u8 = b'~';
 /// The header lines that contain tokens.
 const TOKEN_LINES: [&[u8]; 2] = [b"authorization:", b"sec-websocket-protocol:"];
-/// Headers that are removed from a refused request.
+/// Headers that are removed from a rejected request.
 const FRAMING: [&str; 6] = ["content-length", "transfer-encoding", "expect", "upgrade", "connection", "trailer"];
 /// The request that replaces a head that cannot be parsed.
 pub(crate) const UNREADABLE: &[u8] = b"GET /v1/ HTTP/1.1\r\n\r\n";
 
-/// What the gate tells the service about a request.
+/// What the gate reports to the service about a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[repr(u8)]
 pub(crate) enum Note {
@@ -52,7 +52,7 @@ pub(crate) enum Look {
     Partial,
     /// A head of `len` bytes. `body` is the length of its body, or `None` if the gate does not look for the body's end.
     Whole { len: usize, body: Option<u64> },
-    /// The head is refused. The bytes are the request that is passed on instead.
+    /// The head is rejected. The bytes are the request that is passed on instead.
     Refused(Note, Vec<u8>),
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn look(bytes: &[u8]) -> Look {
     }
 }
 
-/// The length of the body, or the reason to refuse the request.
+/// The length of the body, or the reason to reject the request.
 fn judged(request: &httparse::Request<'_, '_>) -> Result<Option<u64>, Note> {
     let (mut length, mut chunked, mut hosts) = (None, false, 0);
     let newer = request.version == Some(1);
@@ -137,7 +137,7 @@ fn line_is_unencoded(head: &[u8]) -> bool {
     !method.is_empty() && method.bytes().all(|b| b.is_ascii_uppercase()) && is_unencoded(target)
 }
 
-/// The refused request as it is passed on. It has no headers that describe a body, so it ends after its head.
+/// The rejected request as it is passed on. It has no headers that describe a body, so it ends after its head.
 fn instead(request: &httparse::Request<'_, '_>) -> Vec<u8> {
     let target = request.path.filter(|t| t.len() <= TARGET_MAX_BYTES && t.parse::<Uri>().is_ok()).unwrap_or("/v1/");
     let mut bytes = format!("{} {target} HTTP/1.1\r\n", request.method.unwrap_or("GET")).into_bytes();

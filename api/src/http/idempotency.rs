@@ -24,7 +24,7 @@ pub(crate) fn key_of(
         && key.as_bytes().iter().all(u8::is_ascii_graphic);
     match key.to_str() {
         Ok(key) if valid => Ok(Some(RequestKey { key: key.into(), digest: digest(method, path, body) })),
-        _ => Err(Problem::invalid("Idempotency-Key", "must be 1 to 64 visible ASCII characters, once")),
+        _ => Err(Problem::invalid("Idempotency-Key", "must be sent once, with 1 to 64 visible ASCII characters")),
     }
 }
 

@@ -1,5 +1,5 @@
-//! Reads a JSON object from a client member by member. Request bodies and WebSocket frames both use it. Every refusal names
-//! the member, and unknown or repeated members are refused.
+//! Reads a JSON object from a client member by member. Request bodies and WebSocket frames both use it. Every rejection names
+//! the member, and unknown or repeated members are rejected.
 
 use super::meta;
 use crate::problem::Problem;
@@ -11,17 +11,17 @@ use serde::{
 use serde_json::value::RawValue;
 use std::fmt;
 
-/// The largest number of members. No object of the contract has more.
+/// The largest number of members. No object in the API has more.
 const MEMBERS_MAX: usize = 16;
 /// The rule for a list of users.
-const IDS: &str = "must be a list of user ids, each a string; an id that is a number stands in quotes";
-/// The largest integer. Integers stay below 2^53, so that every client can represent them. Contract, section 1.
+const IDS: &str = "must be an array of user ids as strings; put numeric ids in quotes";
+/// The largest integer. Integers stay below 2^53, so that every client can represent them.
 pub(crate) const INTEGER_MAX: u64 = (1 << 53) - 1;
 
 /// The message for a text that was cut in the middle of a character. Clients cause this when they cut texts by UTF-16 units
 /// or bytes.
-pub(crate) const CUT: &str =
-    "holds half a character; cut texts between characters: an emoji is several bytes, and two units of UTF-16";
+pub(crate) const CUT: &str = "contains a truncated character; truncate text at character boundaries (an emoji is several bytes, or a \
+     UTF-16 surrogate pair)";
 
 /// Whether a text was cut in the middle of a character, so that half of a surrogate pair is missing. `error` must come from
 /// JSON whose syntax is otherwise valid.
@@ -29,22 +29,23 @@ pub(crate) fn is_cut(error: &serde_json::Error) -> bool {
     error.to_string().contains("hex escape")
 }
 
-/// The members of an object that were not read yet, and the version of the rules for the user ids in it.
+/// The members of an object that were not read yet, and the protocol version that its user ids are validated against.
 #[derive(Debug, Default)]
 pub(crate) struct ObjectMembers<'a>(Vec<(String, &'a RawValue)>, u16);
 
 impl<'a> ObjectMembers<'a> {
-    /// Parses `json`. `what` (`body` or `frame`) names it in error messages. `rules` is the version that every node knows.
+    /// Parses `json`. `what` (`body` or `frame`) names it in error messages. `rules` is the cluster's protocol version.
     ///
     /// # Errors
     /// 400 for malformed JSON, anything other than an object, or a repeated member.
     pub(crate) fn parse(json: &'a [u8], what: &str, rules: u16) -> Result<Self, Problem> {
-        let text = std::str::from_utf8(json)
-            .map_err(|_| Problem::invalid(what, format_args!("must be JSON in UTF-8; this is none, or {CUT}")))?;
+        let text = std::str::from_utf8(json).map_err(|_| {
+            Problem::invalid(what, format_args!("must be JSON in UTF-8; it is not valid UTF-8, or {CUT}"))
+        })?;
         let members: Result<Self, _> = serde_json::from_str(text);
         let members = members.map_err(|e| {
             if is_cut(&e) {
-                return Problem::invalid(what, format_args!("has a member whose name {CUT}"));
+                return Problem::invalid(what, format_args!("has a field whose name {CUT}"));
             }
             Problem::invalid(what, format_args!("must be a JSON object ({e})"))
         })?;
@@ -96,7 +97,7 @@ impl<'a> ObjectMembers<'a> {
     pub(crate) fn echo(&mut self, name: &str) -> Result<Option<i64>, Problem> {
         let rule = "must be an integer below 2^53";
         let Some(json) = self.raw(name) else { return Ok(None) };
-        // A zero fraction is taken as everywhere. The sign stands before it.
+        // A zero fraction is accepted, as for other integers. The sign is handled separately.
         let (sign, digits) = json.strip_prefix('-').map_or((1, json), |digits| (-1, digits));
         let number = serde_json::from_str::<i64>(json).ok();
         let number = number.or_else(|| whole(digits).and_then(|n| i64::try_from(n).ok()).map(|n| sign * n));
@@ -132,7 +133,7 @@ impl<'a> ObjectMembers<'a> {
 
     /// A list of room ids, in the order given, duplicates kept; `None` if absent.
     pub(crate) fn rooms(&mut self, name: &str) -> Result<Option<Vec<RoomId>>, Problem> {
-        let Some(texts) = self.parsed::<Vec<String>>(name, "must be a list of room ids, each a string")? else {
+        let Some(texts) = self.parsed::<Vec<String>>(name, "must be an array of room ids as strings")? else {
             return Ok(None);
         };
         let ids: Result<Vec<_>, _> = texts.iter().map(|text| RoomId::new(text)).collect();
@@ -141,7 +142,7 @@ impl<'a> ObjectMembers<'a> {
 
     /// A list of node names, in the order given; `None` if absent.
     pub(crate) fn nodes(&mut self, name: &str) -> Result<Option<Vec<rollcall_presence::NodeName>>, Problem> {
-        let Some(texts) = self.parsed::<Vec<String>>(name, "must be a list of node names, each a string")? else {
+        let Some(texts) = self.parsed::<Vec<String>>(name, "must be an array of node names as strings")? else {
             return Ok(None);
         };
         let names: Result<Vec<_>, _> = texts.iter().map(|text| rollcall_presence::NodeName::new(text)).collect();
@@ -150,8 +151,8 @@ impl<'a> ObjectMembers<'a> {
 
     /// The users to watch: a list of ids, or an object that maps ids to known versions. Duplicates count once.
     pub(crate) fn watches(&mut self, name: &str) -> Result<Vec<(UserId, Option<u64>)>, Problem> {
-        let rule = "must be a list of user ids, or an object of user ids with the version known of each; \
-                    an id is a string, and one that is a number stands in quotes";
+        let rule = "must be an array of user ids, or an object that maps user ids to known versions; ids are strings, so put \
+         numeric ids in quotes";
         match self.raw(name) {
             None => Err(Problem::invalid(name, "is required")),
             Some(json) => self.watches_in(name, json, rule),
@@ -160,7 +161,7 @@ impl<'a> ObjectMembers<'a> {
 
     /// Users with the version known of each; `None` if absent. Duplicates count once.
     pub(crate) fn versions(&mut self, name: &str) -> Result<Option<Vec<(UserId, u64)>>, Problem> {
-        let rule = "must be an object of user ids with the version known of each";
+        let rule = "must be an object that maps user ids to known versions";
         let Some(json) = self.raw(name) else { return Ok(None) };
         if !json.starts_with('{') {
             return Err(Problem::invalid(name, rule));
@@ -189,16 +190,16 @@ impl<'a> ObjectMembers<'a> {
         self.raw(name).is_some()
     }
 
-    /// The version of the rules that every node knows.
+    /// The cluster's protocol version.
     pub(crate) fn rules(&self) -> u16 {
         self.1
     }
 
-    /// Refuses members that were not read.
+    /// Rejects members that were not read.
     pub(crate) fn finish(self) -> Result<(), Problem> {
         match self.0.first() {
             None => Ok(()),
-            Some((name, _)) => Err(Problem::invalid(&clipped(name), "is not known here")),
+            Some((name, _)) => Err(Problem::invalid(&clipped(name), "unknown field")),
         }
     }
 }
@@ -217,9 +218,9 @@ fn broken(name: &str, error: &serde_json::Error, rule: &str) -> Problem {
     Problem::invalid(name, if is_cut(error) { CUT } else { rule })
 }
 
-/// Refuses more than `max` ids in `name`.
+/// Rejects more than `max` ids in `name`.
 pub(crate) fn bounded(name: &str, count: usize, max: usize) -> Result<(), Problem> {
-    if count > max { Err(Problem::invalid(name, format_args!("at most {max} ids"))) } else { Ok(()) }
+    if count > max { Err(Problem::invalid(name, format_args!("must have at most {max} ids"))) } else { Ok(()) }
 }
 
 /// Shortens a name that a client sent, so that it can be repeated in a message.
@@ -241,10 +242,10 @@ impl<'de: 'a, 'a> Deserialize<'de> for ObjectMembers<'a> {
                 let mut members = Vec::new();
                 while let Some(name) = map.next_key::<String>()? {
                     if members.len() == MEMBERS_MAX {
-                        return Err(serde::de::Error::custom("too many members"));
+                        return Err(serde::de::Error::custom("too many fields"));
                     }
                     if members.iter().any(|(n, _)| *n == name) {
-                        return Err(serde::de::Error::custom(format_args!("\"{}\" comes twice", clipped(&name))));
+                        return Err(serde::de::Error::custom(format_args!("duplicate field \"{}\"", clipped(&name))));
                     }
                     members.push((name, map.next_value()?));
                 }
@@ -264,7 +265,7 @@ impl<'de> Deserialize<'de> for Watches {
             type Value = Watches;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a list or an object")
+                f.write_str("an array or an object")
             }
 
             fn visit_seq<A: serde::de::SeqAccess<'de>>(self, mut seq: A) -> Result<Watches, A::Error> {
@@ -301,7 +302,12 @@ mod tests {
     #[test]
     fn a_member_that_was_not_taken_or_comes_twice_is_refused() {
         assert!(members(r#"{"a":1}"#).finish().unwrap_err().detail.starts_with("a:"));
-        assert!(ObjectMembers::parse(br#"{"a":1,"a":2}"#, "body", RULES_VERSION).unwrap_err().detail.contains("twice"));
+        assert!(
+            ObjectMembers::parse(br#"{"a":1,"a":2}"#, "body", RULES_VERSION)
+                .unwrap_err()
+                .detail
+                .contains("duplicate field")
+        );
         assert!(ObjectMembers::parse(br#"{"a":1,"\u0061":2}"#, "body", RULES_VERSION).is_err());
     }
 
@@ -357,11 +363,11 @@ mod tests {
                 members(&list).watches("t").unwrap_err(),
                 members(&meta).meta("t", 100).unwrap_err(),
             ] {
-                assert!(refused.detail.starts_with("t: holds half a character"), "{cut}: {}", refused.detail);
+                assert!(refused.detail.starts_with("t: contains a truncated character"), "{cut}: {}", refused.detail);
             }
         }
         let bytes = ObjectMembers::parse(b"{\"t\":\"\xf0\x9f\x98\"}", "body", RULES_VERSION).unwrap_err();
-        assert!(bytes.detail.contains("half a character"), "{}", bytes.detail);
+        assert!(bytes.detail.contains("truncated character"), "{}", bytes.detail);
         assert_eq!(members(r#"{"t":"\ud83d\ude00"}"#).line("t", 4).unwrap().as_deref(), Some("😀"));
     }
 
@@ -372,7 +378,7 @@ mod tests {
             members(r#"{"t":[7]}"#).watches("t").unwrap_err(),
             members(r#"{"t":["a",9007199254740993]}"#).watches("t").unwrap_err(),
         ] {
-            assert!(refused.detail.contains("a string") && refused.detail.contains("quotes"), "{}", refused.detail);
+            assert!(refused.detail.contains("strings") && refused.detail.contains("quotes"), "{}", refused.detail);
         }
     }
 

@@ -11,20 +11,20 @@ use serde_json::Value;
 /// 128 levels.
 const DEPTH_MAX: usize = 100;
 
-/// Why an object is refused.
+/// Why an object is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum RefusedMeta {
-    #[error("must be a JSON object nested at most {DEPTH_MAX} deep, with numbers that fit into 64 bits")]
+    #[error("must be a JSON object nested at most {DEPTH_MAX} levels deep, with numbers that fit in 64 bits")]
     NotAnObject,
     #[error("{CUT}")]
     Cut,
-    #[error("must be at most {0} bytes in compact form")]
+    #[error("must be at most {0} bytes as compact JSON")]
     TooLong(usize),
 }
 
 /// Compacts the object in `json`. The result has at most `max` bytes.
 pub(crate) fn compact(json: &str, max: usize) -> Result<Meta, RefusedMeta> {
-    // This parse only checks the input: it refuses deep nesting, lone surrogates and numbers that no client could read.
+    // This parse only checks the input: it rejects deep nesting, lone surrogates and numbers that no client could read.
     match serde_json::from_str::<Value>(json) {
         Ok(Value::Object(_)) => {}
         Err(error) if is_cut(&error) => return Err(RefusedMeta::Cut),

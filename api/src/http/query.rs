@@ -18,10 +18,10 @@ impl Query {
         let mut given = Vec::new();
         for (name, value) in form_urlencoded::parse(query.unwrap_or("").as_bytes()) {
             if !known.contains(&&*name) {
-                return Err(Problem::invalid(&clipped(&name), "is not a parameter here"));
+                return Err(Problem::invalid(&clipped(&name), "unknown query parameter"));
             }
             if given.iter().any(|(n, _)| *n == name) {
-                return Err(Problem::invalid(&name, "must be given once"));
+                return Err(Problem::invalid(&name, "must not be repeated"));
             }
             given.push((name.into_owned(), value.into_owned()));
         }
@@ -36,7 +36,7 @@ impl Query {
     /// becomes a space, because the client cannot see that.
     pub(crate) fn invalid(&self, name: &str, rule: impl Display) -> Problem {
         let spaced = self.get(name).is_some_and(|value| value.contains(' '));
-        let plus = if spaced { "; in a query + means a space, send a plus as %2B" } else { "" };
+        let plus = if spaced { "; + in a query string means a space, so encode a plus sign as %2B" } else { "" };
         Problem::invalid(name, format_args!("{rule}{plus}"))
     }
 

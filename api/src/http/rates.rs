@@ -1,5 +1,4 @@
-//! Rate limits: how much a user may request, and how often an address may be refused. They are token buckets from the crate
-//! `governor`.
+//! Rate limits: requests per user, and requests and rejections per address. They are token buckets from the crate `governor`.
 //!
 //! This file owns all buckets of a node and decides what is charged to which. Memory is bounded: full buckets are dropped. If
 //! [`BUCKETS_MAX`] of one kind are in use, all of that kind are dropped, which gives every client a full bucket.
@@ -98,7 +97,7 @@ impl Buckets {
         let left = of.len();
         drop(of);
         if left >= self.max {
-            tracing::warn!(buckets = left, "too many users or addresses are active; all get full buckets");
+            tracing::warn!(buckets = left, "too many active users or addresses; resetting all rate limit buckets");
             *self.of.write() = RateLimiter::dashmap(self.quota);
         }
         self.left.store(u32::try_from(left).unwrap_or(u32::MAX), Ordering::Relaxed);
@@ -108,16 +107,16 @@ impl Buckets {
 /// What a request or frame costs in addition to the request itself.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Cost {
-    /// The number of users that it asks about.
+    /// The number of users that it looks up.
     pub(crate) ids: usize,
-    /// Whether it also asks about all contacts of the user.
+    /// Whether it also looks up all contacts of the user.
     pub(crate) contacts: bool,
     /// Whether it causes a durable write.
     pub(crate) write: bool,
 }
 
 impl Cost {
-    /// The cost of asking about `ids` users.
+    /// The cost of looking up `ids` users.
     pub(crate) fn ids(ids: usize) -> Self {
         Self { ids, ..Self::default() }
     }
@@ -163,7 +162,7 @@ impl Rates {
     /// to the operator.
     ///
     /// # Errors
-    /// 429 `rate_limited`. Even if the request is refused for its ids or writes, it still counts as a request.
+    /// 429 `rate_limited`. Even if the request is rejected for its ids or writes, it still counts as a request.
     pub(crate) fn user(&self, who: &Identity, cost: Cost) -> Result<(), Problem> {
         if who.service || who.admin {
             return Ok(());
@@ -171,9 +170,9 @@ impl Rates {
         let key = self.names.hash_one(&*who.user);
         let contacts = if cost.contacts { self.contacts.lock().get(&key).copied().unwrap_or(0) } else { 0 };
         for (buckets, count, why) in [
-            (&self.requests, 1, "too many requests of this user"),
-            (&self.writes, usize::from(cost.write), "this user changes too much"),
-            (&self.ids, cost.ids + contacts, "this user asks for too many users"),
+            (&self.requests, 1, "rate limit exceeded: too many requests from this user"),
+            (&self.writes, usize::from(cost.write), "rate limit exceeded: too many writes from this user"),
+            (&self.ids, cost.ids + contacts, "rate limit exceeded: this user requested too many user ids"),
         ] {
             if let Some(buckets) = buckets {
                 buckets.charge(key, count).map_err(|after| limited(why, after))?;
@@ -201,19 +200,19 @@ impl Rates {
         }
     }
 
-    /// Charges for `count` users or entries in an answer. It is too late to refuse that; the next request is refused instead.
+    /// Charges for `count` users or entries in a response. It is too late to reject that; the next request is rejected instead.
     pub(crate) fn named(&self, who: &Identity, count: usize) {
         if let Some(ids) = self.ids.as_ref().filter(|_| !who.service && !who.admin) {
             ids.take(self.names.hash_one(&*who.user), count);
         }
     }
 
-    /// Charges a refusal to the address that the request came from.
+    /// Charges a rejection to the address that the request came from.
     ///
     /// # Errors
-    /// 429 `rate_limited`. The client receives it instead of the refusal.
+    /// 429 `rate_limited`. The client receives it instead of the rejection.
     pub(crate) fn refusal(&self, address: IpAddr) -> Result<(), Problem> {
-        self.address(&self.refusals, address, "too many refused requests from this address")
+        self.address(&self.refusals, address, "rate limit exceeded: too many rejected requests from this address")
     }
 
     /// Charges a request to the address that it came from.
@@ -221,7 +220,7 @@ impl Rates {
     /// # Errors
     /// 429 `rate_limited`.
     pub(crate) fn request(&self, address: IpAddr) -> Result<(), Problem> {
-        self.address(&self.address_requests, address, "too many requests from this address")
+        self.address(&self.address_requests, address, "rate limit exceeded: too many requests from this address")
     }
 
     fn address(&self, buckets: &Option<Buckets>, address: IpAddr, why: &'static str) -> Result<(), Problem> {

@@ -1,7 +1,6 @@
-//! Checks a request after routing, in the order of the contract: token, scope, type and size of the body, then syntax.
+//! Checks a request after routing, in the documented order: token, scope, type and size of the body, then syntax.
 //!
-//! Handlers read the parts of a request through the methods of [`Call`]. Each refusal is a problem of the contract and
-//! names the field.
+//! Handlers read the parts of a request through the methods of [`Call`]. Each rejection is a [`Problem`] that names the field.
 
 use super::{header_list, idempotency, json_object::ObjectMembers, query::Query, rates::Cost};
 use crate::{
@@ -24,18 +23,18 @@ use rollcall_presence::{InvalidId, RequestKey, RoomId, SessionId, UserId, Viewer
 use serde::Serialize;
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
-/// The largest body, bytes. Contract, section 1.
+/// The largest body, bytes.
 pub(crate) const BODY_MAX_BYTES: usize = 256 * 1_024;
-/// Room for a presence and a setting with a short text, bytes. Longer answers grow.
+/// Initial capacity of a response body, bytes: enough for a presence and a manual status with a short text.
 const USUAL_ANSWER_BYTES: usize = 384;
 /// The media type of backups.
 pub(crate) const BYTES: &str = "application/octet-stream";
-/// How much of a body that is too large is still read. The client can read the refusal only after it has finished
+/// How much of a body that is too large is still read. The client can read the rejection only after it has finished
 /// sending.
 const DRAIN_MAX_BYTES: usize = 2 * 1_024 * 1_024;
-/// How long a refused client may continue to send.
+/// How long a rejected client may continue to send.
 const DRAIN_MAX: Duration = Duration::from_secs(1);
-/// The longest session id in a path, bytes. Contract, section 1.
+/// The longest session id in a path, bytes.
 const SESSION_MAX_BYTES: usize = limits::SESSION_ID_MAX_BYTES;
 
 /// The result of a handler.
@@ -122,7 +121,7 @@ impl Call {
         self.api.service()
     }
 
-    /// Charges the call and the `ids` that it asks about to its user. Handlers call this after the syntax check and
+    /// Charges the call and the `ids` that it looks up to its user. Handlers call this after the syntax check and
     /// before the call takes effect.
     ///
     /// # Errors
@@ -141,7 +140,7 @@ impl Call {
         self.api.rates().user(&self.identity, cost)
     }
 
-    /// Charges for `count` users or entries that were read. The next call is refused if that was too much.
+    /// Charges for `count` users or entries that were read. The next call is rejected if that was too much.
     pub(crate) fn has_read(&self, count: usize) {
         self.api.rates().named(&self.identity, count);
     }
@@ -225,7 +224,7 @@ impl Call {
         }
     }
 
-    /// Refuses query parameters and members of the body.
+    /// Rejects query parameters and members of the body.
     pub(crate) fn nothing_else(&self) -> Result<(), Problem> {
         self.members()?.finish()
     }
@@ -253,7 +252,12 @@ fn permitted(parts: &Parts, identity: &Identity, need: Need) -> Result<(), Probl
         Need::Service => identity.service,
         Need::Admin => identity.admin,
     };
-    if reaches { Ok(()) } else { Err(Problem::new(Code::Forbidden, "the token's scopes do not reach that far")) }
+    let detail = match need {
+        Need::Own => "insufficient scope: this call requires `service` for another user",
+        Need::Token | Need::Service => "insufficient scope: this call requires `service`",
+        Need::Admin => "insufficient scope: this call requires `admin`",
+    };
+    if reaches { Ok(()) } else { Err(Problem::new(Code::Forbidden, detail)) }
 }
 
 /// Rejects a token whose scopes are all denied by its key. Every granted scope includes `user`.
@@ -287,7 +291,10 @@ fn typed_as_bytes(parts: &Parts) -> Result<(), Problem> {
     if is_plain(parts) && bytes {
         Ok(())
     } else {
-        Err(Problem::new(Code::UnsupportedMediaType, "the body must be application/octet-stream, not encoded"))
+        Err(Problem::new(
+            Code::UnsupportedMediaType,
+            "the body must be application/octet-stream, without a Content-Encoding",
+        ))
     }
 }
 
@@ -308,7 +315,10 @@ fn typed(parts: &Parts) -> Result<(), Problem> {
     if plain && json {
         Ok(())
     } else {
-        Err(Problem::new(Code::UnsupportedMediaType, "the body must be application/json in UTF-8, not encoded"))
+        Err(Problem::new(
+            Code::UnsupportedMediaType,
+            "the body must be application/json in UTF-8, without a Content-Encoding",
+        ))
     }
 }
 
@@ -316,7 +326,7 @@ fn too_large() -> Problem {
     Problem::new(Code::PayloadTooLarge, format!("the body must be at most {BODY_MAX_BYTES} bytes"))
 }
 
-/// Reads and drops what a refused client is still sending, within limits. If the server closed at once, the client
+/// Reads and drops what a rejected client is still sending, within limits. If the server closed at once, the client
 /// might not receive the reason.
 async fn drained(parts: &Parts, mut body: Body) {
     let mut left = DRAIN_MAX_BYTES;
@@ -340,7 +350,7 @@ async fn received(parts: &Parts, body: Body, within: Duration) -> Result<Bytes, 
         drained(parts, body).await;
         return Err(too_large());
     }
-    let late = |_| Problem::new(Code::Late, format!("body: must be complete within {} ms", within.as_millis()));
+    let late = |_| Problem::new(Code::Late, format!("body: not received within {} ms", within.as_millis()));
     tokio::time::timeout(within, collected(body)).await.map_err(late)?
 }
 
@@ -349,7 +359,7 @@ async fn collected(mut body: Body) -> Result<Bytes, Problem> {
     let mut all = BytesMut::new();
     let mut count = 0;
     while let Some(frame) = body.frame().await {
-        let frame = frame.map_err(|_| Problem::invalid("body", "did not arrive whole"))?;
+        let frame = frame.map_err(|_| Problem::invalid("body", "is incomplete"))?;
         let Ok(bytes) = frame.into_data() else { continue };
         count += bytes.len();
         if count > BODY_MAX_BYTES + DRAIN_MAX_BYTES {
@@ -378,7 +388,7 @@ async fn collected(mut body: Body) -> Result<Bytes, Problem> {
 pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Answered {
     let mut bytes = Vec::with_capacity(USUAL_ANSWER_BYTES);
     serde_json::to_writer(&mut bytes, body).map_err(|e| {
-        tracing::error!(error = %e, "an answer could not be serialized");
+        tracing::error!(error = %e, "cannot serialize a response");
         Problem::new(Code::Internal, "internal error")
     })?;
     const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -393,8 +403,8 @@ pub(crate) fn no_content() -> Answered {
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// Logs that the service returned an answer that does not fit the call, and returns an internal error.
+/// Logs that the service returned the wrong type of response for the call, and returns an internal error.
 pub(crate) fn unexpected(what: &impl std::fmt::Debug) -> Problem {
-    tracing::error!(answer = ?what, "the service gave an answer that does not fit the call");
+    tracing::error!(answer = ?what, "unexpected response from the presence service");
     Problem::new(Code::Internal, "internal error")
 }

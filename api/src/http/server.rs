@@ -1,6 +1,6 @@
-//! Accepts connections and serves requests. The number of connections, the size of a head and the time for it are limited.
+//! Accepts connections and serves requests. Limits the number of connections, and the size of and time for request headers.
 //!
-//! On shutdown, running requests finish. Open WebSockets and event streams end when the service says goodbye to them.
+//! On shutdown, running requests finish. Open WebSockets and event streams end when the service closes them.
 
 use super::{
     connection_limit::{ConnectionLimit, ConnectionPermit},
@@ -52,7 +52,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const STOP_MAX: Duration = Duration::from_secs(10);
 /// How long a shutdown waits for connections without a request. A request may be on its way.
 const UNSAID_MAX: Duration = Duration::from_millis(500);
-/// How long a shutdown then waits for upgraded connections. The service has already said goodbye to them.
+/// How long a shutdown then waits for upgraded connections. The service has already asked them to close.
 const FAREWELL_MAX: Duration = Duration::from_secs(3);
 
 /// Listens on `address` with a small send buffer for each connection.
@@ -142,7 +142,7 @@ async fn run(listener: TcpListener, api: Api, router: Router, sealed: bool, mut 
     let answered = timeout(STOP_MAX, stop.closed()).await;
     let ended = timeout(FAREWELL_MAX, places.all_free()).await;
     if answered.is_err() || ended.is_err() {
-        tracing::warn!("some connections did not end in time");
+        tracing::warn!("some connections did not close before the shutdown timeout");
     }
 }
 
@@ -152,7 +152,7 @@ struct Served {
     router: Router,
     /// Whether the connection uses TLS, if there is a certificate.
     sealed: bool,
-    /// The places of all connections.
+    /// The slots of all connections.
     places: Arc<ConnectionLimit>,
     place: ConnectionPermit,
     /// The address of the peer.
@@ -175,7 +175,7 @@ impl Served {
         };
         let stream = match stream {
             Ok(stream) => stream,
-            Err(error) => return tracing::debug!(%error, "a handshake failed"),
+            Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
         };
         let notes = Notes::default();
         // The note is taken when hyper calls the service, not when the response future is first polled.
@@ -194,7 +194,7 @@ impl Served {
                 ended = served.as_mut() => break ended,
                 () = self.connected.0.lasts(head_max + REST_SLACK) => return,
                 () = self.places.are_wanted(), if !gives_way => {
-                    // A connection without a request is new itself, so it keeps its place.
+                    // A connection without a request is new itself, so it keeps its slot.
                     gives_way = self.connected.0.is_over();
                     if gives_way {
                         served.as_mut().graceful_shutdown();
@@ -215,11 +215,11 @@ impl Served {
             }
         };
         if let Err(error) = ended {
-            tracing::debug!(%error, "a connection broke");
+            tracing::debug!(%error, "connection failed");
         }
     }
 
-    /// Answers a request. `note` is the gate's note on it.
+    /// Responds to a request. `note` is the gate's note on it.
     async fn answer(&self, request: hyper::Request<Incoming>, note: Note) -> Result<Response<Body>, Infallible> {
         self.connected.0.end();
         let mut request = request.map(Body::new);
@@ -236,21 +236,24 @@ impl Served {
     }
 }
 
-/// The problem of a request that is refused before routing.
+/// The problem of a request that is rejected before routing.
 fn refusal(note: Note, head_max_ms: u64) -> Option<Problem> {
     let invalid = |detail: &'static str| Some(Problem::new(Code::InvalidRequest, detail));
     match note {
         Note::Plain | Note::Last => None,
-        Note::Lengths => invalid("Content-Length: a body has one length in digits, or comes in chunks alone"),
-        Note::Hosts => invalid("Host: must be given once"),
-        Note::Unencoded => {
-            invalid("the address holds a character that must be percent-encoded: a space is %20, a quotation mark %22")
+        Note::Lengths => {
+            invalid("Content-Length: send one numeric Content-Length or Transfer-Encoding: chunked, but not both")
         }
-        Note::Malformed => invalid("this is no request of HTTP 1.1"),
+        Note::Hosts => invalid("Host: must not be repeated"),
+        Note::Unencoded => invalid(
+            "the URL contains a character that must be percent-encoded, such as a space (%20) or a quotation mark \
+             (%22)",
+        ),
+        Note::Malformed => invalid("malformed HTTP/1.1 request"),
         Note::TooLarge => {
-            let detail = format!("the header must be at most {HEAD_MAX_BYTES} bytes in 100 lines");
+            let detail = format!("request headers must be at most {HEAD_MAX_BYTES} bytes and 100 lines");
             Some(Problem::new(Code::HeadTooLarge, detail))
         }
-        Note::Late => Some(Problem::new(Code::Late, format!("the header must be complete within {head_max_ms} ms"))),
+        Note::Late => Some(Problem::new(Code::Late, format!("request headers not received within {head_max_ms} ms"))),
     }
 }

@@ -1,5 +1,5 @@
 //! Tracks the phase between a node's decision to stop and the closing of its port. Load balancers keep sending requests until they
-//! notice that the node is not ready, so these requests must still be answered.
+//! notice that the node is not ready, so these requests must still be served.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

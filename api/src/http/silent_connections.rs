@@ -1,6 +1,6 @@
 //! Limits the connections that have not sent a complete first head yet. At the limit, the oldest one is closed for the newest.
 //!
-//! A silent connection takes a file descriptor and a place. Once it has sent a head it no longer counts here, so a flood of silent
+//! A silent connection takes a file descriptor and a slot. Once it has sent a head it no longer counts here, so a flood of silent
 //! connections only harms other silent ones. No connection is closed before it had [`PATIENCE`] to send its head. At the limit, new
 //! connections wait to be accepted. When thousands of clients reconnect at once, they are therefore served in order and do not push
 //! each other out.
@@ -22,7 +22,7 @@ use tokio::{
 };
 
 /// How long a new connection may be silent before it can be closed. This is enough for a TLS handshake from anywhere in the world.
-/// With 2,048 places, the node still accepts 2,048 new connections a second during a flood of silent ones.
+/// With 2,048 slots, the node still accepts 2,048 new connections per second during a flood of silent ones.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 /// Tracks the silence of one connection. It ends when the first head arrives or the connection ends.

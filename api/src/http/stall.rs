@@ -15,7 +15,7 @@ use tokio::{
     time::{Sleep, sleep},
 };
 
-/// How long a client may stop reading. Contract, section 8.
+/// How long a client may stop reading.
 pub(crate) const STALL_MAX: Duration = Duration::from_secs(30);
 /// The timeout advances in steps of this length. A pause of this process counts as at most one step.
 const STEP: Duration = Duration::from_secs(1);
@@ -85,8 +85,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let flushed = Pin::new(&mut self.inner).poll_flush(cx);
-        // TLS holds back what the client does not read, and a flush then waits like a write. Plain TCP is always flushed, which says
-        // nothing of the client.
+        // TLS buffers what the client does not read, so a flush blocks like a write. A plain TCP flush always succeeds, which says
+        // nothing about the client.
         if flushed.is_pending() { self.judge(flushed, cx) } else { flushed }
     }
 

@@ -1,6 +1,6 @@
 //! `GET /metrics`: the metrics of the node in the Prometheus text format. They name no user. `docs/reference/metrics.md` lists all of them.
 //!
-//! Counting only increments a counter that was looked up before. The node's own figures are read on each request of `/metrics`.
+//! Counting only increments a counter that was looked up before. The node's statistics are read on each scrape.
 
 pub(crate) mod meter;
 
@@ -32,7 +32,7 @@ use std::{array, fmt, sync::Arc};
 /// Upper bounds of the response time buckets, seconds: from a read in memory to the longest wait for a quorum.
 const TOOK_BOUNDS_S: [f64; 12] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
 
-/// Metric labels. All names and values are constants of the program, so clients cannot create new ones.
+/// Metric labels. All names and values are compile-time constants, so clients cannot create new ones.
 type Labels = Vec<(&'static str, &'static str)>;
 type Durations = Family<Labels, Histogram, fn() -> Histogram>;
 
@@ -65,25 +65,26 @@ impl Default for Metrics {
         let (requests, refusals, goodbyes) =
             (Family::<Labels, Counter>::default(), Family::<Labels, Counter>::default(), Family::default());
         let took_s = Durations::new_with_constructor(|| Histogram::new(TOOK_BOUNDS_S));
-        registry.register("rollcall_http_requests", "Answers by route, method and class of status", requests.clone());
-        let help = "From the request's head to the answer's head, by route and method, seconds";
-        registry.register("rollcall_http_request_duration_seconds", help, took_s.clone());
         registry.register(
-            "rollcall_refusals",
-            "Refused requests and frames by the code of the problem",
-            refusals.clone(),
+            "rollcall_http_requests",
+            "HTTP requests by route, method and status class",
+            requests.clone(),
         );
+        let help = "Latency from request headers to response headers, by route and method, in seconds";
+        registry.register("rollcall_http_request_duration_seconds", help, took_s.clone());
+        registry.register("rollcall_refusals", "Rejected requests and frames, by error code", refusals.clone());
         registry.register("rollcall_goodbyes", "Connections closed by this node, by reason", goodbyes.clone());
         let mut counter = |name: &str, help: &str| {
             let counter = Counter::default();
             registry.register(name, help, counter.clone());
             counter
         };
-        let frames_in = counter("rollcall_websocket_frames_received", "Text and binary frames from clients");
-        let frames_out = counter("rollcall_websocket_frames_sent", "Text frames to clients");
-        let delivered = counter("rollcall_presences_delivered", "Changed presences written to connections");
+        let frames_in =
+            counter("rollcall_websocket_frames_received", "WebSocket text and binary frames received from clients");
+        let frames_out = counter("rollcall_websocket_frames_sent", "WebSocket text frames sent to clients");
+        let delivered = counter("rollcall_presences_delivered", "Presence updates written to connections");
         let conflated =
-            counter("rollcall_presences_conflated", "Changed presences replaced by newer ones while they waited");
+            counter("rollcall_presences_conflated", "Pending presence updates replaced by newer ones before delivery");
         let code = |at: usize| refusals.get_or_create_owned(&vec![("code", Code::ALL[at].name())]);
         let reason = |at: usize| goodbyes.get_or_create_owned(&vec![("reason", GoodbyeReason::ALL[at].name())]);
         Self {
@@ -130,7 +131,7 @@ impl Metrics {
         &self.unrouted
     }
 
-    /// Counts a refused request or frame.
+    /// Counts a rejected request or frame.
     pub(crate) fn refused(&self, code: Code) {
         if let Some(at) = Code::ALL.iter().position(|c| c.name() == code.name()) {
             self.refusals[at].inc();
@@ -145,7 +146,7 @@ impl Metrics {
     }
 }
 
-/// The node's figures and the number of open connections, as of the last request.
+/// The node's statistics and the number of open connections, as of the last scrape.
 #[derive(Debug)]
 struct FiguresCollector(Arc<Mutex<(Figures, u64)>>);
 
@@ -157,22 +158,18 @@ impl Collector for FiguresCollector {
         };
         let count = |n: u64| ConstCounter::new(n);
         let gauge = |n: u64| ConstGauge::new(n);
-        put("rollcall_uptime_seconds", "How long the node runs", &gauge(figures.uptime_s))?;
+        put("rollcall_uptime_seconds", "Time since the node started", &gauge(figures.uptime_s))?;
         put("rollcall_connections", "Open WebSockets and event streams", &gauge(connections))?;
-        put("rollcall_sessions", "Live sessions of the users whose home this node is", &gauge(figures.sessions))?;
-        put("rollcall_rooms", "Rooms whose home this node is", &gauge(figures.rooms))?;
-        put("rollcall_room_members", "Members of the rooms whose home this node is", &gauge(figures.room_members))?;
+        put("rollcall_sessions", "Live sessions of the users homed on this node", &gauge(figures.sessions))?;
+        put("rollcall_rooms", "Rooms homed on this node", &gauge(figures.rooms))?;
+        put("rollcall_room_members", "Members of the rooms homed on this node", &gauge(figures.room_members))?;
         put("rollcall_user_actors", "Users with live sessions or work in flight", &gauge(figures.user_actors))?;
         put(
             "rollcall_partitions_led",
             "Partitions that this node leads with a confirmed lease",
             &gauge(figures.partitions_led),
         )?;
-        put(
-            "rollcall_partitions_held",
-            "Partitions of which this node keeps a replica",
-            &gauge(figures.partitions_held),
-        )?;
+        put("rollcall_partitions_held", "Partitions with a replica on this node", &gauge(figures.partitions_held))?;
         put(
             "rollcall_partitions_leaderless",
             "Partitions for which no reachable node has a confirmed lease",
@@ -180,31 +177,31 @@ impl Collector for FiguresCollector {
         )?;
         put(
             "rollcall_partitions_short",
-            "Partitions that this node leads and that lack a replica on a live node",
+            "Under-replicated partitions led by this node: too few replicas on live nodes",
             &gauge(figures.partitions_short),
         )?;
-        put("rollcall_peers", "The other nodes of the cluster", &gauge(figures.peers))?;
-        put("rollcall_peers_up", "Other nodes that are up, as far as this node knows", &gauge(figures.peers_up))?;
+        put("rollcall_peers", "Other nodes in the cluster", &gauge(figures.peers))?;
+        put("rollcall_peers_up", "Other nodes that this node considers up", &gauge(figures.peers_up))?;
         if let Some(files) = figures.open_files {
-            put("rollcall_open_files", "Open files and sockets of the process", &gauge(files))?;
+            put("rollcall_open_files", "Open file descriptors", &gauge(files))?;
         }
         if let Some(files) = figures.open_files_max {
-            put("rollcall_open_files_max", "Files and sockets that the process may open", &gauge(files))?;
+            put("rollcall_open_files_max", "Limit on open file descriptors", &gauge(files))?;
         }
         if let Some(bytes) = figures.store_bytes {
-            put("rollcall_store_bytes", "Disk that the data directory takes", &gauge(bytes))?;
+            put("rollcall_store_bytes", "Size of the data directory on disk", &gauge(bytes))?;
         }
         if let Some(disk) = figures.disk {
-            put("rollcall_disk_available_bytes", "Free space on the disk of the store", &gauge(disk.available_bytes))?;
-            put("rollcall_disk_size_bytes", "Size of the disk of the store", &gauge(disk.size_bytes))?;
+            put("rollcall_disk_available_bytes", "Free space on the data volume", &gauge(disk.available_bytes))?;
+            put("rollcall_disk_size_bytes", "Total size of the data volume", &gauge(disk.size_bytes))?;
         }
-        put("rollcall_watches", "Watches of the connections here", &gauge(figures.watches))?;
-        put("rollcall_proposals", "Commands proposed to the partitions' groups", &count(figures.proposals))?;
+        put("rollcall_watches", "Active watches of this node's connections", &gauge(figures.watches))?;
+        put("rollcall_proposals", "Commands proposed to the partitions' Raft groups", &count(figures.proposals))?;
         put("rollcall_commits", "Proposed commands that were committed and applied", &count(figures.commits))?;
         if let Some(bytes) = figures.rss_bytes {
             put("rollcall_rss_bytes", "Resident memory of the process", &gauge(bytes))?;
         }
-        let help = "Frames sent by the homes of this node, by the node that watches";
+        let help = "Frames sent by the homes on this node, by watching node";
         let kind = prometheus_client::metrics::MetricType::Counter;
         let mut frames = encoder.encode_descriptor("rollcall_frames_sent", help, None, kind)?;
         for (node, sent) in &figures.frames_sent {
@@ -217,7 +214,7 @@ impl Collector for FiguresCollector {
         let build = [("version", env!("CARGO_PKG_VERSION")), ("node", figures.node.as_str())];
         let kind = prometheus_client::metrics::MetricType::Gauge;
         let mut info =
-            encoder.encode_descriptor("rollcall_build_info", "The program and the node; always 1", None, kind)?;
+            encoder.encode_descriptor("rollcall_build_info", "Server version and node name; always 1", None, kind)?;
         gauge(1).encode(info.encode_family(&build)?)
     }
 }
@@ -235,7 +232,7 @@ fn warnings(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Resu
 }
 
 fn commits_took(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
-    let help = "From proposing a command to its outcome, once it is committed and applied, seconds";
+    let help = "Latency from proposing a command until it is committed and applied, in seconds";
     let seconds = |us: u64| us as f64 / 1e6;
     let took = &figures.commits_took;
     let within = took.within.iter().map(|(bound_us, count)| (seconds(*bound_us), *count));
@@ -248,7 +245,7 @@ fn commits_took(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::
 
 fn certificates(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let name = "rollcall_certificate_expiry_timestamp_seconds";
-    let help = "When the first certificate of a chain in use expires, Unix time";
+    let help = "Earliest expiry in a certificate chain in use, as Unix time";
     let mut expiry = encoder.encode_descriptor(name, help, None, prometheus_client::metrics::MetricType::Gauge)?;
     for (certificate, at_s) in &figures.certificate_expiry_s {
         ConstGauge::new(*at_s).encode(expiry.encode_family(&[("certificate", *certificate)])?)?;
@@ -256,20 +253,24 @@ fn certificates(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::
     Ok(())
 }
 
-/// The counters of each webhook's receiver.
+/// The delivery metrics of each webhook.
 fn webhooks(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let counter = prometheus_client::metrics::MetricType::Counter;
-    let mut sent =
-        encoder.encode_descriptor("rollcall_webhook_sent", "Requests that a receiver took", None, counter)?;
+    let mut sent = encoder.encode_descriptor(
+        "rollcall_webhook_sent",
+        "Webhook requests that the endpoint accepted",
+        None,
+        counter,
+    )?;
     for (name, of) in &figures.webhooks {
         ConstCounter::new(of.sent).encode(sent.encode_family(&[("webhook", name.as_str())])?)?;
     }
-    let help = "Requests that a receiver did not take, and that are sent again";
+    let help = "Webhook requests that failed and will be retried";
     let mut failed = encoder.encode_descriptor("rollcall_webhook_failed", help, None, counter)?;
     for (name, of) in &figures.webhooks {
         ConstCounter::new(of.failed).encode(failed.encode_family(&[("webhook", name.as_str())])?)?;
     }
-    let help = "How long a receiver has not taken the changes of some partition";
+    let help = "Time for which webhook delivery has been stalled on at least one partition";
     let gauge = prometheus_client::metrics::MetricType::Gauge;
     let mut behind = encoder.encode_descriptor("rollcall_webhook_behind_seconds", help, None, gauge)?;
     for (name, of) in &figures.webhooks {
@@ -286,7 +287,7 @@ pub(crate) async fn metrics(State(api): State<Api>) -> Answered {
     *metrics.figures.lock() = (figures, api.options().connections.open());
     let mut text = String::new();
     prometheus_text::encode(&mut text, &metrics.registry).map_err(|error| {
-        tracing::error!(%error, "the metrics could not be written");
+        tracing::error!(%error, "cannot encode the metrics");
         Problem::new(Code::Internal, "internal error")
     })?;
     Ok(([(header::CONTENT_TYPE, TEXT)], text).into_response())

@@ -1,4 +1,4 @@
-//! The endpoints for operators: reading and changing the cluster, backup and restore. Source: contract, section 10.
+//! The endpoints for operators: reading and changing the cluster, backup and restore.
 
 use crate::{
     api::Api,

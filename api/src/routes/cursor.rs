@@ -25,7 +25,7 @@ pub(crate) fn after_user(list: ListKind, user: &UserId) -> String {
     encode(tag(list), user)
 }
 
-/// The user after which the page starts, if nodes that know `rules` can read the id.
+/// The user after which the page starts, if the id is valid at protocol version `rules`.
 pub(crate) fn to_user(list: ListKind, cursor: &str, rules: u16) -> Result<UserId, Problem> {
     decode(tag(list), cursor).and_then(|user| UserId::known_under(rules, &user).ok()).ok_or_else(malformed)
 }
@@ -46,7 +46,7 @@ pub(crate) fn after_place(place: &UserPlace) -> String {
     encode(USERS, &format!("{}/{}", place.partition.0, place.after.as_deref().unwrap_or_default()))
 }
 
-/// The place at which the page of all users starts, if nodes that know `rules` can read its id.
+/// The position at which the page of all users starts, if its id is valid at protocol version `rules`.
 pub(crate) fn to_place(cursor: &str, rules: u16) -> Result<UserPlace, Problem> {
     let place = |text: String| {
         let (partition, user) = text.split_once('/')?;
@@ -93,7 +93,7 @@ fn decode(tag: char, cursor: &str) -> Option<String> {
 }
 
 fn malformed() -> Problem {
-    Problem::invalid("cursor", "is not one that this list gave")
+    Problem::invalid("cursor", "is not a valid cursor for this list")
 }
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Health checks: whether the process is alive, and whether it can serve requests. They need no token. Source:
-//! contract, section 10.
+//! Health checks: whether the process is alive, and whether it can serve requests. They need no token.
 
 use crate::{
     api::Api,
@@ -26,7 +25,7 @@ pub(crate) async fn lives() -> Answered {
 pub(crate) async fn ready(State(api): State<Api>) -> Answered {
     api.shutdown().watch();
     if api.shutdown().is_announced() {
-        return Err(Problem::new(Code::Unavailable, "this node is stopping"));
+        return Err(Problem::new(Code::Unavailable, "this node is shutting down"));
     }
     api.service().ready().await.map_err(|why| Problem::new(Code::Unavailable, why))?;
     json(StatusCode::OK, &OK)

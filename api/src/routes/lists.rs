@@ -1,4 +1,4 @@
-//! Contacts and blocks. Both lists have the same four calls. Source: contract, section 6.
+//! Contacts and blocks. Both lists have the same four calls.
 
 use super::cursor;
 use crate::{
@@ -55,7 +55,7 @@ async fn page(list: ListKind, api: Api, request: Request) -> Answered {
     }
 }
 
-/// Refuses the user's own id, because users cannot add or block themselves.
+/// Rejects the user's own id, because users cannot add or block themselves.
 fn another(field: &str, user: &UserId, other: &UserId) -> Result<(), Problem> {
     if user == other { Err(Problem::invalid(field, "must not be the user's own id")) } else { Ok(()) }
 }
@@ -92,7 +92,7 @@ async fn change(list: ListKind, api: Api, request: Request) -> Answered {
     body.finish()?;
     bounded("add and remove together", add.len() + remove.len(), limits::LIST_CHANGE_MAX_IDS)?;
     if let Some(both) = add.intersection(&remove).next() {
-        return Err(Problem::invalid("remove", format_args!("{both} is in add too")));
+        return Err(Problem::invalid("remove", format_args!("{both} cannot be in both add and remove")));
     }
     for (field, ids) in [("add", &add), ("remove", &remove)] {
         ids.iter().try_for_each(|other| another(field, &user, other))?;

@@ -1,4 +1,4 @@
-//! The handlers of all routes, with one file for each resource of the contract.
+//! The handlers of all routes, with one file for each resource.
 
 pub(crate) mod cluster;
 pub(crate) mod cursor;

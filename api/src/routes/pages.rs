@@ -1,4 +1,4 @@
-//! Serves the web pages and the OpenAPI document. All files are compiled into the program; nothing is loaded from other servers.
+//! Serves the web pages and the OpenAPI document. All files are compiled into the binary; nothing is loaded from other servers.
 
 use crate::{
     api::Api,
@@ -35,7 +35,7 @@ const DOCS_SCRIPT: File =
     File { name: "docs.js", kind: SCRIPT, bytes: include_bytes!("../../assets/docs/docs.js"), gzip: None };
 const DOCS_STYLE: File =
     File { name: "docs.css", kind: STYLE, bytes: include_bytes!("../../assets/docs/docs.css"), gzip: None };
-/// A file of the dashboard that is written here.
+/// One of the dashboard's own files, as opposed to a vendored library.
 macro_rules! dashboard_file {
     ($name:literal, $kind:expr) => {
         File { name: $name, kind: $kind, bytes: include_bytes!(concat!("../../assets/dashboard/", $name)), gzip: None }
@@ -87,7 +87,7 @@ pub(crate) async fn dashboard_file(Path(name): Path<String>, headers: HeaderMap)
 
 fn file(files: &[File], name: &str, headers: &HeaderMap) -> Answered {
     let found = files.iter().find(|file| file.name == name);
-    let file = found.ok_or_else(|| Problem::new(Code::NotFound, "there is nothing at this path"))?;
+    let file = found.ok_or_else(|| Problem::new(Code::NotFound, "no such file"))?;
     let Some(gzip) = file.gzip else { return Ok(page(file.kind, file.bytes)) };
     let packed = takes_gzip(headers);
     let mut response = page(file.kind, if packed { gzip } else { file.bytes });

@@ -1,4 +1,4 @@
-//! Reads presences, one or many, and a user's history, and deletes users. Source: contract, section 7.
+//! Reads presences, one or many, and a user's history, and deletes users.
 
 use super::cursor;
 use crate::{

@@ -1,4 +1,4 @@
-//! Reads and sets who may see a user's last-seen time and devices. Source: contract, section 6.
+//! Reads and sets who may see a user's last-seen time and devices.
 
 use crate::{
     api::Api,

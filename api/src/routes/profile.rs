@@ -1,4 +1,4 @@
-//! Reads and sets a user's profile: durable metadata that is separate from the presence. Source: contract, section 6.
+//! Reads and sets a user's profile: durable metadata that is separate from the presence.
 
 use crate::{
     api::Api,

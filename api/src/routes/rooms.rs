@@ -1,4 +1,4 @@
-//! Reads rooms, and removes users from them, for backends. Source: contract, section 12.
+//! Reads rooms, and removes users from them, for backends.
 
 use super::cursor;
 use crate::{

@@ -1,4 +1,4 @@
-//! Sessions over HTTP: open, heartbeat, end and list. Source: contract, section 5.
+//! Sessions over HTTP: open, heartbeat, end and list.
 
 use crate::{
     api::Api,
@@ -21,7 +21,7 @@ use serde::Serialize;
 
 /// The number of random bytes in a session id. This makes ids unguessable.
 const ID_BYTES: usize = 16;
-/// The device if the client does not name one. Contract, section 1.
+/// The device if the client does not name one.
 const UNKNOWN_DEVICE: &str = "unknown";
 const ACTIVITIES: &str = "must be \"active\" or \"idle\"";
 
@@ -57,8 +57,8 @@ impl From<LiveSession> for ListedSessions {
     }
 }
 
-/// The status and text that a session carries from now on. `absent` is the status if the client names none; without any, the session
-/// keeps what it carries.
+/// Reads the session status and its text. `absent` is the status if the client sends none; if both are missing, the session status
+/// is unchanged.
 pub(crate) fn carried(
     members: &mut ObjectMembers<'_>,
     absent: Option<CarriedStatus>,
@@ -70,10 +70,8 @@ pub(crate) fn carried(
         return Ok(carried);
     }
     match carried.filter(|carried| *carried != Carried::default()) {
-        Some(_) => {
-            Err(Problem::invalid("status", "is taken once every node of the cluster runs a version that knows it"))
-        }
-        None => Ok(None), // no session carries anything yet
+        Some(_) => Err(Problem::invalid("status", "is not supported until every node in the cluster is upgraded")),
+        None => Ok(None), // no session has a session status yet
     }
 }
 
@@ -81,7 +79,7 @@ pub(crate) fn carried(
 fn fresh_id() -> Result<SessionId, Problem> {
     let mut bytes = [0; ID_BYTES];
     let random = getrandom::fill(&mut bytes).ok().and_then(|()| SessionId::new(&URL_SAFE_NO_PAD.encode(bytes)).ok());
-    random.ok_or_else(|| Problem::new(Code::Internal, "no randomness for a session id"))
+    random.ok_or_else(|| Problem::new(Code::Internal, "cannot generate a random session id"))
 }
 
 /// The device if the client does not name one.
@@ -134,7 +132,7 @@ pub(crate) async fn heartbeat(State(api): State<Api>, request: Request) -> Answe
     body.finish()?;
     let key = call.key()?;
     let session = session.ok_or(ServiceError::UnknownSession)?;
-    // A heartbeat that says nothing more is never written to disk.
+    // A heartbeat that changes nothing is never written to disk.
     if activity.is_some() || carried.is_some() { call.charge_write(0) } else { call.charge(0) }?;
     call.service().heartbeat(&user, &session, activity, carried, key).await?;
     no_content()

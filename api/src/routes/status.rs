@@ -1,4 +1,4 @@
-//! Reads, sets and clears the status setting. Source: contract, sections 4 and 6.
+//! Reads, sets and clears the manual status.
 
 use crate::{
     api::Api,
@@ -16,7 +16,7 @@ use rollcall_presence::{Answer, Intent, ManualStatus, PublicPresence, Setting, U
 use serde::Serialize;
 use serde_json::value::RawValue;
 
-/// The status setting on the wire.
+/// The manual status on the wire.
 #[derive(Serialize)]
 pub(crate) struct SettingJson<'a> {
     status: ManualStatus,

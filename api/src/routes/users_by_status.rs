@@ -1,4 +1,4 @@
-//! Lists the users that are shown with a status, in the whole cluster. Source: contract, section 7.
+//! Lists the users that are shown with a status, in the whole cluster.
 
 use super::cursor;
 use crate::{
@@ -22,15 +22,15 @@ struct Users<'a> {
     next: Option<String>,
 }
 
-/// The statuses that the client asks for; all but `offline` if it names none.
+/// The requested statuses. Defaults to all but `offline`.
 fn statuses(query: &Query) -> Result<Vec<Status>, Problem> {
     let Some(words) = query.get("status") else { return Ok(vec![Status::Online, Status::Away, Status::Dnd]) };
     let statuses = words.split(',').map(|word| match word {
         "online" => Ok(Status::Online),
         "away" => Ok(Status::Away),
         "dnd" => Ok(Status::Dnd),
-        "offline" => Err(query.invalid("status", "must not be offline: users that are offline are not listed")),
-        _ => Err(query.invalid("status", "must be online, away or dnd, or several of them with commas between")),
+        "offline" => Err(query.invalid("status", "cannot be offline: offline users are not listed")),
+        _ => Err(query.invalid("status", "must be a comma-separated list of online, away or dnd")),
     });
     statuses.collect()
 }

@@ -1,4 +1,4 @@
-//! `GET /v1/events?watch=all`: every change of any user's presence, for backends. Source: contract, section 9.
+//! `GET /v1/events?watch=all`: the change feed, with every change to any user's presence. See docs/reference/sse.md.
 
 use super::stream::COMMENT_EVERY;
 use crate::{
@@ -23,25 +23,25 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// How often an event has an id. An id names the place in every partition, so it may be longer than the event.
+/// How often an event has an id. An id encodes the position in every partition, so it may be longer than the event.
 const ID_EVERY: Duration = Duration::from_secs(1);
 
-/// Everybody's changes, as one client gets them.
+/// The change feed as one client receives it.
 pub(super) struct EverybodyEvents {
     api: Api,
     identity: Arc<Identity>,
-    /// An observer that watches nobody. The node uses it to close the stream.
+    /// An observer that watches no user. The node uses it to close the stream.
     connection: Option<Box<dyn Connection>>,
     pace: ConnectionTimers,
     news: BoxStream<'static, EverybodyNews>,
     ready: VecDeque<Bytes>,
-    /// The place of the last event, if it had no id.
+    /// The position of the last event, if it was sent without an id.
     untold: Option<Arc<FollowedPlace>>,
     told_at: Option<Instant>,
     _open: CountedConnection,
 }
 
-/// Opens the stream of everybody's changes.
+/// Opens the change feed.
 pub(super) async fn open(api: Api, call: &Call, from: FollowFrom) -> Result<EverybodyEvents, Problem> {
     call.charge_all(Cost::write(0))?;
     let identity = call.identity().clone();
@@ -64,7 +64,7 @@ pub(super) async fn open(api: Api, call: &Call, from: FollowFrom) -> Result<Ever
 
 impl EverybodyEvents {
     fn tell(&mut self, news: &EverybodyNews) {
-        // The first event is an empty snapshot, which tells the client where it begins.
+        // The first event is an empty snapshot, which gives the client its starting position.
         if self.told_at.is_none() {
             self.event("snapshot", &news.place, "{\"presences\":[]}");
         }

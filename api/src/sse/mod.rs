@@ -1,4 +1,4 @@
-//! `GET /v1/events`: presences as Server-Sent Events, read-only. Source: contract, section 9.
+//! `GET /v1/events`: presences as Server-Sent Events, read-only. See docs/reference/sse.md.
 //!
 //! A stream starts with a snapshot. A client that reconnects with `Last-Event-ID` receives only what is newer or what
 //! it missed.
@@ -50,7 +50,7 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> Answered
         Selected::Everybody { from_start } => {
             let from = match place {
                 Some(Some(place)) => FollowFrom::Place(place),
-                // An id of another kind, or none of ours.
+                // The id is not a position in the change feed.
                 Some(None) => FollowFrom::Start,
                 None if from_start => FollowFrom::Start,
                 None => FollowFrom::Now,
@@ -79,7 +79,7 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> Answered
     });
     let (connection, opening) = opened.await.ok_or(ServiceError::Internal)??;
     let mut random = [0; 8];
-    getrandom::fill(&mut random).map_err(|_| Problem::new(Code::Internal, "no randomness for an event id"))?;
+    getrandom::fill(&mut random).map_err(|_| Problem::new(Code::Internal, "cannot generate a random event id"))?;
     let stream = u64::from_le_bytes(random);
     if let Some(contacts) = opening.contacts {
         api.rates().follows(call.identity(), contacts);
@@ -102,7 +102,7 @@ enum Selected {
     Contacts,
     Users(Vec<UserId>),
     Everybody {
-        /// Whether it begins with everybody who is not offline.
+        /// Whether the feed starts with every user who is not offline.
         from_start: bool,
     },
 }
@@ -113,14 +113,14 @@ fn selected(call: &Call) -> Result<Selected, Problem> {
     let from_start = match query.get("from") {
         None => false,
         Some("start") if query.get("watch") == Some("all") => true,
-        Some(_) => return Err(query.invalid("from", "must be start, together with watch=all")),
+        Some(_) => return Err(query.invalid("from", "must be start, and requires watch=all")),
     };
     match (query.get("watch"), query.get("users")) {
-        (Some(_), Some(_)) => Err(Problem::invalid("users", "may not be given together with watch")),
+        (Some(_), Some(_)) => Err(Problem::invalid("users", "cannot be combined with watch")),
         (None | Some("contacts"), None) => Ok(Selected::Contacts),
         (Some("all"), None) if call.identity().service => Ok(Selected::Everybody { from_start }),
-        (Some("all"), None) => Err(Problem::new(Code::Forbidden, "watch=all needs a token with the scope service")),
-        (Some(_), None) => Err(query.invalid("watch", "must be contacts, or all for a service")),
+        (Some("all"), None) => Err(Problem::new(Code::Forbidden, "insufficient scope: watch=all requires `service`")),
+        (Some(_), None) => Err(query.invalid("watch", "must be contacts, or all with a service token")),
         (None, Some(users)) => {
             let rules = call.service().rules();
             let ids = users.split(',').map(|user| UserId::known_under(rules, user));

@@ -101,7 +101,7 @@ impl KnownPresences {
         self.0.get(user).copied().flatten().filter(|(_, stale)| !stale).map(|(version, _)| version)
     }
 
-    /// Whether `presence` is news to the client: it is newer, its `stale` flag changed, or the user is hidden now
+    /// Whether the client lacks `presence`: it is newer, its `stale` flag changed, or the user is hidden now
     /// although the client knows a version.
     pub(crate) fn lacks(&self, presence: &EncodedPresence) -> bool {
         let is_news = |(version, stale)| match presence.version {

@@ -35,7 +35,7 @@ pub(crate) struct Opening {
     pub(crate) contacts: Option<usize>,
 }
 
-/// How often an idle stream sends a comment, so that proxies do not close the connection. Contract, section 9.
+/// How often an idle stream sends a comment, so that proxies do not close the connection.
 pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);
 
 /// The events of one client.
@@ -155,7 +155,7 @@ impl ClientEvents {
                 self.split("presence", &changed);
             }
             Delivery::Unwatched(users) => self.unwatched(&users),
-            // Never asked for here.
+            // An event stream never subscribes to these.
             Delivery::Setting(_) | Delivery::RoomList(_) | Delivery::RoomChanges(_) | Delivery::RoomRemoved(_) => {}
             Delivery::Goodbye { reason, after_ms } => self.goodbye(reason, after_ms),
         }

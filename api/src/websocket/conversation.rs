@@ -1,9 +1,9 @@
 //! Serves one WebSocket connection: sends what the service delivers and executes what the client requests.
 //!
-//! While the client says nothing, a [courier](super::courier) sends it changed presences. Everything else is done by the
+//! While the client is silent, a [socket writer](super::courier) sends it changed presences. Everything else is done by the
 //! connection's own task. Nothing queues up here. A frame is built when the socket can take it, and the client's next frame
-//! is read after the last one is answered. A status write runs alongside the deliveries; other requests hold them up
-//! until they are answered. Only [room states](super::room_states) hold up neither the deliveries nor the next frame.
+//! is read after the response to the last one. A status write runs alongside the deliveries; other requests block them until
+//! they complete. Only [room states](super::room_states) block neither the deliveries nor the next frame.
 
 mod activity;
 mod at_once;
@@ -43,11 +43,11 @@ use std::{
 use tokio::time::{Sleep, sleep};
 use tokio_tungstenite::tungstenite::{Error, Message, protocol::frame::coding::CloseCode};
 
-/// How many malformed frames in a row end a connection. Contract, section 8.
+/// How many malformed frames in a row end a connection.
 const MALFORMED_MAX: u8 = 10;
-/// The shortest pause in reading from a client that sends too much. It limits how many refusals the node sends.
+/// The shortest pause in reading from a client that sends too much. It limits how many rejections the node sends.
 const REST_MIN: Duration = Duration::from_millis(100);
-/// The longest such pause. The client must not be considered dead meanwhile, and a frame that asks for fewer ids may be
+/// The longest such pause. The client must not be considered dead meanwhile, and a frame that requests fewer ids may be
 /// allowed earlier.
 const REST_MAX: Duration = Duration::from_secs(1);
 const POLICY: u16 = 1_008;
@@ -63,7 +63,7 @@ pub(super) enum ConversationEvent {
     StateCompleted(CompletedState),
 }
 
-/// What a courier has begun, and the conversation has to finish.
+/// What a socket writer started and the connection's task has to finish.
 enum Unsent {
     Frame(Frame),
     Delivery(Delivery),
@@ -77,7 +77,7 @@ pub(crate) struct Conversation {
     api: Api,
     socket: ServedSocket,
     connection: Option<Box<dyn Connection>>,
-    /// Calls a courier, which sends what the service has for the connection.
+    /// Schedules a socket writer, which sends the connection's pending deliveries.
     courier: Waker,
     unsent: Option<Unsent>,
     identity: Arc<Identity>,
@@ -86,7 +86,7 @@ pub(crate) struct Conversation {
     watches_contacts: bool,
     /// The contacts that the client has named as known, while more of them follow.
     known_contacts: BTreeMap<UserId, u64>,
-    /// Whether a part of them was refused, so that the others are not enough.
+    /// Whether one of these frames was rejected, which makes the list incomplete.
     refused_part: bool,
     sees_all: bool,
     pace: ConnectionTimers,
@@ -157,8 +157,8 @@ impl Conversation {
         Ok(())
     }
 
-    /// Serves the connection until it ends, and waits on `line` meanwhile. `None` if a courier panicked over the connection, which
-    /// is lost then.
+    /// Serves the connection until it ends, parking it in `line` while idle. `None` if a socket writer panicked while serving it; the
+    /// connection is then lost.
     pub(crate) async fn go_on(mut self: Box<Self>, line: &Line) -> Option<(Box<Self>, End)> {
         loop {
             let event;
@@ -329,14 +329,15 @@ impl Conversation {
                         }
                     }
                     Err(refused) => {
-                        let _ = self.charge(Cost::default()); // refused anyway; this may pause the client
+                        let _ = self.charge(Cost::default()); // rejected anyway; this may pause the client
                         self.refuse(refused).await
                     }
                 }
             }
             Message::Binary(_) => {
                 let _ = self.charge(Cost::default());
-                let problem = Problem::new(Code::InvalidRequest, "binary frames are not known here");
+                let problem =
+                    Problem::new(Code::InvalidRequest, "binary frames are not supported; send JSON in text frames");
                 self.refuse(RefusedFrame { id: None, problem, malformed: true }).await
             }
             Message::Close(frame) if frame.as_ref().is_none_or(|f| f.code == CloseCode::Normal) => Err(End::Closed),
@@ -345,13 +346,13 @@ impl Conversation {
                 Err(End::Gone)
             }
             Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => {
-                let _ = self.charge(Cost::default()); // cannot be refused; this may pause the client
+                let _ = self.charge(Cost::default()); // cannot be rejected; this may pause the client
                 Ok(())
             }
         }
     }
 
-    /// Charges a frame and what it asks for to the connection's user. After a refusal the client is not read for a
+    /// Charges a frame and its cost to the connection's user. After a rejection the client is not read for a
     /// while, so that it slows down only itself.
     fn charge(&mut self, cost: Cost) -> Result<(), Problem> {
         let charged = self.api.rates().user(&self.identity, cost);
@@ -426,7 +427,7 @@ impl Conversation {
         if identity.user != self.identity.user || self.sees_all && !identity.service {
             return Err(Problem::new(
                 Code::Forbidden,
-                "the token is another user's, or allows less than the one in use",
+                "the new token must be for the same user and keep the scope that this connection requires",
             ));
         }
         self.pace.expires(identity.until);
@@ -434,7 +435,7 @@ impl Conversation {
         Ok(())
     }
 
-    /// Answers a frame whose response has no content. Success is reported only if the frame has an id; errors always
+    /// Responds to a frame whose response has no content. Success is reported only if the frame has an id; errors always
     /// are.
     async fn answer(&mut self, id: Option<i64>, done: Result<(), ServiceError>) -> Result<(), End> {
         match (done, id) {

@@ -1,10 +1,10 @@
 //! Sends changed presences on many connections, from a few tasks.
 //!
-//! A change is for all friends of a user at once. To wake a task for each of them, with its timers and its read, costs as much as
-//! the write itself. So a conversation that waits for its client is parked on its [line](super::line), where a courier writes to its
-//! socket meanwhile. The conversation's own task is woken only for what a courier cannot send at once.
+//! A change fans out to all watchers of a user at once. Waking a task for each of them, with its timers and its read, costs as much as
+//! the write itself. So an idle connection is [parked](super::line), and a socket writer writes to its socket. The connection's own
+//! task is woken only for what the writer cannot send without blocking.
 //!
-//! While a courier is behind, more changes wait on each connection, and go out in one frame.
+//! While a writer is behind, more changes accumulate on each connection and go out in one frame.
 
 use parking_lot::Mutex;
 use std::{
@@ -23,17 +23,17 @@ use tokio::{
     time::{Instant, timeout_at},
 };
 
-/// How many connections a courier serves before other tasks have their turn: about a third of a millisecond, and well below the
+/// How many connections a writer serves before it yields to other tasks: about a third of a millisecond, and well below the
 /// number of reads and writes that tokio lets a task do at a time.
 const SERVED_AT_ONCE: usize = 32;
 
-/// A connection that a courier serves.
+/// A connection that a socket writer serves.
 pub(super) trait Served: Debug + Send + Sync {
-    /// Sends what waits for the connection. If it rests, returns until when; the courier has to come again then.
+    /// Sends the pending deliveries. Within the flush interval, returns its end instead; the writer must retry then.
     fn serve(&self) -> Option<Instant>;
 }
 
-/// The couriers of a node. They begin with the first connection, and end when this is dropped.
+/// The socket writers of a node. They start with the first connection, and stop when this is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Couriers {
     all: OnceLock<Vec<Courier>>,
@@ -47,7 +47,7 @@ struct Courier {
 }
 
 impl Couriers {
-    /// Where a new connection calls for its courier. Use it within a Tokio runtime.
+    /// The queue of the writer that is assigned to a new connection. Call it within a Tokio runtime.
     pub(super) fn calls(&self) -> Arc<Calls> {
         let begin = |_| {
             let calls = Arc::<Calls>::default();
@@ -65,7 +65,7 @@ impl Drop for Courier {
     }
 }
 
-/// The lines that call for one courier. Each is here once at most.
+/// The connections that wait for one writer. Each is queued at most once.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     lines: Mutex<Vec<Arc<dyn Served>>>,
@@ -73,7 +73,7 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    /// Calls the courier to `line`.
+    /// Queues `line` for the writer.
     pub(super) fn push(&self, line: Arc<dyn Served>) {
         let is_first = {
             let mut lines = self.lines.lock();
@@ -85,7 +85,7 @@ impl Calls {
         }
     }
 
-    /// The work of a courier.
+    /// The writer's main loop.
     async fn answer(self: Arc<Self>) {
         let mut lines = Vec::new();
         let mut resting = BinaryHeap::<RestingLine>::new();
@@ -113,7 +113,7 @@ impl Calls {
     }
 }
 
-/// A connection that was written to a short time ago, and has more to send. The one whose rest ends first is the greatest.
+/// A connection that has more to send but is within its flush interval. The earliest deadline compares as greatest.
 #[derive(Debug)]
 struct RestingLine {
     until: Instant,

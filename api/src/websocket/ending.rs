@@ -1,4 +1,4 @@
-//! The ways in which a connection can end, and how read and write errors map to them. Source: contract, section 8.
+//! The ways in which a connection can end, and how read and write errors map to them.
 
 use super::outbound::Frame;
 use crate::{
@@ -39,7 +39,9 @@ pub(crate) fn stopped(error: &io::Error, rest: Frame) -> End {
 pub(crate) fn broken(error: &Error) -> End {
     match error {
         Error::Capacity(CapacityError::MessageTooLong { .. }) => End::Refused(TOO_BIG, "frame too large"),
-        Error::Utf8(_) => End::Refused(BAD_TEXT, "text is not UTF-8; cut it between characters"),
+        Error::Utf8(_) => {
+            End::Refused(BAD_TEXT, "text frame is not valid UTF-8; truncate text at character boundaries")
+        }
         Error::Protocol(p) if !matches!(p, ProtocolError::ResetWithoutClosingHandshake) => {
             End::Refused(BAD_PROTOCOL, "protocol error")
         }
@@ -47,9 +49,9 @@ pub(crate) fn broken(error: &Error) -> End {
     }
 }
 
-/// The refusal of an activity from an observer.
+/// The rejection of an activity from an observer.
 pub(crate) fn no_session() -> Problem {
-    Problem::new(Code::InvalidRequest, "an observer has no session to be active in")
+    Problem::new(Code::InvalidRequest, "an observer has no session, so it cannot send activity")
 }
 
 /// Combines two polls of which the first has priority.

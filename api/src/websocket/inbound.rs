@@ -29,7 +29,7 @@ pub(crate) enum ClientRequest {
     Ping,
 }
 
-/// How the client wants to be in a room. `None` is the default.
+/// The options of a `join` frame. `None` selects the default.
 #[derive(Debug)]
 pub(crate) struct WantedEntry {
     pub(crate) state: Option<Meta>,
@@ -37,7 +37,7 @@ pub(crate) struct WantedEntry {
 }
 
 impl WantedEntry {
-    /// Whether the client names anything.
+    /// Whether the client set any option.
     pub(crate) fn is_given(&self) -> bool {
         self.state.is_some() || self.is_listed.is_some()
     }
@@ -65,17 +65,17 @@ impl ClientRequest {
     }
 }
 
-/// Why a frame is refused.
+/// Why a frame is rejected.
 #[derive(Debug)]
 pub(crate) struct RefusedFrame {
     /// The frame's id, if it could be read.
     pub(crate) id: Option<i64>,
     pub(crate) problem: Problem,
-    /// Whether the frame is not part of the contract at all. Several such frames in a row end the connection.
+    /// Whether the frame is not part of the protocol at all. Several such frames in a row end the connection.
     pub(crate) malformed: bool,
 }
 
-/// Parses a text frame into its id and request. `rules` is the version of the rules that every node knows.
+/// Parses a text frame into its id and request. `rules` is the cluster's protocol version.
 pub(crate) fn parse(text: &str, rules: u16) -> Result<(Option<i64>, ClientRequest), RefusedFrame> {
     let malformed = |problem| RefusedFrame { id: None, problem, malformed: true };
     let mut frame = ObjectMembers::parse(text.as_bytes(), "frame", rules).map_err(malformed)?;
@@ -93,7 +93,7 @@ pub(crate) fn parse(text: &str, rules: u16) -> Result<(Option<i64>, ClientReques
         Some("leave") => room(&mut frame).map(ClientRequest::Leave),
         Some("ping") => Ok(ClientRequest::Ping),
         other => {
-            let rule = other.map_or("is required".into(), |kind| format!("{} is not known here", clipped(kind)));
+            let rule = other.map_or("is required".into(), |kind| format!("unknown frame type {}", clipped(kind)));
             return Err(RefusedFrame { id, ..malformed(Problem::invalid("type", rule)) });
         }
     };
@@ -104,11 +104,11 @@ pub(crate) fn parse(text: &str, rules: u16) -> Result<(Option<i64>, ClientReques
 fn watch(frame: &mut ObjectMembers<'_>, id: Option<i64>) -> Result<ClientRequest, Problem> {
     let Some(known) = frame.versions("contacts")? else { return frame.watches("users").map(ClientRequest::Watch) };
     if frame.has("users") {
-        return Err(Problem::invalid("users", "must not stand beside contacts: send two frames"));
+        return Err(Problem::invalid("users", "cannot be combined with `contacts`: send two frames"));
     }
     let more = frame.word("more", "must be true or false")?.unwrap_or(false);
     if more && id.is_some() {
-        return Err(Problem::invalid("id", "belongs to the last frame of the contacts, the one without more"));
+        return Err(Problem::invalid("id", "is allowed only on the last contacts frame, the one without `more`"));
     }
     Ok(ClientRequest::WatchContacts(KnownContacts { known, more }))
 }

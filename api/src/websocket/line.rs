@@ -1,4 +1,4 @@
-//! Where a conversation is parked while it waits for its client, so that a [courier](super::courier) can write to its socket.
+//! Parks an idle connection, so that a [socket writer](super::courier) can write to its socket.
 
 use super::{
     conversation::{Conversation, ConversationEvent},
@@ -17,10 +17,10 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// What the task of a conversation and its courier share.
+/// The state that a connection's task shares with its socket writer.
 pub(super) struct Line {
     calls: Arc<Calls>,
-    /// Whether a courier will come. It is reset before the courier looks, so that no change is missed.
+    /// Whether the connection is queued for its writer. It is reset before the writer polls, so that no change is missed.
     is_called: AtomicBool,
     place: Mutex<ParkingPlace>,
 }
@@ -28,24 +28,24 @@ pub(super) struct Line {
 #[derive(Default)]
 struct ParkingPlace {
     parked: Option<ParkedConversation>,
-    /// Whether a courier came while the conversation was busy.
+    /// Whether the writer ran while the connection's task was busy.
     was_missed: bool,
 }
 
 struct ParkedConversation {
     conversation: Box<Conversation>,
     task: Waker,
-    /// Whether a courier panicked over it.
+    /// Whether the writer panicked while serving it.
     is_broken: bool,
 }
 
 impl Line {
-    /// The line of a new connection, which calls for its courier at `calls`.
+    /// Creates the shared state of a new connection, which is served by the writer of `calls`.
     pub(super) fn new(calls: Arc<Calls>) -> Arc<Self> {
         Arc::new(Self { calls, is_called: AtomicBool::new(false), place: Mutex::default() })
     }
 
-    /// Waits for the next event of a conversation, which is parked here meanwhile. `None` if a courier panicked over it.
+    /// Parks a connection until its next event. `None` if the writer panicked while serving it.
     pub(super) async fn next_event(
         &self,
         conversation: Box<Conversation>,
@@ -89,7 +89,7 @@ impl Served for Line {
         }
         self.is_called.swap(false, Ordering::AcqRel);
         let sent = catch_unwind(AssertUnwindSafe(|| conversation.send_at_once(&mut Context::from_waker(task))));
-        // The courier has to live: what it cannot do, and what is left after a panic, is the matter of the connection's own task.
+        // The writer must survive a panic. The connection's own task handles that, and anything that the writer could not send.
         *is_broken = sent.is_err();
         if !sent.unwrap_or(false) {
             task.wake_by_ref();
@@ -116,7 +116,7 @@ impl fmt::Debug for Line {
     }
 }
 
-/// Takes the conversation out of its place when its task is cancelled. Each would keep the other in memory.
+/// Unparks the connection when its task is canceled. Otherwise the reference cycle would leak both.
 struct EmptiedPlace<'a>(&'a Line);
 
 impl Drop for EmptiedPlace<'_> {

@@ -1,8 +1,7 @@
-//! `GET /v1/connect`: performs the WebSocket handshake and starts a task that serves the connection. Source: contract,
-//! section 8.
+//! `GET /v1/connect`: performs the WebSocket handshake and starts a task that serves the connection. See docs/reference/websocket.md.
 //!
-//! The upgrade is answered once the session is durable. A browser is upgraded even if it is refused, because pages
-//! cannot read a refused handshake. It then receives the reason in a frame.
+//! The upgrade completes once the session is durable. A browser is upgraded even if it is rejected, because pages
+//! cannot read a rejected handshake. It then receives the reason in a frame.
 
 mod conversation;
 mod courier;
@@ -59,14 +58,14 @@ pub(crate) fn read_any_frame(text: &str) {
 /// The longest resume token that is looked up, bytes. A longer one cannot be valid, so it opens a new session like any
 /// unknown token.
 const RESUME_MAX_BYTES: usize = 256;
-/// The shortest wait that a client is told after too many requests, ms. Other clients get whole seconds in `Retry-After`.
+/// The shortest retry delay for a rate-limited browser, ms. Other clients get whole seconds in `Retry-After`.
 const RETRY_MIN_MS: u64 = 1_000;
-/// The time over which such clients come back, ms.
+/// The jitter that is added to this delay, ms.
 const RETRY_SPREAD_MS: u64 = 4_000;
-/// The base of the close codes for a refused handshake. The HTTP status is added to it. Contract, section 8.
+/// The base of the close codes for a rejected handshake. The HTTP status is added to it.
 const REFUSED_BASE: u16 = 4_000;
 
-/// Why a browser was refused, for the log. The response itself says only that the protocols are switched.
+/// Why a browser was rejected, for the log. The response itself says only that the protocols are switched.
 #[derive(Debug, Clone)]
 pub(crate) struct RefusedInFrame(pub(crate) Problem);
 
@@ -102,7 +101,7 @@ pub(crate) async fn connect(State(api): State<Api>, request: Request) -> Answere
                 problem = api.rates().refusal(caller.address).err().unwrap_or(problem);
             }
             if problem.code == Code::RateLimited {
-                // Many clients may share the address. They must not come back at once, and not together.
+                // Many clients may share the address. They must not retry immediately, or all at the same time.
                 let spread = RandomState::new().hash_one(()) % RETRY_SPREAD_MS;
                 problem.after_ms = problem.after_ms.map(|after| after.max(RETRY_MIN_MS) + spread);
                 tokio::time::sleep(HELD_BACK).await;
@@ -118,15 +117,15 @@ pub(crate) async fn connect(State(api): State<Api>, request: Request) -> Answere
 }
 
 fn no_upgrade() -> Problem {
-    Problem::new(Code::InvalidRequest, "this is a WebSocket: ask for an upgrade, version 13")
+    Problem::new(Code::InvalidRequest, "this endpoint requires a WebSocket upgrade (version 13)")
 }
 
-/// The refusal of a page whose origin is not allowed.
+/// The rejection of a page whose origin is not allowed.
 pub(crate) fn foreign() -> Problem {
-    Problem::new(Code::Forbidden, "pages of this origin may not connect; see http.allowed_origins")
+    Problem::new(Code::Forbidden, "this origin is not allowed; add it to http.allowed_origins")
 }
 
-/// Performs all checks of a handshake in the order of the contract, then opens the connection.
+/// Performs all checks of a handshake in the documented order, then opens the connection.
 async fn admitted(api: &Api, request: &Request<()>, shaken: bool) -> Result<Admitted, Problem> {
     let headers = request.headers();
     let identity = match auth::offered_token(headers) {
@@ -135,7 +134,7 @@ async fn admitted(api: &Api, request: &Request<()>, shaken: bool) -> Result<Admi
     };
     let stranger = !api.cors().allows_socket(headers);
     let identity = match identity {
-        // A page of a foreign origin is refused for its origin, even if its token is invalid too.
+        // A page of a foreign origin is rejected for its origin, even if its token is invalid too.
         Err(refused) if !stranger || refused == RefusedToken::Missing => return Err(refused.into()),
         Ok(identity) if !stranger => identity,
         _ => {
@@ -148,7 +147,7 @@ async fn admitted(api: &Api, request: &Request<()>, shaken: bool) -> Result<Admi
         return Err(no_upgrade());
     }
     if !offers_ours(headers) {
-        return Err(Problem::invalid("Sec-WebSocket-Protocol", "must offer rollcall.v1"));
+        return Err(Problem::invalid("Sec-WebSocket-Protocol", "must include rollcall.v1"));
     }
     api.knows(&identity)?;
     let request = asked(&identity, request.uri().query(), api.service().rules())?;
@@ -161,7 +160,7 @@ async fn admitted(api: &Api, request: &Request<()>, shaken: bool) -> Result<Admi
     Ok(Admitted { identity, request, welcome, connection })
 }
 
-/// Parses the query parameters. `rules` is the version of the rules that every node knows.
+/// Parses the query parameters. `rules` is the cluster's protocol version.
 fn asked(identity: &Identity, query: Option<&str>, rules: u16) -> Result<ConnectRequest, Problem> {
     let query = Query::parse(query, &["device", "watch", "session", "setting", "resume"])?;
     let one_of = |name, yes, no| match query.get(name) {
@@ -180,7 +179,7 @@ fn asked(identity: &Identity, query: Option<&str>, rules: u16) -> Result<Connect
     };
     let setting = query.get("setting").is_some() && one_of("setting", "true", "false")?;
     if setting && rules < RULES_WITH_TOLD_SETTING {
-        return Err(query.invalid("setting", "is taken once every node of the cluster runs a version that knows it"));
+        return Err(query.invalid("setting", "is not supported until every node in the cluster is upgraded"));
     }
     Ok(ConnectRequest { viewer: identity.viewer(), session, watch_contacts, setting })
 }
@@ -204,7 +203,7 @@ async fn converse(api: Api, upgrade: OnUpgrade, admitted: Admitted, place: Optio
     drop((open, place));
 }
 
-/// Sends a browser the reason for a refusal in a frame, because it cannot read an HTTP refusal.
+/// Sends a browser the reason for a rejection in a frame, because it cannot read an HTTP rejection.
 pub(crate) async fn refuse(upgrade: OnUpgrade, problem: Problem, place: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
     let mut socket = ServedSocket::new(upgraded).await;

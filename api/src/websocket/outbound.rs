@@ -18,7 +18,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::{
     coding::{Data, OpCode},
 };
 
-/// The largest frame with presences, bytes. Contract, section 8.
+/// The largest frame with presences, bytes.
 pub(super) const FRAME_MAX_BYTES: usize = 256 * 1_024;
 /// The longest WebSocket header that a server sends, bytes.
 const HEADER_MAX_BYTES: usize = 10;

@@ -1,4 +1,4 @@
-//! The timers of one connection. They tell when to ping, when the client counts as dead, when its token expires, when changes
+//! The timers of one connection. They decide when to ping, when the client counts as dead, when its token expires, when changes
 //! may be sent again, and when to check the signing key.
 //!
 //! One timer serves all of these except the key check. It is moved only if something is due earlier.
@@ -17,7 +17,7 @@ use std::{
 };
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// How long a client may stay silent in addition to two ping intervals before it counts as dead. Contract, section 8.
+/// How long a client may stay silent in addition to two ping intervals before it counts as dead.
 const DEAD_SLACK: Duration = Duration::from_secs(5);
 
 /// If the timer is polled later than this, the process was paused or busy. The value is above scheduling noise and below any
@@ -81,7 +81,7 @@ impl ConnectionTimers {
         pace
     }
 
-    /// Records a sign of life from the client.
+    /// Records contact with the client.
     pub(crate) fn heard(&mut self) {
         self.heard_at = Instant::now();
     }
@@ -91,7 +91,7 @@ impl ConnectionTimers {
         self.rests_until = Instant::now() + self.flush_every;
     }
 
-    /// Until when changes wait.
+    /// The end of the current flush interval.
     pub(crate) fn rests_until(&self) -> Instant {
         self.rests_until
     }

@@ -6,7 +6,7 @@ use rollcall_presence::{MemberId, RoomId};
 use serde::Serialize;
 use std::io::Write as _;
 
-/// The most members in one `members` frame. Contract, section 12.
+/// The maximum number of members in one `members` frame.
 const MEMBERS_MAX: usize = 500;
 /// Space for the JSON around the lists of a frame, bytes: a room's id of 128 bytes, a member's id, and the names of the fields.
 const AROUND_MAX_BYTES: usize = 512;
@@ -108,7 +108,7 @@ pub(crate) fn changes(changes: &RoomChanges, sent: Sent) -> (Frame, Option<Sent>
     (frame, (now != all).then_some(now))
 }
 
-/// The connection is out of a room.
+/// The `removed` frame: the connection was removed from a room.
 pub(crate) fn removed(room: &RoomId) -> Frame {
     #[derive(Serialize)]
     struct RemovedBody<'a> {

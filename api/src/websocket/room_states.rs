@@ -10,11 +10,11 @@ use std::{
 };
 use tokio::task::JoinHandle;
 
-/// The limit for unanswered frame ids plus updates in flight. At the limit the client is not read until an update completes. It covers
-/// 120 states a second for the 5 s that a request to a home may take.
+/// The limit for unacknowledged frame ids plus updates in flight. At the limit the client is not read until an update completes. It
+/// covers 120 states per second for the 5 s that a request to a home may take.
 const PENDING_MAX: usize = 1_024;
 
-/// A completed update, and the frames that it answers.
+/// A completed update, and the frames that it acknowledges.
 pub(super) struct CompletedState {
     /// The ids of the frame and of those that it replaced, in the order of their arrival.
     pub(super) ids: Vec<i64>,

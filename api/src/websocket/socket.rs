@@ -28,7 +28,7 @@ use tokio_tungstenite::{
     },
 };
 
-/// The largest frame and message from a client, bytes. Contract, section 8.
+/// The largest frame and message from a client, bytes.
 const CLIENT_FRAME_MAX_BYTES: usize = 128 * 1_024;
 /// The read buffer of a socket, bytes.
 const READ_BUFFER_BYTES: usize = 1_024;
@@ -41,7 +41,7 @@ const LINGER_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(crate) struct ServedSocket {
     frames: WebSocketStream<TokioIo<Upgraded>>,
-    /// Whether tungstenite may have something to send: the answer to a ping or a close, or the rest of a ping.
+    /// Whether tungstenite may have something to send: the response to a ping or a close, or the rest of a ping.
     has_unsent: bool,
 }
 
@@ -73,7 +73,7 @@ impl ServedSocket {
         poll_fn(|cx| self.poll_send(cx, frame)).await
     }
 
-    /// The same, as a poll. It may go on in another task.
+    /// The polling form of `send`. Another task may continue the write.
     pub(crate) fn poll_send(&mut self, cx: &mut Context<'_>, frame: &mut Frame) -> Poll<io::Result<()>> {
         if self.has_unsent {
             ready!(Pin::new(&mut self.frames).poll_flush(cx)).map_err(broken)?;

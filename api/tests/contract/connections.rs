@@ -1,4 +1,4 @@
-//! Connections on which the service says goodbye, waits, or has much to tell, and clients that it hears or no longer hears.
+//! Connections that the service closes, delays or floods, and the detection of live and dead clients.
 
 use crate::stage::{DEADLINE, Stage, until};
 use futures::SinkExt;

@@ -1,4 +1,4 @@
-//! A service that errs or is not sure, what clients are told then, and what never reaches it.
+//! What clients receive when the service fails or is stale, and which requests never reach it.
 
 use crate::stage::{Socket, Stage, problem, token};
 use reqwest::Method;

@@ -1,5 +1,5 @@
-//! Tests of the API over real sockets, with a presence service in memory that errs, is slow, or answers what no node can be brought to
-//! answer. All else that the contract promises is tested against real nodes.
+//! Tests of the API over real sockets, against an in-memory presence service that fails, stalls or returns responses that are
+//! hard to provoke from a real node. The rest of the API is tested against real nodes.
 #![allow(clippy::unwrap_used, clippy::expect_used, unreachable_pub, reason = "helpers of tests may fail a test")]
 
 mod fake;

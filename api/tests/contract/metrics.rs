@@ -1,4 +1,4 @@
-//! What `/metrics` counts, to the last request and frame, on a node that nobody else asks.
+//! The exact counts in `/metrics` on a node without other traffic.
 
 use crate::stage::Stage;
 use reqwest::Method;

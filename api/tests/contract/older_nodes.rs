@@ -1,4 +1,4 @@
-//! A cluster in which some node knows only older rules. Requests that this node could not read are refused.
+//! A cluster with a node on an older protocol version. Requests that this node could not read are rejected.
 
 use crate::stage::{Socket, Stage, problem};
 use reqwest::Method;

@@ -129,7 +129,7 @@ pub(crate) fn token(who: &str) -> String {
     mint(SECRET, &UserId::new(name).unwrap(), &scopes, now(), Duration::from_secs(3_600)).unwrap()
 }
 
-/// Checks that `response` is a problem with this status and code in the form of the contract. Returns its detail.
+/// Checks that `response` is a problem with this status and code in the documented format. Returns its detail.
 pub(crate) async fn problem(response: Response, status: u16, code: &str) -> String {
     let got = response.status().as_u16();
     let headers = response.headers().clone();
@@ -150,7 +150,7 @@ impl Socket {
         Self(connect_async(request).await.unwrap().0)
     }
 
-    /// Expects that the handshake is refused, and returns the HTTP status.
+    /// Expects that the handshake is rejected, and returns the HTTP status.
     pub(crate) async fn refused(request: Request) -> u16 {
         match connect_async(request).await {
             Err(Error::Http(response)) => response.status().as_u16(),
@@ -173,7 +173,7 @@ impl Socket {
         }
     }
 
-    /// Sends a frame and returns its answer.
+    /// Sends a frame and returns its response.
     pub(crate) async fn ask(&mut self, frame: Value) -> Value {
         self.say(frame).await;
         self.next().await

@@ -1,4 +1,4 @@
-//! Lets a courier send changed presences while the conversation waits.
+//! Lets a socket writer send changed presences while the connection's task is idle.
 
 use super::{Conversation, Unsent};
 use crate::{service::Delivery, websocket::outbound};
@@ -6,16 +6,16 @@ use std::task::{Context, Poll};
 use tokio::time::Instant;
 
 impl Conversation {
-    /// Until when the connection pauses after its last frame.
+    /// The end of the flush interval after the last frame.
     pub(in crate::websocket) fn rests_until(&self) -> Instant {
         self.pace.rests_until()
     }
 
-    /// Sends the changed presences that wait, if the socket takes them at once. Returns `false` if the conversation has to go on
-    /// itself: with the rest of a frame, or with something else to send. `cx` is that of its own task.
+    /// Sends the pending presences if the socket accepts them without blocking. Returns `false` if the connection's task has to take
+    /// over, with the rest of a frame or another kind of delivery. `cx` is that task's context.
     pub(in crate::websocket) fn send_at_once(&mut self, cx: &mut Context<'_>) -> bool {
         if self.unsent.is_some() {
-            return false; // the conversation has not taken up yet what was left to it the last time
+            return false; // the connection's task has not finished the last handoff yet
         }
         let Some(connection) = &mut self.connection else { return false };
         let mut calls = Context::from_waker(&self.courier);
@@ -31,7 +31,7 @@ impl Conversation {
         self.api.metrics().frames_out.inc();
         self.api.metrics().delivered.inc_by(changed.len() as u64);
         if !matches!(self.socket.poll_send(cx, &mut frame), Poll::Ready(Ok(()))) {
-            // The conversation tries again, and finds out what is wrong.
+            // The connection's task retries and handles the error.
             self.unsent = Some(Unsent::Frame(frame));
             return false;
         }

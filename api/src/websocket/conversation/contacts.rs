@@ -1,4 +1,4 @@
-//! Follows the contacts for a client that knows some of them already. It may name them in several frames.
+//! Watches the contacts for a client that already knows some of them. The client may list them in several frames.
 
 use super::Conversation;
 use crate::{
@@ -9,15 +9,14 @@ use crate::{
 use rollcall_presence::limits::{CONTACTS_MAX, WATCH_FRAME_MAX_IDS};
 
 impl Conversation {
-    /// Takes the known contacts of one frame. After the last frame, follows the contacts and answers with their snapshot.
+    /// Collects the known contacts of one frame. After the last frame, watches the contacts and responds with their snapshot.
     pub(super) async fn watch_contacts(&mut self, id: Option<i64>, part: KnownContacts) -> Result<(), End> {
         if self.watches_contacts {
-            let why =
-                "this connection watches the contacts already; connect with watch=none to name those that you know";
+            let why = "this connection already watches its contacts; connect with watch=none to send known versions";
             return self.error(id, &Problem::new(Code::InvalidRequest, why)).await;
         }
         self.known_contacts.extend(part.known);
-        // Nobody can know more contacts than a user may have, or had before the operator lowered the limit.
+        // A client cannot know more contacts than the limit allows, or allowed before the operator lowered it.
         let max = self.api.options().limits.contacts.max(CONTACTS_MAX);
         if self.known_contacts.len() > max as usize {
             self.known_contacts.clear();
@@ -30,7 +29,7 @@ impl Conversation {
         let known = std::mem::take(&mut self.known_contacts).into_iter().collect();
         if std::mem::take(&mut self.refused_part) {
             // The client would never learn which contacts of that part are gone.
-            let why = "an earlier part was refused: name all known contacts again";
+            let why = "an earlier frame of this list was rejected: send all known contacts again";
             return self.error(id, &Problem::new(Code::InvalidRequest, why)).await;
         }
         let Some(connection) = &mut self.connection else { return Err(End::Gone) };

@@ -1,4 +1,4 @@
-//! Ends a connection: ends or releases its session, and tells the client why.
+//! Ends a connection: ends or releases its session, and sends the client the reason.
 
 use super::Conversation;
 use crate::{

@@ -1,4 +1,4 @@
-//! Takes the connection into rooms and out of them, as far as its token permits. Source: contract, section 12.
+//! Joins and leaves rooms, as far as the connection's token permits.
 
 use super::Conversation;
 use crate::{
@@ -29,7 +29,7 @@ impl Conversation {
             return self.error(id, &Problem::new(Code::Forbidden, why)).await;
         }
         if !self.has_session && wanted.is_given() {
-            let why = "an observer only watches a room: leave out state and listed";
+            let why = "an observer can only watch a room: omit state and listed";
             return self.error(id, &Problem::new(Code::InvalidRequest, why)).await;
         }
         let Some(connection) = &mut self.connection else { return Err(End::Gone) };

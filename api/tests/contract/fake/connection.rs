@@ -22,7 +22,7 @@ pub(super) struct Outbox {
     /// The watched users, each with the JSON that was sent last.
     watched: BTreeMap<UserId, String>,
     pending: BTreeMap<UserId, Arc<EncodedPresence>>,
-    /// Users that are no longer watched. The client is told of one at a time.
+    /// Users that are no longer watched. The client is notified of one at a time.
     pub(super) unwatched: VecDeque<UserId>,
     pub(super) goodbye: Option<(GoodbyeReason, u64)>,
     waker: Option<Waker>,

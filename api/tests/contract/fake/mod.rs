@@ -1,4 +1,4 @@
-//! A presence service in memory: one node, on which every user sees every other. It uses the real rules, and tests make it err and wait.
+//! An in-memory presence service with one node and no visibility checks. It uses the real state machine. Tests inject errors and delays.
 
 mod connection;
 mod users;
@@ -34,7 +34,7 @@ use std::{
 use tokio::sync::{OwnedMutexGuard, watch};
 use users::Users;
 
-/// Why a call has no answer here.
+/// The error for a call that this fake does not implement.
 const NOT_ASKED: &str = "no test with this service asks for it";
 
 pub(crate) fn now() -> UnixMs {
@@ -55,7 +55,7 @@ pub(crate) struct Fake {
     pub(crate) contacts_refusal: Mutex<Option<ServiceError>>,
     /// Whether reads are marked stale.
     pub(crate) stale: Mutex<bool>,
-    /// The version of the rules that every node of the simulated cluster knows.
+    /// The protocol version of the simulated cluster.
     pub(crate) rules: Mutex<u16>,
     /// The number of calls that reached the service.
     pub(crate) calls: AtomicU64,

@@ -1,4 +1,4 @@
-//! Users in memory. The real rules change them. Lists and histories are not kept, since no test with this service reads them.
+//! Users in memory. The real state machine changes them. Lists and histories are not kept, since no test with this service reads them.
 
 use rollcall_api::service::ServiceError;
 use rollcall_presence::{
