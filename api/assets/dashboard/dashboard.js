@@ -1,4 +1,4 @@
-// Asks this node every second how the cluster is, and shows it. What is null is unknown, and is called so.
+// Polls the cluster status from this node every second and renders it. Null values are shown as unknown.
 import { Refused, ask, hasToken, setToken } from './server.js';
 import { button, byId, confirmed, element, refill, row } from './elements.js';
 import { judge } from './health.js';
@@ -7,7 +7,7 @@ import * as user from './user.js';
 
 const STATUS_EVERY_MS = 1000;
 const PLOTS_AND_ROOMS_EVERY_MS = 5000;
-/** How long partitions may be without a leader while other nodes take over. */
+/** How long partitions may be leaderless during a failover before the cluster is shown as down. */
 const HAND_OVER_MS = 2000;
 const ROOMS = 10;
 const MEMBERS = 1000;
@@ -18,13 +18,13 @@ const COLORS = 8;
 
 let timer = 0;
 let drawnAt = 0;
-/** Since when some partitions have no leader, although the cluster goes on; 0 if all have one. */
+/** When some partitions became leaderless while the cluster had a quorum; 0 if all have a leader. */
 let unledSince = 0;
-/** Why the last change was refused. */
+/** The error of the last action, if it failed. */
 let refusal = '';
 /** The room whose members are shown. */
 let openRoom = '';
-/** Counts the questions about rooms: only the answer to the latest is shown. */
+/** Counts room requests, so that only the response to the latest one is shown. */
 let roomsAsked = 0;
 
 /** @param {number | null} seconds */
@@ -51,19 +51,19 @@ function nodeRow(node, _, all) {
   const missing = others.filter(({ state }) => state === 'unreachable').map((other) => other.name);
   const state = element('span', node.state, `badge ${STATES[node.state] ?? 'unknown'}`);
   const drain = () => {
-    const question = `Move all clients and leaderships of ${name} to other nodes?`;
+    const question = `Drain ${name}? Its clients and partition leaders move to other nodes.`;
     void change(question, 'Drain', `/v1/cluster/nodes/${encodeURIComponent(name)}/drain`, 'POST');
   };
   const remove = () => {
     const cost =
       left < 3
-        ? `${left} ${left === 1 ? 'node is' : 'nodes are'} left then: no spare.`
-        : 'Its replicas are rebuilt on other nodes.';
+        ? `Only ${left} ${left === 1 ? 'node' : 'nodes'} will remain: another node failure would cause an outage.`
+        : 'Its replicas will be rebuilt on other nodes.';
     const risk =
       missing.length && !missing.includes(name)
-        ? ` ${missing.join(', ')} is not reached: users may be left with one copy, or none.`
+        ? ` Unreachable: ${missing.join(', ')}. Some partitions may be left with one replica, or none.`
         : '';
-    const question = `Take ${name} out of the cluster for good? ${cost}${risk} Stop it afterwards: its disk has the keys of the cluster.`;
+    const question = `Permanently remove ${name} from the cluster? ${cost}${risk} Stop the node afterward: its disk holds the cluster keys.`;
     void change(question, 'Remove', `/v1/cluster/nodes/${encodeURIComponent(name)}`, 'DELETE');
   };
   return row([
@@ -89,7 +89,7 @@ async function change(question, yes, path, method) {
     await ask(path, method);
     refusal = '';
   } catch (error) {
-    refusal = `That was refused: ${message(error)}`;
+    refusal = `Request failed: ${message(error)}`;
   }
   notice(refusal);
 }
@@ -110,8 +110,8 @@ function ring(status) {
   );
   byId('legend').replaceChildren(...names.map((/** @type {string} */ name) => element('li', name, color(name))));
   const moves = status.moves.map((/** @type {any} */ move) => {
-    const done = `${move.state.replace('_', ' ')}, ${move.done_percent} %`;
-    return element('li', `Partition ${move.partition} moves from ${move.from} to ${move.to}: ${done}`);
+    const done = `${move.state.replace('_', ' ')}, ${move.done_percent}%`;
+    return element('li', `Partition ${move.partition} is moving from ${move.from} to ${move.to}: ${done}`);
   });
   byId('moves').replaceChildren(...moves);
 }
@@ -141,7 +141,7 @@ function summary(status) {
 /** @param {string} text @param {string} kind */
 function badge(text, kind) {
   const health = byId('health');
-  // Said again only when it changes, so that a screen reader is not interrupted every second.
+  // Updated only when it changes, so that a screen reader is not interrupted every second.
   if (health.textContent !== text) health.textContent = text;
   health.className = `badge ${kind}`;
   document.title = `Rollcall: ${text}`;
@@ -189,7 +189,7 @@ function roomItem({ room, total }) {
 /** @param {string} room @param {any} member */
 function memberRow(room, { user: id, device, state, since }) {
   const remove = async () => {
-    const question = `Remove ${id} from ${room}, on all devices? A token that fits the room lets ${id} join again.`;
+    const question = `Remove ${id} from ${room} on all devices? They can rejoin if their token permits the room.`;
     const path = `/v1/rooms/${encodeURIComponent(room)}/users/${encodeURIComponent(id)}`;
     await change(question, 'Remove', path, 'DELETE');
     await refreshRooms();
@@ -198,7 +198,7 @@ function memberRow(room, { user: id, device, state, since }) {
   return row([id, device, shown, user.time(since), button('Remove', () => void remove(), id)]);
 }
 
-/** Shows the largest rooms, and who is listed in the open one. */
+/** Shows the largest rooms, and the listed members of the selected one. */
 async function refreshRooms() {
   const asked = ++roomsAsked;
   const room = openRoom;
@@ -217,11 +217,11 @@ async function refreshRooms() {
       members.map((/** @type {any} */ member) => memberRow(room, member)),
     );
     const [total, listed] = [inside?.total ?? 0, members.length].map((count) => count.toLocaleString('en'));
-    byId('room').textContent = inside ? `In ${room}: ${total}. Listed here: ${listed}.` : '';
+    byId('room').textContent = inside ? `Members of ${room}: ${total} (${listed} shown).` : '';
     if (!inside?.total) openRoom = '';
   } catch (error) {
-    // The status says what is wrong with the cluster or the token.
-    if (asked === roomsAsked) byId('room').textContent = `The rooms are not known at the moment: ${message(error)}`;
+    // Problems with the cluster or the token are reported by the status poll.
+    if (asked === roomsAsked) byId('room').textContent = `Cannot load rooms: ${message(error)}`;
   }
 }
 
@@ -236,7 +236,7 @@ function forget(why) {
   byId('rooms-part').hidden = true;
   byId('enter').hidden = false;
   byId('forget').hidden = byId('cluster').hidden = true;
-  badge('not asked yet', 'unknown');
+  badge('not connected', 'unknown');
   notice(why);
   byId('token').focus();
 }
@@ -250,9 +250,9 @@ async function refresh() {
     show(await ask('/v1/cluster/status'));
     if (Date.now() - drawnAt >= PLOTS_AND_ROOMS_EVERY_MS) {
       drawnAt = Date.now();
-      // Not waited for: a room whose home moves must not hold up the status.
+      // Not awaited: a room whose home is moving must not delay the status.
       void refreshRooms();
-      // An older node has no figures. The status counts all the same.
+      // An older node has no statistics endpoint. The status is shown anyway.
       await plots.draw().catch((error) => {
         if (error instanceof Refused || error.name === 'AbortError') throw error;
       });
@@ -261,8 +261,8 @@ async function refresh() {
   } catch (error) {
     if (error instanceof Refused) return forget(error.message);
     if (error instanceof DOMException && error.name === 'AbortError') return;
-    badge('no answer', 'bad');
-    notice(`No answer: ${message(error)}. What is shown may be old; asking again.`);
+    badge('no response', 'bad');
+    notice(`No response: ${message(error)}. The data shown may be out of date. Retrying.`);
   }
   timer = setTimeout(() => void refresh(), STATUS_EVERY_MS);
 }
@@ -271,8 +271,8 @@ byId('enter').addEventListener('submit', (event) => {
   event.preventDefault();
   const input = /** @type {HTMLInputElement} */ (byId('token'));
   const text = input.value.trim();
-  // A header holds nothing else; a token never does.
-  if (!/^[\x21-\x7e]+$/.test(text)) return forget('That is no token.');
+  // Tokens are visible ASCII; anything else is not valid in a header.
+  if (!/^[\x21-\x7e]+$/.test(text)) return forget('Invalid token format.');
   input.value = '';
   setToken(text);
   notice('');

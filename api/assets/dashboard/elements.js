@@ -47,7 +47,7 @@ export function row(cells) {
 }
 
 /**
- * A button that runs `work`. `what` tells it from others with the same text.
+ * A button that runs `work`. `what` distinguishes it from others with the same text.
  * @param {string} text
  * @param {() => void} work
  * @param {string} [what]
@@ -61,7 +61,7 @@ export function button(text, work, what = '') {
 }
 
 /**
- * Replaces what is in an element. A button that has the focus keeps it, and one that is being pressed stays.
+ * Replaces the children of an element. A focused button keeps the focus. Does nothing while a button is being pressed.
  * @param {string} id
  * @param {HTMLElement[]} content
  */
@@ -78,7 +78,7 @@ export function refill(id, content) {
 }
 
 /**
- * Asks before something is done that cannot be taken back.
+ * Shows a confirmation dialog for an irreversible action.
  * @param {string} question
  * @param {string} yes
  * @returns {Promise<boolean>}

@@ -1,4 +1,4 @@
-// Draws the last 15 minutes of the whole cluster.
+// Plots cluster-wide metrics for the last 15 minutes.
 import { ask } from './server.js';
 import { byId } from './elements.js';
 
@@ -23,17 +23,17 @@ const worst = (of) => (points) => {
 
 /** @type {Plot[]} */
 const PLOTS = [
-  { title: 'Changes a second', lines: [{ label: 'changes', of: (points, s) => sum((p) => p.changes)(points) / s }] },
+  { title: 'Changes/s', lines: [{ label: 'changes', of: (points, s) => sum((p) => p.changes)(points) / s }] },
   {
-    title: 'Deliveries a second',
+    title: 'Deliveries/s',
     lines: [{ label: 'deliveries', of: (points, s) => sum((p) => p.deliveries)(points) / s }],
   },
   { title: 'Sessions', lines: [{ label: 'sessions', of: sum((p) => p.sessions) }] },
   {
-    title: 'Commit, ms',
+    title: 'Commit latency (ms)',
     lines: [
-      { label: 'half within', of: worst((p) => p.commit_p50_ms) },
-      { label: '99 % within', of: worst((p) => p.commit_p99_ms) },
+      { label: 'p50', of: worst((p) => p.commit_p50_ms) },
+      { label: 'p99', of: worst((p) => p.commit_p99_ms) },
     ],
   },
 ];
@@ -41,17 +41,17 @@ const PLOTS = [
 /** @type {any[]} */
 let drawn = [];
 /**
- * All points by node and time. Those of a node that has died stay.
+ * All points by node and time. The points of a failed node are kept.
  * @type {Map<string, Point>}
  */
 const kept = new Map();
 
-/** Reads the figures and draws them. */
+/** Fetches the statistics and plots them. */
 export async function draw() {
   /** @type {Figures} */
   const figures = await ask('/v1/cluster/figures');
   const { every_ms: every } = figures;
-  // Nodes take their points at different moments. Those of one interval belong together.
+  // Nodes sample at different moments, so points are grouped by interval.
   /** @type {Map<number, Point[]>} */
   const slots = new Map();
   for (const { name, points } of figures.nodes) {
@@ -63,7 +63,7 @@ export async function draw() {
     const slot = Math.floor(point.at / every);
     slots.set(slot, [...(slots.get(slot) ?? []), point]);
   }
-  // The newest one may lack nodes that have not taken their point yet.
+  // The newest interval may lack nodes that have not sampled yet.
   const times = [...slots.keys()].sort((a, b) => a - b).slice(0, -1);
   const data = PLOTS.map(({ lines }) => [
     times.map((slot) => (slot * every) / 1000),
@@ -73,7 +73,7 @@ export async function draw() {
   else drawn.forEach((plot, at) => plot.setData(data[at]));
 }
 
-/** Forgets what is drawn. */
+/** Removes the plots and their data. */
 export function clear() {
   drawn.forEach((plot) => plot.destroy());
   drawn = [];
@@ -97,7 +97,7 @@ function start(data) {
       ],
       scales: { x: { range: lastMinutes }, y: { range } },
       series: [
-        { label: 'at', value: clockOrNone },
+        { label: 'time', value: clockOrNone },
         ...lines.map(({ label }, line) => ({ label, stroke: strokes[line], width: 2, value: round, spanGaps: true })),
       ],
     };

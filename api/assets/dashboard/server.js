@@ -1,9 +1,9 @@
-// Asks the server, with the token that the operator has entered. The token is kept until the tab is closed.
+// Sends API requests with the token that the operator has entered. The token is kept until the tab is closed.
 
 const KEPT_AS = 'rollcall.token';
 const ANSWER_WITHIN_MS = 5000;
 
-/** The server refuses the token. */
+/** The server rejected the token. */
 export class Refused extends Error {}
 
 let token = sessionStorage.getItem(KEPT_AS) ?? '';
@@ -11,7 +11,7 @@ let token = sessionStorage.getItem(KEPT_AS) ?? '';
 export const hasToken = () => token !== '';
 
 /**
- * Takes a new token; the empty one forgets it.
+ * Stores a new token. An empty string clears it.
  * @param {string} text
  */
 export function setToken(text) {
@@ -21,7 +21,7 @@ export function setToken(text) {
 }
 
 /**
- * The answer to a request, as JSON.
+ * Sends a request and returns the JSON response.
  * @param {string} path
  * @param {string} [method]
  * @returns {Promise<any>}
@@ -33,11 +33,11 @@ export async function ask(path, method = 'GET') {
     headers: { Authorization: `Bearer ${asked}` },
     signal: AbortSignal.timeout(ANSWER_WITHIN_MS),
   });
-  if (asked !== token) throw new DOMException('another token is used now', 'AbortError');
-  if (answer.status === 401) throw new Refused('The token is not valid here, or no longer.');
-  if (answer.status === 403) throw new Refused('The token has no scope admin.');
+  if (asked !== token) throw new DOMException('the token has changed', 'AbortError');
+  if (answer.status === 401) throw new Refused('The token is invalid or has expired.');
+  if (answer.status === 403) throw new Refused('Insufficient scope: the dashboard requires an admin token.');
   if (answer.status === 204) return null;
   const body = await answer.json();
-  if (!answer.ok) throw new Error(body.detail ?? `the server answered ${answer.status}`);
+  if (!answer.ok) throw new Error(body.detail ?? `the server returned ${answer.status}`);
   return body;
 }

@@ -17,7 +17,7 @@ function table(titles, rows) {
 }
 
 /**
- * Shows a user, or why that is not possible.
+ * Shows a user, or the error.
  * @param {string} user
  */
 export async function show(user) {
@@ -32,14 +32,14 @@ export async function show(user) {
     const place = `partition ${home.partition}, home ${home.leader ?? 'unknown'}, replicas ${home.replicas.join(', ')}`;
     const isKnown = presence.version > 0 || sessions.length > 0;
     if (!isKnown && !history.entries.length) {
-      const text = ' is not known here: nothing was ever written about this id.';
+      const text = ' was not found: there is no data for this user ID.';
       return byId('found').replaceChildren(element('p', [element('strong', user), text]), element('p', place, 'soft'));
     }
     const said = [presence.status, presence.text].filter((part) => part !== null).join(': ');
     const seen = presence.last_seen === null ? '' : `, last seen ${time(presence.last_seen)}`;
     /** @param {any} session */
     const end = async (session) => {
-      if (!(await confirmed(`End this session of ${user} on ${session.device}?`, 'End the session'))) return;
+      if (!(await confirmed(`End this session of ${user} on ${session.device}?`, 'End session'))) return;
       await ask(`${path}/sessions/${encodeURIComponent(session.session)}`, 'DELETE').catch(() => {});
       await show(user);
     };
@@ -59,7 +59,7 @@ export async function show(user) {
         ),
       ),
       table(
-        ['Last changes', 'Status', 'Reason'],
+        ['Recent changes', 'Status', 'Reason'],
         history.entries.map((/** @type {any} */ entry) =>
           row([time(entry.at), entry.status, entry.reason.replace('_', ' ')]),
         ),

@@ -1,5 +1,5 @@
-// Shows the OpenAPI document in the colours of the system. The viewer has no place for WebSocket frames. It gets them as webhooks, which
-// are messages with a schema and no path.
+// Shows the OpenAPI document in the system color scheme. The viewer does not support WebSocket frames, so they are passed to it as
+// webhooks: messages with a schema and no path.
 
 const viewer = document.querySelector('rapi-doc');
 const isDark = matchMedia('(prefers-color-scheme: dark)');
@@ -25,7 +25,7 @@ function colour() {
 
 function withFrames(spec) {
     const { schemas } = spec.components;
-    // Otherwise, the viewer makes up ids from the pattern.
+    // Otherwise, the viewer generates ids from the pattern.
     schemas.UserId.examples = ['bob'];
     spec.webhooks = {};
     const tags = Object.entries(FRAMES).map(([union, name]) => ({ name, description: schemas[union].description }));
