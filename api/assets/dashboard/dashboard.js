@@ -1,14 +1,14 @@
 // Polls the cluster status from this node every second and renders it. Null values are shown as unknown.
-import { Refused, ask, hasToken, setToken } from './server.js';
-import { button, byId, confirmed, element, refill, row } from './elements.js';
-import { judge } from './health.js';
+import { AuthError, request, hasToken, setToken } from './server.js';
+import { button, byId, confirmAction, element, replaceContent, row } from './elements.js';
+import { assessHealth } from './health.js';
 import * as plots from './plots.js';
 import * as user from './user.js';
 
 const STATUS_EVERY_MS = 1000;
 const PLOTS_AND_ROOMS_EVERY_MS = 5000;
 /** How long partitions may be leaderless during a failover before the cluster is shown as down. */
-const HAND_OVER_MS = 2000;
+const FAILOVER_MS = 2000;
 const ROOMS = 10;
 const MEMBERS = 1000;
 /** @type {Record<string, string>} */
@@ -19,13 +19,13 @@ const COLORS = 8;
 let timer = 0;
 let drawnAt = 0;
 /** When some partitions became leaderless while the cluster had a quorum; 0 if all have a leader. */
-let unledSince = 0;
+let leaderlessSince = 0;
 /** The error of the last action, if it failed. */
-let refusal = '';
+let actionError = '';
 /** The room whose members are shown. */
 let openRoom = '';
 /** Counts room requests, so that only the response to the latest one is shown. */
-let roomsAsked = 0;
+let latestRoomsRequest = 0;
 
 /** @param {number | null} seconds */
 function duration(seconds) {
@@ -51,8 +51,8 @@ function nodeRow(node, _, all) {
   const missing = others.filter(({ state }) => state === 'unreachable').map((other) => other.name);
   const state = element('span', node.state, `badge ${STATES[node.state] ?? 'unknown'}`);
   const drain = () => {
-    const question = `Drain ${name}? Its clients and partition leaders move to other nodes.`;
-    void change(question, 'Drain', `/v1/cluster/nodes/${encodeURIComponent(name)}/drain`, 'POST');
+    const prompt = `Drain ${name}? Its clients and partition leaders move to other nodes.`;
+    void runAction(prompt, 'Drain', `/v1/cluster/nodes/${encodeURIComponent(name)}/drain`, 'POST');
   };
   const remove = () => {
     const cost =
@@ -63,8 +63,8 @@ function nodeRow(node, _, all) {
       missing.length && !missing.includes(name)
         ? ` Unreachable: ${missing.join(', ')}. Some partitions may be left with one replica, or none.`
         : '';
-    const question = `Permanently remove ${name} from the cluster? ${cost}${risk} Stop the node afterward: its disk holds the cluster keys.`;
-    void change(question, 'Remove', `/v1/cluster/nodes/${encodeURIComponent(name)}`, 'DELETE');
+    const prompt = `Permanently remove ${name} from the cluster? ${cost}${risk} Stop the node afterward: its disk holds the cluster keys.`;
+    void runAction(prompt, 'Remove', `/v1/cluster/nodes/${encodeURIComponent(name)}`, 'DELETE');
   };
   return row([
     element('strong', name),
@@ -82,16 +82,16 @@ function nodeRow(node, _, all) {
   ]);
 }
 
-/** @param {string} question @param {string} yes @param {string} path @param {string} method */
-async function change(question, yes, path, method) {
-  if (!(await confirmed(question, yes))) return;
+/** @param {string} prompt @param {string} confirmLabel @param {string} path @param {string} method */
+async function runAction(prompt, confirmLabel, path, method) {
+  if (!(await confirmAction(prompt, confirmLabel))) return;
   try {
-    await ask(path, method);
-    refusal = '';
+    await request(path, method);
+    actionError = '';
   } catch (error) {
-    refusal = `Request failed: ${message(error)}`;
+    actionError = `Request failed: ${message(error)}`;
   }
-  notice(refusal);
+  notice(actionError);
 }
 
 /** @param {any} status */
@@ -101,11 +101,11 @@ function ring(status) {
   byId('ring').replaceChildren(
     ...status.partitions.map((/** @type {any} */ partition) => {
       const { id, leader, healthy } = partition;
-      const made = element('li', `${id}`, healthy ? color(leader) : 'bad');
-      made.title = healthy
+      const item = element('li', `${id}`, healthy ? color(leader) : 'bad');
+      item.title = healthy
         ? `Partition ${id}: ${leader}`
         : `Partition ${id}: no leader, replicas ${partition.replicas.join(', ')}`;
-      return made;
+      return item;
     }),
   );
   byId('legend').replaceChildren(...names.map((/** @type {string} */ name) => element('li', name, color(name))));
@@ -158,19 +158,19 @@ const warningItem = ({ detail, nodes }) => element('li', [element('strong', node
 
 /** @param {any} status */
 function show(status) {
-  const isUnled = status.nodes_up !== null && status.partitions.some((/** @type {any} */ { healthy }) => !healthy);
-  unledSince = isUnled ? unledSince || Date.now() : 0;
-  const { word, spare, troubles } = judge(status, isUnled && Date.now() - unledSince < HAND_OVER_MS);
-  badge(word === 'healthy' && !spare ? 'healthy, no spare' : word, KINDS[word]);
-  byId('troubles').hidden = !troubles.length;
-  byId('troubles').className = `notice ${KINDS[word]}`;
-  byId('troubles').replaceChildren(...troubles.map((text) => element('li', text)));
+  const isLeaderless = status.nodes_up !== null && status.partitions.some((/** @type {any} */ { healthy }) => !healthy);
+  leaderlessSince = isLeaderless ? leaderlessSince || Date.now() : 0;
+  const { health, spare, problems } = assessHealth(status, isLeaderless && Date.now() - leaderlessSince < FAILOVER_MS);
+  badge(health === 'healthy' && !spare ? 'healthy, no spare' : health, KINDS[health]);
+  byId('troubles').hidden = !problems.length;
+  byId('troubles').className = `notice ${KINDS[health]}`;
+  byId('troubles').replaceChildren(...problems.map((text) => element('li', text)));
   // An older node behind the same load balancer reports none.
   const warnings = status.warnings ?? [];
   byId('warnings').hidden = !warnings.length;
   byId('warnings').replaceChildren(...warnings.map(warningItem));
   byId('summary').replaceChildren(...summary(status));
-  refill('nodes', status.nodes.map(nodeRow));
+  replaceContent('nodes', status.nodes.map(nodeRow));
   ring(status);
   byId('enter').hidden = true;
   byId('forget').hidden = byId('cluster').hidden = false;
@@ -189,9 +189,9 @@ function roomItem({ room, total }) {
 /** @param {string} room @param {any} member */
 function memberRow(room, { user: id, device, state, since }) {
   const remove = async () => {
-    const question = `Remove ${id} from ${room} on all devices? They can rejoin if their token permits the room.`;
+    const prompt = `Remove ${id} from ${room} on all devices? They can rejoin if their token permits the room.`;
     const path = `/v1/rooms/${encodeURIComponent(room)}/users/${encodeURIComponent(id)}`;
-    await change(question, 'Remove', path, 'DELETE');
+    await runAction(prompt, 'Remove', path, 'DELETE');
     await refreshRooms();
   };
   const shown = element('span', JSON.stringify(state), 'state');
@@ -200,19 +200,19 @@ function memberRow(room, { user: id, device, state, since }) {
 
 /** Shows the largest rooms, and the listed members of the selected one. */
 async function refreshRooms() {
-  const asked = ++roomsAsked;
+  const requestId = ++latestRoomsRequest;
   const room = openRoom;
   try {
     const [{ rooms }, inside] = await Promise.all([
-      ask(`/v1/rooms?limit=${ROOMS}`),
-      room ? ask(`/v1/rooms/${encodeURIComponent(room)}?limit=${MEMBERS}`) : null,
+      request(`/v1/rooms?limit=${ROOMS}`),
+      room ? request(`/v1/rooms/${encodeURIComponent(room)}?limit=${MEMBERS}`) : null,
     ]);
-    if (asked !== roomsAsked) return;
+    if (requestId !== latestRoomsRequest) return;
     const members = inside?.members ?? [];
     byId('rooms-part').hidden = !rooms.length;
-    refill('rooms', rooms.map(roomItem));
+    replaceContent('rooms', rooms.map(roomItem));
     byId('members-part').hidden = !members.length;
-    refill(
+    replaceContent(
       'members',
       members.map((/** @type {any} */ member) => memberRow(room, member)),
     );
@@ -221,23 +221,23 @@ async function refreshRooms() {
     if (!inside?.total) openRoom = '';
   } catch (error) {
     // Problems with the cluster or the token are reported by the status poll.
-    if (asked === roomsAsked) byId('room').textContent = `Cannot load rooms: ${message(error)}`;
+    if (requestId === latestRoomsRequest) byId('room').textContent = `Cannot load rooms: ${message(error)}`;
   }
 }
 
-/** @param {string} why */
-function forget(why) {
+/** @param {string} reason */
+function signOut(reason) {
   clearTimeout(timer);
   setToken('');
   plots.clear();
   for (const id of ['found', 'rooms', 'room', 'members']) byId(id).replaceChildren();
-  [drawnAt, refusal, openRoom] = [0, '', ''];
-  roomsAsked += 1;
+  [drawnAt, actionError, openRoom] = [0, '', ''];
+  latestRoomsRequest += 1;
   byId('rooms-part').hidden = true;
   byId('enter').hidden = false;
   byId('forget').hidden = byId('cluster').hidden = true;
   badge('not connected', 'unknown');
-  notice(why);
+  notice(reason);
   byId('token').focus();
 }
 
@@ -247,19 +247,19 @@ const message = (error) => (error instanceof Error ? error.message : String(erro
 async function refresh() {
   clearTimeout(timer);
   try {
-    show(await ask('/v1/cluster/status'));
+    show(await request('/v1/cluster/status'));
     if (Date.now() - drawnAt >= PLOTS_AND_ROOMS_EVERY_MS) {
       drawnAt = Date.now();
       // Not awaited: a room whose home is moving must not delay the status.
       void refreshRooms();
       // An older node has no statistics endpoint. The status is shown anyway.
       await plots.draw().catch((error) => {
-        if (error instanceof Refused || error.name === 'AbortError') throw error;
+        if (error instanceof AuthError || error.name === 'AbortError') throw error;
       });
     }
-    notice(refusal);
+    notice(actionError);
   } catch (error) {
-    if (error instanceof Refused) return forget(error.message);
+    if (error instanceof AuthError) return signOut(error.message);
     if (error instanceof DOMException && error.name === 'AbortError') return;
     badge('no response', 'bad');
     notice(`No response: ${message(error)}. The data shown may be out of date. Retrying.`);
@@ -272,13 +272,13 @@ byId('enter').addEventListener('submit', (event) => {
   const input = /** @type {HTMLInputElement} */ (byId('token'));
   const text = input.value.trim();
   // Tokens are visible ASCII; anything else is not valid in a header.
-  if (!/^[\x21-\x7e]+$/.test(text)) return forget('Invalid token format.');
+  if (!/^[\x21-\x7e]+$/.test(text)) return signOut('Invalid token format.');
   input.value = '';
   setToken(text);
   notice('');
   void refresh();
 });
-byId('forget').addEventListener('click', () => forget(''));
+byId('forget').addEventListener('click', () => signOut(''));
 byId('find').addEventListener('submit', (event) => {
   event.preventDefault();
   void user.show(/** @type {HTMLInputElement} */ (byId('user')).value.trim());

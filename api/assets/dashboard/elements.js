@@ -18,10 +18,10 @@ export function byId(id) {
  * @param {string} [classes]
  */
 export function element(name, content = [], classes = '') {
-  const made = document.createElement(name);
-  made.append(...(typeof content === 'string' ? [content] : content));
-  if (classes) made.className = classes;
-  return made;
+  const node = document.createElement(name);
+  node.append(...(typeof content === 'string' ? [content] : content));
+  if (classes) node.className = classes;
+  return node;
 }
 
 /**
@@ -42,22 +42,22 @@ export function cell(value) {
  * @param {(Node | string | number | null)[]} cells
  */
 export function row(cells) {
-  const made = cells.map((value) => (value instanceof Node ? element('td', [value]) : cell(value)));
-  return element('tr', made);
+  const node = cells.map((value) => (value instanceof Node ? element('td', [value]) : cell(value)));
+  return element('tr', node);
 }
 
 /**
- * A button that runs `work`. `what` distinguishes it from others with the same text.
+ * A button that runs `onClick`. `target` distinguishes it from others with the same text.
  * @param {string} text
- * @param {() => void} work
- * @param {string} [what]
+ * @param {() => void} onClick
+ * @param {string} [target]
  */
-export function button(text, work, what = '') {
-  const made = element('button', text, 'quiet');
-  made.setAttribute('type', 'button');
-  if (what) made.setAttribute('aria-label', `${text} ${what}`);
-  made.addEventListener('click', work);
-  return made;
+export function button(text, onClick, target = '') {
+  const node = element('button', text, 'quiet');
+  node.setAttribute('type', 'button');
+  if (target) node.setAttribute('aria-label', `${text} ${target}`);
+  node.addEventListener('click', onClick);
+  return node;
 }
 
 /**
@@ -65,28 +65,28 @@ export function button(text, work, what = '') {
  * @param {string} id
  * @param {HTMLElement[]} content
  */
-export function refill(id, content) {
-  const place = byId(id);
-  if (place.querySelector('button:active')) return;
-  const buttons = () => [...place.querySelectorAll('button')];
-  const label = (/** @type {HTMLElement} */ made) => made.getAttribute('aria-label') ?? made.textContent;
-  const focused = buttons().find((made) => made === document.activeElement);
-  place.replaceChildren(...content);
+export function replaceContent(id, content) {
+  const container = byId(id);
+  if (container.querySelector('button:active')) return;
+  const buttons = () => [...container.querySelectorAll('button')];
+  const label = (/** @type {HTMLElement} */ node) => node.getAttribute('aria-label') ?? node.textContent;
+  const focused = buttons().find((node) => node === document.activeElement);
+  container.replaceChildren(...content);
   if (!focused) return;
-  const same = buttons().find((made) => label(made) === label(focused));
+  const same = buttons().find((node) => label(node) === label(focused));
   same?.focus({ preventScroll: true });
 }
 
 /**
  * Shows a confirmation dialog for an irreversible action.
- * @param {string} question
- * @param {string} yes
+ * @param {string} prompt
+ * @param {string} confirmLabel
  * @returns {Promise<boolean>}
  */
-export async function confirmed(question, yes) {
+export async function confirmAction(prompt, confirmLabel) {
   const dialog = /** @type {HTMLDialogElement} */ (byId('ask'));
-  byId('question').textContent = question;
-  byId('yes').textContent = yes;
+  byId('question').textContent = prompt;
+  byId('yes').textContent = confirmLabel;
   dialog.returnValue = '';
   dialog.showModal();
   await new Promise((resolve) => dialog.addEventListener('close', resolve, { once: true }));

@@ -3,7 +3,7 @@ interface Window {
   uPlot: new (
     options: object,
     data: unknown,
-    place: HTMLElement,
+    target: HTMLElement,
   ) => {
     setData(data: unknown): void;
     setSize(size: { width: number; height: number }): void;

@@ -11,61 +11,65 @@
 /**
  * The health of the cluster and its problems, each with a suggested action.
  * @param {ClusterStatus} status
- * @param {boolean} [isHandOver] Whether leaderless partitions may still be in a normal failover.
- * @returns {{word: 'healthy' | 'degraded' | 'down', spare: boolean, troubles: string[]}}
+ * @param {boolean} [isFailover] Whether leaderless partitions may still be in a normal failover.
+ * @returns {{health: 'healthy' | 'degraded' | 'down', spare: boolean, problems: string[]}}
  */
-export function judge(status, isHandOver = false) {
+export function assessHealth(status, isFailover = false) {
   const removed = status.nodes_up === null && status.nodes.find(({ state }) => state === 'removed');
   if (removed) {
-    const told = `${removed.name} was removed from the cluster and receives no updates. Stop it, and open the dashboard of another node.`;
-    return { word: 'down', spare: true, troubles: [told] };
+    const problem = `${removed.name} was removed from the cluster and receives no updates. Stop it, and open the dashboard of another node.`;
+    return { health: 'down', spare: true, problems: [problem] };
   }
   const missing = status.nodes.filter(({ state }) => state === 'unreachable' || state === 'unknown');
-  const unled = status.partitions.filter(({ healthy }) => !healthy).length;
+  const leaderless = status.partitions.filter(({ healthy }) => !healthy).length;
   // A replica that is still being built is a learner: it has no vote and may be incomplete.
-  const isBuilt = (/** @type {number} */ id, /** @type {string} */ node) =>
+  const isVoter = (/** @type {number} */ id, /** @type {string} */ node) =>
     !status.moves.some(({ partition, to }) => partition === id && to === node);
-  const short = status.partitions.filter(
-    ({ id, replicas }) => replicas.filter((node) => isBuilt(id, node)).length < status.ring.replication,
+  const lacking = status.partitions.filter(
+    ({ id, replicas }) => replicas.filter((node) => isVoter(id, node)).length < status.ring.replication,
   ).length;
-  const troubles = [];
+  const problems = [];
   if (status.nodes_up === null) {
-    troubles.push(
-      unled
+    problems.push(
+      leaderless
         ? 'This node cannot reach a majority of the nodes. Open the dashboard of another node. If a majority is permanently lost, see rollcall repair --help.'
         : 'The placement group has no leader. Until one is elected, nodes cannot join or be replaced, and replicas cannot move.',
     );
   }
   const isDrained = (/** @type {NodeStatus} */ { state }) => state === 'draining' || state === 'drained';
-  const refusesClients =
+  const rejectsClients =
     status.nodes.some(isDrained) && !status.nodes.some(({ state }) => state === 'up' || state === 'joining');
-  if (refusesClients) {
-    troubles.push('All remaining nodes are drained and reject new clients. Restart one to end its drain.');
+  if (rejectsClients) {
+    problems.push('All remaining nodes are drained and reject new clients. Restart one to end its drain.');
   }
   if (missing.length) {
     const names = missing.map(({ name }) => name).join(', ');
     const isMinority = missing.length * 2 < status.nodes.length;
     const or = status.nodes_up !== null && isMinority ? '; remove any that are permanently lost' : '';
-    troubles.push(`Unreachable: ${names}. Start any stopped nodes${or}.`);
+    problems.push(`Unreachable: ${names}. Start any stopped nodes${or}.`);
   }
-  if (isHandOver) {
-    troubles.push(`Partitions failing over: ${unled}.`);
-  } else if (unled && status.nodes_up !== null) {
-    troubles.push(`Unavailable partitions: ${unled}. They recover once a majority of their replicas is running.`);
+  if (isFailover) {
+    problems.push(`Partitions failing over: ${leaderless}.`);
+  } else if (leaderless && status.nodes_up !== null) {
+    problems.push(`Unavailable partitions: ${leaderless}. They recover once a majority of their replicas is running.`);
   }
   const joining = status.nodes.filter(({ state }) => state === 'joining').map(({ name }) => name);
-  if (joining.length) troubles.push(`Joining: ${joining.join(', ')}. Replicas are rebalanced automatically.`);
-  if (short) troubles.push(`Under-replicated partitions: ${short}. Replicas are rebuilt automatically.`);
+  if (joining.length) problems.push(`Joining: ${joining.join(', ')}. Replicas are rebalanced automatically.`);
+  if (lacking) problems.push(`Under-replicated partitions: ${lacking}. Replicas are rebuilt automatically.`);
   const behind = status.partitions.filter(isBehind).length;
-  if (behind) troubles.push(`Partitions with a replica that is catching up: ${behind}.`);
+  if (behind) problems.push(`Partitions with a replica that is catching up: ${behind}.`);
   const weak = weakZones(status);
-  const word =
-    (unled && !isHandOver) || refusesClients ? 'down' : troubles.length || !status.healthy ? 'degraded' : 'healthy';
+  const health =
+    (leaderless && !isFailover) || rejectsClients
+      ? 'down'
+      : problems.length || !status.healthy
+        ? 'degraded'
+        : 'healthy';
   if (weak.length) {
-    troubles.push(`Losing zone ${weak.join(' or ')} would make some partitions unavailable. Use three zones.`);
+    problems.push(`Losing zone ${weak.join(' or ')} would make some partitions unavailable. Use three zones.`);
   }
   const spare = status.ring.replication >= 3 && status.nodes.filter(({ state }) => state === 'up').length >= 2;
-  return { word, spare, troubles };
+  return { health, spare, problems };
 }
 
 /** How many log entries a replica may lag behind. Nodes report at different moments. */

@@ -1,11 +1,11 @@
 // Plots cluster-wide metrics for the last 15 minutes.
-import { ask } from './server.js';
+import { request } from './server.js';
 import { byId } from './elements.js';
 
 /**
  * @typedef {{at: number, changes: number, deliveries: number, sessions: number, commit_p50_ms: number | null,
  *   commit_p99_ms: number | null}} Point
- * @typedef {{every_ms: number, nodes: {name: string, points: Point[]}[]}} Figures
+ * @typedef {{every_ms: number, nodes: {name: string, points: Point[]}[]}} ClusterStats
  * @typedef {{title: string, lines: {label: string, of: (points: Point[], seconds: number) => number | null}[]}} Plot
  */
 
@@ -39,27 +39,27 @@ const PLOTS = [
 ];
 
 /** @type {any[]} */
-let drawn = [];
+let charts = [];
 /**
  * All points by node and time. The points of a failed node are kept.
  * @type {Map<string, Point>}
  */
-const kept = new Map();
+const samples = new Map();
 
 /** Fetches the statistics and plots them. */
 export async function draw() {
-  /** @type {Figures} */
-  const figures = await ask('/v1/cluster/figures');
-  const { every_ms: every } = figures;
+  /** @type {ClusterStats} */
+  const stats = await request('/v1/cluster/figures');
+  const { every_ms: every } = stats;
   // Nodes sample at different moments, so points are grouped by interval.
   /** @type {Map<number, Point[]>} */
   const slots = new Map();
-  for (const { name, points } of figures.nodes) {
-    for (const point of points) kept.set(`${name} ${point.at}`, point);
+  for (const { name, points } of stats.nodes) {
+    for (const point of points) samples.set(`${name} ${point.at}`, point);
   }
-  const newest = Math.max(...[...kept.values()].map(({ at }) => at));
-  for (const [key, { at }] of kept) if (at < newest - MINUTES * 60000) kept.delete(key);
-  for (const point of kept.values()) {
+  const newest = Math.max(...[...samples.values()].map(({ at }) => at));
+  for (const [key, { at }] of samples) if (at < newest - MINUTES * 60000) samples.delete(key);
+  for (const point of samples.values()) {
     const slot = Math.floor(point.at / every);
     slots.set(slot, [...(slots.get(slot) ?? []), point]);
   }
@@ -69,15 +69,15 @@ export async function draw() {
     times.map((slot) => (slot * every) / 1000),
     ...lines.map(({ of }) => times.map((slot) => of(slots.get(slot) ?? [], every / 1000))),
   ]);
-  if (!drawn.length) start(data);
-  else drawn.forEach((plot, at) => plot.setData(data[at]));
+  if (!charts.length) start(data);
+  else charts.forEach((plot, at) => plot.setData(data[at]));
 }
 
 /** Removes the plots and their data. */
 export function clear() {
-  drawn.forEach((plot) => plot.destroy());
-  drawn = [];
-  kept.clear();
+  charts.forEach((plot) => plot.destroy());
+  charts = [];
+  samples.clear();
 }
 
 /** @param {unknown[]} data */
@@ -86,18 +86,18 @@ function start(data) {
   const color = (/** @type {string} */ name) => style.getPropertyValue(name).trim();
   const axis = { stroke: color('--soft'), grid: { stroke: color('--line'), width: 1 }, ticks: { show: false } };
   const strokes = [color('--act'), color('--bad')];
-  drawn = PLOTS.map(({ title, lines }, at) => {
+  charts = PLOTS.map(({ title, lines }, at) => {
     const options = {
       title,
       width: width(),
       height: HEIGHT,
       axes: [
-        { ...axis, values: clocks },
+        { ...axis, values: formatTimes },
         { ...axis, size: 60 },
       ],
       scales: { x: { range: lastMinutes }, y: { range } },
       series: [
-        { label: 'time', value: clockOrNone },
+        { label: 'time', value: formatOptionalTime },
         ...lines.map(({ label }, line) => ({ label, stroke: strokes[line], width: 2, value: round, spanGaps: true })),
       ],
     };
@@ -106,14 +106,14 @@ function start(data) {
 }
 
 /** @param {number} seconds */
-const clock = (seconds) =>
+const formatTime = (seconds) =>
   new Date(seconds * 1000).toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
 
 /** @param {unknown} _ @param {number[]} all */
-const clocks = (_, all) => all.map((seconds) => clock(seconds));
+const formatTimes = (_, all) => all.map((seconds) => formatTime(seconds));
 
 /** @param {unknown} _ @param {number | null} seconds */
-const clockOrNone = (_, seconds) => (seconds === null ? '–' : clock(seconds));
+const formatOptionalTime = (_, seconds) => (seconds === null ? '–' : formatTime(seconds));
 
 /** The newest 15 minutes. @param {unknown} _ @param {unknown} __ @param {number | null} newest */
 const lastMinutes = (_, __, newest) => [(newest ?? 0) - MINUTES * 60, newest ?? 0];
@@ -125,9 +125,9 @@ const range = (_, __, max) => [0, Math.max(max ?? 0, 1) * 1.1];
 const round = (_, value) => (value === null ? '–' : value.toLocaleString('en', { maximumSignificantDigits: 3 }));
 
 function width() {
-  const room = byId('plots').clientWidth;
-  const columns = room > 700 ? 2 : 1;
-  return Math.floor(room / columns) - 16;
+  const available = byId('plots').clientWidth;
+  const columns = available > 700 ? 2 : 1;
+  return Math.floor(available / columns) - 16;
 }
 
-addEventListener('resize', () => drawn.forEach((plot) => plot.setSize({ width: width(), height: HEIGHT })));
+addEventListener('resize', () => charts.forEach((plot) => plot.setSize({ width: width(), height: HEIGHT })));

@@ -1,12 +1,12 @@
 // Sends API requests with the token that the operator has entered. The token is kept until the tab is closed.
 
-const KEPT_AS = 'rollcall.token';
-const ANSWER_WITHIN_MS = 5000;
+const STORAGE_KEY = 'rollcall.token';
+const REQUEST_TIMEOUT_MS = 5000;
 
 /** The server rejected the token. */
-export class Refused extends Error {}
+export class AuthError extends Error {}
 
-let token = sessionStorage.getItem(KEPT_AS) ?? '';
+let token = sessionStorage.getItem(STORAGE_KEY) ?? '';
 
 export const hasToken = () => token !== '';
 
@@ -16,8 +16,8 @@ export const hasToken = () => token !== '';
  */
 export function setToken(text) {
   token = text;
-  if (text) sessionStorage.setItem(KEPT_AS, text);
-  else sessionStorage.removeItem(KEPT_AS);
+  if (text) sessionStorage.setItem(STORAGE_KEY, text);
+  else sessionStorage.removeItem(STORAGE_KEY);
 }
 
 /**
@@ -26,18 +26,18 @@ export function setToken(text) {
  * @param {string} [method]
  * @returns {Promise<any>}
  */
-export async function ask(path, method = 'GET') {
-  const asked = token;
-  const answer = await fetch(path, {
+export async function request(path, method = 'GET') {
+  const sentToken = token;
+  const response = await fetch(path, {
     method,
-    headers: { Authorization: `Bearer ${asked}` },
-    signal: AbortSignal.timeout(ANSWER_WITHIN_MS),
+    headers: { Authorization: `Bearer ${sentToken}` },
+    signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
   });
-  if (asked !== token) throw new DOMException('the token has changed', 'AbortError');
-  if (answer.status === 401) throw new Refused('The token is invalid or has expired.');
-  if (answer.status === 403) throw new Refused('Insufficient scope: the dashboard requires an admin token.');
-  if (answer.status === 204) return null;
-  const body = await answer.json();
-  if (!answer.ok) throw new Error(body.detail ?? `the server returned ${answer.status}`);
+  if (sentToken !== token) throw new DOMException('the token has changed', 'AbortError');
+  if (response.status === 401) throw new AuthError('The token is invalid or has expired.');
+  if (response.status === 403) throw new AuthError('Insufficient scope: the dashboard requires an admin token.');
+  if (response.status === 204) return null;
+  const body = await response.json();
+  if (!response.ok) throw new Error(body.detail ?? `the server returned ${response.status}`);
   return body;
 }

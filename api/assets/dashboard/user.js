@@ -1,6 +1,6 @@
 // Shows one user: presence, home, sessions and history. A session can be ended.
-import { ask } from './server.js';
-import { button, byId, confirmed, element, row } from './elements.js';
+import { request } from './server.js';
+import { button, byId, confirmAction, element, row } from './elements.js';
 
 const HISTORY = 10;
 
@@ -24,28 +24,28 @@ export async function show(user) {
   const path = `/v1/users/${encodeURIComponent(user)}`;
   try {
     const [presence, home, { sessions }, history] = await Promise.all([
-      ask(`${path}/presence`),
-      ask(`/v1/cluster/locate/${encodeURIComponent(user)}`),
-      ask(`${path}/sessions`),
-      ask(`${path}/history?limit=${HISTORY}`),
+      request(`${path}/presence`),
+      request(`/v1/cluster/locate/${encodeURIComponent(user)}`),
+      request(`${path}/sessions`),
+      request(`${path}/history?limit=${HISTORY}`),
     ]);
-    const place = `partition ${home.partition}, home ${home.leader ?? 'unknown'}, replicas ${home.replicas.join(', ')}`;
+    const where = `partition ${home.partition}, home ${home.leader ?? 'unknown'}, replicas ${home.replicas.join(', ')}`;
     const isKnown = presence.version > 0 || sessions.length > 0;
     if (!isKnown && !history.entries.length) {
       const text = ' was not found: there is no data for this user ID.';
-      return byId('found').replaceChildren(element('p', [element('strong', user), text]), element('p', place, 'soft'));
+      return byId('found').replaceChildren(element('p', [element('strong', user), text]), element('p', where, 'soft'));
     }
-    const said = [presence.status, presence.text].filter((part) => part !== null).join(': ');
+    const statusText = [presence.status, presence.text].filter((part) => part !== null).join(': ');
     const seen = presence.last_seen === null ? '' : `, last seen ${time(presence.last_seen)}`;
     /** @param {any} session */
     const end = async (session) => {
-      if (!(await confirmed(`End this session of ${user} on ${session.device}?`, 'End session'))) return;
-      await ask(`${path}/sessions/${encodeURIComponent(session.session)}`, 'DELETE').catch(() => {});
+      if (!(await confirmAction(`End this session of ${user} on ${session.device}?`, 'End session'))) return;
+      await request(`${path}/sessions/${encodeURIComponent(session.session)}`, 'DELETE').catch(() => {});
       await show(user);
     };
     byId('found').replaceChildren(
-      element('p', [element('strong', user), ` is ${said}${seen}`]),
-      element('p', place, 'soft'),
+      element('p', [element('strong', user), ` is ${statusText}${seen}`]),
+      element('p', where, 'soft'),
       table(
         ['Session', 'Device', 'Activity', 'Opened', ''],
         sessions.map((/** @type {any} */ session) =>

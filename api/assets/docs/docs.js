@@ -17,7 +17,7 @@ const STYLE = `
     @container (max-width: 767px) { .section-gap--read-mode { padding: 12px; } }
 `;
 
-function colour() {
+function applyTheme() {
     for (const [name, value] of Object.entries(isDark.matches ? DARK : LIGHT)) {
         viewer.setAttribute(name, value);
     }
@@ -42,8 +42,8 @@ function withFrames(spec) {
     return spec;
 }
 
-colour();
-isDark.addEventListener('change', colour);
+applyTheme();
+isDark.addEventListener('change', applyTheme);
 const spec = await (await fetch('/openapi.json')).json();
 await customElements.whenDefined('rapi-doc');
 const style = new CSSStyleSheet();
