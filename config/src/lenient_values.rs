@@ -25,7 +25,7 @@ pub(crate) fn meant(bound: &Bound, given: Value) -> Value {
         return origins(given);
     }
     let Some(text) = given.as_str().map(str::trim) else { return given };
-    let meant = match bound {
+    let normalized = match bound {
         Bound::Integer { unit, .. } => quantity(text, unit).map(Value::from),
         Bound::OneOfIntegers(_) => quantity(text, "").map(Value::from),
         Bound::Flag { .. } => flag(text).map(Value::from),
@@ -42,7 +42,7 @@ pub(crate) fn meant(bound: &Bound, given: Value) -> Value {
         }
         _ => None,
     };
-    meant.unwrap_or(given)
+    normalized.unwrap_or(given)
 }
 
 /// Strips the trailing slash that an origin has when it is copied from the address bar.

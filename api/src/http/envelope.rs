@@ -71,9 +71,9 @@ pub(crate) async fn answer(
     } else {
         // A panic is a defect in one request. It must not affect other requests on the connection.
         let served = with_failed_home(AssertUnwindSafe(router.oneshot(request)).catch_unwind());
-        let (answer, failed) = served.await;
+        let (result, failed) = served.await;
         failed_home = failed;
-        match answer {
+        match result {
             Ok(Ok(response)) => response,
             Err(_) => Problem::new(Code::Internal, "internal error").into_response(),
         }
