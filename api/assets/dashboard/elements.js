@@ -42,8 +42,8 @@ export function cell(value) {
  * @param {(Node | string | number | null)[]} cells
  */
 export function row(cells) {
-  const node = cells.map((value) => (value instanceof Node ? element('td', [value]) : cell(value)));
-  return element('tr', node);
+  const items = cells.map((value) => (value instanceof Node ? element('td', [value]) : cell(value)));
+  return element('tr', items);
 }
 
 /**

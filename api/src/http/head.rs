@@ -187,7 +187,7 @@ mod tests {
         match look(format!("PUT /x HTTP/1.1\r\nHost: h\r\n{lines}\r\n").as_bytes()) {
             Look::Whole { body, .. } => Ok(body),
             Look::Refused(note, _) => Err(note),
-            Look::Partial => panic!("{lines} is no head"),
+            Look::Partial => panic!("{lines} is incomplete"),
         }
     }
 
