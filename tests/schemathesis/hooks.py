@@ -1,6 +1,6 @@
 """What OpenAPI has no words for, said to schemathesis: such a case is not sent as a valid one.
 
-Loaded by `run` through SCHEMATHESIS_HOOKS. Each rule names the sentence of the contract that the schema language cannot say.
+Loaded by `run` through SCHEMATHESIS_HOOKS. Each rule enforces a constraint from docs/reference/http-api.md that JSON Schema cannot express.
 """
 
 import json

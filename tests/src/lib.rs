@@ -1,4 +1,4 @@
-//! Black-box tests of the program `rollcall`. They judge what its users see by the contract alone.
+//! Black-box tests of the `rollcall` binary. They check what its users see against the API contract in `docs/reference/`.
 //!
 //! This library starts and stops real nodes, sends HTTP and WebSocket requests, and waits for conditions with deadlines. Each node is a
 //! process of its own, except in tests that cut links. No process and no directory outlives a test run. The tests are in `tests/`, with a

@@ -1,8 +1,8 @@
-//! Tests of the program from outside, over HTTP, WebSocket, pipes and signals. They share one binary, with a module for each subject, since
-//! each binary links the whole program.
+//! Black-box tests of the `rollcall` binary, over HTTP, WebSocket, pipes and signals. They share one test binary, with a module for each
+//! subject, because each test binary links the whole server.
 //!
-//! `.cargo/config.toml` lets more tests run at once than there are cores, because these mostly wait. The tests of the contract have binaries
-//! of their own: the nodes that they share idle for as long as their process lives.
+//! `.cargo/config.toml` runs more tests at once than there are cores, because these tests mostly wait. The contract tests have their own
+//! binaries, because their shared nodes keep running until the process exits.
 
 mod admission;
 mod authentication;
@@ -16,7 +16,6 @@ mod comparison;
 mod compat;
 mod config_check;
 mod conflation;
-mod contract_page;
 mod cut_links;
 mod ignored_claims;
 mod judged;
@@ -29,6 +28,7 @@ mod program;
 mod races;
 mod rate_limits;
 mod raw_requests;
+mod reference;
 mod reloading;
 mod replay;
 mod replay_faults;

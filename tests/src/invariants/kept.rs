@@ -3,7 +3,7 @@
 use crate::history::{History, Micros, Op, Pages, ReadEntry, RequestOutcome};
 use std::collections::BTreeMap;
 
-/// How many idempotency keys the server remembers for each user, according to section 1 of the contract.
+/// How many idempotency keys the server remembers for each user, according to `docs/reference/http-api.md`.
 pub(super) const KEYS_KEPT: usize = 16;
 
 /// The entries in which each text was set, oldest first.

@@ -1,4 +1,4 @@
-//! Section 10 of the contract: the cluster endpoints, which every node answers alike, and who may use them.
+//! The cluster endpoints, which every node serves alike, and who may use them.
 
 use super::usual as server;
 use rollcall_tests::{eventually, exchange};

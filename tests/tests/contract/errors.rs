@@ -1,4 +1,4 @@
-//! Every error code in section 3 of the contract, the order in which requests are checked, and the headers of errors.
+//! Every error code in `docs/reference/errors.md`, the order in which requests are checked, and the headers of errors.
 
 use super::usual as server;
 use rollcall_tests::{Client, exchange};

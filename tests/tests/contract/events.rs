@@ -1,4 +1,4 @@
-//! Section 9 of the contract: Server-Sent Events. They deliver the same presences as a WebSocket, but the client cannot send anything.
+//! Server-Sent Events (`docs/reference/sse.md`). They deliver the same presences as a WebSocket, but the client cannot send anything.
 
 use super::usual as server;
 use rollcall_tests::{Client, Events, ServerEvent, befriend};

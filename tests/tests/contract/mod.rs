@@ -1,4 +1,4 @@
-//! Tests of the contract, section by section, as a client sees it. They run on one node and on three.
+//! Contract tests: the API in `docs/reference/`, as a client sees it. They run on one node and on three.
 //!
 //! The parent module sets the number of nodes in `NODES`. Each client sends its requests to the nodes in turn, so every test also checks
 //! that reads see writes on any node. Tests that need the same settings share a stage.
@@ -51,7 +51,7 @@ const PING_MS: u64 = 1_000;
 /// A grace that is longer than any test, in milliseconds.
 const LONG_GRACE_MS: u64 = 60_000;
 
-/// A stage with the contract's default settings, except for a grace that is longer than any test.
+/// A stage with the default settings, except for a grace that is longer than any test.
 fn usual() -> &'static Stage {
     static STAGE: OnceLock<Stage> = OnceLock::new();
     STAGE.get_or_init(|| {

@@ -1,4 +1,4 @@
-//! Section 1 of the contract, for every route: methods, parameters, fields, reserved paths, and how ids are written.
+//! The conventions in `docs/reference/http-api.md`, for every route: methods, parameters, fields, reserved paths, and how ids are written.
 
 use super::{
     errors::{JSON, raw},

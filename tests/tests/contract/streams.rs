@@ -1,4 +1,4 @@
-//! Section 9 of the contract, continued: large snapshots, changes of permission, what was missed between two streams, and the goodbye.
+//! Server-Sent Events, continued: large snapshots, changes of permission, what was missed between two streams, and the goodbye.
 
 use super::usual as server;
 use rollcall_tests::{Claims, Client, ServerEvent, befriend, now_s};
