@@ -15,7 +15,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Elections and hand-overs are over by then.
+/// Elections and leadership transfers are over by then.
 const SETTLE: Duration = Duration::from_secs(5);
 /// The longest time that the nodes may take to form.
 const PATIENCE: Duration = Duration::from_secs(120);

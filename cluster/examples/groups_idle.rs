@@ -11,7 +11,7 @@ use rollcall_cluster::{Cluster, NoObserver, Options, Role};
 use rollcall_presence::{NodeName, PartitionId};
 use std::{error::Error, sync::Arc, time::Duration};
 
-/// Elections and founding are over by then.
+/// Elections and bootstrap are over by then.
 const SETTLE: Duration = Duration::from_secs(5);
 
 fn resident_mib() -> Result<f64, Box<dyn Error>> {

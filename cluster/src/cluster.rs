@@ -45,7 +45,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Opens, checks and recovers the store, and starts every group. A node without data joins a cluster, or founds one if it has no
+    /// Opens, checks and recovers the store, and starts every group. A node without data joins a cluster, or bootstraps one if it has no
     /// addresses to join.
     ///
     /// # Errors
@@ -105,13 +105,13 @@ impl Cluster {
         self.hosting.held()
     }
 
-    /// Whether this node was told that it is no longer a member. Its groups have ended then, or are about to.
+    /// Whether this node has learned that it is no longer a member. Its groups have ended then, or are about to.
     #[must_use]
     pub fn is_removed(&self) -> bool {
         self.control.is_removed()
     }
 
-    /// Becomes `true` when this node is told that it is no longer a member.
+    /// Becomes `true` when this node learns that it is no longer a member.
     #[must_use]
     pub fn removal(&self) -> watch::Receiver<bool> {
         self.control.removal()
@@ -123,7 +123,7 @@ impl Cluster {
         self.control.placement_leader()
     }
 
-    /// Whether this node has heard the member `node` lately.
+    /// Whether this node has a link to the member `node`.
     #[must_use]
     pub fn reaches(&self, node: &NodeName) -> bool {
         let raft_id = self.placement().borrow().members.get(node).map(|member| member.raft_id);
@@ -136,48 +136,47 @@ impl Cluster {
         self.control.quorum_contact()
     }
 
-    /// The present time, ms since the epoch: this node's clock, unless the clocks of a majority say that it is wrong.
+    /// The current time, ms since the epoch: this node's clock, unless the clocks of a majority say that it is wrong.
     #[must_use]
     pub fn unix_ms(&self) -> UnixMs {
         self.control.unix_ms()
     }
 
-    /// The same, but it goes on evenly for the moment that a node needs to find out whether a leap of its clock was right. By this time
-    /// tokens expire.
+    /// Like [`unix_ms`](Self::unix_ms), but advances steadily while the node verifies a jump of its clock. Token expiry uses this time.
     #[must_use]
     pub fn even_unix_ms(&self) -> UnixMs {
         self.control.even_unix_ms()
     }
 
-    /// Whether the present is known from the clocks of a majority. It is unknown for up to a second after this node's clock has leapt,
-    /// and while no placement leader knows it.
+    /// Whether the current time is known from the clocks of a majority. It is unknown for up to a second after this node's clock has
+    /// jumped, and while no placement leader knows it.
     #[must_use]
     pub fn knows_time(&self) -> bool {
         self.control.knows_time()
     }
 
-    /// How often the placement declared this node instance dead, or may have. A node is declared up again as soon as it is heard, so its
-    /// member state alone does not show this.
+    /// How often the placement declared this node instance dead, or may have. A node is declared up again as soon as its next heartbeat
+    /// arrives, so its member state alone does not show this.
     #[must_use]
     pub fn deaths(&self) -> u64 {
         self.hosting.deaths()
     }
 
     /// Waits until this node has applied every change to the placement that was committed before this call; `false` if that took longer
-    /// than `patience`, or no placement leader answered.
+    /// than `patience`, or no placement leader responded.
     pub fn catch_up(&self, patience: Duration) -> BoxFuture<'_, bool> {
         Box::pin(self.control.catch_up(patience))
     }
 
-    /// Sends a question to another node on the presence lane, and waits for the answer.
+    /// Sends a request to another node on the presence lane, and waits for the response.
     ///
     /// # Errors
-    /// [`LinkError`], saying whether the question was sent.
+    /// [`LinkError`], saying whether the request was sent.
     pub async fn ask(&self, node: &NodeName, question: Vec<u8>, deadline: Duration) -> Result<Vec<u8>, LinkError> {
         self.link.ask_presence(node, question, deadline).await
     }
 
-    /// Sends a message to another node on the presence lane, without an answer; `false` when there is no link.
+    /// Sends a message to another node on the presence lane, without a response; `false` when there is no link.
     pub fn tell(&self, node: &NodeName, message: Vec<u8>) -> bool {
         self.link.tell_presence(node, message)
     }
@@ -201,7 +200,7 @@ impl Cluster {
         self.peer_addr
     }
 
-    /// Makes `node` hand over its leaderships. It keeps its replicas. Its next start ends the drain.
+    /// Makes `node` transfer its leaderships. It keeps its replicas. Its next start ends the drain.
     ///
     /// # Errors
     /// [`AdminError`].
@@ -209,7 +208,7 @@ impl Cluster {
         Box::pin(self.control.drain(node))
     }
 
-    /// Removes `node` from the cluster for good, after it has handed over its leaderships and replicas.
+    /// Removes `node` from the cluster permanently, after it has transferred its leaderships and replicas.
     ///
     /// # Errors
     /// [`AdminError`].
@@ -226,7 +225,7 @@ impl Cluster {
         Box::pin(self.control.repair(lost, dry_run))
     }
 
-    /// Drains this node and waits until it leads nothing that another node could lead. Returns at once if it is the only member. Answers
+    /// Drains this node and waits until it leads nothing that another node could lead. Returns at once if it is the only member. Returns
     /// whether it got there within `patience`.
     pub fn leave(&self, patience: Duration) -> BoxFuture<'_, bool> {
         Box::pin(self.control.leave(patience))
@@ -238,7 +237,7 @@ impl Cluster {
         self.healthy.clone()
     }
 
-    /// How many rounds the store's writer has written since the start.
+    /// How many batches the store's writer has written since the start.
     #[must_use]
     pub fn rounds(&self) -> u64 {
         self.writer.rounds()
@@ -251,7 +250,7 @@ impl Cluster {
 
     async fn end(&self) {
         let mut tasks = std::mem::take(&mut *self.tasks.lock()).into_iter();
-        // The first task watches the disk. It goes on until the end, since a disk that hangs could block every step below.
+        // The first task watches the disk. It runs until the end, since a disk that hangs could block every step below.
         let watch = tasks.next();
         tasks.for_each(|task| task.abort());
         self.control.stop();

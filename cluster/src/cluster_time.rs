@@ -1,9 +1,9 @@
-//! The present time, as the middle one of the clocks of a majority shows it.
+//! The current time, as the median of the clocks of a majority shows it.
 //!
-//! The placement leader answers each heartbeat with what the middle clock shows. Between answers this node adds what its monotonic clock
-//! has measured, so setting the wall clock has no effect. The present is never behind what the leader said. It may be ahead by as long as
-//! the question travelled. After a leap of this node's wall clock against the monotonic one the present is unknown until the next answer,
-//! because the machine may have stood still.
+//! The placement leader responds to each heartbeat with the median time. Between responses this node adds what its monotonic clock has
+//! measured, so setting the wall clock has no effect. The current time is never behind what the leader said. It may be ahead by as long as
+//! the request traveled. After a jump of this node's wall clock against the monotonic one the current time is unknown until the next
+//! response, because the machine may have been suspended.
 
 use crate::options::{WallClock, unix_ms};
 use parking_lot::Mutex;
@@ -11,13 +11,13 @@ use rollcall_presence::{UnixMs, ledger::is_ahead};
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
-/// Answers that are kept. The latest time among them counts, because a delayed heartbeat makes a clock look slow.
+/// The number of responses that are kept. The latest time among them counts, because a delayed heartbeat makes a clock look slow.
 const ANSWERS: usize = 3;
-/// How far this node's wall clock may move against the monotonic one before that counts as a leap, ms. Slewing takes hours for that much.
+/// How far this node's wall clock may move against the monotonic one before that counts as a jump, ms. Slewing takes hours for that much.
 pub(crate) const LEAP_MS: u64 = 1_000;
 
-/// How long the wall clock of a node that has nobody to ask must go on evenly after a leap, before it is believed, ms. A clock that was put
-/// wrong is often put right within seconds.
+/// How long the wall clock of a node without peers must run steadily after a jump before it is trusted, ms. A clock that was set wrong is
+/// often corrected within seconds.
 const STEADY_MS: u64 = 25_000;
 
 /// Earliest time that a clock shows after it was set, ms since the epoch: the year 2020. A machine without a clock battery starts years
@@ -27,15 +27,15 @@ const SET_MIN_MS: UnixMs = 1_577_836_800_000;
 /// The difference between a clock and this node's monotonic clock, ms.
 type Offset = i64;
 
-/// An answer of the placement leader about the middle clock.
+/// A response of the placement leader about the median clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct ClockAnswer {
     middle: Offset,
-    /// This node's wall clock when it asked.
+    /// This node's wall clock when it sent the request.
     own: Offset,
 }
 
-/// The latest answers, oldest first.
+/// The latest responses, oldest first.
 #[derive(Debug, Default)]
 struct ClockAnswers(VecDeque<ClockAnswer>);
 
@@ -47,18 +47,18 @@ impl ClockAnswers {
         self.0.push_back(told);
     }
 
-    /// The middle clock, from the answers since the last leap of this node's wall clock, which shows `own` now.
+    /// The median clock, from the responses since the last jump of this node's wall clock, which shows `own` now.
     fn middle(&self, own: Offset) -> Option<Offset> {
         self.0.iter().filter(|told| told.own.abs_diff(own) <= LEAP_MS).map(|told| told.middle).max()
     }
 }
 
-/// The present time, for everything on this node that depends on it.
+/// The current time, for everything on this node that depends on it.
 pub(crate) struct ClusterTime {
     started: Instant,
     wall_clock: WallClock,
     answers: Mutex<ClockAnswers>,
-    /// Where this node's wall clock stood after its last leap, and when that was noticed.
+    /// The offset of this node's wall clock after its last jump, and when that was noticed.
     leapt: Mutex<(Offset, Option<Instant>)>,
 }
 
@@ -69,19 +69,19 @@ impl Default for ClusterTime {
 }
 
 impl ClusterTime {
-    /// Without an answer yet: only `wall_clock` is known.
+    /// Without a response yet: only `wall_clock` is known.
     #[must_use]
     pub(crate) fn new(wall_clock: WallClock) -> Self {
         let leapt = Mutex::new((offset(wall_clock(), Duration::ZERO), None));
         Self { started: Instant::now(), wall_clock, answers: Mutex::default(), leapt }
     }
 
-    /// This node's wall clock against its monotonic one. Callers take it when they ask for the middle clock.
+    /// This node's wall clock against its monotonic one. Callers read it when they request the median time.
     pub(crate) fn own(&self) -> Offset {
         offset((self.wall_clock)(), self.started.elapsed())
     }
 
-    /// Whether the wall clock, which stands at `own`, has gone on evenly for a while. A node that has nobody to ask goes by that.
+    /// Whether the wall clock, which has the offset `own`, has run steadily for a while. A node without peers relies on that.
     pub(crate) fn is_steady(&self, own: Offset) -> bool {
         let mut leapt = self.leapt.lock();
         if leapt.0.abs_diff(own) > LEAP_MS {
@@ -90,7 +90,7 @@ impl ClusterTime {
         leapt.1.is_none_or(|at| at.elapsed() >= Duration::from_millis(STEADY_MS))
     }
 
-    /// The middle clock showed `middle` at some time after `asked_at`, when this node's own clock stood at `own`.
+    /// The median clock showed `middle` at some time after `asked_at`, when this node's own clock had the offset `own`.
     pub(crate) fn told(&self, own: Offset, asked_at: Instant, middle: UnixMs) {
         if middle < SET_MIN_MS {
             return;
@@ -99,7 +99,7 @@ impl ClusterTime {
         self.answers.lock().take(ClockAnswer { middle, own });
     }
 
-    /// What the middle clock shows now, if that is known.
+    /// What the median clock shows now, if that is known.
     pub(crate) fn middle(&self) -> Option<UnixMs> {
         self.middle_at((self.wall_clock)(), self.started.elapsed())
     }
@@ -110,8 +110,8 @@ impl ClusterTime {
         Some(millis(passed).saturating_add_signed(middle))
     }
 
-    /// The present for what must not be mistaken for even a moment. Right after this node's clock has leapt, the middle clock is unknown:
-    /// until then the time goes on evenly from what it showed before.
+    /// The current time, for uses that cannot tolerate even a brief error. Right after this node's clock has jumped, the median clock is
+    /// unknown: until then the time advances steadily from what it showed before.
     pub(crate) fn even_unix_ms(&self) -> UnixMs {
         let (own, passed) = ((self.wall_clock)(), self.started.elapsed());
         let middle = self.middle_at(own, passed);
@@ -124,14 +124,14 @@ impl ClusterTime {
         present(own, middle)
     }
 
-    /// The present: this node's wall clock, unless it is known to be wrong.
+    /// The current time: this node's wall clock, unless it is known to be wrong.
     pub(crate) fn unix_ms(&self) -> UnixMs {
         let own = (self.wall_clock)();
         present(own, self.middle_at(own, self.started.elapsed()))
     }
 }
 
-/// The present, when this node's wall clock shows `own`, and `middle` is what the middle one shows, if that is known.
+/// The current time, when this node's wall clock shows `own`, and `middle` is what the median shows, if that is known.
 fn present(own: UnixMs, middle: Option<UnixMs>) -> UnixMs {
     middle.filter(|middle| is_ahead(own, *middle) || is_ahead(*middle, own)).unwrap_or(own)
 }

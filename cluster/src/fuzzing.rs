@@ -23,7 +23,7 @@ use bincode::{Decode, Encode};
 use bytes::Bytes;
 use rollcall_presence::{HistoryEntry, KeyTable, Profile, UserRecord, codec};
 
-/// Reads a frame of a link: its messages, and their bodies as questions, answers and greetings.
+/// Reads a frame of a link: its messages, and their bodies as requests, responses and greetings.
 pub fn peer_frame(bytes: &[u8]) {
     for message in Messages::of(Bytes::copy_from_slice(bytes)).flatten() {
         peer_message(&message.body);
@@ -47,7 +47,7 @@ fn peer_message(body: &[u8]) {
     same_again::<Greeting>(body);
 }
 
-/// Reads a question or an answer about the cluster itself, both as it came and inside an envelope.
+/// Reads a control request or response, both as it came and inside an envelope.
 fn control(body: &[u8]) {
     for kind in [ContentKind::Question, ContentKind::Answer] {
         for sealed in [body, &envelope::seal(kind, body)] {

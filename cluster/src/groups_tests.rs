@@ -61,7 +61,7 @@ fn name(n: u64) -> NodeName {
     NodeName::new(&format!("n{n}")).unwrap()
 }
 
-/// The answering side of a test node. It admits every peer.
+/// The peer handler of a test node. It admits every peer.
 struct AdmitsAll {
     hosting: Arc<Hosting>,
     lane: Arc<dyn PresenceLane>,
@@ -104,7 +104,7 @@ impl PeerSide for std::sync::OnceLock<AdmitsAll> {
     }
 }
 
-/// A node with its store and its groups, but without the control that manages them.
+/// A node with its store and its groups, but without the controller that manages them.
 struct GroupNode {
     hosting: Arc<Hosting>,
     link: Arc<dyn PeerLink>,

@@ -1,6 +1,6 @@
 //! The Raft layer of a node: one Raft group for each partition that it keeps, all in one store that survives a power loss.
 //!
-//! It relies on `presence` for the meaning of commands. It promises that an outcome is durable on a quorum before the caller gets it,
+//! It relies on `presence` for the meaning of commands. It guarantees that an outcome is durable on a quorum before the caller gets it,
 //! that entries are applied once and in order, and that the next start reports any loss of acknowledged data.
 //!
 //! Public functions return boxed futures. An `async fn` would be compiled again in every crate that awaits it, and openraft, tonic and

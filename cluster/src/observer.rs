@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 /// Receives the outcomes of every applied entry.
 pub trait Observer: Send + Sync + 'static {
-    /// Called once for each applied entry, in log order within a partition. The entry's rows are readable by then, and
-    /// its proposers are answered afterwards. Raft's own entries come without outcomes. Entries that a restart applies
-    /// again are reported again. Must never block.
+    /// Called once for each applied entry, in log order within a partition. The entry's rows are readable by then, and its proposers get
+    /// their results afterwards. Raft's own entries come without outcomes. Entries that a restart applies again are reported again. Must
+    /// never block.
     fn applied(&self, partition: PartitionId, term: u64, outcomes: &[Arc<Outcome>]);
 }
 

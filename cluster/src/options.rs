@@ -25,7 +25,7 @@ pub struct Options {
     pub data_dir: PathBuf,
     /// The node's name.
     pub node: NodeName,
-    /// The number of partitions of the cluster, fixed when it is founded.
+    /// The number of partitions of the cluster, fixed when it is bootstrapped.
     pub partitions: u16,
     /// Raft's heartbeat, ms.
     pub heartbeat_ms: u64,
@@ -33,24 +33,24 @@ pub struct Options {
     pub election_ms: u64,
     /// The limits that are proposed with each entry. They may change while the node runs.
     pub policy: watch::Receiver<Policy>,
-    /// Writes in flight in each partition; more are refused as busy.
+    /// Writes in flight in each partition; more are rejected as busy.
     pub writes_in_flight: usize,
     /// The size of the database's cache, bytes. The partitions' caches of users share as much again.
     pub cache_bytes: u64,
-    /// Addresses of members to join through. If there are none, a node without data founds a cluster. A node with data neither
-    /// joins nor founds.
+    /// Addresses of members to join through. If there are none, a node without data bootstraps a cluster. A node with data neither joins
+    /// nor bootstraps.
     pub join: Vec<String>,
     /// How long a node without data tries to join, ms.
     pub join_patience_ms: u64,
-    /// Wanted replicas of each partition, 1 or 3. Only the founder's setting counts.
+    /// Wanted replicas of each partition, 1 or 3. Only the bootstrapping node's setting counts.
     pub replication: u8,
     /// The address on which this node listens for peers. With port 0 the system chooses a free port.
     pub peer_listen: SocketAddr,
-    /// The `host:port` that peers are told to connect to. By default it is the address on which this node listens.
+    /// The `host:port` that is advertised to peers. By default it is the address on which this node listens.
     pub peer_advertise: Option<String>,
-    /// The `host:port` that clients are told to connect to.
+    /// The `host:port` that is advertised to clients.
     pub http_advertise: String,
-    /// The version of the program, for people to read.
+    /// The release version, for display.
     pub version: String,
     /// The keys with which nodes prove that they may be members, at least one. Any of them is accepted, and the first that another node
     /// takes is used there.
@@ -59,11 +59,11 @@ pub struct Options {
     pub peer_tls: Option<TlsPem>,
     /// How long the replicas of a dead node wait for its return before they are rebuilt elsewhere, ms.
     pub replace_after_ms: u64,
-    /// What this node shares its fate with, such as a data centre. Replicas spread over zones.
+    /// What this node shares its fate with, such as a data center. Replicas spread over zones.
     pub zone: Option<ZoneName>,
     /// The time after which no log holds anything of a deleted user, s.
     pub erase_within_s: u64,
-    /// How long a start may copy its database to give disk space back, ms. With 0 it never does.
+    /// How long compaction may take at startup, ms. With 0 it never does.
     pub compaction_ms: u64,
 }
 
@@ -117,10 +117,10 @@ impl Options {
     }
 }
 
-/// Makes the links of a node, from its identity and the side that answers its peers.
+/// Creates the links of a node from its identity and its peer handler.
 pub type MakeLink = Box<dyn FnOnce(Peer, Arc<dyn PeerSide>) -> Arc<dyn PeerLink> + Send>;
 
-/// Called before this node hands over the leadership of a partition. The hand-over waits for it, for a limited time.
+/// Called before this node transfers the leadership of a partition. The leadership transfer waits for it, for a limited time.
 pub type HandingOver = Arc<dyn Fn(PartitionId, NodeName) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The wall clock of this machine, ms since the epoch. It may be wrong, and may jump.
@@ -132,7 +132,7 @@ pub(crate) fn unix_ms() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A part of a round of the store's writer.
+/// A part of a batch of the store's writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoundPart {
     /// The batch is handed to the disk.
@@ -141,11 +141,11 @@ pub enum RoundPart {
     Sync,
     /// The watermark is raised.
     Mark,
-    /// The callers that wait for the round are answered.
+    /// The callers that wait for the batch are notified.
     Answer,
 }
 
-/// Called before each part of a round; says how long that part takes. An error ends the writer, as a failed disk does.
+/// Called before each part of a batch; says how long that part takes. An error ends the writer, as a failed disk does.
 pub type DiskPace = Arc<dyn Fn(RoundPart) -> std::io::Result<Duration> + Send + Sync>;
 
 /// Parts of the environment that tests and simulations replace. Each has a default.
@@ -167,12 +167,12 @@ pub struct Surroundings {
     /// How many entries a log grows by before a snapshot is taken. The default is in `limits`. A small number makes snapshots
     /// and purges common in short runs.
     pub snapshot_entries: Option<u64>,
-    /// The smallest database that a start copies to give disk space back, bytes. The default is in `limits`.
+    /// The smallest database that is compacted at startup, bytes. The default is in `limits`.
     pub compaction_min_bytes: Option<u64>,
-    /// Called after each step of such a copy.
+    /// Called after each step of a compaction.
     pub compaction_step: Option<AfterStep>,
     /// Called when the process must end. By default it logs the reason and exits with code 1.
     pub on_fatal: Option<OnFatal>,
-    /// Called before each hand-over of a partition.
+    /// Called before each leadership transfer of a partition.
     pub handing_over: Option<HandingOver>,
 }

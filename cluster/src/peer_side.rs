@@ -1,8 +1,7 @@
-//! The side of a node that answers its peers: it passes their questions to the groups and to the control, and decides which
-//! peers may link.
+//! The handler for requests from peers: it passes their requests to the groups and to the controller, and decides which peers may link.
 //!
-//! It is made before the links, which need it, and before the groups, which need the links. Until the groups are set it answers
-//! no peer.
+//! It is made before the links, which need it, and before the groups, which need the links. Until the groups are set it responds to no
+//! peer.
 
 use crate::{
     links::interface::{GroupSnapshot, LeaderVote, Peer, PeerSide, PresenceLane, SnapshotAnswer},
@@ -18,12 +17,12 @@ use std::{
     sync::{Arc, OnceLock, Weak},
 };
 
-/// The answering side of a node.
+/// The peer handler of a node.
 pub(crate) struct NodeSide {
     hosting: OnceLock<Weak<Hosting>>,
     control: OnceLock<WeakControl>,
     guests: Mutex<Guests>,
-    /// This node, while it waits to be let into a cluster.
+    /// This node, while it waits to be admitted to a cluster.
     waiting: Mutex<Option<WaitingNode>>,
     lane: Arc<dyn PresenceLane>,
 }
@@ -31,8 +30,8 @@ pub(crate) struct NodeSide {
 /// Peers that may link although the placement here does not name them.
 #[derive(Default)]
 struct Guests {
-    /// Members that were named by the member that let this node in. Its placement is newer than the one here, until the
-    /// one here names this node too.
+    /// Members that were named by the member that admitted this node. Its placement is newer than the one here, until the one here names
+    /// this node too.
     introduced: BTreeMap<NodeName, Introduced>,
     /// Removed members, which still have to learn of their removal.
     leaving: BTreeMap<NodeName, Introduced>,
@@ -51,27 +50,27 @@ impl Guests {
 }
 
 impl NodeSide {
-    /// Without groups: it answers no peer yet.
+    /// Without groups: it responds to no peer yet.
     #[must_use]
     pub(crate) fn new(lane: Arc<dyn PresenceLane>) -> Arc<Self> {
         let (hosting, control) = (OnceLock::new(), OnceLock::new());
         Arc::new(Self { hosting, control, guests: Mutex::default(), waiting: Mutex::default(), lane })
     }
 
-    /// Tells nodes that ask whether this one waits to be let into a cluster: `waiting`, or `None` once it has one.
+    /// Sets what this node reports while it waits to join a cluster: `waiting`, or `None` once it has one.
     pub(crate) fn set_waiting(&self, waiting: Option<WaitingNode>) {
         *self.waiting.lock() = waiting;
     }
 
-    /// Peers' questions to groups go to `hosting` from now on.
+    /// Peers' requests to groups go to `hosting` from now on.
     pub(crate) fn answer_from(&self, hosting: &Arc<Hosting>) {
         // A node has one set of groups, so there is no second call.
         let _ = self.hosting.set(Arc::downgrade(hosting));
     }
 
-    /// Peers' questions about the cluster itself go to `control` from now on.
+    /// Peers' control requests go to `control` from now on.
     pub(crate) fn answer_with(&self, control: &Arc<Control>) {
-        // A node has one control, so there is no second call.
+        // A node has one controller, so there is no second call.
         let _ = self.control.set(Arc::downgrade(control));
     }
 
@@ -81,8 +80,8 @@ impl NodeSide {
         guests.introduced = members.iter().map(|member| (member.name.clone(), member.clone())).collect();
     }
 
-    /// Takes note of a new placement. `is_settled` says that it is up to date and names this node instance, so that
-    /// introductions are no longer needed. Members that it no longer names stay guests until [`forget`](Self::forget).
+    /// Records a new placement. `is_settled` says that it is up to date and names this node instance, so that introductions are no longer
+    /// needed. Members that it no longer names stay guests until [`forget`](Self::forget).
     pub(crate) fn look_at(&self, placement: &Arc<Placement>, is_settled: bool) {
         let mut guests = self.guests.lock();
         if is_settled {
@@ -104,8 +103,7 @@ impl NodeSide {
         }
     }
 
-    /// Takes note of the address that a member announces. Answers whether it is a member, and started later than `placement`
-    /// knows.
+    /// Records the address that a member announces. Returns whether it is a member, and started later than `placement` knows.
     pub(crate) fn has_moved(&self, placement: &Placement, member: &Introduced) -> bool {
         let known = placement.members.get(&member.name);
         if !known.is_some_and(|known| known.raft_id == member.raft_id && known.generation < member.generation) {

@@ -1,15 +1,15 @@
-//! Faults that are planted on purpose, to prove that the tests find them.
+//! Bugs that are injected on purpose, to prove that the tests find them.
 //!
-//! Only builds with debug assertions have them, so no release contains them. Nothing but a test plants one, and a process has at most one.
+//! Only builds with debug assertions have them, so no release contains them. Only tests inject one, and a process has at most one.
 
-/// A fault that may be planted.
+/// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlantedClusterFault {
-    /// The writer answers before its round is synced.
+    /// The writer acknowledges a batch before it is synced.
     NoSyncData,
     /// A command that was made in another term is applied as if it were of the current one.
     NoTermFence,
-    /// A home answers reads without confirming that it still leads.
+    /// A home serves reads without confirming that it still leads.
     LeaseReadsWhilePaused,
     /// Each term counts revisions, and so versions, from the beginning.
     VersionResetAtTakeover,
@@ -25,11 +25,11 @@ pub enum PlantedClusterFault {
     RepairOfEveryGroup,
     /// A repair does not raise versions.
     RepairKeepsVersions,
-    /// A node never asks whether it is fenced.
+    /// A node never checks whether it is fenced.
     FenceNeverChecked,
 }
 
-/// All faults, by name.
+/// All injectable bugs, by name.
 pub const ALL: [(&str, PlantedClusterFault); 11] = [
     ("no-sync-data", PlantedClusterFault::NoSyncData),
     ("no-term-fence", PlantedClusterFault::NoTermFence),
@@ -47,8 +47,8 @@ pub const ALL: [(&str, PlantedClusterFault); 11] = [
 #[cfg(debug_assertions)]
 static PLANTED: std::sync::OnceLock<PlantedClusterFault> = std::sync::OnceLock::new();
 
-/// Plants the fault `name` in this process, for good; `false` if there is no such fault, another one is planted already, or the
-/// build has no faults.
+/// Injects the bug `name` for the rest of this process; `false` if there is no such bug, another one is already injected, or the build has
+/// none.
 #[must_use]
 pub fn plant(name: &str) -> bool {
     let found = ALL.iter().find(|(known, _)| *known == name);
@@ -58,16 +58,16 @@ pub fn plant(name: &str) -> bool {
     return found.is_some() && IS_BUILT_IN;
 }
 
-/// Whether faults can be planted in this build.
+/// Whether bugs can be injected in this build.
 pub const IS_BUILT_IN: bool = cfg!(debug_assertions);
 
-/// Whether this fault is planted.
+/// Whether this bug is injected.
 #[cfg(debug_assertions)]
 pub(crate) fn is(fault: PlantedClusterFault) -> bool {
     PLANTED.get() == Some(&fault)
 }
 
-/// Whether this fault is planted. This build has none.
+/// Whether this bug is injected. This build has none.
 #[cfg(not(debug_assertions))]
 pub(crate) const fn is(_: PlantedClusterFault) -> bool {
     false

@@ -1,4 +1,4 @@
-//! Recovers a cluster whose quorum is lost for good, from the data that one node has left.
+//! Recovers a cluster whose quorum is lost permanently, from the data that one node has left.
 //!
 //! It works on the directory of a stopped node, in three steps. First every log gets an entry that makes this node the only voter. Then
 //! the groups run once, without links, and the placement is updated. At last all remaining users get versions above those that lost
@@ -99,7 +99,7 @@ pub fn inspect(data_dir: &Path) -> BoxFuture<'_, Result<Remains, StartError>> {
 /// empty directories.
 ///
 /// # Errors
-/// [`StartError`]. A repeated call goes on where this one stopped.
+/// [`StartError`]. A repeated call continues where this one stopped.
 pub fn force(data_dir: &Path) -> BoxFuture<'_, Result<Remains, StartError>> {
     Box::pin(take_over(data_dir))
 }
@@ -170,7 +170,7 @@ fn look(data_dir: &Path, opened: &OpenedDir) -> Result<Remains, StartError> {
     })
 }
 
-/// Makes this node the only voter of every group of which it has data. A group of which it has only a vote is forgotten, and founded
+/// Makes this node the only voter of every group of which it has data. A group of which it has only a vote is forgotten, and bootstrapped
 /// again later.
 async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
     let OpenedDir { lock, disk, watermark, position, identity, states, last_votes, dropped, .. } = opened;
@@ -189,7 +189,7 @@ async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
             continue;
         };
         if last < Some(end) {
-            // The state came with a snapshot, and the log ends before it. The log goes on where the state ends, without a gap.
+            // The state came with a snapshot, and the log ends before it. The log continues where the state ends, without a gap.
             writer.queue().log(LogWork::Purge(partition, end));
         }
         let nodes = BTreeMap::from([(identity.raft_id, GroupMember { name: identity.node.clone() })]);
@@ -204,7 +204,7 @@ async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
         let entries = vec![SealedEntry { id: next, sealed }];
         writer.queue().log(LogWork::Append { partition, entries, room, done });
         waits.push(wait);
-        // No other replica is left that could tell it more.
+        // No other replica is left that could have later entries.
         let (done, wait) = promise();
         writer.queue().log(LogWork::Probation(partition, false, done));
         waits.push(wait);
@@ -222,7 +222,7 @@ async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
     written
 }
 
-/// Runs all groups once, founds the missing ones, and updates the placement to what is left.
+/// Runs all groups once, bootstraps the missing ones, and updates the placement to what is left.
 async fn settle(data_dir: &Path, opened: OpenedDir, remains: &Remains) -> Result<(), StartError> {
     let OpenedDir { lock, disk, watermark, position, identity, log_extents, states, last_votes, dropped, .. } = opened;
     let identity = identity.ok_or_else(|| damaged(data_dir, "the node's identity is missing"))?;

@@ -1,7 +1,7 @@
 //! Starts a node: from its data directory to running groups.
 //!
-//! The order is: store, identity, links, joining or founding a cluster, groups, control. Apart from the first join, a start
-//! never waits for a step of another node.
+//! The order is: store, identity, links, joining or bootstrapping a cluster, groups, controller. Apart from the first join, a start never
+//! waits for a step of another node.
 
 use crate::{
     cluster::NodeIdentity,
@@ -176,7 +176,7 @@ async fn open_groups(hosting: &Arc<Hosting>, is_founder: bool) -> Result<(), Sta
     Ok(())
 }
 
-/// Makes sure that this node belongs to a cluster: the one that it knows, or one that it joins or founds.
+/// Makes sure that this node belongs to a cluster: the one that it knows, or one that it joins or bootstraps.
 async fn belong(
     options: &Options,
     store: &mut Store,
@@ -220,7 +220,7 @@ async fn reject_duplicate(
     }
 }
 
-/// The wall clock, and all clocks that can show that this machine stood still.
+/// The wall clock, and all clocks that can show that this machine was suspended.
 fn clocks(passed_in: Option<WallClock>) -> (WallClock, Vec<WallClock>) {
     match passed_in {
         Some(clock) => (Arc::clone(&clock), vec![clock]),
@@ -252,14 +252,12 @@ fn look_after(
     ]
 }
 
-/// Whether this node knows nothing of its cluster yet. A node that was let in, and stopped before it received the placement,
-/// joins again.
+/// Whether this node knows nothing of its cluster yet. A node that was admitted, and stopped before it received the placement, joins again.
 fn knows_nothing(store: &Store) -> bool {
     store.identity.cluster_id.is_empty() || (!store.identity.founder && !store.found.logs.contains_key(&PLACEMENT))
 }
 
-/// Records that the founding is committed, so that it is never repeated: replicas that this node no longer keeps are kept by
-/// other nodes.
+/// Records that the bootstrap is committed, so that it is never repeated: replicas that this node no longer keeps are kept by other nodes.
 async fn remember_founding(
     control: &Control,
     writer: &Writer,
@@ -310,7 +308,7 @@ async fn open_store(
     let identity = next_identity(identity, options, now_ms);
     write_identity(&writer, &identity, options).await?;
     for (partition, log) in &found.logs {
-        // Goes on with a purge that a stop interrupted. In an idle group nothing else would do it.
+        // Resumes a purge that a stop interrupted. In an idle group nothing else would do it.
         if let Some(purged) = log.purged.filter(|purged| log.first <= purged.index) {
             writer.queue().log(LogWork::Purge(*partition, purged));
         }
@@ -387,7 +385,7 @@ fn newcomer(options: &Options, identity: &StoredIdentity, addr: SocketAddr) -> N
     }
 }
 
-/// Joins a cluster or founds it, and records that on disk.
+/// Joins a cluster or bootstraps it, and records that on disk.
 async fn be_let_in(
     options: &Options,
     store: &mut Store,
@@ -443,7 +441,7 @@ async fn be_taken_back(
     Ok(())
 }
 
-/// Logs the reason and ends the process, because a half-working node must not go on.
+/// Logs the reason and ends the process, because a half-working node must not continue.
 #[must_use]
 pub fn end_process() -> OnFatal {
     Arc::new(|reason| {
@@ -452,8 +450,8 @@ pub fn end_process() -> OnFatal {
     })
 }
 
-/// How this start may copy its database. Others give this node's replicas up if it is away for long, and the rest of the start takes
-/// its time, too.
+/// The compaction limits for this start. The cluster replaces this node's replicas if it is down for long, and the rest of the start also
+/// takes time.
 fn compaction(options: &Options, surroundings: &mut Surroundings) -> Compaction {
     let patience = Duration::from_millis(options.compaction_ms.min(options.replace_after_ms / 2));
     let mut compaction = Compaction::new(patience, options.cache_bytes);
@@ -505,8 +503,8 @@ pub(crate) fn draw() -> u64 {
     u64::from_le_bytes(bytes)
 }
 
-/// The identity of this start. A node without a cluster founds one, unless it has addresses to join. Then it has no cluster
-/// until it is let in.
+/// The identity of this start. A node without a cluster bootstraps one, unless it has addresses to join. Then it has no cluster until it is
+/// admitted.
 ///
 /// No setting is binding before admission. Only the Raft id carries over, so that a join whose response was lost yields one member.
 fn next_identity(found: Option<StoredIdentity>, options: &Options, now_ms: UnixMs) -> StoredIdentity {

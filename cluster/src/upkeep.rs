@@ -28,27 +28,27 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, sleep, timeout},
 };
 
-/// How long a round of the writer has waited for the disk. Pauses of the whole process are subtracted, since the disk does not cause them.
+/// How long a batch of the writer has waited for the disk. Pauses of the whole process are subtracted, since the disk does not cause them.
 #[derive(Debug, Default)]
 struct Stall {
     paused_ms: u64,
 }
 
 impl Stall {
-    /// Called at each check, `since_ms` after the previous one. Returns how long the present round, which has run for `busy_ms`, has waited
+    /// Called at each check, `since_ms` after the previous one. Returns how long the current batch, which has run for `busy_ms`, has waited
     /// for the disk.
     fn waited(&mut self, busy_ms: u64, since_ms: u64) -> u64 {
         if busy_ms <= since_ms {
-            self.paused_ms = 0; // the round began after the previous check
+            self.paused_ms = 0; // the batch began after the previous check
         }
         let late_ms = since_ms.saturating_sub(STALL_CHECK_MS);
-        self.paused_ms += late_ms.min(busy_ms); // only the part of the pause that fell into the round
+        self.paused_ms += late_ms.min(busy_ms); // only the part of the pause that fell into the batch
         busy_ms.saturating_sub(self.paused_ms)
     }
 }
 
 /// Gives up the leaderships of this node while its writer is stalled. Ends the process if the stall lasts, if something stored could not be
-/// read, or if a group has failed: its partition would have no home until somebody restarts the node.
+/// read, or if a group has failed: its partition would have no home until the node is restarted.
 pub(crate) async fn watch_store(
     (writer, failed_read): (Arc<Writer>, FailedRead),
     hosting: Arc<Hosting>,
@@ -86,13 +86,13 @@ pub(crate) async fn watch_store(
             } else {
                 tracing::error!(busy_ms, "the disk is not responding; giving up all leaderships");
                 hand_over(&hosting).await;
-                looked = Instant::now(); // waiting for the hand-over was no pause of the process
+                looked = Instant::now(); // waiting for the leadership transfer does not count as a pause of the process
             }
         }
     }
 }
 
-/// Why the group no longer runs or takes no writes, unless it was told to stop.
+/// Why the group no longer runs or takes no writes, unless it was stopped on purpose.
 pub(crate) fn fallen(id: PartitionId, replica: &Replica) -> Option<String> {
     let is_gone = is_gone(replica.group());
     let metrics = replica.group().metrics();
@@ -119,8 +119,8 @@ fn is_gone(group: &Group) -> bool {
     }
 }
 
-/// Asks other voters to take over the groups that this node leads: of the voters that answer, the one with the longest log. A group that
-/// waits for the disk may not hear the request, so each request has a time limit.
+/// Transfers each group that this node leads to the responsive voter with the longest log. A group that waits for the disk may not process
+/// the request, so each request has a time limit.
 async fn hand_over(hosting: &Hosting) {
     let all = hosting.replicas().into_iter().map(|(id, replica)| async move {
         let to = {
@@ -279,16 +279,16 @@ mod tests {
         assert_eq!((frozen[0], frozen[69]), (STALL_CHECK_MS, 70 * STALL_CHECK_MS));
         assert!(frozen[69] >= STALL_FATAL_MS);
 
-        // The process stands still for two minutes in a round that had just begun.
+        // The process is suspended for two minutes in a batch that had just begun.
         let mut stall = Stall::default();
         assert!(stall.waited(120_010, 120_300) <= STALL_CHECK_MS);
-        // The same round goes on, and now the disk is the cause.
+        // The same batch continues, and now the disk is the cause.
         assert!(stall.waited(120_510, 500) < STALL_YIELD_MS);
         assert!(stall.waited(120_010 + 31_000, 500) >= STALL_FATAL_MS);
-        // The next round starts from zero.
+        // The next batch starts from zero.
         assert_eq!(stall.waited(3, 500), 3);
 
-        // A round that begins after the pause, but before the check, gets no extra time.
+        // A batch that begins after the pause, but before the check, gets no extra time.
         let mut stall = Stall::default();
         assert_eq!(stall.waited(20, 45_000), 0);
         assert!(stall.waited(31_000, 500) >= STALL_FATAL_MS);

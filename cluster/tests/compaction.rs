@@ -22,7 +22,7 @@ fn unfinished(data_dir: &Path) -> PathBuf {
     data_dir.join("store").join("compacting")
 }
 
-/// Surroundings in which a store of any size is worth a copy.
+/// Surroundings in which a store of any size is worth compacting.
 pub(crate) fn eager(step: impl Fn(CompactionStep) + Send + Sync + 'static) -> Surroundings {
     Surroundings { compaction_min_bytes: Some(0), compaction_step: Some(Arc::new(step)), ..Surroundings::default() }
 }
@@ -43,7 +43,7 @@ pub(crate) async fn mostly_deleted(bench: &Bench, mut options: Options) -> Vec<S
         write(bench, &cluster, n, open_session(n)).await;
         write(bench, &cluster, n, add_contacts(1_000)).await;
     }
-    // A stop puts all rows into the database. Those that are deleted while they are only in the journal would never take space there.
+    // A stop puts all rows into the database. Those that are deleted while they are only in the WAL would never take space there.
     cluster.stop().await;
     drop(cluster);
     let cluster = bench.try_start(options).await.unwrap();

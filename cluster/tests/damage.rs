@@ -1,5 +1,5 @@
-//! Starts nodes with a database that was cut short or has a flipped bit. They start with everything acknowledged, or they
-//! refuse to start, give the reason, and say what to do. They never lose data silently.
+//! Starts nodes with a database that was cut short or has a flipped bit. They start with everything acknowledged, or they fail to start,
+//! give the reason, and say what to do. They never lose data silently.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::bench::{Bench, add_contacts, copy, open_session, put_status, user};
@@ -32,7 +32,7 @@ async fn filled() -> (Bench, Vec<String>) {
     (bench, everything)
 }
 
-/// Starts from a damaged copy. Returns whether the start was refused. Panics if data was lost silently.
+/// Starts from a corrupt copy. Returns whether the start was rejected. Panics if data was lost silently.
 async fn start_damaged(bench: &Bench, wanted: &[String], what: &str, damage: impl FnOnce(&Path)) -> bool {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");

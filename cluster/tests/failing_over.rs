@@ -1,4 +1,4 @@
-//! Nodes fail, are cut off and come back, while the others go on.
+//! Nodes fail, are cut off and come back, while the others continue.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::bench::{

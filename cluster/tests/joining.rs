@@ -1,4 +1,4 @@
-//! Which nodes may join a cluster, and what the refused ones are told.
+//! Which nodes may join a cluster, and the errors that rejected nodes get.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::bench::{
@@ -36,7 +36,7 @@ async fn who_is_not_let_in_is_told_why_and_what_to_do() {
     assert!(matches!(error, StartError::NeverJoined { .. }), "{text}");
     assert!(text.contains(&address(7)) && text.contains(&address(8)), "{text}");
 
-    // After all these refusals, the same directory can still join.
+    // After all these rejections, the same directory can still join.
     several.start(2).await;
     several.settled(2, 1, 1).await;
     several.stop(2).await;
@@ -86,7 +86,7 @@ async fn a_node_that_never_learned_of_its_admission_joins_as_the_same_member() {
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
     let several = Several::new(4);
-    // The node listens on every address, and was not told at which address others can reach it.
+    // The node listens on every address, and has no advertised address.
     let everywhere = |options: &mut Options| options.peer_advertise = Some("0.0.0.0:7701".into());
     let mut founder = several.options(1, &[]);
     everywhere(&mut founder);

@@ -123,7 +123,7 @@ async fn of_two_nodes_one_can_leave_and_the_other_leads_all_it_can() {
     several.stop_all().await;
 }
 
-/// A node stops its Raft groups when it hears that it was removed. By then, no other node may need them.
+/// A node stops its Raft groups when it learns that it was removed. By then, no other node may need them.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_votes_alone_on_the_placement_is_not_forgotten_before_another_one_does() {
     let several = Several::new(4);

@@ -1,4 +1,4 @@
-//! A cluster over real sockets: it forms, loses a node, restarts, and refuses a node with a wrong key.
+//! A cluster over real sockets: it forms, loses a node, restarts, and rejects a node with a wrong key.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::bench::{

@@ -118,7 +118,7 @@ async fn write_for_ever(directory: PathBuf, synced: bool) {
     join_all(tasks).await;
 }
 
-/// Not a test by itself: the child process starts a node that copies its database, and stands still after one step.
+/// Not a test by itself: the child process starts a node that copies its database, and is suspended after one step.
 #[test]
 fn the_child_compacts_until_the_power_goes() {
     let (Some(directory), Ok(last)) = (std::env::var_os(DIRECTORY), std::env::var(LAST_STEP)) else { return };
@@ -302,8 +302,8 @@ impl Drop for Writer<'_> {
 /// The kernel treats a failed write as done: it still shows the data to readers, and has nothing left to sync.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_start() {
-    // If the write made a file longer, some kernels refuse to read that file. Nothing may be lost then either, but only a node that starts
-    // could believe the cache.
+    // If the write made a file longer, some kernels fail to read that file. Nothing may be lost then either, but only a node that starts
+    // could trust the cache.
     for _ in 0..100 {
         let volume = match Volume::new() {
             Ok(volume) => volume,

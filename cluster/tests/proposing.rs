@@ -42,7 +42,7 @@ async fn commands_keep_the_order_they_were_proposed_in() {
     cluster.stop().await;
 }
 
-// Uses one thread, so that all fifty are proposed before the first answer makes room.
+// Uses one thread, so that all fifty are proposed before the first response makes room.
 #[tokio::test]
 async fn more_writes_than_allowed_are_refused_at_once() {
     let bench = Bench::new(1);

@@ -1,4 +1,4 @@
-//! A cluster that has lost its quorum for good goes on with the data of one node.
+//! A cluster that has lost its quorum permanently continues with the data of one node.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::bench::{

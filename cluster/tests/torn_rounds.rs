@@ -1,4 +1,4 @@
-//! Cuts the power in the middle of large rounds of the database. Everything before them must be there afterwards.
+//! Cuts the power in the middle of large batches of the database. Everything before them must be there afterwards.
 //!
 //! sled writes again over parts of its file whose pages it has moved elsewhere. A power cut must not find them overwritten while the pages'
 //! new places are not on the disk yet.
@@ -15,7 +15,7 @@ use std::{
 const DIRECTORY: &str = "ROLLCALL_TEST_TORN_ROUNDS_DIRECTORY";
 const ROUND: &[u8] = b"round";
 const KEYS: u64 = 30_000;
-/// Some megabytes, as much as the largest rounds of a node.
+/// Some megabytes, as much as the largest batches of a node.
 const ROWS_PER_ROUND: u64 = 12_000;
 const CUTS: u64 = 12;
 
@@ -25,7 +25,7 @@ fn mixed(n: u64) -> u64 {
     n ^ (n >> 31)
 }
 
-/// The rows that a round changes, the same in every process.
+/// The rows that a batch changes, the same in every process.
 fn rows(round: u64) -> impl Iterator<Item = (u64, Option<Vec<u8>>)> {
     (0..ROWS_PER_ROUND).map(move |row| {
         let drawn = mixed(round * ROWS_PER_ROUND + row);
@@ -64,7 +64,7 @@ fn child(directory: &Path) -> Child {
     command.env(DIRECTORY, directory).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap()
 }
 
-/// Compares the database with what the rounds up to its last one wrote. Returns that round.
+/// Compares the database with what the batches up to its last one wrote. Returns that batch.
 fn checked(directory: PathBuf) -> u64 {
     let (disk, last) = open(&directory);
     let mut wanted = BTreeMap::new();
@@ -93,7 +93,7 @@ fn a_power_cut_in_a_large_round_leaves_the_earlier_ones() {
         let lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
         let mut rounds = lines.filter_map(|line| line.strip_prefix("ACK ")?.parse::<u64>().ok());
         let acknowledged = rounds.nth(3 + cut as usize).expect("the child ended early");
-        // Somewhere in the next round.
+        // Somewhere in the next batch.
         std::thread::sleep(std::time::Duration::from_millis(mixed(cut) % 60));
         volume.cut_power();
         let _ = child.kill();

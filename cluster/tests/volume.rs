@@ -75,7 +75,7 @@ impl Volume {
         self.mount()
     }
 
-    /// Leaves the volume as a power cut does: what was not synced is lost, even the journal.
+    /// Leaves the volume as a power cut does: what was not synced is lost, even the file system's journal.
     #[expect(unsafe_code, reason = "the ioctl that cuts the power has no safe wrapper")]
     pub(crate) fn cut_power(&self) {
         const EXT4_IOC_SHUTDOWN: libc::c_ulong = 0x8004_587d;

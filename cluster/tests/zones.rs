@@ -1,4 +1,4 @@
-//! Nodes in three zones: the loss of any one of them stops nobody.
+//! Nodes in three zones: the loss of any one of them stops no partition.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::bench::{self, several::Several};

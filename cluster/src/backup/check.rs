@@ -127,7 +127,7 @@ impl Check {
     /// The result, once there are no more items.
     ///
     /// # Errors
-    /// When the end mark is missing.
+    /// When the end marker is missing.
     pub fn finish(self) -> Result<Checked, BackupError> {
         let (true, Some((_, cluster_id, taken_at))) = (self.has_ended, self.begin) else {
             return Err(BackupError::Unfinished);

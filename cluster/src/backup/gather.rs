@@ -54,7 +54,7 @@ impl Gather {
     /// Takes the next row.
     ///
     /// # Errors
-    /// When the row is damaged.
+    /// When the row is corrupt.
     pub(super) fn row(&mut self, row_key: &[u8], value: &[u8]) -> io::Result<()> {
         let Some(user) = key::user_of(row_key) else { return Ok(()) };
         if self.open.as_ref().is_none_or(|open| open.id.as_bytes() != user) {
@@ -90,7 +90,7 @@ impl Gather {
         Ok(())
     }
 
-    /// Ends the present user. No more rows of that user follow.
+    /// Ends the current user. No more rows of that user follow.
     pub(super) fn end_user(&mut self) {
         let last =
             self.open.as_mut().and_then(|open| Some(BackupRecord::of(open.record.as_ref()?, open.profile.take())));
@@ -102,7 +102,7 @@ impl Gather {
         self.open = None;
     }
 
-    /// Makes an item of the present part.
+    /// Makes an item of the current part.
     fn put(&mut self, last: Option<BackupRecord>) {
         let Some(open) = &mut self.open else { return };
         let next = RestorePart {

@@ -1,8 +1,7 @@
 //! Backups: the users of a cluster as a sequence of sealed items, in the same form in a file and between nodes.
 //!
-//! Each item is an envelope that is complete by itself and has a limited length. A backup that passes the check is everything
-//! that its cluster wrote into it: every item has the right checksum, every user has all parts, and the end mark has the right
-//! counts.
+//! Each item is an envelope that is complete by itself and has a limited length. A backup that passes the check is everything that its
+//! cluster wrote into it: every item has the right checksum, every user has all parts, and the end marker has the right counts.
 
 mod check;
 mod gather;
@@ -77,7 +76,7 @@ pub enum BackupError {
     /// The data cannot be read.
     #[error("read failed: {0}")]
     Io(#[from] io::Error),
-    /// An item is damaged.
+    /// An item is corrupt.
     #[error("an item is corrupt: {0}")]
     Envelope(#[from] EnvelopeError),
     /// An item claims to be longer than any item can be.
@@ -92,16 +91,16 @@ pub enum BackupError {
     /// The items are in the wrong order.
     #[error("items are out of order: {0}")]
     OutOfOrder(&'static str),
-    /// The end mark is missing.
+    /// The end marker is missing.
     #[error("the data is truncated: the end marker is missing")]
     Unfinished,
-    /// The end mark has other counts than the backup.
+    /// The end marker has other counts than the backup.
     #[error(
         "the end marker records {} users and {} history entries, but the backup contains {} and {}",
         marked.users, marked.history, held.users, held.history
     )]
     Counts {
-        /// The counts in the end mark.
+        /// The counts in the end marker.
         marked: BackupTotals,
         /// The counts of what was read.
         held: BackupTotals,
@@ -121,7 +120,7 @@ impl Item {
     /// The item at the start of `bytes`, and its length; `None` while the item is incomplete.
     ///
     /// # Errors
-    /// When the bytes are not a complete and undamaged item.
+    /// When the bytes are not a complete and intact item.
     pub fn split_off(bytes: &[u8]) -> Result<Option<(usize, Self)>, BackupError> {
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
         let len = bounded_len(header)?;
@@ -131,7 +130,7 @@ impl Item {
     /// Reads the next item, and returns it with its length; `None` at the end. It takes no more memory than an item can need.
     ///
     /// # Errors
-    /// When the bytes are not a complete and undamaged item.
+    /// When the bytes are not a complete and intact item.
     pub fn read(from: &mut impl Read) -> Result<Option<(usize, Self)>, BackupError> {
         let mut sealed = Vec::with_capacity(HEADER_BYTES);
         from.by_ref().take(HEADER_BYTES as u64).read_to_end(&mut sealed)?;

@@ -3,7 +3,7 @@
 use super::*;
 use crate::state::stream::ChunkSource;
 
-/// Drops the replica on node `n` as the control does: after the group has removed it.
+/// Drops the replica on node `n` as the controller does: after the group has removed it.
 async fn take_out(three: &Three, n: u64, rest: &[u64]) {
     three.nodes[&1].voters(P, rest).await;
     let group = three.nodes[&1].group();
@@ -114,7 +114,7 @@ impl ChunkSource for Torn {
     }
 }
 
-/// openraft treats an install that breaks off as a broken store, and would end the group.
+/// openraft treats an install that is interrupted as a broken store, and would end the group.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_that_breaks_off_fells_nobody_and_the_next_one_lands() {
     let three = Three::spread(P).await;
@@ -152,7 +152,7 @@ impl ChunkSource for Held {
     }
 }
 
-/// Two snapshots that land at once would write to the same place: the rows of one under the header of the other.
+/// Two snapshots that are staged at once would write to the same place: the rows of one under the header of the other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_whose_sender_went_away_still_keeps_others_from_landing_until_it_is_done() {
     let three = Three::spread(P).await;
@@ -207,8 +207,7 @@ async fn a_drop_that_was_interrupted_is_finished_by_the_next_start() {
     three.stop().await;
 }
 
-/// The control removes a replica from its group before it drops it. If a learner is opened again without that, its
-/// leader must survive.
+/// The controller removes a replica from its group before it drops it. If a learner is opened again without that, its leader must survive.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_whose_log_went_back_does_not_fell_its_leader() {
     let three = Three::start().await;

@@ -17,19 +17,19 @@ const ELECTIONS: u32 = 5;
 /// The longest wait before an election in these tests.
 const ELECTION: Duration = Duration::from_millis(400);
 
-/// The first entry of a group that node `n` founded. By this entry `n` is the only voter.
+/// The first entry of a group that node `n` bootstrapped. By this entry `n` is the only voter.
 fn founding(n: u64) -> RaftEntry {
     let members = BTreeMap::from([(n, GroupMember { name: name(n) })]);
     let membership = Membership::new(vec![BTreeSet::from([n])], members).unwrap();
     RaftEntry::new(StoredLogId { term: 0, index: 0 }.into(), EntryPayload::Membership(membership))
 }
 
-/// Starts three nodes. Node 1 is the only voter of the group. Node 2 had founded the group and dropped its replica. It is back now,
+/// Starts three nodes. Node 1 is the only voter of the group. Node 2 had bootstrapped the group and dropped its replica. It is back now,
 /// and has received only the beginning of the log.
 async fn with_one_that_came_back() -> Three {
     let three = Three::start().await;
     let (first, second) = (&three.nodes[&1], &three.nodes[&2]);
-    // Node 2 founds the group and hands it to node 1, which goes on alone.
+    // Node 2 bootstraps the group and hands it to node 1, which continues alone.
     second.hosting.found(P).await.unwrap();
     home(second).await;
     first.hosting.open(P).await.unwrap();
@@ -139,8 +139,8 @@ async fn follows(three: &Three, leader: u64, term: u64) -> bool {
     }
 }
 
-/// A leader that was cut off with the old members may still believe that it leads them. It must not commit with a replica that has
-/// forgotten its log.
+/// A leader that was cut off with the old members may still assume that it leads them. It must not commit with a replica that has forgotten
+/// its log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_comes_back_does_not_follow_a_leader_that_it_had_given_up() {
     let mut three = Three::start().await;

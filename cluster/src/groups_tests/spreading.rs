@@ -59,7 +59,7 @@ async fn a_home_counts_on_its_lease_until_it_begins_to_hand_over() {
     home(first).await;
     three.nodes.values().for_each(GroupNode::send_promises);
     until("the others have confirmed the home", || first.partition().confirmed().is_some()).await;
-    // Nobody hears that the other shall take over. So this node goes on leading.
+    // The transfer request never arrives, so this node stays the leader.
     three.board.isolate(&name(1));
     first.group().trigger().transfer_leader(2).await.unwrap();
     until("the lease counts no more", || first.partition().confirmed().is_none()).await;
@@ -101,7 +101,7 @@ async fn a_partition_that_is_not_kept_here_says_so_and_names_who_is_said_to_lead
     three.stop().await;
 }
 
-/// The other two nodes still hear the home, so they do not start an election.
+/// The other two nodes still receive the home's heartbeats, so they do not start an election.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_direction_of_one_link_cut_leaves_the_home_where_it_is() {
     let three = Three::spread(P).await;
@@ -161,7 +161,7 @@ async fn a_node_that_came_back_as_another_under_its_name_is_not_taken_for_the_me
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founding_that_broke_off_is_finished_and_a_finished_one_is_not_repeated() {
     let mut three = Three::start().await;
-    // The store looks like one from before there was a placement group, or from a founding that was interrupted.
+    // The store looks like one from before there was a placement group, or from a bootstrap that was interrupted.
     three.nodes[&1].hosting.found(P).await.unwrap();
     home(&three.nodes[&1]).await;
     three.nodes[&1].put(1, "from before").await.unwrap();
@@ -174,7 +174,7 @@ async fn a_founding_that_broke_off_is_finished_and_a_finished_one_is_not_repeate
     let placement = three.nodes[&1].placement();
     until("the placement is led", || metrics(placement.group()).current_leader == Some(1)).await;
     drop(placement);
-    // A partition that has moved to other nodes must not be founded here again.
+    // A partition that has moved to other nodes must not be bootstrapped here again.
     three.nodes[&1].hosting.drop_replica(P).await.unwrap();
     three.end(1).await;
     three.begin(1).await;

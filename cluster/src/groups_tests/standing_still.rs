@@ -1,4 +1,4 @@
-//! Tests of replicas that stop: for a while because of their disk, or for good.
+//! Tests of replicas that stop: for a while because of their disk, or permanently.
 
 use super::*;
 use crate::{raft::types::Vote, upkeep::fallen};
@@ -14,7 +14,7 @@ async fn who_waited_for_its_disk_answers_whatever_came_meanwhile() {
     three.begin(1).await;
     let node = &three.nodes[&1];
     node.hosting.open(P).await.unwrap();
-    // The writer answers no request until `go_on` is dropped.
+    // The writer completes no work until `go_on` is dropped.
     let (go_on, stands_still) = std::sync::mpsc::channel::<()>();
     let stand_still = Box::new(move || {
         let _ = stands_still.recv();
@@ -54,7 +54,7 @@ async fn a_group_that_panicked_is_noticed_and_one_that_was_ended_is_not_missed()
     three.stop().await;
 }
 
-/// Such a group would still lead, and refuse every write.
+/// Such a group would still lead, and reject every write.
 #[tokio::test]
 async fn a_group_whose_writes_nobody_proposes_any_more_is_noticed() {
     let mut three = Three::places(1, ELECTION_MS);

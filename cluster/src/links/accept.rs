@@ -1,8 +1,8 @@
-//! Accepts the streams that peers open: does the handshake, and starts answering.
+//! Accepts the streams that peers open: does the handshake, and starts serving requests.
 //!
-//! A reader never waits for an answer: questions beyond the limit are refused. Messages that need no answer are delivered
-//! in the order in which they were sent, before later questions. A node without the cluster key, or that is not admitted,
-//! reaches nothing behind the handshake.
+//! A reader never waits for a response: requests beyond the limit are rejected. Messages that need no response are delivered in the order
+//! in which they were sent, before later requests. A node without the cluster key, or that is not admitted, reaches nothing behind the
+//! handshake.
 
 use super::{
     answering::{Answering, answer},
@@ -123,7 +123,7 @@ impl LinkContext {
         Ok((hello.lane, peer))
     }
 
-    /// Why a node is refused although it has the key.
+    /// Why a node is rejected although it has the key.
     fn refusal(&self, hello: &Hello, challenge: &Challenge, peer: &Peer) -> Option<HandshakeRefusal> {
         if hello.lane == Lane::Join {
             return None;
@@ -162,7 +162,7 @@ impl LinkContext {
         };
         let answered = tokio::time::timeout(Duration::from_millis(JOIN_MAX_MS), answered).await;
         if let Some(answer) = answered.ok().flatten() {
-            let _ = outbox.push(answer); // a node that went away asks again
+            let _ = outbox.push(answer); // a node that disconnected retries
         }
     }
 }

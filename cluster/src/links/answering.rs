@@ -1,7 +1,7 @@
-//! Answers the messages on one lane from a peer.
+//! Handles the messages on one lane from a peer.
 //!
-//! The task that reads the lane also answers its questions, many at once up to a limit. It starts them in the order in
-//! which they came, so the appends of one group stay in order. The answers leave in any order.
+//! The task that reads the lane also handles its requests, many at once up to a limit. It starts them in the order in which they came, so
+//! the appends of one group stay in order. The responses leave in any order.
 
 use super::{
     bounds::{ANSWER_MAX_MS, ANSWERING_MAX, RAFT_ANSWER_MAX_MS},
@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures::{StreamExt, future::BoxFuture, stream::FuturesUnordered};
 use std::time::Duration;
 
-/// The message that answers the question `id`; without an `answer` it says so.
+/// The response to the request `id`, or the message that there is none.
 #[must_use]
 pub(crate) fn answer(id: u64, answer: Option<Vec<u8>>) -> LaneMessage {
     answer.map_or_else(
@@ -26,7 +26,7 @@ pub(crate) fn answer(id: u64, answer: Option<Vec<u8>>) -> LaneMessage {
     )
 }
 
-/// One lane from a peer, with the state of its answers.
+/// One lane from a peer, with the state of its responses.
 pub(crate) struct Answering<'a> {
     context: &'a LinkContext,
     peer: &'a Peer,
@@ -38,13 +38,13 @@ pub(crate) struct Answering<'a> {
 type PendingAnswers<'a> = FuturesUnordered<BoxFuture<'a, LaneMessage>>;
 
 impl<'a> Answering<'a> {
-    /// Answers the messages of `peer` on `lane`.
+    /// Handles the messages of `peer` on `lane`.
     #[must_use]
     pub(crate) fn new(context: &'a LinkContext, peer: &'a Peer, lane: Lane) -> Self {
         Self { context, peer, lane, told: 0, paired: None }
     }
 
-    /// Answers until the lane ends, and returns why it ended.
+    /// Handles messages until the lane ends, and returns why it ended.
     pub(crate) async fn run(mut self, incoming: &mut Incoming, outbox: &LaneOutbox) -> &'static str {
         let mut answers = PendingAnswers::new();
         loop {
@@ -60,7 +60,7 @@ impl<'a> Answering<'a> {
                         }
                         pushed => pushed,
                     };
-                    // A peer that does not read its answers must not ask more.
+                    // A peer that does not read its responses must not send more requests.
                     if pushed.is_err() {
                         return "the response queue is full";
                     }

@@ -1,11 +1,10 @@
 //! Every limit of the links, each with its reason.
 //!
-//! A full queue refuses new messages, and a wait that is too long ends with an error. The limits of the store are in
-//! `limits.rs`.
+//! A full queue rejects new messages, and a wait that is too long ends with an error. The limits of the store are in `limits.rs`.
 
 use rollcall_presence::limits::MEMBERS_MAX;
 
-/// The version of the links' protocol. Nodes with different versions refuse each other.
+/// The version of the links' protocol. Nodes with different versions reject each other.
 pub(crate) const PROTOCOL: u16 = 1;
 /// Longest frame, bytes: the most that the codec of its messages decodes.
 pub(crate) const FRAME_MAX_BYTES: usize = 4 * 1_024 * 1_024;
@@ -15,7 +14,7 @@ pub(crate) const FRAME_MERGE_BYTES: usize = 64 * 1_024;
 /// Longest message, bytes. It fits into a frame behind others that were merged.
 pub(crate) const MESSAGE_MAX_BYTES: usize = FRAME_MAX_BYTES - 2 * FRAME_MERGE_BYTES;
 
-/// Messages that wait on the Raft lane: eight for each of 1,024 groups. Further ones are refused as unreachable.
+/// Messages that wait on the Raft lane: eight for each of 1,024 groups. Further ones are rejected as unreachable.
 pub(crate) const RAFT_QUEUE_MAX_MESSAGES: usize = 8_192;
 /// Bytes that wait on the Raft lane: eight appends of the largest size.
 pub(crate) const RAFT_QUEUE_MAX_BYTES: usize = 16 * 1_024 * 1_024;
@@ -27,18 +26,17 @@ pub(crate) const PRESENCE_QUEUE_MAX_BYTES: usize = 16 * 1_024 * 1_024;
 /// Messages that wait on the other lanes: a window of chunks, and keep-alive messages.
 pub(crate) const OTHER_QUEUE_MAX_MESSAGES: usize = 64;
 
-/// Questions of one lane that are answered at once. Further ones are refused without being read, so that the reader never
-/// waits.
+/// Requests of one lane that are handled concurrently. Further ones are rejected without being read, so that the reader never waits.
 pub(crate) const ANSWERING_MAX: usize = 4_096;
-/// How long a group may take for an answer, ms: several election timeouts. The asking node has given up long before.
+/// How long a group may take for a response, ms: several election timeouts. The sender has given up long before.
 pub(crate) const RAFT_ANSWER_MAX_MS: u64 = 10_000;
-/// How long any answer may take, ms, even if the question allows more.
+/// How long any response may take, ms, even if the request allows more.
 pub(crate) const ANSWER_MAX_MS: u64 = 60_000;
 /// How long connecting may take, ms: long enough to repeat a lost SYN.
 pub(crate) const CONNECT_MAX_MS: u64 = 2_000;
 /// How long a handshake may take, ms, including the connection.
 pub(crate) const HANDSHAKE_MAX_MS: u64 = 3_000;
-/// How long the answer to a join request may take, ms. It waits for commits.
+/// How long the response to a join request may take, ms. It waits for commits.
 pub(crate) const JOIN_MAX_MS: u64 = 15_000;
 /// First wait before a lost link is tried again, ms. A restarted process can be back that soon.
 pub(crate) const BACKOFF_MIN_MS: u64 = 50;
@@ -65,10 +63,10 @@ pub(crate) const SNAPSHOTS_TO_ONE_MAX: usize = 2;
 pub(crate) const SNAPSHOTS_FROM_ALL_MAX: usize = 16;
 /// How often each side of a snapshot sends a keep-alive message, ms.
 pub(crate) const SNAPSHOT_ALIVE_MS: u64 = 2_000;
-/// Silence of the other side after which a snapshot breaks off, ms: five lost keep-alive messages.
+/// Silence of the other side after which a snapshot is interrupted, ms: five lost keep-alive messages.
 pub(crate) const SNAPSHOT_SILENCE_MS: u64 = 10_000;
 
-/// Streams that are still in their handshake; more are refused. Each may hold one frame.
+/// Streams that are still in their handshake; more are rejected. Each may hold one frame.
 pub(crate) const STRANGERS_MAX: usize = 64;
 /// Connections that are accepted at once. Every member has one for its lanes and a few for snapshots, and dials again
 /// before its old ones are known to be dead.

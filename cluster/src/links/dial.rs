@@ -1,6 +1,6 @@
-//! The lanes that this node dials. It connects, does the handshake and reads the answers, and starts again when the lane ends.
+//! The lanes that this node dials. It connects, does the handshake and reads the responses, and starts again when the lane ends.
 //!
-//! The other end of an open lane has proved itself. A refusal is logged once for each reason.
+//! The other end of an open lane has proved itself. A rejection is logged once for each reason.
 
 use super::{
     bounds::{
@@ -30,13 +30,13 @@ use tonic::transport::Channel;
 /// Longest step of a handshake, bytes: names and a cluster id.
 const GREETING_MAX_BYTES: usize = 1_024;
 
-/// Why a lane could not be opened. Nothing was asked.
+/// Why a lane could not be opened. No request was sent.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum DialFailure {
     /// There is no connection, or it ended.
     #[error("{0}")]
     Unreachable(String),
-    /// The other side refused, or is not the node that was meant.
+    /// The other side rejected, or is not the node that was meant.
     #[error("handshake rejected: {0}")]
     Refused(HandshakeRefusal),
     /// The TLS handshake failed.
@@ -57,7 +57,7 @@ pub(crate) enum DialFailure {
 /// Receives the next step of a handshake.
 ///
 /// # Errors
-/// [`DialFailure`], also when the other side refuses.
+/// [`DialFailure`], also when the other side rejects.
 pub(crate) async fn next_greeting(incoming: &mut Incoming) -> Result<Greeting, DialFailure> {
     let frame = incoming.message().await.map_err(|status| DialFailure::Unreachable(status.message().to_owned()))?;
     let frame = frame.ok_or_else(|| DialFailure::Unreachable("the stream closed during the handshake".into()))?;
@@ -77,8 +77,8 @@ pub(crate) fn nonce() -> Option<[u8; 32]> {
     getrandom::fill(&mut nonce).ok().map(|()| nonce)
 }
 
-/// Opens a lane to `member`, or without one to the node at the other end of `channel`. If the other side refuses a cluster key, the
-/// next accepted key is tried. `room` limits the messages and bytes that wait to be sent.
+/// Opens a lane to `member`, or without one to the node at the other end of `channel`. If the other side rejects a cluster key, the next
+/// accepted key is tried. `room` limits the messages and bytes that wait to be sent.
 ///
 /// # Errors
 /// [`DialFailure`].
@@ -195,7 +195,7 @@ impl OpenLane {
         Self { taken, _paired: paired }
     }
 
-    /// Reads answers until the lane ends, and returns how it ended.
+    /// Reads responses until the lane ends, and returns how it ended.
     async fn read(&self, incoming: &mut Incoming) -> &'static str {
         loop {
             let frame = tokio::select! {
@@ -272,7 +272,7 @@ pub(crate) async fn keep(context: Arc<LinkContext>, member: Arc<DialedMember>, l
             }
             Err(failure) => tracing::debug!(peer = %member.at.name, ?lane, "cannot connect to a peer: {failure}"),
         }
-        // There is always a short wait, even if the member keeps dialling this node. The rest of the wait ends early when it does.
+        // There is always a short wait, even if the member keeps dialing this node. The rest of the wait ends early when it does.
         let planned = jittered(wait_ms);
         let least = planned.min(Duration::from_millis(BACKOFF_MIN_MS));
         tokio::time::sleep(least).await;

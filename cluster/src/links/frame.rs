@@ -13,19 +13,19 @@ pub(crate) const HEADER_BYTES: usize = 17;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum FrameKind {
-    /// A question. Its answer has the same id.
+    /// A request. Its response has the same id.
     Question = 1,
-    /// The answer to a question.
+    /// The response to a request.
     Answer = 2,
-    /// The question gets no answer. It may have been carried out.
+    /// The request gets no response. It may have been executed.
     NoAnswer = 3,
-    /// There is no room for the question. It was not carried out.
+    /// There is no room for the request. It was not executed.
     Busy = 4,
-    /// A message that needs no answer. These messages are numbered from 1 on each lane.
+    /// A message that needs no response. These messages are numbered from 1 on each lane.
     Tell = 5,
     /// The sender stops on purpose.
     Goodbye = 6,
-    /// The dialler has opened the lane. Messages that were sent before it never come after this.
+    /// The dialer has opened the lane. Messages that were sent before it never come after this.
     Ready = 7,
     /// The description of a snapshot.
     SnapshotHeader = 8,
@@ -53,9 +53,9 @@ impl FrameKind {
 pub(crate) struct LaneMessage {
     /// Its kind.
     pub(crate) kind: FrameKind,
-    /// The number of the question, or of the message.
+    /// The number of the request, or of the message.
     pub(crate) id: u64,
-    /// How long the sender waits for an answer, ms; set for questions only.
+    /// How long the sender waits for a response, ms; set for requests only.
     pub(crate) within_ms: u32,
     /// Its content.
     pub(crate) body: Bytes,

@@ -1,9 +1,8 @@
 //! The handshake of a lane. Both nodes say who they are and prove that they have the cluster key, without sending the
 //! key.
 //!
-//! The dialler's greeting has a nonce, and the answering challenge has another one. Each side proves itself by an
-//! HMAC-SHA-256 over the whole exchange. The dialler proves first, so a node without the key learns nothing. Tests pin
-//! the bytes.
+//! The dialer's greeting has a nonce, and the challenge in response has another one. Each side proves itself by an HMAC-SHA-256 over the
+//! whole exchange. The dialer proves first, so a node without the key learns nothing. Tests pin the bytes.
 
 use super::{bounds::PROTOCOL, interface::Peer};
 use bincode::{Decode, Encode};
@@ -16,7 +15,7 @@ use thiserror::Error;
 /// The purpose of a stream. The numbers are part of the protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub(crate) enum Lane {
-    /// Requests to groups, and questions about the cluster itself.
+    /// Raft requests and control requests.
     Raft,
     /// Messages of the layer above.
     Presence,
@@ -33,17 +32,17 @@ pub(crate) struct Hello {
     pub(crate) protocol: u16,
     /// The purpose of the stream.
     pub(crate) lane: Lane,
-    /// The cluster id, as the dialler knows it.
+    /// The cluster id, as the dialer knows it.
     pub(crate) cluster_id: String,
-    /// The node that the dialler means; `None` when it asks to join.
+    /// The node that the dialer means; `None` in a join request.
     pub(crate) to: Option<NodeName>,
-    /// The dialling node.
+    /// The dialing node.
     pub(crate) from: PeerForm,
     /// Random, and never used before.
     pub(crate) nonce: [u8; 32],
 }
 
-/// The answer to the dialler's greeting.
+/// The response to the dialer's greeting.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Challenge {
     /// The cluster id, as the accepting node knows it.
@@ -74,7 +73,7 @@ impl From<PeerForm> for Peer {
     }
 }
 
-/// Why a stream was refused. Nothing was exchanged over it. The numbers are part of the protocol.
+/// Why a stream was rejected. Nothing was exchanged over it. The numbers are part of the protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Encode, Decode)]
 pub(crate) enum HandshakeRefusal {
     /// The other node has another version of the protocol.
@@ -116,15 +115,15 @@ impl HandshakeRefusal {
 /// One step of the handshake. The numbers are part of the protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum Greeting {
-    /// From the dialler.
+    /// From the dialer.
     Hello(Hello),
     /// From the accepting node.
     Challenge(Challenge),
-    /// Proof that the dialler has the key.
+    /// Proof that the dialer has the key.
     Proof([u8; 32]),
     /// Proof that the accepting node has the key. The lane is open.
     Welcome([u8; 32]),
-    /// The lane was refused.
+    /// The lane was rejected.
     Refused(HandshakeRefusal),
 }
 
@@ -146,10 +145,10 @@ impl fmt::Debug for ClusterKey {
     }
 }
 
-/// The side that proves itself. A proof of one side is invalid for the other, so it cannot be sent back as an answer.
+/// The side that proves itself. A proof of one side is invalid for the other, so it cannot be sent back as a response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Prover {
-    /// The dialling node.
+    /// The dialing node.
     Dialler,
     /// The accepting node.
     Acceptor,

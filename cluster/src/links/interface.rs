@@ -1,4 +1,4 @@
-//! The interfaces of the links between nodes: what groups and the layer above use, and what a node answers its peers.
+//! The interfaces of the links between nodes: what groups and the layer above use, and how a node handles requests from its peers.
 
 use super::options::{PeersError, TlsPem};
 use crate::{
@@ -16,7 +16,7 @@ use thiserror::Error;
 
 /// A snapshot that is sent to a replica.
 pub type GroupSnapshot = SnapshotOf<TypeConfig, SnapshotStream>;
-/// The answer of a replica to a snapshot.
+/// The response of a replica to a snapshot.
 pub type SnapshotAnswer = SnapshotResponse<TypeConfig>;
 /// The vote of the leader that sends a snapshot.
 pub type LeaderVote = Vote;
@@ -41,24 +41,24 @@ pub struct PeerAt {
     pub address: String,
 }
 
-/// Why a peer gave no answer.
+/// Why a peer gave no response.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum LinkError {
-    /// There is no link to it, or no room in the queue: the question was never sent.
+    /// There is no link to it, or no room in the queue: the request was never sent.
     #[error("{0} is unreachable")]
     Unreachable(NodeName),
-    /// The question was sent, but no answer came. It may have been carried out.
+    /// The request was sent, but no response came. It may have been executed.
     #[error("{0} did not respond")]
     Unanswered(NodeName),
 }
 
-/// Why a node that asks to join got no answer. Nothing was changed.
+/// Why a join request got no response. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum JoinFailure {
-    /// No node is there, or it does not answer.
+    /// No node is there, or it does not respond.
     #[error("{address} is unreachable: {why}")]
     Unreachable {
-        /// The address that was asked.
+        /// The address that was contacted.
         address: String,
         /// The reason.
         why: String,
@@ -66,7 +66,7 @@ pub enum JoinFailure {
     /// The node there has another cluster key.
     #[error("the node at {address} uses a different cluster key")]
     WrongKey {
-        /// The address that was asked.
+        /// The address that was contacted.
         address: String,
     },
 }
@@ -95,7 +95,7 @@ pub trait PeerLink: Send + Sync + 'static {
         snapshot: GroupSnapshot,
     ) -> BoxFuture<'a, Result<SnapshotAnswer, LinkError>>;
 
-    /// Asks a member a question about the cluster itself, on the Raft lane. Waits for the answer for at most `deadline`.
+    /// Sends a control request to a member, on the Raft lane. Waits for the response for at most `deadline`.
     fn control<'a>(
         &'a self,
         peer: &'a NodeName,
@@ -103,10 +103,10 @@ pub trait PeerLink: Send + Sync + 'static {
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>>;
 
-    /// Asks the node at `address` to let this node in. The two know nothing of each other but the cluster key.
+    /// Sends a join request to the node at `address`. The two know nothing of each other but the cluster key.
     fn join<'a>(&'a self, address: &'a str, question: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, JoinFailure>>;
 
-    /// Asks a question on the presence lane.
+    /// Sends a request on the presence lane.
     fn ask_presence<'a>(
         &'a self,
         peer: &'a NodeName,
@@ -114,8 +114,8 @@ pub trait PeerLink: Send + Sync + 'static {
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>>;
 
-    /// Sends a message on the presence lane, in order with the questions and messages there. `false` when it could not be sent: then
-    /// the link is lost, or never existed.
+    /// Sends a message on the presence lane, in order with the requests and messages there. `false` when it could not be sent: then the
+    /// link is lost, or never existed.
     fn tell_presence(&self, peer: &NodeName, message: Vec<u8>) -> bool;
 
     /// Sets the members of `cluster_id`, which may include this node. Links to other nodes end.
@@ -136,12 +136,12 @@ pub trait PeerLink: Send + Sync + 'static {
     fn stop(&self) -> BoxFuture<'_, ()>;
 }
 
-/// The answers of a node to its peers.
+/// The responses of a node to its peers.
 pub trait PeerSide: Send + Sync + 'static {
     /// Whether a link with this node instance is allowed: it must be a member with this Raft id, of a known or a newer generation.
     fn admits(&self, peer: &Peer) -> bool;
 
-    /// Answers a request to a group; `None` when the group does not run here.
+    /// Handles a request to a group; `None` when the group does not run here.
     fn raft<'a>(
         &'a self,
         from: &'a Peer,
@@ -158,10 +158,10 @@ pub trait PeerSide: Send + Sync + 'static {
         snapshot: GroupSnapshot,
     ) -> BoxFuture<'a, Option<SnapshotAnswer>>;
 
-    /// Answers a member's question about the cluster itself; `None` when the question makes no sense.
+    /// Handles a member's control request; `None` when the request is malformed.
     fn control<'a>(&'a self, from: &'a Peer, question: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>>;
 
-    /// Answers a node that has the cluster key and asks to join; `None` when the question makes no sense.
+    /// Handles a join request from a node that has the cluster key; `None` when the request is malformed.
     fn join(&self, question: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>>;
 
     /// Like [`join`](Self::join), for a node on another machine. It can reach the members only by the addresses that the cluster knows.
@@ -175,10 +175,10 @@ pub trait PeerSide: Send + Sync + 'static {
 
 /// The presence lane, as the layer above receives it. No method may block.
 pub trait PresenceLane: Send + Sync + 'static {
-    /// Answers a question; `None` when it makes no sense.
+    /// Handles a request; `None` when it is malformed.
     fn asked<'a>(&'a self, from: &'a Peer, question: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>>;
 
-    /// Takes a message that needs no answer. Messages come in the order in which they were sent, and before questions that were asked
+    /// Takes a message that needs no response. Messages come in the order in which they were sent, and before requests that were sent
     /// later.
     fn told(&self, from: &Peer, message: Vec<u8>);
 

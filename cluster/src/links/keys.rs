@@ -1,4 +1,4 @@
-//! The accepted cluster keys. Besides the present one there are others while the key is being changed on all nodes in turn, or if its file
+//! The accepted cluster keys. Besides the current one there are others while the key is being changed on all nodes in turn, or if its file
 //! can be read in two ways.
 
 use super::handshake::ClusterKey;

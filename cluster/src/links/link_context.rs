@@ -1,6 +1,6 @@
 //! What all lanes of a node share: its identity, the members that it knows, and the open lanes.
 //!
-//! No task goes on after the links have ended.
+//! No task runs after the links have ended.
 
 use super::{
     accept::Accepted,
@@ -39,7 +39,7 @@ pub(crate) struct LiveLane {
     pub(crate) peer: Peer,
     /// The messages that wait to be sent.
     pub(crate) outbox: Arc<LaneOutbox>,
-    /// The questions that wait for an answer.
+    /// The requests that wait for a response.
     pub(crate) questions: Questions,
 }
 
@@ -160,7 +160,7 @@ pub(crate) struct LinkContext {
     pub(crate) transport: Transport,
     /// Where to dial a peer. By default that is its address.
     pub(crate) dial: Option<Dial>,
-    /// The side that answers peers.
+    /// The handler for requests from peers.
     pub(crate) side: Arc<dyn PeerSide>,
     /// The cluster and the members that this node knows.
     pub(crate) known: RwLock<KnownPeers>,
@@ -180,7 +180,7 @@ pub(crate) struct LinkContext {
 }
 
 impl LinkContext {
-    /// Makes the context of a node that knows no members yet. Its tasks run on the present runtime.
+    /// Makes the context of a node that knows no members yet. Its tasks run on the current runtime.
     #[must_use]
     pub(crate) fn new(
         me: Peer,
@@ -240,7 +240,7 @@ impl LinkContext {
         self.serial.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Whether `peer` was never refused before, or for another reason. Only then is it worth a line in the log.
+    /// Whether `peer` was never rejected before, or for another reason. Only then is it worth a line in the log.
     pub(crate) fn newly_refused(&self, peer: &NodeName, why: &HandshakeRefusal) -> bool {
         let mut refused = self.refused.lock();
         if refused.len() >= MEMBERS_MAX && !refused.contains_key(peer) {
@@ -249,8 +249,8 @@ impl LinkContext {
         refused.insert(peer.clone(), why.clone()).as_ref() != Some(why)
     }
 
-    /// Forgets the last refusal of `peer`, because it was accepted. Its next refusal is logged again. One that looks for another node at this
-    /// address can be accepted and refused in turns for a while.
+    /// Forgets the last rejection of `peer`, because it was accepted. Its next rejection is logged again. One that looks for another node
+    /// at this address can be accepted and rejected in turns for a while.
     pub(crate) fn taken(&self, peer: &NodeName) {
         self.refused.lock().retain(|name, why| name != peer || matches!(why, HandshakeRefusal::OtherName(_)));
     }

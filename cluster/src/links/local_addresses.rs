@@ -1,4 +1,4 @@
-//! Tells which addresses lead back to the machine that dials them.
+//! Detects loopback and wildcard addresses, which lead back to the machine that dials them.
 
 use std::net::{IpAddr, SocketAddr};
 

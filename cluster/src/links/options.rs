@@ -10,11 +10,11 @@ pub type Dial = Arc<dyn Fn(&NodeName, &str) -> String + Send + Sync>;
 /// Certificates in PEM form.
 #[derive(Clone)]
 pub struct TlsPem {
-    /// This node's certificate and its chain up to the authority. It must name the host of the node's address.
+    /// This node's full certificate chain. It must name the host of the node's address.
     pub certificate: Vec<u8>,
     /// Its private key.
     pub private_key: Vec<u8>,
-    /// The certificates of the authorities that sign the nodes' certificates.
+    /// The certificates of the CAs that sign the nodes' certificates.
     pub authorities: Vec<u8>,
 }
 
@@ -29,7 +29,7 @@ impl fmt::Debug for TlsPem {
 pub struct KeepAlive {
     /// How long a connection may be silent before a ping is sent.
     pub interval: Duration,
-    /// How long the answer to a ping may take.
+    /// How long the response to a ping may take.
     pub timeout: Duration,
 }
 

@@ -1,7 +1,7 @@
 //! The messages that wait to be sent on a lane: a bounded queue that an HTTP/2 stream reads.
 //!
-//! Messages that are ready at once leave in one frame. A full queue refuses, and an ended lane takes nothing. No task
-//! runs between the queue and the connection.
+//! Messages that are ready at once leave in one frame. A full queue rejects, and an ended lane takes nothing. No task runs between the
+//! queue and the connection.
 
 use super::{
     bounds::{FRAME_MERGE_BYTES, MESSAGE_MAX_BYTES},

@@ -1,8 +1,8 @@
-//! Tracks whether the presence lanes to and from a peer exist, and tells the layer above.
+//! Tracks whether the presence lanes to and from a peer exist, and notifies the layer above.
 //!
-//! Each node dials its own lane, and the peer counts as linked while both exist. Every loss of a message ends one of the
-//! lanes, on both sides. What a node sends after it learned of a link arrives after the other node has learned of the
-//! link, too. A replaced lane delivers nothing any more.
+//! Each node dials its own lane, and the peer counts as linked while both exist. Every loss of a message ends one of the lanes, on both
+//! sides. What a node sends after it learned of a link arrives after the other node has learned of the link, too. A replaced lane delivers
+//! nothing anymore.
 
 use super::interface::{Peer, PresenceLane};
 use parking_lot::Mutex;
@@ -94,7 +94,7 @@ pub(crate) struct IncomingLane {
 }
 
 impl IncomingLane {
-    /// Runs `deliver` unless the lane was replaced; answers whether it ran. No newer lane delivers meanwhile.
+    /// Runs `deliver` unless the lane was replaced; returns whether it ran. No newer lane delivers meanwhile.
     pub(crate) fn deliver(&self, deliver: impl FnOnce(&dyn PresenceLane)) -> bool {
         let lanes = self.pair.lanes.lock();
         let current = lanes.incoming.as_ref().is_some_and(|(serial, _)| *serial == self.serial);

@@ -69,15 +69,15 @@ impl Peers {
         self.address
     }
 
-    /// Starts serving peers. This node is `me`, and `side` answers them. `on_fatal` is called if the server ends before the links are
-    /// stopped. Must be called on a tokio runtime.
+    /// Starts serving peers. This node is `me`, and `side` handles their requests. `on_fatal` is called if the server ends before the links
+    /// are stopped. Must be called on a tokio runtime.
     #[must_use]
     pub fn serve(self, me: Peer, side: Arc<dyn PeerSide>, on_fatal: &OnFatal) -> Arc<dyn PeerLink> {
         let keys = ClusterKeys::new(&self.options.keys);
         let context = LinkContext::new(me, self.address, keys, self.transport, self.options.dial, side);
         let (lanes, listener) = (LaneService(Arc::clone(&context)), self.listener);
         let (server, tls) = (context.transport.server(), context.transport.tls.clone());
-        // Without this signal connections would outlive the links, and peers would go on calling a node that is gone.
+        // Without this signal connections would outlive the links, and peers would keep calling a node that is gone.
         let (closing, closed) = oneshot::channel::<()>();
         let (own_context, ends_node) = (Arc::clone(&context), Arc::clone(on_fatal));
         let task = spawn_vital("the peer server", on_fatal, async move {
@@ -160,7 +160,7 @@ impl ServedLinks {
         let read = async {
             while let Ok(Some(frame)) = incoming.message().await {
                 if Messages::of(frame).flatten().any(|message| questions.answered(message)) {
-                    return std::future::pending().await; // `questions.ask` returns the answer
+                    return std::future::pending().await; // `questions.ask` returns the response
                 }
             }
         };
@@ -187,7 +187,7 @@ impl ServedLinks {
         Some(endpoint.connect_lazy())
     }
 
-    /// Starts dialling the member `at`.
+    /// Starts dialing the member `at`.
     fn start(&self, at: PeerAt) -> Option<Arc<DialedMember>> {
         let channel = self.channel(&at)?;
         let member = DialedMember::new(at, channel);
@@ -224,7 +224,7 @@ impl PeerLink for ServedLinks {
     ) -> BoxFuture<'a, Result<RaftResponse, LinkError>> {
         Box::pin(async move {
             let question = RaftQuestion::Group(partition, ask).encoded();
-            // The group has its own time limits for its questions.
+            // The group has its own time limits for its requests.
             let answer = self.ask_on(Lane::Raft, peer, question, Duration::from_millis(RAFT_ANSWER_MAX_MS)).await?;
             decode_told(&answer).map_err(|_| LinkError::Unanswered(peer.clone()))
         })

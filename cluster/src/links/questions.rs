@@ -1,7 +1,6 @@
-//! The questions of one lane that wait for their answers.
+//! The requests of one lane that wait for their responses.
 //!
-//! Answers may come in any order. When the lane ends, every waiting question fails. A question is forgotten when its
-//! caller stops waiting.
+//! Responses may come in any order. When the lane ends, every waiting request fails. A request is forgotten when its caller stops waiting.
 
 use super::{
     bounds::ANSWER_MAX_MS,
@@ -28,13 +27,13 @@ struct WaitingQuestions {
     by_id: HashMap<u64, oneshot::Sender<QuestionReply>>,
 }
 
-/// The waiting questions of one lane. The lane's queue and the other side limit their number.
+/// The waiting requests of one lane. The lane's queue and the other side limit their number.
 pub(crate) struct Questions {
     outbox: Arc<LaneOutbox>,
     waiting: Mutex<WaitingQuestions>,
 }
 
-/// Forgets a question when its caller stops waiting.
+/// Forgets a request when its caller stops waiting.
 struct Forget<'a>(&'a Questions, u64);
 
 impl Drop for Forget<'_> {
@@ -44,13 +43,13 @@ impl Drop for Forget<'_> {
 }
 
 impl Questions {
-    /// Sends the questions through `outbox`.
+    /// Sends the requests through `outbox`.
     #[must_use]
     pub(crate) fn new(outbox: Arc<LaneOutbox>) -> Self {
         Self { outbox, waiting: Mutex::default() }
     }
 
-    /// Asks `peer` a question. The other side stops answering after `within`. The wait here has no limit of its own.
+    /// Sends a request to `peer`. The other side abandons it after `within`. The wait here has no limit of its own.
     ///
     /// # Errors
     /// [`LinkError`].
@@ -68,7 +67,7 @@ impl Questions {
             id
         };
         let _forget = Forget(self, id);
-        // At most the limit for all answers, so it fits.
+        // At most the limit for all responses, so it fits.
         let within_ms = within.as_millis().min(ANSWER_MAX_MS.into()) as u32;
         let message = LaneMessage { kind: FrameKind::Question, id, within_ms, body: body.into() };
         self.outbox.push(message).map_err(|_| unreachable())?;
@@ -79,7 +78,7 @@ impl Questions {
         }
     }
 
-    /// Hands an answer to the waiting caller; `false` when `message` is not an answer.
+    /// Hands a response to the waiting caller; `false` when `message` is not a response.
     pub(crate) fn answered(&self, message: LaneMessage) -> bool {
         let reply = match message.kind {
             FrameKind::Answer => QuestionReply::Answer(message.body),
@@ -93,7 +92,7 @@ impl Questions {
         true
     }
 
-    /// Ends the lane: all waiting questions fail, and new ones are refused.
+    /// Ends the lane: all waiting requests fail, and new ones are rejected.
     pub(crate) fn end(&self) {
         let mut waiting = self.waiting.lock();
         waiting.ended = true;

@@ -1,8 +1,8 @@
 //! Snapshots between nodes: each on a connection of its own, sent in chunks.
 //!
-//! The receiver confirms each chunk, and the sender is only a few chunks ahead, so neither side fills its memory. Both sides
-//! send keep-alive messages, and a side that hears nothing breaks off. A snapshot that broke off is an error on both sides,
-//! never a shorter snapshot.
+//! The receiver confirms each chunk, and the sender is only a few chunks ahead, so neither side fills its memory. Both sides send
+//! keep-alive messages, and a side that receives nothing aborts. A snapshot that was interrupted is an error on both sides, never a shorter
+//! snapshot.
 
 use super::{
     bounds::{
@@ -173,7 +173,7 @@ impl ChunkSource for IncomingChunks {
     }
 }
 
-/// Receives a snapshot from `peer`, and answers it.
+/// Receives a snapshot from `peer`, and sends the response.
 pub(crate) async fn receive(context: &LinkContext, peer: &Peer, incoming: &mut Incoming, outbox: &Arc<LaneOutbox>) {
     let Ok(_room) = context.receiving.try_acquire() else {
         let _ = outbox.push(LaneMessage::bare(FrameKind::NoAnswer)); // the sender tries again
@@ -187,7 +187,7 @@ pub(crate) async fn receive(context: &LinkContext, peer: &Peer, incoming: &mut I
             return outbox.cut();
         }
     };
-    let _ = outbox.push(answer); // a sender that is gone asks again
+    let _ = outbox.push(answer); // a sender that disconnected retries
 }
 
 async fn take(
@@ -196,7 +196,7 @@ async fn take(
     incoming: &mut Incoming,
     outbox: &Arc<LaneOutbox>,
 ) -> io::Result<Option<SnapshotAnswer>> {
-    // Room for the chunks within the window, and for the end mark.
+    // Room for the chunks within the window, and for the end marker.
     let (sender, chunks) = mpsc::channel(SNAPSHOT_WINDOW + 1);
     let mut receiving = Receiving { sender: Some(sender), received: 0 };
     let frame = tokio::time::timeout(SILENCE, incoming.message())
@@ -260,7 +260,7 @@ impl Receiving {
         match sender.try_send(chunk) {
             Ok(()) => Ok(()),
             Err(mpsc::error::TrySendError::Full(_)) => Err(broken("the sender exceeded the flow-control window")),
-            // The receiver does not want the rest. Its answer follows in a moment.
+            // The receiver does not want the rest. Its response follows in a moment.
             Err(mpsc::error::TrySendError::Closed(_)) => Ok(()),
         }
     }

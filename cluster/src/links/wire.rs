@@ -58,17 +58,17 @@ enum QuestionForm {
     Control(Vec<u8>),
 }
 
-/// A question on the Raft lane.
+/// A request on the Raft lane.
 #[derive(Debug)]
 pub(crate) enum RaftQuestion {
     /// A request to a group.
     Group(PartitionId, RaftRequest),
-    /// A question about the cluster itself.
+    /// A control request.
     Control(Vec<u8>),
 }
 
 impl RaftQuestion {
-    /// The encoded question.
+    /// The encoded request.
     #[must_use]
     pub(crate) fn encoded(self) -> Vec<u8> {
         codec::encode(&match self {
@@ -77,10 +77,10 @@ impl RaftQuestion {
         })
     }
 
-    /// Decodes a question.
+    /// Decodes a request.
     ///
     /// # Errors
-    /// When the bytes are no question.
+    /// When the bytes are not a valid request.
     pub(crate) fn decoded(bytes: &[u8]) -> Result<Self, CodecError> {
         Ok(match codec::decode(bytes)? {
             QuestionForm::Control(question) => Self::Control(question),
@@ -143,7 +143,7 @@ enum ResponseForm {
     Promised { withheld_ms: u32 },
 }
 
-/// Encodes an answer on the Raft lane.
+/// Encodes a response on the Raft lane.
 #[must_use]
 pub(crate) fn encode_told(told: RaftResponse) -> Vec<u8> {
     codec::encode(&match told {
@@ -169,10 +169,10 @@ pub(crate) fn encode_told(told: RaftResponse) -> Vec<u8> {
     })
 }
 
-/// Decodes the answer of a group.
+/// Decodes the response of a group.
 ///
 /// # Errors
-/// When the bytes are no answer.
+/// When the bytes are not a valid response.
 pub(crate) fn decode_told(bytes: &[u8]) -> Result<RaftResponse, CodecError> {
     Ok(match codec::decode(bytes)? {
         ResponseForm::Appended => RaftResponse::Append(AppendEntriesResponse::Success),
@@ -237,7 +237,7 @@ impl SnapshotOf {
     /// Decodes a description.
     ///
     /// # Errors
-    /// When the bytes are no header.
+    /// When the bytes are not a valid header.
     pub(crate) fn decoded(bytes: &[u8]) -> Result<Self, CodecError> {
         let SnapshotForm { partition, vote, last, members } = codec::decode(bytes)?;
         let meta = SnapshotMeta { last_log_id: last.map(Into::into), last_membership: members.to_raft() };
@@ -251,16 +251,16 @@ impl SnapshotOf {
     }
 }
 
-/// Encodes the answer to a snapshot.
+/// Encodes the response to a snapshot.
 #[must_use]
 pub(crate) fn encode_snapshot_answer(answer: &SnapshotAnswer) -> Vec<u8> {
     codec::encode(&StoredVote::from(answer.vote))
 }
 
-/// Decodes the answer to a snapshot.
+/// Decodes the response to a snapshot.
 ///
 /// # Errors
-/// When the bytes are none.
+/// When the bytes are not a valid response.
 pub(crate) fn decode_snapshot_answer(bytes: &[u8]) -> Result<SnapshotAnswer, CodecError> {
     codec::decode::<StoredVote>(bytes).map(|vote| SnapshotResponse::new(vote.into()))
 }

@@ -24,7 +24,7 @@ pub enum AdminError {
     /// The node keeps the last replica of a partition, or is the only one that can hand it over.
     #[error("the node holds the last replica of a partition, or is the only node that can transfer it")]
     LastReplica,
-    /// The placement refuses it in its present state.
+    /// The placement rejects it in its current state.
     #[error("{0}")]
     Refused(String),
     /// No placement leader was reached.
@@ -56,8 +56,8 @@ impl Control {
         }
     }
 
-    /// Drains this node and waits until it leads nothing that another node could lead, including the placement. Answers
-    /// whether it got there within `patience`.
+    /// Drains this node and waits until it leads nothing that another node could lead, including the placement. Returns whether it got
+    /// there within `patience`.
     pub(crate) async fn leave(&self, patience: Duration) -> bool {
         let deadline = Instant::now() + patience;
         if self.placement_now().members.len() <= 1 || self.is_removed() {

@@ -1,7 +1,7 @@
-//! This node's answers to questions about the cluster itself.
+//! Handles control requests: joins, heartbeats and placement changes.
 //!
-//! Only the placement leader decides. Other nodes pass a newcomer's question on to it. A heartbeat is answered only once a quorum
-//! has confirmed the leadership.
+//! Only the placement leader decides. Other nodes pass a newcomer's request on to it. A heartbeat gets a response only once a quorum has
+//! confirmed the leadership.
 
 use super::{
     Control,
@@ -16,7 +16,7 @@ use rollcall_presence::{Applied, Newcomer, Placement, PlacementCommand};
 use std::time::Duration;
 
 impl Control {
-    /// Answers a question from a member.
+    /// Handles a request from a member.
     pub(crate) async fn answer_member(&self, from: &Peer, question: Vec<u8>) -> Option<Vec<u8>> {
         let question = MembershipQuestion::opened(&question)?;
         let Ok(_room) = self.room.try_acquire() else { return Some(MembershipAnswer::Busy.sealed()) };
@@ -45,7 +45,8 @@ impl Control {
             .unwrap_or(MembershipAnswer::NotLeader { leader: None })
     }
 
-    /// Answers a node that has the cluster key but may not be a member. `from_elsewhere` says that it runs on another machine.
+    /// Handles a request from a node that has the cluster key but may not be a member. `from_elsewhere` says that it runs on another
+    /// machine.
     pub(crate) async fn answer_stranger(&self, question: Vec<u8>, from_elsewhere: bool) -> Option<Vec<u8>> {
         let question = MembershipQuestion::opened(&question)?;
         if question == MembershipQuestion::Identify {
@@ -77,15 +78,15 @@ impl Control {
             MembershipQuestion::Announce { cluster_id, newcomer } => self.has_moved(cluster_id, newcomer),
             _ => false,
         };
-        // A node that has moved must get an answer before it stops waiting, even without a leader: the cluster may need its vote to
-        // elect one.
+        // A node that has moved must get a response before it stops waiting, even without a leader: the cluster may need its vote to elect
+        // one.
         let patience = if moved { ASK_LEADER_MS / 2 } else { ASK_LEADER_MS };
         let asked = self.ask_leader(&question, Duration::from_millis(patience)).await;
         let unled = || if moved { self.welcome() } else { MembershipAnswer::NotLeader { leader: None } };
         Some(asked.unwrap_or_else(|_| unled()).sealed())
     }
 
-    /// Why `newcomer`, on another machine, and the members could not reach each other. If it were let in, it could never serve.
+    /// Why `newcomer`, on another machine, and the members could not reach each other. If it were admitted, it could never serve.
     fn unadvertised(&self, newcomer: &Newcomer) -> Option<JoinRefusal> {
         // The placement may have an older address of this node, or none yet.
         let me = &self.base.about;
@@ -102,7 +103,7 @@ impl Control {
         Some(JoinRefusal::unadvertised(newcomer, name, peer))
     }
 
-    /// Links with a member at the address that it announces, even without a placement leader. Answers whether the address is new.
+    /// Links with a member at the address that it announces, even without a placement leader. Returns whether the address is new.
     fn has_moved(&self, cluster_id: &str, newcomer: &Newcomer) -> bool {
         let Newcomer { name, raft_id, generation, peer, .. } = newcomer.clone();
         let member = Introduced { name, raft_id, generation, peer };
@@ -172,7 +173,7 @@ impl Control {
             placement.members.get(&newcomer.name).is_some_and(|member| member.raft_id == newcomer.raft_id)
         };
         if !is_known(&placement) {
-            // A node that gets this refusal ends for good. So a leader that others may have replaced already must not give it.
+            // A node that gets this rejection ends permanently. So a leader that others may have replaced already must not give it.
             if !self.is_confirmed().await {
                 return MembershipAnswer::NotLeader { leader: None };
             }
@@ -193,7 +194,7 @@ impl Control {
         let name = newcomer.name.clone();
         match self.commit(PlacementCommand::Admit(newcomer)).await {
             MembershipAnswer::Done(Ok(applied)) => {
-                // A node asks again and again while it waits for something.
+                // A waiting node repeats its request.
                 match applied {
                     Applied::Changed => tracing::info!(node = %name, ?applied, "admitted a node"),
                     Applied::Unchanged => tracing::debug!(node = %name, ?applied, "admitted a node"),

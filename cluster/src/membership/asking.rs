@@ -1,6 +1,6 @@
-//! Sends questions to the placement leader, and finds out which node that is.
+//! Sends requests to the placement leader, and finds out which node that is.
 //!
-//! Every question may arrive twice without harm, so it is repeated until it is answered or the time is up.
+//! Every request is idempotent, so it is retried until it gets a response or times out.
 
 use super::{
     Control,
@@ -14,7 +14,7 @@ use rollcall_presence::NodeName;
 use std::time::Duration;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Why there is no answer.
+/// Why there is no response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoAnswer {
     /// No placement leader was reached. Nothing was changed.
@@ -24,7 +24,7 @@ pub(crate) enum NoAnswer {
 }
 
 impl Control {
-    /// Asks the placement leader, for `patience` at most.
+    /// Sends a request to the placement leader, and retries for up to `patience`.
     ///
     /// # Errors
     /// [`NoAnswer`].
@@ -52,7 +52,7 @@ impl Control {
                 return Err(if sent { NoAnswer::Unsure } else { NoAnswer::NoLeader });
             }
             if hint.is_none() {
-                // No leader is known, or the wrong node was asked. Wait for a new role, or for the link to come up.
+                // No leader is known, or the request went to the wrong node. Wait for a new role, or for the link to come up.
                 let mut role = self.base.hosting.placement_role_watch();
                 let changed = timeout(Duration::from_millis(ASK_AGAIN_MS), role.changed());
                 let _ = timeout_at(deadline, changed).await;
@@ -60,7 +60,7 @@ impl Control {
         }
     }
 
-    /// Asks one node, which may be this one.
+    /// Sends a request to one node, which may be this one.
     async fn ask_node(
         &self,
         node: &NodeName,

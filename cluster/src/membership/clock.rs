@@ -1,8 +1,8 @@
-//! Judges the wall clocks of nodes by their heartbeats, and computes what the middle one shows.
+//! Checks the wall clocks of nodes by their heartbeats, and computes what the median shows.
 //!
-//! The rule, for any number of nodes: the clocks are sorted, and the middle one is right as long as fewer than half are wrong. An even
-//! number of clocks has two in the middle. While those two differ, it is unknown which one is right: neither corrects the time, and neither
-//! counts as wrong. So of two nodes neither corrects the other. Of three nodes with one down, a wrong clock corrects nothing.
+//! The rule, for any number of nodes: the clocks are sorted, and the median is right as long as fewer than half are wrong. An even number
+//! of clocks has two in the middle. While those two differ, it is unknown which one is right: neither corrects the time, and neither counts
+//! as wrong. So of two nodes neither corrects the other. Of three nodes with one down, a wrong clock corrects nothing.
 
 use crate::{
     cluster_time::LEAP_MS,
@@ -30,7 +30,7 @@ impl Ours {
 pub(crate) struct Measured {
     /// How far it is ahead of this node's wall clock.
     pub(crate) ahead_ms: i64,
-    /// This node's wall clock against its monotonic one. It changes when the wall clock is set, or when the machine stood still.
+    /// This node's wall clock against its monotonic one. It changes when the wall clock is set, or when the machine was suspended.
     ours_ms: i64,
 }
 
@@ -44,14 +44,14 @@ fn in_the_middle(ahead: &mut [i64]) -> Option<(i64, i64)> {
     Some((*ahead.get(ahead.len().checked_sub(1)? / 2)?, *ahead.get(ahead.len() / 2)?))
 }
 
-/// Whether a clock that is `ahead_ms` of this node's is far from the middle of `all`, which includes it.
+/// Whether a clock that is `ahead_ms` of this node's is far from the median of `all`, which includes it.
 pub(crate) fn is_far(ahead_ms: i64, all: impl Iterator<Item = Measured>) -> bool {
     let mut ahead: Vec<i64> = all.map(|clock| clock.ahead_ms).collect();
     in_the_middle(&mut ahead)
         .is_some_and(|(earlier, later)| ahead_ms.abs_diff(ahead_ms.clamp(earlier, later)) > CLOCK_OFF_MAX_MS)
 }
 
-/// What the middle clock shows; `None` unless the clocks of a majority of all `members` are known, and while the two in the middle differ.
+/// What the median clock shows; `None` unless the clocks of a majority of all `members` are known, and while the two in the middle differ.
 /// Clocks that were measured before this node's own clock was set do not count.
 pub(crate) fn median(clocks: impl Iterator<Item = Measured>, members: usize, ours: Ours) -> Option<u64> {
     let ours_ms = less(ours.unix_ms, ours.now_ms);
@@ -61,20 +61,20 @@ pub(crate) fn median(clocks: impl Iterator<Item = Measured>, members: usize, our
     (later.abs_diff(earlier) <= CLOCK_OFF_MAX_MS).then(|| ours.unix_ms.saturating_add_signed(later))
 }
 
-/// The judgement about a node's clock.
+/// The verdict about a node's clock.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct ClockJudgement {
     /// Whether the clock counts as wrong.
     pub(crate) is_off: bool,
     /// Heartbeats in a row that contradict `is_off`.
     against: u8,
-    /// Heartbeats so far, up to the number that a judgement needs.
+    /// Heartbeats so far, up to the number that a verdict needs.
     signs: u8,
 }
 
 impl ClockJudgement {
-    /// Takes note of a heartbeat, whose clock was `far` from the middle one or not. A single heartbeat changes nothing, since it may have
-    /// been delayed.
+    /// Records a heartbeat, whose clock was `far` from the median or not. A single heartbeat changes nothing, since it may have been
+    /// delayed.
     pub(crate) fn look(&mut self, far: bool) {
         self.signs = self.signs.saturating_add(1).min(CLOCK_OFF_LEASES);
         self.against = if far == self.is_off { 0 } else { self.against + 1 };
@@ -83,12 +83,12 @@ impl ClockJudgement {
         }
     }
 
-    /// Starts counting heartbeats again, because one more clock may have moved the middle.
+    /// Starts counting heartbeats again, because one more clock may have moved the median.
     pub(crate) fn look_again(&mut self) {
         self.signs = 0;
     }
 
-    /// Whether there were enough heartbeats for a judgement, and the last one agrees with it.
+    /// Whether there were enough heartbeats for a verdict, and the last one agrees with it.
     pub(crate) fn is_known(self) -> bool {
         self.signs >= CLOCK_OFF_LEASES && self.against == 0
     }
@@ -101,7 +101,7 @@ mod tests {
     const RIGHT: u64 = 1_000_000;
     const WRONG: u64 = RIGHT + 3_600_000;
 
-    /// What the middle clock shows if the known clocks of `members` members are `shown`.
+    /// What the median clock shows if the known clocks of `members` members are `shown`.
     fn of(shown: &[u64], members: usize) -> Option<u64> {
         let ours = Ours { unix_ms: RIGHT, now_ms: 10 };
         median(shown.iter().map(|shown| ours.measure(*shown)), members, ours)

@@ -1,8 +1,8 @@
 //! Decides which placement the leader of a group may act on: none that is older than its leadership.
 //!
-//! An earlier leader of the group may have carried out a later change already, which this node has not heard of. So this node waits for the
-//! answer to the first heartbeat that it has sent as leader of the group. That answer says which epoch is needed. Later answers do not
-//! raise it, so a node that applies the placement more slowly than it changes still gets there. The fence is pure: time comes in from
+//! An earlier leader of the group may have applied a later change already, which this node has not seen. So this node waits for the
+//! response to the first heartbeat that it has sent as leader of the group. That response says which epoch is needed. Later responses do
+//! not raise it, so a node that applies the placement more slowly than it changes still gets there. The fence is pure: time comes in from
 //! outside.
 
 use super::quorum_contact::Confirmed;
@@ -48,7 +48,7 @@ impl Fence {
         self.0.remove(&id);
     }
 
-    /// Takes note of an answer of the placement leader.
+    /// Records a response of the placement leader.
     pub(crate) fn confirmed(&mut self, confirmed: Confirmed) {
         for led in self.0.values_mut().filter(|led| confirmed.asked_at >= led.since) {
             led.needs.get_or_insert(confirmed.epoch);

@@ -1,7 +1,7 @@
 //! Finds out whether a repair has declared this node lost.
 //!
 //! Survivors accept no link from a fenced node. But several fenced nodes may form a quorum of the old cluster among themselves. So a node
-//! asks the other members by address before its groups start, and keeps asking those to which it has no link.
+//! queries the other members by address before its groups start, and keeps querying those to which it has no link.
 
 use super::{
     Control,
@@ -97,7 +97,7 @@ impl Control {
         unlinked.into_iter().map(|member| member.raft_id).collect()
     }
 
-    /// The response to a node without a link, if it is fenced or asks whether it is. A fence is final, so it needs no leader.
+    /// The response to a node without a link, if it is fenced or sends a fence check. A fence is final, so it needs no leader.
     pub(super) fn answer_fenced(&self, question: &MembershipQuestion) -> Option<MembershipAnswer> {
         let (raft_id, otherwise) = match question {
             MembershipQuestion::IsFenced { raft_id } => (*raft_id, Some(MembershipAnswer::Unsure)),

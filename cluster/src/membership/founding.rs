@@ -1,21 +1,21 @@
-//! The founding of a cluster by nodes that all start alike, with the same `cluster.join`.
+//! The bootstrap of a cluster by nodes that all start alike, with the same `cluster.join`.
 //!
-//! The node that is listed first founds the cluster, once every other listed node has answered that it has no cluster either, and the same
-//! list. Silence means waiting: a node that does not answer may know the cluster. So a first node that lost its disk founds no second
-//! cluster, but joins the one that it was in.
+//! The node that is listed first bootstraps the cluster, once every other listed node has reported that it has no cluster either and has
+//! the same list. Without a response it waits: a node that does not respond may belong to an existing cluster. So a first node that lost
+//! its disk bootstraps no second cluster, but joins the one that it was in.
 
 use super::message::{MembershipAnswer, MembershipQuestion, WaitingNode};
 use crate::links::interface::PeerLink;
 use futures::future::join_all;
 use std::collections::BTreeSet;
 
-/// What a node that waits for a cluster answers to `question`.
+/// The response of a node that waits for a cluster to `question`.
 pub(crate) fn answer_while_waiting(waiting: WaitingNode, question: &[u8]) -> Option<Vec<u8>> {
     let asked = MembershipQuestion::opened(question)?;
     (asked == MembershipQuestion::Waits).then(|| MembershipAnswer::Waits(waiting).sealed())
 }
 
-/// Asks all nodes in the list of `me` whether they wait for a cluster, too; `None` for those that do not say so.
+/// Checks which nodes in the list of `me` also wait for a cluster; `None` for those that do not say so.
 pub(super) async fn who_waits(link: &dyn PeerLink, me: &WaitingNode) -> Vec<Option<WaitingNode>> {
     let question = MembershipQuestion::Waits.sealed();
     let answers = join_all(me.join.iter().map(|address| link.join(address, question.clone()))).await;
@@ -26,7 +26,7 @@ pub(super) async fn who_waits(link: &dyn PeerLink, me: &WaitingNode) -> Vec<Opti
     waiting.collect()
 }
 
-/// Whether `me`, at the address `peer`, is to found the cluster after these answers of the nodes in its list.
+/// Whether `me`, at the address `peer`, must bootstrap the cluster, given these responses from the nodes in its list.
 pub(super) fn founds(me: &WaitingNode, peer: &str, waiting: &[Option<WaitingNode>]) -> bool {
     let [first, others @ ..] = waiting else { return false };
     // A node may be unable to reach itself by its public address.
@@ -39,7 +39,7 @@ pub(super) fn founds(me: &WaitingNode, peer: &str, waiting: &[Option<WaitingNode
     is_first && !others.is_empty() && others.iter().all(&mut is_another)
 }
 
-/// Why `me` is not let in by `other`, which waits itself.
+/// Why `me` is not admitted by `other`, which waits itself.
 pub(super) fn why_it_waits(me: &WaitingNode, other: &WaitingNode) -> String {
     if other.raft_id == me.raft_id {
         return "this node's own address".into();

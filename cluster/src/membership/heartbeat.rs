@@ -1,4 +1,4 @@
-//! Heartbeats to the placement leader, and what follows from its answers.
+//! Heartbeats to the placement leader, and what follows from its responses.
 //!
 //! A node sends one every half second, however many partitions there are.
 
@@ -52,7 +52,7 @@ impl Control {
         }
         match answer {
             Some(MembershipAnswer::HeartbeatAnswer(leased)) => {
-                // Alone, the middle clock is this node's own.
+                // Alone, the median clock is this node's own.
                 let is_known = placement.members.len() > 1 || self.base.present.is_steady(own_clock);
                 if let Some(middle) = leased.middle_clock(placement.rules).filter(|_| is_known) {
                     self.base.present.told(own_clock, asked_at, middle);
@@ -67,8 +67,8 @@ impl Control {
         }
     }
 
-    /// Sends the heartbeat through the other members, in case only the link to the placement leader is cut. All are asked at once, and
-    /// the first answer counts.
+    /// Sends the heartbeat through the other members, in case only the link to the placement leader is cut. It goes to all of them in
+    /// parallel, and the first response counts.
     async fn send_to_members(&self, placement: &Placement, heartbeat: Heartbeat) -> Option<MembershipAnswer> {
         let (name, raft_id) = (self.me().clone(), self.base.about.raft_id);
         let question = MembershipQuestion::Relayed { name, raft_id, heartbeat }.sealed();

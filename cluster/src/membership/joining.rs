@@ -1,8 +1,8 @@
 //! The join of a node that has no cluster yet.
 //!
-//! Such a node runs its links, but no groups. A node that is refused has changed nothing anywhere, and its error says what to
-//! do. A node that is let in twice, because the first answer was lost, is one member. Nodes that all start alike have nobody to join; then
-//! one of them [founds](super::founding) the cluster.
+//! Such a node runs its links, but no groups. A node that is rejected has changed nothing anywhere, and its error says what to do. A node
+//! that is admitted twice, because the first response was lost, is one member. If all nodes start with the same settings, there is no
+//! cluster to join, and one of them [bootstraps](super::founding) the cluster.
 
 use super::{
     founding::{founds, who_waits, why_it_waits},
@@ -21,9 +21,9 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// The request of a node that wants to join.
 pub(crate) struct Asked<'a> {
-    /// Addresses, asked in turn.
+    /// The addresses to try, in order.
     pub(crate) addresses: &'a [String],
-    /// The cluster that it belongs to, if it was let in before.
+    /// The cluster that it belongs to, if it was admitted before.
     pub(crate) cluster_id: Option<String>,
     /// The number of partitions in its settings.
     pub(crate) partitions: u16,
@@ -33,9 +33,9 @@ pub(crate) struct Asked<'a> {
 
 /// How a node got a cluster.
 pub(crate) enum Joined {
-    /// It was let in.
+    /// It was admitted.
     LetIn(JoinWelcome),
-    /// There is none yet, and it is to found it.
+    /// There is none yet, and it must bootstrap it.
     Founds,
 }
 
@@ -52,7 +52,7 @@ impl JoinResults {
         self.0.lock().iter().map(|(address, why)| format!("{address}: {why}")).collect::<Vec<_>>().join("; ")
     }
 
-    /// Logs why this node is not let in yet, whenever the reason changes.
+    /// Logs why this node is not admitted yet, whenever the reason changes.
     async fn tell(&self) -> Infallible {
         let mut told = String::new();
         loop {
@@ -66,7 +66,7 @@ impl JoinResults {
     }
 }
 
-/// Asks until the node is let in, refused or the one that founds the cluster, or `patience` is over.
+/// Retries until the node is admitted, is rejected or must bootstrap the cluster, or `patience` elapses.
 ///
 /// # Errors
 /// [`StartError`], saying what to do.
@@ -92,7 +92,7 @@ async fn ask_in_turn(
     };
     let question = question.sealed();
     let mut deadline = Instant::now() + patience;
-    // Nodes that found the cluster together have to wait at the same time, and may be started minutes apart.
+    // Nodes that bootstrap the cluster together have to wait at the same time, and may be started minutes apart.
     let is_awaited =
         asked.cluster_id.is_none() && asked.addresses.len() > 1 && asked.addresses.contains(&asked.newcomer.peer);
     asked.addresses.iter().for_each(|address| said.note(address, "no response yet".into()));
@@ -126,9 +126,9 @@ async fn ask_in_turn(
     }
 }
 
-/// Whether no listed node has a cluster, and this one is to found it.
+/// Whether no listed node has a cluster, and this one must bootstrap it.
 async fn is_founder(link: &dyn PeerLink, asked: &Asked<'_>, said: &JoinResults) -> bool {
-    // A node that was let in before has a cluster, although it does not know the members yet.
+    // A node that was admitted before has a cluster, although it does not know the members yet.
     if asked.cluster_id.is_some() {
         return false;
     }
@@ -142,8 +142,8 @@ async fn is_founder(link: &dyn PeerLink, asked: &Asked<'_>, said: &JoinResults) 
     founds(&me, &asked.newcomer.peer, &waiting)
 }
 
-/// Asks the configured addresses whether they belong to this node's cluster, all at once and for `patience` at most. An answer
-/// from another cluster ends the start. Missing answers do not matter, since the whole cluster may be starting.
+/// Checks in parallel whether the configured addresses belong to this node's cluster, for up to `patience`. A response from another cluster
+/// ends the start. Missing responses do not matter, since the whole cluster may be starting.
 ///
 /// # Errors
 /// `WrongCluster` and `WrongKey`; nothing was changed anywhere.

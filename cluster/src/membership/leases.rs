@@ -39,7 +39,7 @@ pub(crate) struct LeaseTable {
 }
 
 impl LeaseTable {
-    /// Takes note of a heartbeat. `unix_ms` is this node's wall clock. Answers whether the leader should plan again.
+    /// Records a heartbeat. `unix_ms` is this node's wall clock. Returns whether the leader should plan again.
     pub(crate) fn hear(&mut self, raft_id: u64, heartbeat: &Heartbeat, now_ms: u64, unix_ms: u64) -> bool {
         let before = self.heard.get(&raft_id);
         if before.is_some_and(|before| before.generation > heartbeat.generation) {
@@ -88,7 +88,7 @@ impl LeaseTable {
         }
     }
 
-    /// Takes note of the members as committed.
+    /// Records the members as committed.
     pub(crate) fn look_at(&mut self, placement: &Placement, now_ms: u64) {
         self.awake(now_ms);
         let ids: BTreeSet<u64> = placement.members.values().map(|member| member.raft_id).collect();
@@ -128,7 +128,7 @@ impl LeaseTable {
         live.map(|(name, _)| name.clone()).collect()
     }
 
-    /// The members that may get partitions to lead: they are alive, and their clocks are near the middle one.
+    /// The members that may get partitions to lead: they are alive, and their clocks are near the median.
     #[must_use]
     pub(crate) fn trusted(&self, placement: &Placement, now_ms: u64) -> BTreeSet<NodeName> {
         let is_off = |name: &NodeName| {
@@ -137,7 +137,7 @@ impl LeaseTable {
         self.live(placement, now_ms).into_iter().filter(|name| !is_off(name)).collect()
     }
 
-    /// Whether the clocks of all living members are judged.
+    /// Whether the clocks of all living members have a verdict.
     #[must_use]
     pub(crate) fn knows_clocks(&self, placement: &Placement, now_ms: u64) -> bool {
         let mut live = placement.members.iter().filter(|(name, member)| self.is_live(name, member, now_ms));
@@ -147,7 +147,7 @@ impl LeaseTable {
     /// The members that lead partitions, by their own heartbeats.
     #[must_use]
     pub(crate) fn leading(&self, placement: &Placement) -> BTreeSet<NodeName> {
-        // A member that was not heard yet may lead.
+        // A member that has sent no heartbeat yet may lead.
         let leads = |member: &Member| self.lease_of(member).is_none_or(|heard| !heard.leads.is_empty());
         placement.members.iter().filter(|(_, member)| leads(member)).map(|(name, _)| name.clone()).collect()
     }
@@ -195,8 +195,8 @@ impl LeaseTable {
         due.min()
     }
 
-    /// What the middle clock shows while this node's shows `unix_ms`; `None` unless the clocks of a majority of the members are known. A
-    /// member that is down does not count, unless it was heard again.
+    /// What the median clock shows while this node's shows `unix_ms`; `None` unless the clocks of a majority of the members are known. A
+    /// member that is down does not count, unless its heartbeats have resumed.
     #[must_use]
     pub(crate) fn median_unix_ms(&self, placement: &Placement, now_ms: u64, unix_ms: u64) -> Option<u64> {
         let there = placement.members.values().filter(|member| !member.is_down() || self.is_heard(member, now_ms));
@@ -299,7 +299,7 @@ mod tests {
             }
         }
         assert!(table.knows_clocks(&placement, 9));
-        // However early the wrong clock is heard, it is judged wrong before the clocks count as known.
+        // However early the wrong clock is reported, it is flagged before the clocks count as known.
         for wrong in 1..=3 {
             let mut table = LeaseTable::default();
             table.look_at(&placement, 0);

@@ -1,9 +1,9 @@
 //! Makes the replicas of this node follow the placement: opens those that it gives to this node, and drops the others.
 //!
-//! The placement here may be outdated, and the latest one may give the replica back to this node. So a replica is first closed
-//! to peers. Then a quorum has to confirm the placement. The replica is dropped only if the confirmed placement does not name
-//! this node either. This way no group ever counts on a dropped replica: a leader that adds this node again does so after the
-//! confirmation, and has had no answer from the replica since it was closed.
+//! The placement here may be outdated, and the latest one may give the replica back to this node. So a replica is first closed to peers.
+//! Then a quorum has to confirm the placement. The replica is dropped only if the confirmed placement does not name this node either. This
+//! way no group ever counts on a dropped replica: a leader that adds this node again does so after the confirmation, and has had no
+//! response from the replica since it was closed.
 
 use super::{Control, quorum_contact::Confirmed};
 use crate::{
@@ -76,7 +76,7 @@ impl Control {
         }
     }
 
-    /// Opens, closes and drops replicas. Answers whether all of them are as they should be.
+    /// Opens, closes and drops replicas. Returns whether all of them are as they should be.
     async fn keep_once(&self, now: &Placement, fresh: Option<Confirmed>, kept: &mut LastCheck) -> bool {
         if !now.is_founded() {
             return true;
@@ -135,7 +135,7 @@ impl Control {
         }
     }
 
-    /// Tells the links which nodes to link with.
+    /// Sets the nodes that the links connect to.
     pub(crate) fn know_members(&self) {
         let placement = self.placement_now();
         let mut members: BTreeMap<NodeName, String> = self.base.side.guests();
@@ -156,7 +156,7 @@ impl Control {
         self.note_removal();
         self.stand_alone();
         self.base.hosting.stop().await;
-        // The replicas are of no use any more. The data stays on disk.
+        // The replicas are of no use anymore. The data stays on disk.
         for partition in self.base.hosting.partitions() {
             partition.unseat();
         }

@@ -1,4 +1,4 @@
-//! The questions that nodes ask each other about the cluster itself, and the answers.
+//! The control requests that nodes send each other about cluster membership, and their responses.
 //!
 //! They are sealed in an envelope like everything stored. The order of the variants gives their tags, and golden bytes pin them. Bytes
 //! that do not open are ignored, and cost no more than their length.
@@ -25,31 +25,31 @@ pub(crate) struct Heartbeat {
     pub leads: Vec<u16>,
 }
 
-/// The answer to a heartbeat, given once a quorum has confirmed that the answering node leads the placement.
+/// The response to a heartbeat, given once a quorum has confirmed that the responding node leads the placement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct HeartbeatAnswer {
     /// The placement leader's term.
     pub term: u64,
     /// The epoch of its placement.
     pub epoch: u64,
-    /// What the middle clock of a majority shows now, ms since the epoch; 0 while the leader does not know that.
+    /// What the median clock of a majority shows now, ms since the epoch; 0 while the leader does not know that.
     pub median_unix_ms: u64,
 }
 
 impl HeartbeatAnswer {
-    /// What the middle clock shows, if that is known. Under older `rules` the leader may run an older program. That one answers
+    /// What the median clock shows, if that is known. Under an older protocol version the leader may run an older release, which responds
     /// without a majority of the clocks, and uses measurements from before its own clock was set.
     pub(crate) fn middle_clock(self, rules: u16) -> Option<UnixMs> {
         Some(self.median_unix_ms).filter(|shown| *shown > 0 && rules >= RULES_WITH_CORRECTION)
     }
 }
 
-/// A question.
+/// A request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum MembershipQuestion {
-    /// A node asks to join the cluster.
+    /// A request to join the cluster.
     Join {
-        /// The cluster of a node that was let in before.
+        /// The cluster of a node that was admitted before.
         cluster_id: Option<String>,
         /// The number of partitions in its settings.
         partitions: u16,
@@ -67,7 +67,7 @@ pub(crate) enum MembershipQuestion {
     Heartbeat(Heartbeat),
     /// A change that the placement leader should commit.
     Propose(PlacementCommand),
-    /// A heartbeat from a member that does not reach the placement leader. The asked node passes it on.
+    /// A heartbeat from a member that does not reach the placement leader. The receiver forwards it.
     Relayed {
         /// Its name.
         name: NodeName,
@@ -76,12 +76,12 @@ pub(crate) enum MembershipQuestion {
         /// Its heartbeat.
         heartbeat: Heartbeat,
     },
-    /// Asks whether a node belongs to this cluster. Every node answers, and nothing changes.
+    /// Checks whether a node belongs to this cluster. Every node responds, and nothing changes.
     Greet {
-        /// The cluster of the node that asks.
+        /// The sender's cluster.
         cluster_id: String,
     },
-    /// Asks a node whether it waits to be let into a cluster. Only a node that does answers.
+    /// Checks whether a node is waiting to join a cluster. Only such a node responds.
     Waits,
     /// Requests the identity of a running process. Sent only on the join lane, where nodes before protocol version 5 ignore it.
     Identify,
@@ -96,7 +96,7 @@ pub(crate) enum MembershipQuestion {
         /// The Raft ids of the lost nodes.
         lost: Vec<u64>,
     },
-    /// Asks any node whether a repair has fenced the sender. Older versions ignore it.
+    /// Checks with any node whether a repair has fenced the sender. Older versions ignore it.
     IsFenced {
         /// The sender's Raft id.
         raft_id: u64,
@@ -118,7 +118,7 @@ pub(crate) struct ProcessIdentity {
     pub is_admitted: bool,
 }
 
-/// A node that waits to be let into a cluster, as it tells others.
+/// A node that waits to be admitted to a cluster, as it describes itself to others.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct WaitingNode {
     /// Its Raft id.
@@ -140,7 +140,7 @@ pub(crate) struct Introduced {
     pub peer: String,
 }
 
-/// What a node learns when it is let in.
+/// What a node learns when it is admitted.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct JoinWelcome {
     /// The cluster.
@@ -153,12 +153,12 @@ pub(crate) struct JoinWelcome {
     pub members: Vec<Introduced>,
 }
 
-/// Why a node is not let in. Nothing was changed.
+/// Why a node is not admitted. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum JoinRefusal {
     /// It belongs to another cluster.
     WrongCluster {
-        /// The cluster that was asked.
+        /// The responding node's cluster.
         ours: String,
     },
     /// Its settings have another number of partitions.
@@ -168,7 +168,7 @@ pub(crate) enum JoinRefusal {
     },
     /// It is no longer a member.
     Removed,
-    /// The placement refuses it.
+    /// The placement rejects it.
     Placement(PlacementRefusal),
     /// It runs on another machine, and one of the addresses (a member's or its own) cannot be reached from other machines.
     Unadvertised {
@@ -179,7 +179,7 @@ pub(crate) enum JoinRefusal {
     },
 }
 
-/// The first rules whose nodes can read [`JoinRefusal::Unadvertised`].
+/// The first protocol version whose nodes can read [`JoinRefusal::Unadvertised`].
 const RULES_WITH_UNADVERTISED: u16 = 4;
 
 impl JoinRefusal {
@@ -193,16 +193,16 @@ impl JoinRefusal {
     }
 }
 
-/// An answer.
+/// A response.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum MembershipAnswer {
     /// To [`MembershipQuestion::Join`] and [`MembershipQuestion::Announce`].
     Welcome(JoinWelcome),
-    /// To the same questions, if the node is not let in.
+    /// To the same requests, if the node is not admitted.
     NotWelcome(JoinRefusal),
     /// To [`MembershipQuestion::Heartbeat`].
     HeartbeatAnswer(HeartbeatAnswer),
-    /// To [`MembershipQuestion::Propose`]: committed and applied, or refused.
+    /// To [`MembershipQuestion::Propose`]: committed and applied, or rejected.
     Done(Result<Applied, PlacementRefusal>),
     /// This node does not lead the placement; nothing was changed.
     NotLeader {
@@ -211,7 +211,7 @@ pub(crate) enum MembershipAnswer {
     },
     /// It is not known whether it was committed.
     Unsure,
-    /// Too many questions at once; nothing was changed.
+    /// Too many requests at once; nothing was changed.
     Busy,
     /// To [`MembershipQuestion::Waits`].
     Waits(WaitingNode),
@@ -222,13 +222,13 @@ pub(crate) enum MembershipAnswer {
 }
 
 impl MembershipQuestion {
-    /// The question in the form that is sent.
+    /// The request in the form that is sent.
     #[must_use]
     pub(crate) fn sealed(&self) -> Vec<u8> {
         envelope::seal(ContentKind::Question, &codec::encode(self))
     }
 
-    /// Reads a received question; `None` if the bytes are not one.
+    /// Reads a received request; `None` if the bytes are not one.
     #[must_use]
     pub(crate) fn opened(bytes: &[u8]) -> Option<Self> {
         codec::decode(envelope::open(ContentKind::Question, bytes).ok()?).ok()
@@ -236,13 +236,13 @@ impl MembershipQuestion {
 }
 
 impl MembershipAnswer {
-    /// The answer in the form that is sent.
+    /// The response in the form that is sent.
     #[must_use]
     pub(crate) fn sealed(&self) -> Vec<u8> {
         envelope::seal(ContentKind::Answer, &codec::encode(self))
     }
 
-    /// Reads a received answer; `None` if the bytes are not one.
+    /// Decodes a received response; `None` if the bytes are not one.
     #[must_use]
     pub(crate) fn opened(bytes: &[u8]) -> Option<Self> {
         codec::decode(envelope::open(ContentKind::Answer, bytes).ok()?).ok()

@@ -1,5 +1,4 @@
-//! The control of the cluster: its members, which of them are alive, which replicas each one keeps, and the steps that get
-//! there.
+//! The cluster's control plane: its members, which of them are alive, which replicas each one keeps, and the steps that get there.
 //!
 //! It acts on committed state only: the placement says what should be, and a group's own membership says how far it is. So a
 //! crash at any step loses nothing. The number of timers does not grow with the number of partitions. It relies on [`Hosting`]
@@ -64,7 +63,7 @@ use tokio::{
     time::Instant,
 };
 
-/// The parts and settings that the control is made of.
+/// The parts and settings that the controller is built from.
 pub(crate) struct Foundation {
     /// This node, as it announces itself.
     pub(crate) about: Newcomer,
@@ -74,11 +73,11 @@ pub(crate) struct Foundation {
     pub(crate) cluster_id: String,
     /// How many partitions it has.
     pub(crate) partitions: u16,
-    /// Wanted replicas, if this node founds the cluster.
+    /// Wanted replicas, if this node bootstraps the cluster.
     pub(crate) replication: u8,
-    /// Whether this node founds the cluster.
+    /// Whether this node bootstraps the cluster.
     pub(crate) founder: bool,
-    /// Addresses of members to ask.
+    /// Addresses of members to contact.
     pub(crate) join: Vec<String>,
     /// The zone of this node.
     pub(crate) zone: Option<ZoneName>,
@@ -93,14 +92,14 @@ pub(crate) struct Foundation {
     pub(crate) on_fatal: OnFatal,
 }
 
-/// This node's part in the control of the cluster.
+/// This node's part in the cluster's control plane.
 pub(crate) struct Control {
     base: Foundation,
     started: Instant,
     /// Distinguishes this process from one that runs a copy of the same data directory.
     nonce: u64,
     leases: Mutex<LeaseTable>,
-    /// Wakes the placement leader: a node is heard again, or has started or stopped leading partitions.
+    /// Wakes the placement leader: a node's heartbeats have resumed, or has started or stopped leading partitions.
     lease_news: Notify,
     /// Makes the next heartbeat go out at once.
     heartbeat_now: Notify,
@@ -174,18 +173,18 @@ impl Control {
         self.quorum_contact.subscribe()
     }
 
-    /// The present time, as far as this node knows it.
+    /// The current time, as far as this node knows it.
     pub(crate) fn unix_ms(&self) -> UnixMs {
         self.base.present.unix_ms()
     }
 
-    /// The present, which goes on evenly even if this node's clock leaps. A node that has nobody to ask believes its clock.
+    /// The current time, which advances steadily even if this node's clock jumps. A node without peers trusts its own clock.
     pub(crate) fn even_unix_ms(&self) -> UnixMs {
         let present = &self.base.present;
         if self.placement_now().members.len() > 1 { present.even_unix_ms() } else { present.unix_ms() }
     }
 
-    /// Whether the present is known from the clocks of a majority.
+    /// Whether the current time is known from the clocks of a majority.
     pub(crate) fn knows_time(&self) -> bool {
         self.base.present.middle().is_some()
     }
@@ -194,14 +193,14 @@ impl Control {
         *self.removed.borrow()
     }
 
-    /// Becomes `true` when this node learns that it is no member any more.
+    /// Becomes `true` when this node learns that it is no longer a member.
     pub(crate) fn removal(&self) -> watch::Receiver<bool> {
         self.removed.subscribe()
     }
 
-    /// Takes note that this node is no member any more, also for its next start.
+    /// Records that this node is no longer a member, also for its next start.
     pub(super) fn note_removal(&self) {
-        // It blocks for a moment, once in the life of a node that serves nothing any more.
+        // It blocks for a moment, once in the life of a node that serves nothing anymore.
         if !self.is_removed()
             && let Err(error) = opening::mark_removed(&self.base.data_dir)
         {
@@ -251,5 +250,5 @@ impl Control {
     }
 }
 
-/// The control as the answering side of the links holds it.
+/// The controller as the peer handler holds it.
 pub(crate) type WeakControl = Weak<Control>;

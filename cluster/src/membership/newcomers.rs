@@ -1,8 +1,8 @@
 //! Finds out whether the new replicas of a group vote yet.
 //!
 //! A replica that begins with nothing is on [probation](crate::replicas::probation), and does not vote. If a group counted on its vote and
-//! lost its leader at that moment, it could be left without a leader for good. The leader cannot tell from its log whether a probation is
-//! over, so it asks: a replica on probation does not answer vote requests.
+//! lost its leader at that moment, it could be left without a leader permanently. The leader cannot tell from its log whether a probation
+//! is over, so it sends a probe: a replica on probation does not respond to vote requests.
 
 use super::Control;
 use crate::{limits::ANSWERS_VOTE_MS, raft::link::RaftRequest, replicas::proposer::Group};
@@ -16,7 +16,7 @@ impl Control {
     /// Whether all of `newcomers`, given by name and Raft id, vote in the group that this node leads. Changes nothing at them.
     pub(crate) async fn all_vote(&self, id: PartitionId, group: &Group, newcomers: &[(NodeName, u64)]) -> bool {
         let asked = newcomers.iter().map(|(name, raft_id)| async move {
-            // The request repeats the vote that this node has already. It asks for nothing; only whether an answer comes matters.
+            // The request repeats the vote that this node has already. It changes nothing; only whether a response comes matters.
             let vote = group.metrics().borrow_watched().vote;
             let request = VoteRequest::new(vote, None);
             let asked = self.base.link.ask(name, id, RaftRequest::PreVote(request));

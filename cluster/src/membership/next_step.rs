@@ -1,8 +1,8 @@
 //! Computes the next step of a group towards the replicas that it should have, from its desired and its observed state.
 //!
-//! It keeps no memory: a step that was lost, done twice or interrupted by a crash is found again from the group's own
-//! membership. While the desired nodes live, the steps end there. New voters catch up before they vote, and a leader
-//! hands over before it loses its vote.
+//! It keeps no memory: a step that was lost, done twice or interrupted by a crash is found again from the group's own membership. While the
+//! desired nodes live, the steps end there. New voters catch up before they vote, and a leader transfers leadership before it loses its
+//! vote.
 
 use crate::limits::RAFT_LAG_ENTRIES;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +39,7 @@ pub(crate) struct ObservedGroup {
     pub matched: BTreeMap<u64, u64>,
     /// By new replica: the last entry that was committed when it was added. It must have that entry to count as caught up.
     pub catch_up_goals: BTreeMap<u64, u64>,
-    /// The nodes that have answered the leader lately.
+    /// The nodes that have responded to the leader recently.
     pub heard: BTreeSet<u64>,
 }
 
@@ -58,7 +58,7 @@ pub(crate) enum Step {
     Voters(BTreeSet<u64>),
     /// Remove these learners.
     Remove(BTreeSet<u64>),
-    /// Hand the leadership to this node.
+    /// Transfer the leadership to this node.
     HandOver(u64),
     /// Report that the desired state is reached.
     Report,
@@ -87,7 +87,7 @@ impl ObservedGroup {
 /// The next step towards the desired state.
 #[must_use]
 pub(crate) fn next_step(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
-    // A hand-over comes first: it takes milliseconds, and the next leader goes on with the rest.
+    // A leadership transfer comes first: it takes milliseconds, and the next leader continues with the rest.
     if let Some(to) = desired.leader.filter(|to| *to != desired.me)
         && (!desired.changing || desired.voters.contains(&to))
         && observed.is_uniform()
@@ -136,7 +136,7 @@ fn next_voters(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
     let mut heirs = desired.voters.iter().copied().filter(|node| observed.votes(*node)).peekable();
     if heirs.peek().is_some() {
         let living = heirs.filter(|node| observed.heard.contains(node));
-        // While no heir answers, a hand-over would only stop writes.
+        // While no successor responds, a leadership transfer would only stop writes.
         return living.max_by_key(|node| observed.matched.get(node).copied()).map_or(Step::AwaitCommit, Step::HandOver);
     }
     let mut with_me = desired.voters.clone();
@@ -181,7 +181,7 @@ mod tests {
         }
     }
 
-    /// Takes steps until `desired` is reached, and returns the steps. `me` changes with a hand-over.
+    /// Takes steps until `desired` is reached, and returns the steps. `me` changes with a leadership transfer.
     fn carried_out(mut desired: DesiredGroup, mut at: ObservedGroup) -> Vec<Step> {
         let mut steps = Vec::new();
         for _ in 0..20 {

@@ -1,7 +1,7 @@
 //! The placement as applied on this node, for all tasks that follow it, and how often it declared this node instance dead.
 //!
-//! A node that was declared dead is declared up again as soon as it is heard, so a task that only looks now and then may never see it down.
-//! The count rises before the placement that records the death is shown.
+//! A node that was declared dead is declared up again as soon as its next heartbeat arrives, so a task that only looks now and then may
+//! never see it down. The count rises before the placement that records the death is shown.
 
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, Placement};

@@ -47,8 +47,7 @@ impl PlacementGroup {
     /// Proposes `command` here, and waits until it is applied here.
     ///
     /// # Errors
-    /// [`ProposeError`]; each variant says what may have happened. The inner error is the refusal of the placement: nothing
-    /// changed.
+    /// [`ProposeError`]; each variant says what may have happened. The inner error is the rejection of the placement: nothing changed.
     pub(crate) async fn propose(
         &self,
         command: PlacementCommand,

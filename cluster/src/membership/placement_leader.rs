@@ -30,7 +30,7 @@ impl Control {
                 }
                 continue;
             };
-            // Leases are not handed over: a new leader has to hear every node first. That also holds if another node led only
+            // Leases are not transferred: a new leader needs a heartbeat from every node first. That also holds if another node led only
             // for a short time.
             *self.leases.lock() = LeaseTable::default();
             self.heartbeat_now.notify_one();
@@ -64,8 +64,8 @@ impl Control {
         }
     }
 
-    /// Records at intervals that this process is awake, even while other work waits. That shows when the process stood
-    /// still. Never returns.
+    /// Records at intervals that this process is awake, even while other work waits. That shows when the process was suspended. Never
+    /// returns.
     async fn stay_awake(&self) {
         let mut tick = interval(Duration::from_millis(AWAKE_EVERY_MS));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -87,7 +87,7 @@ impl Control {
             return Duration::from_millis(SWEEP_MS);
         }
         for verdict in self.verdicts(&placement) {
-            // The last commit took time. The node may have been heard since, or another node may lead.
+            // The last commit took time. The node may have sent a heartbeat since, or another node may lead.
             if self.leads_in(PLACEMENT) != Some(term) || !self.verdicts(&placement).contains(&verdict) {
                 return Duration::from_millis(PLAN_EVERY_MS);
             }
@@ -106,7 +106,7 @@ impl Control {
         let mut is_held_back = false;
         for step in moves {
             let waits = match &step {
-                // A forgotten node ends its groups, and the placement group could not go on without its vote.
+                // A forgotten node ends its groups, and the placement group could not continue without its vote.
                 Move::Forget { name } => self.votes_on_placement(&placement, name),
                 Move::Lead { partition, .. } => {
                     let leader = placement.assignment(*partition).and_then(|at| at.leader.as_ref());
@@ -142,8 +142,8 @@ impl Control {
         known.iter().any(|config| config.voter_ids().any(|voter| voter == member.raft_id))
     }
 
-    /// Commits `command`, unless a try on a copy shows that it would be refused or change nothing. `false` when the leader
-    /// should commit nothing more for now.
+    /// Commits `command`, unless a try on a copy shows that it would be rejected or change nothing. `false` when the leader should commit
+    /// nothing more for now.
     async fn commit_if_it_changes(&self, placement: &mut Arc<Placement>, command: PlacementCommand) -> bool {
         let mut copy = Placement::clone(placement);
         match apply_placement(&mut copy, &command) {
@@ -161,7 +161,7 @@ impl Control {
                 tracing::debug!(?command, epoch = placement.epoch, "placement changed");
                 true
             }
-            // Its successor does it. Until there is one, this comes again and again.
+            // Its successor does it. Until there is one, this comes repeatedly.
             MembershipAnswer::NotLeader { .. } => {
                 tracing::debug!(
                     ?command,

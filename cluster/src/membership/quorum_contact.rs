@@ -1,6 +1,6 @@
 //! This node's contact with the rest of the cluster: with a majority of the members, and with the placement leader.
 //!
-//! The contact counts as confirmed only if a placement leader with a quorum has answered within the last two seconds.
+//! The contact counts as confirmed only if a placement leader with a quorum has responded within the last two seconds.
 
 use tokio::time::Instant;
 
@@ -10,13 +10,13 @@ pub struct QuorumContact {
     /// Whether this node reaches a majority of the members. If not, it is cut off. A missing placement leader alone does not cut it
     /// off.
     pub reaches_majority: bool,
-    /// Whether a placement leader with a quorum has answered within the last two seconds.
+    /// Whether a placement leader with a quorum has responded within the last two seconds.
     pub confirmed: bool,
-    /// When the last answered heartbeat was sent.
+    /// When the last acknowledged heartbeat was sent.
     pub last_confirmed: Option<Instant>,
 }
 
-/// The last answer of the placement leader.
+/// The last response of the placement leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Confirmed {
     /// When the heartbeat was sent.

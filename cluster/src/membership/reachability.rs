@@ -1,6 +1,6 @@
 //! Checks whether this node reaches a majority of the members. A node that does not is cut off.
 //!
-//! This needs no placement leader. Without one no node joins, moves or is declared dead, but homes, watches and connections go on.
+//! This needs no placement leader. Without one no node joins, moves or is declared dead, but homes, watches and connections continue.
 
 use super::Control;
 use crate::limits::{REACH_LOOK_MS, REACH_LOST_MS};
@@ -43,8 +43,8 @@ impl Control {
             } else if reached_at.is_none_or(|at| at.elapsed() >= Duration::from_millis(REACH_LOST_MS)) {
                 self.say(|quorum_contact| quorum_contact.reaches_majority = false);
             }
-            // A change of the placement or of the contact is checked at once, so that a node that has just founded, joined or found its
-            // leader does not wait.
+            // A change of the placement or of the contact is checked at once, so that a node that has just bootstrapped, joined or found
+            // its leader does not wait.
             let changed = async {
                 tokio::select! {
                     _ = placement.changed() => {}

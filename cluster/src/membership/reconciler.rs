@@ -1,8 +1,8 @@
-//! Carries out the placement in the groups that this node leads.
+//! Reconciles the placement with the groups that this node leads.
 //!
 //! A group with nothing to do costs nothing. A group with something to do has a task of its own, which compares the group with the
-//! placement, takes the [`next_step`], and compares again. It never acts on a placement that is older than this node's leadership
-//! of the group: an earlier leader may have carried out a later change already.
+//! placement, takes the [`next_step`], and compares again. It never acts on a placement that is older than this node's leadership of the
+//! group: an earlier leader may have applied a later change already.
 
 use super::{
     Control,
@@ -48,7 +48,7 @@ impl Reconciler {
     }
 }
 
-/// Lets the next task of a group begin, however the present one ends.
+/// Lets the next task of a group begin, however the current one ends.
 struct Free<'a>(&'a Reconciler, PartitionId);
 
 impl Drop for Free<'_> {
@@ -62,7 +62,7 @@ struct GroupTask {
     id: PartitionId,
     group: Group,
     catch_up_goals: BTreeMap<u64, u64>,
-    /// No hand-over is tried before this time, because the last one failed.
+    /// No leadership transfer is tried before this time, because the last one failed.
     stays_until: Instant,
     /// Since when nodes wait for their removal, and the entry that they should have received by then.
     farewell: Option<(Instant, u64)>,
@@ -197,7 +197,7 @@ impl Control {
         }
     }
 
-    /// Takes one step. Answers whether it was taken, so that the next one can follow at once.
+    /// Takes one step. Returns whether it was taken, so that the next one can follow at once.
     async fn take(
         &self,
         group_task: &mut GroupTask,

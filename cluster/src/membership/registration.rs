@@ -1,7 +1,7 @@
-//! Makes this node instance known to the cluster: founds the cluster, or announces the start until the placement names it.
+//! Makes this node instance known to the cluster: bootstraps the cluster, or announces the start until the placement names it.
 //!
-//! This goes on in the background while the groups of this node run, so that the nodes of a cluster that starts as a whole do not
-//! wait for each other.
+//! This runs in the background while the groups of this node run, so that the nodes of a cluster that starts as a whole do not wait for
+//! each other.
 
 use super::{
     Control,
@@ -36,7 +36,7 @@ impl Control {
             } else {
                 pause_ms = JOIN_PAUSE_MS.0;
                 self.tell_zone(&now).await;
-                // The start is known. Check again when the placement changes, or when no placement leader answers for too long.
+                // The start is known. Check again when the placement changes, or when no placement leader responds for too long.
                 let _ = timeout(Duration::from_millis(LOST_MS / 2), placement.changed()).await;
                 if self.quorum_contact.borrow().confirmed && !self.is_behind() {
                     met = Instant::now();
@@ -90,7 +90,7 @@ impl Control {
         }
     }
 
-    /// Announces this start. Answers whether the node was told that it is no longer a member.
+    /// Announces this start. Returns whether the node learned that it is no longer a member.
     async fn announce(&self, by_address: bool) -> bool {
         let rules = offered_rules(&self.placement_now(), self.base.about.rules);
         let question = MembershipQuestion::Announce {
@@ -128,8 +128,8 @@ impl Control {
         false
     }
 
-    /// Asks all known addresses at once. Any member passes the question on to the placement leader. If there is none, it takes note
-    /// of this node's new address.
+    /// Sends the request to all known addresses in parallel. Any member passes the request on to the placement leader. If there is none, it
+    /// records this node's new address.
     async fn ask_by_address(&self, question: &MembershipQuestion) -> Option<MembershipAnswer> {
         // Members that have moved count with their new addresses. The placement here learns of those only once this node is reached.
         let members = self.base.side.members(&self.placement_now());

@@ -1,4 +1,4 @@
-//! Carries out [a repair](crate::repair): surveys the survivors, takes the next step, and restarts the groups assigned to this node.
+//! Runs [a repair](crate::repair): surveys the survivors, takes the next step, and restarts the groups assigned to this node.
 
 use super::{
     Control,

@@ -1,7 +1,8 @@
 //! Sends the appends of a group to one follower, one at a time.
 //!
-//! openraft sends a further append without entries as soon as an entry is committed, so that the follower applies it at once. No caller waits
-//! for that. The next append or heartbeat tells the same, so this request is left out, which saves half of the messages between groups.
+//! openraft sends a further append without entries as soon as an entry is committed, so that the follower applies it at once. No caller
+//! waits for that. The next append or heartbeat includes the same commit index, so this request is left out, which saves half of the
+//! messages between groups.
 
 use super::{
     link::MemberLink,
@@ -27,13 +28,13 @@ enum Known {
 }
 
 impl Known {
-    /// Whether `request` only tells that more is committed.
+    /// Whether `request` only advances the commit index.
     fn tells_only_commit(self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         request.entries.is_empty() && self == Self::Matches(request.prev_log_id)
     }
 }
 
-/// Sends `requests` over `link`. Requests that only tell of a commit are left out unless `tells_commits`.
+/// Sends `requests` over `link`. Requests that only advance the commit index are left out unless `tells_commits`.
 pub(super) fn append_stream<'s, S>(
     link: &'s mut MemberLink,
     requests: S,

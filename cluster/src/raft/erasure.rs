@@ -41,7 +41,7 @@ impl Erasure {
         self.begun.max(self.waiting.map(|(_, index)| index))
     }
 
-    /// Takes note of a deletion that was applied.
+    /// Records a deletion that was applied.
     pub(crate) fn deleted(&mut self, index: u64, now: Instant) {
         let (since, newest) = self.waiting.unwrap_or((Some(now), index));
         self.waiting = Some((since, newest.max(index)));
@@ -57,7 +57,7 @@ impl Erasure {
         self.begun
     }
 
-    /// Takes note that the log was purged up to `index`, for any reason.
+    /// Records that the log was purged up to `index`, for any reason.
     pub(crate) fn purged(&mut self, index: u64) {
         self.begun = self.begun.filter(|upto| *upto > index);
         self.waiting = self.waiting.filter(|(_, newest)| *newest > index);

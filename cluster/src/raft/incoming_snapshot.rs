@@ -1,7 +1,7 @@
 //! Receives a snapshot: writes its rows under a new prefix, which is not read yet, and checks their sum.
 //!
-//! This happens before openraft learns of the snapshot, because openraft treats an install that breaks off as a broken store, and
-//! ends the group. A snapshot that has landed is complete and durable, so installing it is only a switch.
+//! This happens before openraft learns of the snapshot, because openraft treats an install that is interrupted as a broken store, and ends
+//! the group. A staged snapshot is complete and durable, so installing it is only a switch.
 
 use crate::{
     state::{
@@ -32,17 +32,17 @@ impl ChunkSource for Landed {
     }
 }
 
-/// Writes the rows of `stream` to disk, for the state of `cell`. Only one snapshot can land at a time, because all use the same
+/// Writes the rows of `stream` to disk, for the state of `cell`. Only one snapshot can be staged at a time, because all use the same
 /// prefix.
 ///
 /// # Errors
-/// When the stream breaks off or is damaged, or the writer has ended. The state is unchanged. The next landing or the next start
+/// When the stream is interrupted or corrupt, or the writer has ended. The state is unchanged. The next staged snapshot or the next start
 /// removes the rows that arrived.
 pub(crate) async fn land(cell: &StateCell, writer: &Writer, mut stream: SnapshotStream) -> io::Result<SnapshotStream> {
     let damaged = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
     let epoch = cell.header().epoch.wrapping_add(1);
     let prefix = key::state_prefix(cell.partition(), epoch);
-    // Rows left by a landing that broke off would make the digest wrong at the next start.
+    // Rows left by an interrupted transfer would make the digest wrong at the next start.
     sweep(writer, prefix.clone(), key::after(&prefix)).await?;
     let first = stream.next().await?.ok_or_else(|| damaged("the snapshot is empty"))?;
     let Chunk::Header(header) = Chunk::opened(&first)? else {

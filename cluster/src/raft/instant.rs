@@ -16,7 +16,7 @@ pub struct MachineClock(Mutex<Stood>);
 
 #[derive(Debug, Default)]
 struct Stood {
-    /// For how long the machine has stood still, without the present pause.
+    /// For how long the machine has been suspended, without the current pause.
     before: Duration,
     since: Option<TokioInstant>,
 }
@@ -39,7 +39,7 @@ impl MachineClock {
         stood.since = is.then(TokioInstant::now);
     }
 
-    /// The present time on this clock. It does not change while the machine stands still.
+    /// The current time on this clock. It does not change while the machine is suspended.
     fn now(&self) -> TokioInstant {
         let stood = self.stood();
         stood.since.unwrap_or_else(TokioInstant::now) - stood.before

@@ -1,6 +1,6 @@
 //! The network of a group for openraft, over the links of this node.
 //!
-//! openraft has no time limit for a replication call, so an answer that never comes would stall a follower for good. The limits here
+//! openraft has no time limit for a replication call, so a response that never comes would stall a follower permanently. The limits here
 //! apply to every link.
 
 use super::{
@@ -45,7 +45,7 @@ pub enum RaftRequest {
     TransferLeader(TransferLeaderRequest<TypeConfig>),
 }
 
-/// The answer of a peer.
+/// The response of a peer.
 #[derive(Debug)]
 pub enum RaftResponse {
     /// To an append.
@@ -107,8 +107,8 @@ fn unreachable(text: impl std::fmt::Display) -> Unreachable<TypeConfig> {
 }
 
 impl MemberLink {
-    /// Makes sure that the peer is the member that is meant. A node that was wiped and came back under its name must not answer for
-    /// its predecessor.
+    /// Makes sure that the peer is the member that is meant. A node that was wiped and came back under its name must not respond for its
+    /// predecessor.
     fn check(&self) -> Result<(), Unreachable<TypeConfig>> {
         match self.link.reaches(&self.peer, self.raft_id) {
             true => Ok(()),
@@ -197,7 +197,7 @@ impl RaftNetworkV2<TypeConfig> for MemberLink {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         self.check().map_err(StreamingError::Unreachable)?;
-        // A snapshot has no time limit. The link breaks off when the peer falls silent.
+        // A snapshot has no time limit. The link is interrupted when the peer falls silent.
         tokio::select! {
             sent = self.link.send_snapshot(&self.peer, self.partition, vote, snapshot) => {
                 sent.map_err(|error| StreamingError::Unreachable(unreachable(error)))

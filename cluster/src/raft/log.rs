@@ -146,14 +146,14 @@ impl LogCell {
         ends.last.filter(|last| last.index <= ends.durable.max(ends.purged.map_or(0, |id| id.index)))
     }
 
-    /// Takes note that the entries up to `index` were applied.
+    /// Records that the entries up to `index` were applied.
     pub(crate) fn applied(&self, index: u64) {
         let mut ends = self.ends.lock();
         ends.applied = index;
         ends.forget();
     }
 
-    /// Takes note of a deletion in an entry that was just applied.
+    /// Records a deletion in an entry that was just applied.
     pub(crate) fn note_applied(&self, entry: &RaftEntry) {
         if deletes(entry) {
             self.erasure.lock().deleted(entry.log_id.index, Instant::now());

@@ -1,7 +1,7 @@
 //! The state machine of a group for openraft: applies entries to the state, and streams and installs snapshots.
 //!
-//! Applied rows are in memory at once and on disk a little later. Until then the log holds them. The observer is called
-//! once for each applied entry, after its rows are readable and before any proposer is answered.
+//! Applied rows are in memory at once and on disk a little later. Until then the log holds them. The observer is called once for each
+//! applied entry, after its rows are readable and before any proposer gets its result.
 
 use super::{
     incoming_snapshot::{land, writer_ended},
@@ -177,7 +177,7 @@ impl Machine {
         });
     }
 
-    /// A snapshot of the present state, and the number of the step that must be on disk before the snapshot counts.
+    /// A snapshot of the current state, and the number of the step that must be on disk before the snapshot counts.
     fn streamed(&self) -> (StreamedSnapshot, u64) {
         let (header, seq, stream) = self.state.stream();
         (Snapshot { meta: meta(&header), snapshot: Box::new(stream) as SnapshotStream }, seq)

@@ -20,8 +20,7 @@ fn on_grid(origin: TokioInstant, deadline: TokioInstant) -> TokioInstant {
     if deadline <= origin {
         return deadline;
     }
-    // Exact to the nanosecond. A task that is woken slightly early waits for the same moment again, and would be woken again and
-    // again.
+    // Exact to the nanosecond. A task that is woken slightly early waits for the same moment again, and would be woken repeatedly.
     let past_ns = u64::try_from((deadline - origin).as_nanos()).unwrap_or(u64::MAX);
     let grid_ns = WAKE_GRID_MS * 1_000_000;
     origin + Duration::from_nanos(past_ns.div_ceil(grid_ns).saturating_mul(grid_ns))
@@ -84,7 +83,7 @@ impl AsyncRuntime for GridRuntime {
         TokioRuntime::thread_rng()
     }
 
-    /// Never called: the groups run on the program's own tokio.
+    /// Never called: the groups run on the process's own tokio runtime.
     fn new(_threads: usize) -> Self {
         Self
     }

@@ -323,7 +323,7 @@ async fn an_entry_behind_an_installed_snapshot_is_never_on_disk_without_the_purg
     let mut target = TestReplica::open(other.path()).await;
     target.both(vec![RaftEntry::new_blank(id(0)), status(1, 9)]).await;
     target.machine.install_snapshot(&snapshot.meta, snapshot.snapshot).await.unwrap();
-    // Other groups install snapshots too. Their bulk work waits, one piece for each round.
+    // Other groups install snapshots too. Their bulk work waits, one piece for each batch.
     for n in 0..200u8 {
         let elsewhere = crate::store::key::state_prefix(PartitionId(9), u32::from(n));
         target.writer.queue().bulk(BulkWork::Rows(vec![(elsewhere, Some(vec![n]))], Box::new(|| {})));

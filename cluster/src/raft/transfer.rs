@@ -1,6 +1,6 @@
-//! Hands the leadership of a group over to another of its voters.
+//! Transfers the leadership of a group to another of its voters.
 //!
-//! It never asks a leader to hand over to itself: openraft would stop taking writes for good.
+//! It never transfers leadership to the current leader: openraft would stop taking writes permanently.
 
 use super::types::TypeConfig;
 use crate::{
@@ -15,7 +15,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::time::Instant;
 
-/// Why leadership was not handed over. Except for [`Late`](Self::Late), nothing was changed.
+/// Why a leadership transfer failed. Except for [`Late`](Self::Late), nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum TransferError {
     /// This node does not lead the group.
@@ -27,7 +27,7 @@ pub(crate) enum TransferError {
     /// The group has ended here.
     #[error("the group has stopped")]
     Ended,
-    /// The target does not answer. Its group may not run yet, and writes would stop until the next election.
+    /// The target does not respond. Its group may not run yet, and writes would stop until the next election.
     #[error("the target voter is not responding")]
     Silent,
     /// The target did not take over in time, but still may.
@@ -35,7 +35,7 @@ pub(crate) enum TransferError {
     Late,
 }
 
-/// Hands the leadership of `group` to the voter `to`, and waits until this node sees that voter lead.
+/// Transfers the leadership of `group` to the voter `to`, and waits until this node sees that voter lead.
 ///
 /// # Errors
 /// [`TransferError`].
@@ -62,8 +62,8 @@ pub(crate) async fn transfer(group: &Group, to: u64) -> Result<(), TransferError
     in_time.unwrap_or(Err(TransferError::Late))
 }
 
-/// Whether a node has answered the leader within a few heartbeats. A hand-over to a dead node would stop writes until the next
-/// election.
+/// Whether a node has responded to the leader within a few heartbeats. A leadership transfer to a dead node would stop writes until the
+/// next election.
 pub(crate) fn is_heard_lately(metrics: &RaftMetrics<TypeConfig>, group: &Group, id: u64) -> bool {
     let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&id)).and_then(Option::as_ref);
     let beat = between_beats(Duration::from_millis(group.config().heartbeat_interval));
@@ -79,7 +79,7 @@ pub(crate) fn matched(metrics: &RaftMetrics<TypeConfig>, id: u64) -> Option<u64>
     metrics.replication.as_ref()?.get(&id)?.as_ref().map(|log_id| log_id.index)
 }
 
-/// Makes sure that the voter `to` answers this leader now. Its last known answer may be from before a restart.
+/// Makes sure that the voter `to` responds to this leader now. Its last known response may be from before a restart.
 async fn answers_now(group: &Group, to: u64) -> Result<(), TransferError> {
     let mut metrics = group.metrics();
     let asked = Instant::now();

@@ -1,7 +1,7 @@
 //! A watch channel for openraft, with one list of waiting tasks.
 //!
 //! tokio's channel is made for many receivers: it has eight such lists, and each change locks all of them. A group changes about a dozen
-//! channels for each entry, and most have one waiting receiver or none. That took 6 % of the processor time of a durable change.
+//! channels for each entry, and most have one waiting receiver or none. That took 6 % of the CPU time of a durable change.
 
 use openraft::async_runtime::watch::{RecvError, SendError, Watch, WatchReceiver, WatchSender};
 use parking_lot::{RwLock, RwLockReadGuard};

@@ -1,4 +1,4 @@
-//! Tells whether any part of a group may still write: every part that does holds a guard.
+//! Tracks whether any part of a group may still write: every part that does holds a guard.
 //!
 //! openraft's tasks end some time after the group was shut down. Once [`WriterTracker::all_gone`] has returned, no part of the group
 //! queues any work, so its rows can be removed.
@@ -26,7 +26,7 @@ impl WriterTracker {
         WriterGuard(self.0.subscribe())
     }
 
-    /// Returns once no guard is held any more.
+    /// Returns once no guard is held anymore.
     pub(crate) async fn all_gone(&self) {
         self.0.closed().await;
     }

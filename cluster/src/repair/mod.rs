@@ -63,7 +63,7 @@ pub enum RepairError {
         /// The survivor that reaches it.
         witness: NodeName,
     },
-    /// A member neither answers nor is said to be lost.
+    /// A member does not respond and is not listed as lost.
     #[error("{0} is not responding and is not listed as lost; start it, or add it to --lost if it is permanently gone")]
     Unreachable(NodeName),
     /// A survivor runs an older version.
@@ -71,7 +71,7 @@ pub enum RepairError {
         "{0} runs an older version; a repair requires protocol version {RULES_WITH_REPAIR} on every survivor, so upgrade it first"
     )]
     Outdated(NodeName),
-    /// The node that was asked cannot speak for the cluster.
+    /// The node that received the request is not a member.
     #[error("this node is not a member of a cluster; send the request to a surviving member")]
     NotMember,
     /// A step was not confirmed.

@@ -106,7 +106,7 @@ impl Survey {
         if let Some(leader) = electable(&replicas).filter(|_| !is_forced) {
             let has_majority =
                 |voters: &[NodeName]| voters.iter().filter(|node| survives(node)).count() * 2 > voters.len();
-            // The placement group may have lost the record of a change that the partition's group carried out.
+            // The placement group may have lost the record of a change that the partition's group applied.
             let is_assigned = |id: &u64| at.hosts().any(|host| self.raft_id(host) == Some(*id));
             let has_diverged = at.target.is_none() && !leader.state.voters.iter().flatten().all(is_assigned);
             let is_stuck = has_diverged || !has_majority(&at.voters) || !has_majority(at.wanted().voters);

@@ -1,8 +1,8 @@
 //! Lets a busy follower apply several entries at once.
 //!
-//! Each append tells a follower that the entry before it is committed. To apply that one alone wakes two tasks of the group, and finds
-//! nothing in the processor's caches. No caller waits for a follower's rows, and the entries are on its disk all the same. So under load the
-//! group learns of commits only with the first append after [`COMMITS_HELD_MS`], or with the next heartbeat.
+//! Each append notifies a follower that the entry before it is committed. To apply that one alone wakes two tasks of the group, and finds
+//! nothing in the CPU caches. No caller waits for a follower's rows, and the entries are on its disk anyway. So under load the group learns
+//! of commits only with the first append after [`COMMITS_HELD_MS`], or with the next heartbeat.
 
 use crate::{
     limits::COMMITS_HELD_MS,
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What a follower's group was last told to be committed.
+/// The last commit index that was passed to a follower's group.
 #[derive(Debug, Default)]
 pub(super) struct HeldCommits(Mutex<Option<Told>>);
 
@@ -45,7 +45,7 @@ mod tests {
     use openraft::entry::RaftEntry as _;
     use tokio::time::advance;
 
-    /// What the group is told when the leader of `term` says that `committed` is, and sends so many entries.
+    /// The commit index that the group sees when the leader of `term` reports `committed` with this number of entries.
     fn told(held: &HeldCommits, term: u64, committed: u64, entries: u64) -> u64 {
         let id = |index| LogId::new(CommittedLeader { term }, index);
         let mut append = AppendEntriesRequest {

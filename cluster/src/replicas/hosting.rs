@@ -1,4 +1,4 @@
-//! The replicas that this node runs: opens, founds and drops them, and passes them the requests of peers.
+//! The replicas that this node runs: opens, bootstraps and drops them, and passes them the requests of peers.
 //!
 //! It relies on its caller to drop a replica only once its group has committed a membership without this node, and the leader has stopped
 //! sending to it. It keeps one replica of a group at a time. A dropped replica leaves only its last vote, even after a crash, and nothing
@@ -57,7 +57,7 @@ pub(crate) struct ReplicaContext {
     pub(crate) health: watch::Receiver<bool>,
 }
 
-/// Why a replica is not dropped completely. A repeated call goes on where this one stopped.
+/// Why a replica is not dropped completely. A repeated call continues where this one stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum DropError {
     /// There is no such partition, or this node is stopping.
@@ -74,7 +74,7 @@ pub(crate) enum DropError {
 /// A group's place on this node.
 struct Seat {
     shell: Arc<Partition>,
-    /// Held while the replica is opened, founded or dropped.
+    /// Held while the replica is opened, bootstrapped or dropped.
     turn: Semaphore,
     /// A replica that is being dropped. It is out of use, but its rows are not all removed yet.
     leaving: Mutex<Option<Arc<Replica>>>,
@@ -105,14 +105,15 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
         // A leader that restarted and went on in its old term would look unchanged, although it has lost its sessions.
         enable_leader_restore: Some(false),
         enable_pre_vote: Some(true),
-        // A leader without a quorum may still reach one voter whose vote the others need. That voter gives no vote while it hears a leader,
-        // so the leader must be silent for a while. The placement has up to five voters. A partition has up to four while replicas move.
+        // A leader without a quorum may still reach one voter whose vote the others need. That voter gives no vote while it receives a
+        // leader's heartbeats, so the leader must be silent for a while. The placement has up to five voters. A partition has up to four
+        // while replicas move.
         quorum_loss_probe_interval: Some(limits::QUIET_ELECTIONS * 2 * options.election_ms),
         // A replica can be dropped and opened again while its leader still sends to it. Without this setting the leader would panic. A
         // voter that loses its log would be dangerous, but there is none: only replicas that are no longer members are dropped, and a
         // store that lost data does not start.
         allow_log_reversion: Some(true),
-        // `upkeep` asks for the snapshots, one group at a time.
+        // `upkeep` triggers the snapshots, one group at a time.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: limits::LOG_KEEP_ENTRIES,
         purge_batch_size: 1,
@@ -121,7 +122,7 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
         replication_lag_threshold: limits::RAFT_LAG_ENTRIES,
         api_channel_size: Some(limits::RAFT_CHANNEL_SIZE),
         api_batch_capacity: limits::RAFT_PAYLOAD_ENTRIES,
-        // openraft remembers when each of its last entries reached each stage. Nobody reads that here.
+        // openraft remembers when each of its last entries reached each stage. This crate does not use that.
         log_stage_capacity: Some(1),
         notification_channel_size: Some(limits::RAFT_NOTICES),
         state_machine_channel_size: Some(limits::RAFT_CHANNEL_SIZE),
@@ -167,8 +168,8 @@ impl Hosting {
         try_join_all(held.into_iter().map(|id| self.open(id))).await.map(|_| ())
     }
 
-    /// Founds a cluster of this node alone, or goes on with that after a crash. The placement group comes last: once it exists, every
-    /// partition was founded, and may have changed since.
+    /// Bootstraps a cluster of this node alone, or continues with that after a crash. The placement group comes last: once it exists, every
+    /// partition was bootstrapped, and may have changed since.
     ///
     /// # Errors
     /// [`StartError`].
@@ -241,11 +242,11 @@ impl Hosting {
         Ok(())
     }
 
-    /// Ends the group here, and removes its log and state from the disk for good. Its last vote stays. Does nothing if there is no
+    /// Ends the group here, and removes its log and state from the disk permanently. Its last vote stays. Does nothing if there is no
     /// replica. After a crash on the way the next start finds the whole replica or none.
     ///
     /// # Errors
-    /// [`DropError`]. A repeated call goes on where this one stopped.
+    /// [`DropError`]. A repeated call continues where this one stopped.
     pub(crate) async fn drop_replica(&self, id: PartitionId) -> Result<(), DropError> {
         let (seat, _turn) = self.turn(id).await.ok_or(DropError::Gone)?;
         if let Some(replica) = seat.shell.unseat() {
@@ -353,7 +354,7 @@ impl Hosting {
         self.placement.deaths()
     }
 
-    /// The answer of the group `id` to a peer; `None` if the group does not run here, or the request names another node as its sender.
+    /// The response of the group `id` to a peer; `None` if the group does not run here, or the request names another node as its sender.
     pub(crate) async fn raft(&self, from: &Peer, id: PartitionId, ask: RaftRequest) -> Option<RaftResponse> {
         let replica = self.open_replica(id)?;
         let group = replica.group();
@@ -371,7 +372,7 @@ impl Hosting {
             RaftRequest::TransferLeader(rpc) => {
                 group.handle_transfer_leader(rpc).await.ok().map(RaftResponse::TransferLeader)
             }
-            // A leader that hands over no longer reads under its lease, so this vote need not wait for that.
+            // A leader that transfers leadership no longer reads under its lease, so this vote need not wait for that.
             RaftRequest::Vote(rpc) if rpc.leadership_transfer => group.vote(rpc).await.ok().map(RaftResponse::Vote),
             _ if !replica.votes() => None,
             RaftRequest::Vote(rpc) => group.vote(rpc).await.ok().map(RaftResponse::Vote),
@@ -418,7 +419,7 @@ impl Hosting {
         let writer = Arc::clone(&self.context.writer);
         // In a task of its own: the sender may go away, but the group uses the snapshot until it is installed.
         let installed = tokio::spawn(async move {
-            // Moves the whole value into the task. Otherwise the task would take only the fields that it uses, and the right to install
+            // Moves the whole value into the task. Otherwise the task would take only the fields that it uses, and the permit to install
             // would end with the caller.
             let landing = landing;
             let GroupSnapshot { meta, snapshot } = snapshot;
@@ -440,7 +441,7 @@ impl Hosting {
         installed.await.ok().flatten()
     }
 
-    /// Ends all groups for good. The data on disk stays.
+    /// Ends all groups permanently. The data on disk stays.
     pub(crate) async fn stop(&self) {
         join_all(self.seats.iter().map(|(id, seat)| async move {
             let turn = seat.turn.acquire().await;

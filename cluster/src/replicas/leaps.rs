@@ -1,8 +1,8 @@
-//! Notices that this machine may have stood still: its other clocks then leap against the monotonic one.
+//! Notices that this machine may have been suspended: its other clocks then jump against the monotonic one.
 //!
 //! Leases are timed by the monotonic clock, which stops while a machine is suspended. Afterwards a lease seems to run although other nodes
 //! no longer wait for it. Only the machine's other clocks show the gap; after a migration that may be the wall clock alone, once it is set.
-//! Every caller that asks after a leap learns of it.
+//! Every reading after a jump reflects it.
 
 use crate::{limits::CLOCK_LEAP_MS, options::WallClock, raft::instant::MachineClock};
 use std::{
@@ -28,7 +28,7 @@ impl ClockReading {
     }
 }
 
-/// Counts the leaps of a machine's clocks.
+/// Counts the jumps of a machine's clocks.
 pub(crate) struct Leaps {
     /// The other clocks, ms since any time, each with how far it was ahead of the monotonic one at the last check.
     clocks: Vec<(WallClock, AtomicI64)>,
@@ -56,12 +56,13 @@ impl Leaps {
         i64::try_from(self.started.elapsed().saturating_sub(behind).as_millis()).unwrap_or(i64::MAX)
     }
 
-    /// Reads the monotonic clock and checks the others for a jump. A little drift is no jump. A false one only costs a round trip.
+    /// Reads the monotonic clock and checks the others for a jump. A little drift does not count as a jump. A false one only costs a round
+    /// trip.
     pub(crate) fn now(&self) -> ClockReading {
         let now_ms = self.monotonic_ms();
         for (clock, ahead_ms) in &self.clocks {
             let ahead_now = i64::try_from(clock()).unwrap_or(i64::MAX).saturating_sub(now_ms);
-            // The count goes up before the new value is stored, so a caller that checks at the same time either counts the leap too or
+            // The count goes up before the new value is stored, so a caller that checks at the same time either counts the jump too or
             // finds it counted.
             if ahead_now.abs_diff(ahead_ms.load(Ordering::SeqCst)) > CLOCK_LEAP_MS {
                 self.count.fetch_add(1, Ordering::SeqCst);
@@ -72,7 +73,7 @@ impl Leaps {
     }
 }
 
-/// A clock that goes on while this machine is suspended, ms since its boot. Without one only the wall clock can show a leap.
+/// A clock that keeps running while this machine is suspended, ms since its boot. Without one only the wall clock can show a jump.
 #[cfg(target_os = "linux")]
 pub(crate) fn since_boot() -> Option<WallClock> {
     Some(Arc::new(|| {

@@ -1,7 +1,7 @@
 //! Paces the groups of this node: sends the heartbeats of those that it leads, and lets the others tick only while they may need an election.
 //!
 //! openraft ticks every group 25 times a second, and nearly all of these ticks find nothing to do. Here one task looks at all groups ten
-//! times a second. A follower that has heard its leader lately does not tick. It ticks again long before its election timeout.
+//! times a second. A follower that has heard from its leader recently does not tick. It ticks again long before its election timeout.
 //!
 //! Heartbeats are most of what an idle cluster costs, and a leader's lease lasts for six of them. So they come half as long again apart as
 //! `cluster.heartbeat_ms` says: two may still be lost, and after the loss of a node the lease ends sooner.
@@ -28,7 +28,7 @@ pub(crate) struct LastAppend {
     at_ms: AtomicU64,
     /// What `at_ms` was when the link to the leader's node was last found lost.
     lost_after: AtomicU64,
-    /// What `at_ms` was when another replica's pre-vote was refused, until this one has taken its turn for that.
+    /// What `at_ms` was when another replica's pre-vote was rejected, until this one has taken its turn for that.
     refused_after: AtomicU64,
 }
 
@@ -65,12 +65,12 @@ impl LastAppend {
         (at_ms > 0).then(|| Duration::from_millis((self.now_ms() + 1).saturating_sub(at_ms)))
     }
 
-    /// Another replica's pre-vote is refused now.
+    /// Another replica's pre-vote is rejected now.
     pub(crate) fn refused(&self) {
         self.refused_after.store(self.at_ms.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
-    /// Whether another replica's pre-vote was refused since the last append; `true` once for each.
+    /// Whether another replica's pre-vote was rejected since the last append; `true` once for each.
     pub(crate) fn has_refused(&self) -> bool {
         let at_ms = self.at_ms.load(Ordering::Relaxed);
         at_ms > 0 && self.refused_after.swap(0, Ordering::Relaxed) == at_ms
@@ -106,7 +106,7 @@ pub(crate) async fn pace_groups(hosting: Arc<Hosting>, heartbeat: Duration, elec
         looks.tick().await;
         look = (look + 1) % LOOKS_PER_BEAT;
         for (_, replica) in hosting.replicas() {
-            // A heartbeat is heard every half of the shortest election timeout at the least.
+            // A heartbeat arrives at least every half of the shortest election timeout.
             if pace(&replica, look == 0, election * 3 / 4) {
                 succeed(&replica, hosting.link(), election * 2, heartbeat);
             }
@@ -114,8 +114,8 @@ pub(crate) async fn pace_groups(hosting: Arc<Hosting>, heartbeat: Duration, elec
     }
 }
 
-/// Sends a heartbeat if the replica leads its group and `is_beat`. Lets it tick unless it leads, or has heard its leader within `lately`.
-/// Returns whether it ticks.
+/// Sends a heartbeat if the replica leads its group and `is_beat`. Lets it tick unless it leads, or has heard from its leader within
+/// `lately`. Returns whether it ticks.
 fn pace(replica: &Replica, is_beat: bool, lately: Duration) -> bool {
     let leads = replica.is_leader();
     let is_unled = !leads && !replica.last_append().is_within(lately);

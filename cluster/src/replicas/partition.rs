@@ -115,9 +115,9 @@ impl Partition {
         self.replica.read().clone()
     }
 
-    /// The right to install a snapshot in the replica here; `None` if there is no replica, or another snapshot is being installed.
+    /// The permit to install a snapshot in the replica here; `None` if there is no replica, or another snapshot is being installed.
     pub(crate) fn landing(&self) -> Option<Landing> {
-        // Taken under the lock, so a caller that removes the replica also waits for this landing.
+        // Taken under the lock, so a caller that removes the replica also waits for this install.
         let seat = self.replica.read();
         seat.as_ref().and_then(Replica::landing)
     }
@@ -146,7 +146,7 @@ impl Partition {
         self.board.now()
     }
 
-    /// Takes note of the leader that other nodes name. It counts while no replica here knows better.
+    /// Records the leader that other nodes name. It counts while no replica here knows better.
     pub fn heard_hint(&self, leader: Option<NodeName>) {
         self.board.hint(leader);
     }
@@ -162,9 +162,9 @@ impl Partition {
         })
     }
 
-    /// Proposes `command` and waits until it is applied here, or never will be under this home. There is no time limit: a group that
-    /// loses its quorum and regains it under the same leader goes on with its pending commands. Callers whose timers and connections
-    /// depend on the outcome must learn of it, however late.
+    /// Proposes `command` and waits until it is applied here, or never will be under this home. There is no time limit: a group that loses
+    /// its quorum and regains it under the same leader continues with its pending commands. Callers whose timers and connections depend on
+    /// the outcome must learn of it, however late.
     ///
     /// # Errors
     /// [`ProposeError`]; each variant says what may have happened.
@@ -182,7 +182,7 @@ impl Partition {
         Ok(outcome)
     }
 
-    /// Corrects the time of the partition if it is ahead of the present and this node is the home. This works even if no client
+    /// Corrects the time of the partition if it is ahead of the current time and this node is the home. This works even if no client
     /// writes.
     pub(crate) fn look_at_time(&self) {
         if let (Role::Leader { .. }, Some(replica)) = (self.role_now(), self.replica()) {
@@ -190,7 +190,7 @@ impl Partition {
         }
     }
 
-    /// Makes all replicas forget that time had been ahead up to `until`. To be called once no stored time is ahead any more.
+    /// Makes all replicas forget that time had been ahead up to `until`. To be called once no stored time is ahead anymore.
     pub fn forget_ahead(&self, until: UnixMs) {
         if let Some(replica) = self.replica() {
             replica.proposer().time().forget(until);

@@ -1,8 +1,8 @@
-//! Corrects the time of a partition after a wrong clock has put it ahead of the present. The corrections are part of the log's
+//! Corrects the time of a partition after a wrong clock has put it ahead of the current time. The corrections are part of the log's
 //! entries.
 //!
-//! It relies on the present as a majority of clocks shows it, and does nothing while that is unknown. It corrects the time even if
-//! no client writes to the partition.
+//! It relies on the current time as a majority of clocks shows it, and does nothing while that is unknown. It corrects the time even if no
+//! client writes to the partition.
 
 use crate::{cluster_time::ClusterTime, state::cell::StateCell};
 use rollcall_presence::{Command, Correction, UnixMs, ledger::is_ahead};
@@ -18,7 +18,7 @@ pub(crate) struct PartitionTime {
     state: Arc<StateCell>,
     /// The last time that was logged as ahead.
     logged: AtomicU64,
-    /// The time up to which the partition had been ahead, once no stored time is ahead any more; 0 if there is nothing to report.
+    /// The time up to which the partition had been ahead, once no stored time is ahead anymore; 0 if there is nothing to report.
     done: AtomicU64,
     /// Notified when an entry is due, even without a command.
     due: Notify,
@@ -39,7 +39,7 @@ impl PartitionTime {
         }
     }
 
-    /// Makes all replicas forget that time had been ahead up to `until`. No stored time is ahead any more.
+    /// Makes all replicas forget that time had been ahead up to `until`. No stored time is ahead anymore.
     pub(crate) fn forget(&self, until: UnixMs) {
         self.done.store(until, Ordering::Relaxed);
         self.due.notify_one();
@@ -50,7 +50,7 @@ impl PartitionTime {
         self.due.notified().await;
     }
 
-    /// The correction for the next entry. Also sets back the times of `commands` that are ahead of the present, if that is known.
+    /// The correction for the next entry. Also sets back the times of `commands` that are ahead of the current time, if that is known.
     pub(crate) fn correction(&self, commands: &mut [Command]) -> Correction {
         if let Some(present) = self.present.middle() {
             for command in commands.iter_mut().filter(|command| is_ahead(command.at, present)) {

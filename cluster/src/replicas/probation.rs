@@ -1,4 +1,4 @@
-//! The probation of a replica that began with nothing. It neither votes nor stands for election until it holds what its group had committed
+//! The probation of a replica that began with nothing. It neither votes nor starts an election until it holds what its group had committed
 //! when a leader first contacted it.
 //!
 //! A node may have had a replica of the same group before, under the same Raft id, and have dropped it with its log. The log that the new
@@ -56,7 +56,7 @@ impl Probation {
         !self.is_over() && !self.noted.swap(true, Ordering::Relaxed)
     }
 
-    /// A leader of `term` has committed entries up to `committed`, and the log here ends at `last`. Answers whether the probation may end
+    /// A leader of `term` has committed entries up to `committed`, and the log here ends at `last`. Returns whether the probation may end
     /// now.
     pub(crate) fn heard(&self, term: u64, committed: Option<StoredLogId>, last: Option<StoredLogId>) -> bool {
         let mut stage = self.stage.lock();

@@ -38,7 +38,7 @@ pub enum ProposeError {
         /// The home, if this node knows it.
         leader: Option<NodeName>,
     },
-    /// No answer in time, or leadership was lost meanwhile. The command may take effect later.
+    /// No response in time, or leadership was lost meanwhile. The command may take effect later.
     #[error("the write was not confirmed; it may take effect later")]
     Unknown,
 }
@@ -57,7 +57,7 @@ pub(crate) struct Terms {
 }
 
 impl Terms {
-    /// The rules that all members know, since some members may run an older program.
+    /// The protocol version that all members support, since some may run an older release.
     fn rules(&self) -> u16 {
         RULES_VERSION.min(self.placement.borrow().rules.max(1))
     }
@@ -82,7 +82,7 @@ impl Proposer {
         Self { admission: Arc::new(Semaphore::new(writes_in_flight)), queue, time, task }
     }
 
-    /// Whether the task that proposes still runs. It ends early only if it panics. Then no command gets into the log any more.
+    /// Whether the task that proposes still runs. It ends early only if it panics. Then no command gets into the log anymore.
     pub(crate) fn is_running(&self) -> bool {
         !self.task.is_finished()
     }
@@ -172,8 +172,8 @@ async fn propose_all(
 
 type AnswerSender = (oneshot::Sender<Result<Arc<Outcome>, ProposeError>>, OwnedSemaphorePermit);
 
-/// The commands that an entry may hold under `rules`, with their waiting callers. A command that some member could not
-/// decode is refused as busy. Its caller tries again later, when all members may have been updated.
+/// The commands that an entry may hold under `rules`, with their waiting callers. A command that some member could not decode is rejected
+/// as busy. Its caller tries again later, when all members may have been updated.
 fn readable(rules: u16, gathered: Vec<Pending>) -> (Vec<Command>, Vec<AnswerSender>) {
     let mut commands = Vec::with_capacity(gathered.len());
     let mut answers = Vec::with_capacity(gathered.len());
@@ -215,7 +215,7 @@ async fn submit(
         match outcome {
             Ok(outcomes) => {
                 for ((answer, _admitted), outcome) in answers.into_iter().zip(outcomes) {
-                    // A proposer may have stopped waiting; that is no failure.
+                    // A proposer may have stopped waiting; that is not an error.
                     let _ = answer.send(Ok(outcome));
                 }
             }

@@ -72,7 +72,7 @@ pub(crate) struct Replica {
     writers: WriterTracker,
     ending: watch::Sender<bool>,
     lands: Arc<Semaphore>,
-    /// Whether peers get no answers.
+    /// Whether peers get no responses.
     closed: AtomicBool,
     probation: Arc<Probation>,
     held_commits: HeldCommits,
@@ -82,7 +82,7 @@ pub(crate) struct Replica {
     leadership: Arc<Leadership>,
 }
 
-/// The right to install a snapshot in a replica. The replica does not end while this exists.
+/// The permit to install a snapshot in a replica. The replica does not end while this exists.
 pub(crate) struct Landing {
     pub(crate) replica: Arc<Replica>,
     _turn: OwnedSemaphorePermit,
@@ -104,8 +104,8 @@ impl Replica {
         let OnDisk { state, log, log_extent } = on_disk;
         let probation = Probation::new(log_extent.on_probation || (log.last.is_none() && log.purged.is_none()));
         let probation = Arc::new(probation);
-        // Before the restart this node may have confirmed a leader, which reads under its lease without asking again. Until that lease has
-        // run out, this replica must not vote for another leader.
+        // Before the restart this node may have confirmed a leader, which reads under its lease without another round trip. Until that
+        // lease has run out, this replica must not vote for another leader.
         let withheld = vote_promise::withheld_at_start(&*context.disk, &context.config).map_err(|e| e.to_string())?;
         let mut bound_until = log.vote.map(|_| Instant::now() + withheld);
         let state = StateCell::new(id, Arc::clone(&context.disk), state, context.cache_bytes);
@@ -123,7 +123,7 @@ impl Replica {
         let group = Raft::new(context.raft_id, Arc::new(config), links, store, machine);
         let group = MachineClock::time(context.leaps.machine(), group).await;
         let group: Group = group.map_err(|e| e.to_string())?;
-        // The metrics are empty until the group has read its log. It answers after that.
+        // The metrics are empty until the group has read its log. It responds after that.
         group.is_initialized().await.map_err(|e| e.to_string())?;
         // The only voter of a group has no other leader's lease to wait for.
         let alone = group.metrics().borrow_watched().membership_config.voter_ids().eq([context.raft_id]);
@@ -134,7 +134,7 @@ impl Replica {
         }
         if let Some(until) = bound_until {
             let (group, probation) = (group.clone(), Arc::clone(&probation));
-            // Spread out, so that replicas which start together do not stand for election together.
+            // Spread out, so that replicas which start together do not start an election together.
             let stands_at =
                 until + Duration::from_millis(spread(context.raft_id, id, context.config.election_timeout_min));
             tokio::spawn(async move {
@@ -199,8 +199,8 @@ impl Replica {
         founded.map_err(|e| e.to_string())
     }
 
-    /// Handles an append from a leader. It may end the probation. The leader is answered once that is on disk, so that no group counts on a
-    /// replica that a restart would put on probation again. `None` when the group or the writer has ended.
+    /// Handles an append from a leader. It may end the probation. The leader gets its response once that is on disk, so that no group
+    /// counts on a replica that a restart would put on probation again. `None` when the group or the writer has ended.
     pub(crate) async fn append(
         &self,
         mut append: AppendEntriesRequest<TypeConfig>,
@@ -223,7 +223,7 @@ impl Replica {
         Some(answer)
     }
 
-    /// Takes note of the answer to an append. Returns whether the sender leads the group.
+    /// Records the response to an append. Returns whether the sender leads the group.
     fn note_append(&self, answer: &AppendEntriesResponse<TypeConfig>) -> bool {
         let is_led = !matches!(answer, AppendEntriesResponse::HigherVote(_));
         if is_led {
@@ -232,7 +232,7 @@ impl Replica {
         is_led
     }
 
-    /// Ends the probation for good; `false` when that could not be written.
+    /// Ends the probation permanently; `false` when that could not be written.
     async fn end_probation(&self) -> bool {
         let (done, wait) = promise();
         self.writer.queue().log(LogWork::Probation(self.id, false, done));
@@ -253,12 +253,12 @@ impl Replica {
         }
     }
 
-    /// Stops answering peers, or answers them again. While a replica is closed, no group counts on it.
+    /// Stops or resumes responding to peers. While a replica is closed, no group counts on it.
     pub(crate) fn close(&self, closed: bool) {
         self.closed.store(closed, Ordering::SeqCst);
     }
 
-    /// Whether peers get no answers.
+    /// Whether peers get no responses.
     pub(crate) fn is_closed(&self) -> bool {
         self.closed.load(Ordering::SeqCst)
     }
@@ -268,7 +268,7 @@ impl Replica {
         &self.group
     }
 
-    /// Whether this replica surely still leads in `term`, judged without asking its group. `false` only means that it has to be asked.
+    /// Whether this replica surely still leads in `term`, decided without a round trip. `false` only means that one is needed.
     ///
     /// No other leader is elected while the promises of a quorum hold. This node's own vote is read from the log, because the group's
     /// metrics may lag behind it.
@@ -321,12 +321,12 @@ impl Replica {
         &self.proposer
     }
 
-    /// The present metrics of the group.
+    /// The current metrics of the group.
     pub(crate) fn metrics(&self) -> RaftMetrics<TypeConfig> {
         self.group.metrics().borrow_watched().clone()
     }
 
-    /// The right to install a snapshot; `None` while another one is being installed.
+    /// The permit to install a snapshot; `None` while another one is being installed.
     pub(crate) fn landing(self: &Arc<Self>) -> Option<Landing> {
         let turn = Arc::clone(&self.lands).try_acquire_owned().ok()?;
         Some(Landing { replica: Arc::clone(self), _turn: turn, _guard: self.writers.guard() })
@@ -338,7 +338,7 @@ impl Replica {
         let _ = self.ending.subscribe().wait_for(|ending| *ending).await;
     }
 
-    /// Ends the group, and returns once no part of it can write any more.
+    /// Ends the group, and returns once no part of it can write anymore.
     pub(crate) async fn end(&self) {
         self.ending.send_replace(true);
         if let Err(error) = self.group.shutdown().await {

@@ -75,7 +75,7 @@ impl RoleBoard {
         self.role.borrow().clone()
     }
 
-    /// Takes note of the leader that other nodes name. It counts while no replica here knows better.
+    /// Records the leader that other nodes name. It counts while no replica here knows better.
     pub(crate) fn hint(&self, leader: Option<NodeName>) {
         self.change(|known| known.hint = leader);
     }

@@ -1,9 +1,9 @@
 //! Succeeds a leader whose node is gone, sooner than openraft would.
 //!
-//! openraft lets the leader's lease run out, and then waits for a random time, so that replicas do not stand for election together. Once
-//! the link to the leader's node was lost, replicas take turns instead of that second wait. A pre-vote comes first, which no voter grants
-//! while it is bound by the lease: a lost link alone takes the leadership from nobody. Who refuses one can do better soon, so it is next.
-//! If nobody wins, openraft goes on as always.
+//! openraft lets the leader's lease run out, and then waits for a random time, so that replicas do not start an election together. Once the
+//! link to the leader's node was lost, replicas take turns instead of that second wait. A pre-vote comes first, which no voter grants while
+//! it is bound by the lease: a lost link alone deposes no leader. A replica that rejects a pre-vote is a better candidate, so it goes next.
+//! If no candidate wins, openraft's normal elections continue.
 
 use super::replica::{Replica, spread};
 use crate::links::interface::PeerLink;
@@ -12,7 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use std::time::Duration;
 use tokio::task::unconstrained;
 
-/// Stands for election if the leader's node is gone, its lease has run out, and it is the turn of `replica`. Called twice in each `turn`.
+/// Starts an election if the leader's node is gone, its lease has run out, and it is the turn of `replica`. Called twice in each `turn`.
 pub(super) fn succeed(replica: &Replica, link: &dyn PeerLink, lease: Duration, turn: Duration) {
     let Some((rank, candidates)) = rank(replica, link) else { return };
     let last_append = replica.last_append();
@@ -40,7 +40,7 @@ fn rank(replica: &Replica, link: &dyn PeerLink) -> Option<(usize, usize)> {
     Some((candidates.iter().position(|id| *id == me)?, candidates.len()))
 }
 
-/// Whether candidate number `rank` stands for election, `over` after the lease ran out. Only the first half of a turn counts, and a little
+/// Whether candidate number `rank` starts an election, `over` after the lease ran out. Only the first half of a turn counts, and a little
 /// more because looks come late: so the pre-votes of two candidates never meet.
 fn is_turn(over: Duration, turn: Duration, rank: usize, candidates: usize) -> bool {
     let (over, turn) = (over.as_millis(), turn.as_millis().max(1));

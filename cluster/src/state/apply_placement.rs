@@ -1,7 +1,6 @@
 //! Applies placement commands to the placement, which is a row in the placement group's state.
 //!
-//! `presence::apply_placement` decides what a command does. Every replica stores the same row, and a refused command
-//! writes nothing.
+//! `presence::apply_placement` decides what a command does. Every replica stores the same row, and a rejected command writes nothing.
 
 use super::{cell::State, read_error::ReadError, rows::Rows};
 use crate::store::key;
@@ -14,7 +13,7 @@ pub(crate) type Placed = (Result<Applied, PlacementRefusal>, Option<Arc<Placemen
 /// Applies `command`.
 ///
 /// # Errors
-/// When the placement cannot be read. The state must not be used any more then.
+/// When the placement cannot be read. The state must not be used anymore then.
 pub(crate) fn place(state: &mut State, command: &PlacementCommand) -> Result<Placed, ReadError> {
     let key = key::placement();
     let (before, pieces) = state.rows.load_long::<Placement>(&key)?;
@@ -27,7 +26,7 @@ pub(crate) fn place(state: &mut State, command: &PlacementCommand) -> Result<Pla
     Ok((done, Some(Arc::new(placement))))
 }
 
-/// The present placement.
+/// The current placement.
 ///
 /// # Errors
 /// When it cannot be read.

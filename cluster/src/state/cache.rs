@@ -1,9 +1,9 @@
-//! Keeps the rows that are read again and again in memory, decoded: records, contacts, and the start of each history.
+//! Keeps the rows that are read repeatedly in memory, decoded: records, contacts, and the start of each history.
 //!
 //! A row from the database costs a search in three trees, a checksum and a decoding. A new connection needs two rows for each friend.
 //!
-//! Every change of a row passes [`UserCache::forget`] while readers wait. So the cache never has an outdated value, and no answer depends on
-//! what it has.
+//! Every change of a row passes [`UserCache::forget`] while readers wait. So the cache never has an outdated value, and no response depends
+//! on what it has.
 
 use super::{packed_ids::PackedIds, pieces::Pieces};
 use crate::{
@@ -15,14 +15,14 @@ use quick_cache::{Weighter, unsync::Cache};
 use rollcall_presence::{Session, UnixMs, UserId, UserRecord};
 use std::sync::Arc;
 
-/// A user's record, and its stored form. Unknown users are cached too: the time of an answer must not tell them from known ones.
+/// A user's record, and its stored form. Unknown users are cached too: the time of a response must not tell them from known ones.
 #[derive(Debug, Clone)]
 pub(super) struct StoredRecord {
     pub(super) record: Option<Arc<UserRecord>>,
     pub(super) pieces: Pieces,
 }
 
-/// The time of a history entry. Each change of a user asks whether the oldest entry has expired.
+/// The time of a history entry. Each change of a user checks whether the oldest entry has expired.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct HistoryTime {
     pub(super) seq: u64,

@@ -39,7 +39,7 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// Loses the revision, for tests that plant this fault.
+    /// Loses the revision, for tests that inject this bug.
     pub(crate) fn forget_revision(&mut self) {
         self.ledger.revision = 0;
     }
@@ -49,7 +49,7 @@ impl State {
         self.ahead_until
     }
 
-    /// Corrects the partition's time, or records that no row is ahead of it any more.
+    /// Corrects the partition's time, or records that no row is ahead of it anymore.
     ///
     /// # Errors
     /// When rows cannot be read.
@@ -76,7 +76,7 @@ impl State {
         Ok(())
     }
 
-    /// The present header.
+    /// The current header.
     #[must_use]
     pub(crate) fn header(&self) -> StateHeader {
         StateHeader {
@@ -145,7 +145,7 @@ impl StateCell {
     /// Applies one entry. `change` changes the rows and counters; then the state counts as applied up to `id`.
     ///
     /// # Errors
-    /// When rows could not be read. The state must not be used any more then.
+    /// When rows could not be read. The state must not be used anymore then.
     pub(crate) fn step<T>(
         &self,
         id: StoredLogId,
@@ -167,7 +167,7 @@ impl StateCell {
         Ok((result, step))
     }
 
-    /// Tells readers that an entry of `term` has been applied.
+    /// Notifies readers that an entry of `term` has been applied.
     pub(crate) fn applied_in(&self, term: u64) {
         self.term.send_if_modified(|known| std::mem::replace(known, term) != term);
     }
@@ -196,7 +196,7 @@ impl StateCell {
         self.wait_synced(seq).await;
     }
 
-    /// The present header.
+    /// The current header.
     #[must_use]
     pub(crate) fn header(&self) -> StateHeader {
         self.state.read().header()
@@ -213,7 +213,7 @@ impl StateCell {
         read(&self.state.read().rows)
     }
 
-    /// Starts a stream of the present state. Also returns its header and the number of its last step.
+    /// Starts a stream of the current state. Also returns its header and the number of its last step.
     #[must_use]
     pub(crate) fn stream(self: &Arc<Self>) -> (StateHeader, u64, StateStream) {
         let mut state = self.state.write();

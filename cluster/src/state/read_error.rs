@@ -19,7 +19,7 @@ pub enum ReadError {
     /// This node has no replica of the partition, or no longer.
     #[error(transparent)]
     NotHeld(#[from] NotHeld),
-    /// The envelope is damaged or not the right one.
+    /// The envelope is corrupt or not the right one.
     #[error(
         "a row of partition {partition} is corrupt: {why}; remove this node from the cluster and rejoin it with an \
      empty data directory"

@@ -12,7 +12,7 @@ use std::io;
 /// that version. Returns the last user that was looked at, or `None` when there are no more.
 ///
 /// # Errors
-/// When rows cannot be read. The state must not be used any more then.
+/// When rows cannot be read. The state must not be used anymore then.
 pub(crate) fn republish(
     state: &mut State,
     revision: u64,

@@ -31,7 +31,7 @@ use std::{
 /// A changed row that is not on disk yet.
 #[derive(Debug, Clone)]
 pub(super) struct Unsynced {
-    /// The step that changed it; [`THIS_STEP`] while that step goes on.
+    /// The step that changed it; [`THIS_STEP`] while that step continues.
     seq: u64,
     /// The new value; `None` if the row was removed.
     pub(super) value: Option<Bytes>,
@@ -50,7 +50,7 @@ pub(crate) struct Rows {
     steps: VecDeque<(u64, Vec<Arc<[u8]>>)>,
     /// Running streams, which must still see the rows as they were.
     streams: Vec<Weak<OldRows>>,
-    /// The keys that the present step has changed, each once.
+    /// The keys that the current step has changed, each once.
     touched: Vec<Arc<[u8]>>,
     pub(super) cache: UserCache,
 }
@@ -111,7 +111,7 @@ impl Rows {
     /// Opens the envelope of a row and decodes the value.
     ///
     /// # Errors
-    /// When it is damaged.
+    /// When it is corrupt.
     pub(crate) fn decode<T: bincode::Decode<()>>(&self, sealed: &[u8]) -> Result<T, ReadError> {
         let payload = envelope::open(ContentKind::StateRow, sealed).map_err(|why| self.damaged(why))?;
         codec::decode(payload).map_err(|why| ReadError::Undecodable { partition: self.partition, why })

@@ -27,8 +27,7 @@ pub(super) struct DeletedUser {
 /// Applies all commands of `entry`, which was committed in `term`.
 ///
 /// # Errors
-/// When rows cannot be read, or the entry's rules are newer than this program. The state must not be used any more
-/// then.
+/// When rows cannot be read, or the entry's protocol version is newer than this binary supports. The state must not be used anymore then.
 pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Result<Vec<Arc<Outcome>>> {
     if entry.rules > RULES_VERSION {
         // If this node went on, it would silently miss changes that the other replicas have.
@@ -140,7 +139,7 @@ fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Comman
     Ok(outcome)
 }
 
-/// Keeps the id of a deleted user for a day. A client that follows all users learns of the deletion even after a break. Older ids are
+/// Keeps the id of a deleted user for a day. A consumer of the change feed learns of the deletion even after a disconnect. Older ids are
 /// dropped.
 fn remember_deletion(state: &mut State, command: &Command, outcome: &Outcome) -> Result<(), ReadError> {
     if !matches!(command.intent, Intent::DeleteUser | Intent::DropExpired) {
@@ -155,7 +154,7 @@ fn remember_deletion(state: &mut State, command: &Command, outcome: &Outcome) ->
         state.rows.remove(&key)?;
         state.rows.set(&key::forgotten_deletion(), &key::deletion_of(&key).unwrap_or_default())?;
     }
-    // If nobody was ever shown this user, no client needs to learn of the deletion.
+    // If this user's presence was never published, no client needs to learn of the deletion.
     if outcome.deleted && outcome.presence.is_some() {
         let gone = DeletedUser { user: command.user.clone(), at: outcome.at };
         state.rows.set_new(&key::deleted(outcome.revision), &gone);
@@ -163,7 +162,7 @@ fn remember_deletion(state: &mut State, command: &Command, outcome: &Outcome) ->
     Ok(())
 }
 
-/// Stores how far a webhook's receiver has been told. It never falls: a home that was replaced may report late.
+/// Stores a webhook's delivery progress. It never falls: a home that was replaced may report late.
 fn note_progress(state: &mut State, command: &Command) -> Result<(), ReadError> {
     let Intent::NoteProgress { webhook, revision } = &command.intent else { return Ok(()) };
     let key = key::progress(webhook);
@@ -197,7 +196,7 @@ fn store_row(state: &mut State, user: &UserId, row: &ChangedRow) -> Result<(), R
     }
 }
 
-/// Whether the user has a session, or a setting that expires.
+/// Whether the user has a session, or a manual status that expires.
 fn has_timers(record: &UserRecord) -> bool {
     !record.sessions.is_empty() || record.setting.expires_at.is_some()
 }

@@ -39,7 +39,7 @@ impl Chunk {
     /// Reads the stored form.
     ///
     /// # Errors
-    /// When it is damaged or not of this kind.
+    /// When it is corrupt or not of this kind.
     pub(crate) fn opened(sealed: &[u8]) -> io::Result<Self> {
         let damaged = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
         let payload = envelope::open(ContentKind::SnapshotChunk, sealed).map_err(|e| damaged(e.to_string()))?;

@@ -15,7 +15,7 @@ use rollcall_presence::{HistoryEntry, ListKind, UnixMs, UserId, UserRecord};
 use std::sync::Arc;
 
 impl Rows {
-    /// Sets or removes the user's record. `old` has the pieces of the present one.
+    /// Sets or removes the user's record. `old` has the pieces of the current one.
     pub(super) fn store_record(&mut self, user: &UserId, old: &Pieces, record: Option<UserRecord>) {
         let pieces = self.store_long(&key::cell(user, Cell::Record), old, record.as_ref());
         if let Some(mut record) = record {
@@ -44,7 +44,7 @@ impl Rows {
     pub(super) fn listed(&self, user: &UserId, list: ListKind, limit: usize) -> Result<Vec<UserId>, ReadError> {
         let prefix = key::list_rows(user, list);
         let other = |(key, sealed): (Vec<u8>, Vec<u8>)| {
-            self.decode::<UnixMs>(&sealed)?; // a damaged row must not count
+            self.decode::<UnixMs>(&sealed)?; // a corrupt row must not count
             user_in(&key[prefix.len()..])
         };
         self.scan(&prefix, &key::after(&prefix)).take(limit).map(|row| other(row?)).collect()

@@ -78,7 +78,7 @@ impl<'a> View<'a> {
         self.state.rows.contacts(user, limit)
     }
 
-    /// Whether the cache has `other` as a contact of `user`. `false` only means that [`added_at`](Self::added_at) has to be asked.
+    /// Whether the cache has `other` as a contact of `user`. `false` only means that [`added_at`](Self::added_at) has to be called.
     #[must_use]
     pub fn is_cached_contact(&self, user: &UserId, other: &UserId) -> bool {
         let is_cached = self.state.rows.cache.contacts.get(user).is_some_and(|contacts| contacts.contains(other));
@@ -86,8 +86,8 @@ impl<'a> View<'a> {
         is_cached
     }
 
-    /// Reads the `count` contacts of `user` into the cache, because more of them will ask for the user. Does nothing if they might push out
-    /// others: a list that is read for a single question costs more than it saves.
+    /// Reads the `count` contacts of `user` into the cache, because more of them will look up the user. Does nothing if they might push out
+    /// others: a list that is read for a single request costs more than it saves.
     ///
     /// # Errors
     /// When they cannot be read.
@@ -311,7 +311,7 @@ impl<'a> View<'a> {
         Ok(self.state.rows.get(&key::forgotten_deletion())?.unwrap_or_default())
     }
 
-    /// The revision up to which the receiver of a webhook was told everything; `None` if the webhook is new.
+    /// The revision up to which everything was delivered to the receiver of a webhook; `None` if the webhook is new.
     ///
     /// # Errors
     /// When it cannot be read.
@@ -351,8 +351,8 @@ impl<'a> View<'a> {
         self.state.rows.get_long(&key::cell(user, Cell::Profile))
     }
 
-    /// At most `limit` users after `after`, in byte order, that have a live session or a setting that expires. A new home has to start
-    /// timers for them.
+    /// At most `limit` users after `after`, in byte order, that have a live session or a manual status that expires. A new home has to
+    /// start timers for them.
     ///
     /// # Errors
     /// When they cannot be read.

@@ -23,14 +23,14 @@ use crate::{
 use rollcall_presence::PartitionId;
 use std::{collections::BTreeMap, io};
 
-/// Why a store is refused.
+/// Why a store is rejected.
 #[derive(Debug)]
 pub(crate) enum StoreRefusal {
-    /// Rows that were acknowledged are missing or damaged.
+    /// Rows that were acknowledged are missing or corrupt.
     Damaged(String),
-    /// A newer program wrote it.
+    /// A newer release wrote it.
     Newer(String),
-    /// Another reason to refuse a start.
+    /// Another reason to reject a start.
     Other(StartError),
 }
 
@@ -40,13 +40,13 @@ impl From<io::Error> for StoreRefusal {
     }
 }
 
-/// The refusal for a disk that cannot be read.
+/// The rejection for a disk that cannot be read.
 #[must_use]
 pub(crate) fn unreadable(error: &io::Error) -> StoreRefusal {
     StoreRefusal::Damaged(format!("read failed: {error}"))
 }
 
-/// The refusal for a description row that cannot be read. `what` names the row.
+/// The rejection for a metadata row that cannot be read. `what` names the row.
 #[must_use]
 pub(crate) fn described(what: &str, error: &LedgerError) -> StoreRefusal {
     match error {
@@ -76,7 +76,7 @@ pub(crate) fn identity(found: &StoredIdentity, expected: &Expected) -> Result<()
     Ok(())
 }
 
-/// Reads the description rows by key, without the last round.
+/// Reads the metadata rows by key, without the last batch.
 ///
 /// # Errors
 /// When the disk fails.
@@ -113,9 +113,9 @@ pub(crate) struct Groups {
     pub log_extents: BTreeMap<PartitionId, Extent>,
     /// The states' headers.
     pub states: BTreeMap<PartitionId, StateHeader>,
-    /// Ranges of rows that belong to no present state: an install did not finish, or replaced the state.
+    /// Ranges of rows that belong to no current state: an install did not finish, or replaced the state.
     pub leftovers: Vec<(Vec<u8>, Vec<u8>)>,
-    /// Ranges of rows of replicas that were being dropped. No description row mentions them any more.
+    /// Ranges of rows of replicas that were being dropped. No metadata row mentions them anymore.
     pub dropped: Vec<(Vec<u8>, Vec<u8>)>,
     /// The length of all rows of logs and states, bytes.
     pub row_bytes: u64,

@@ -1,9 +1,9 @@
-//! Gives disk space back at a start: copies a database of which little is in use into a smaller file.
+//! Compaction at startup: reclaims disk space by copying a mostly empty database into a smaller file.
 //!
-//! sled writes again into space that became free, but hardly ever makes its file shorter. The copy is made in a folder
-//! inside the store's folder. So it is on the same file system, even if the store's folder is a link or a mount. Only a
-//! copy that was read back whole replaces the database, by one rename. A kill or a power cut at any point leaves one
-//! whole database, which earlier versions can open as well.
+//! sled writes again into space that became free, but hardly ever makes its file shorter. The copy is made in a directory inside the
+//! store's directory. So it is on the same file system, even if the store's directory is a link or a mount. Only a copy that was read back
+//! whole replaces the database, by one rename. A kill or a power cut at any point leaves one whole database, which earlier versions can
+//! open as well.
 
 use super::{
     disk::{Disk, SledDisk},
@@ -24,7 +24,7 @@ use std::{
 };
 use thiserror::Error;
 
-/// The folder in which a copy is made, inside the store's folder.
+/// The directory in which a copy is made, inside the store's directory.
 const COPY: &str = "compacting";
 
 /// A step of a compaction that is done.
@@ -34,7 +34,7 @@ pub enum CompactionStep {
     Copied,
     /// The copy was read from the disk, and is whole.
     Checked,
-    /// The old database has no page index any more. The index would not fit the copy.
+    /// The old database has no page index anymore. The index would not fit the copy.
     Unindexed,
     /// The copy has taken the place of the old database.
     Replaced,
@@ -43,13 +43,13 @@ pub enum CompactionStep {
 /// Called after each step of a compaction.
 pub type AfterStep = Arc<dyn Fn(CompactionStep) + Send + Sync>;
 
-/// How a start may copy its database.
+/// The limits of compaction at startup.
 pub(crate) struct Compaction {
     /// How long making the copy may take.
     pub patience: Duration,
     /// Databases below this size are left alone, bytes.
     pub min_bytes: u64,
-    /// Free disk that must be left beside the copy, bytes.
+    /// Free disk space that must remain beside the compacted copy, bytes.
     pub spare_bytes: u64,
     /// The cache of each open database, bytes.
     pub cache_bytes: u64,
@@ -57,7 +57,7 @@ pub(crate) struct Compaction {
     pub after: Option<AfterStep>,
 }
 
-/// Why a database stays as it is.
+/// Why a compaction was abandoned.
 #[derive(Debug, Error)]
 enum Kept {
     #[error("compaction needs {} MB of free disk space, but only {} MB are available; free up space, then restart this node", mb(*needed), mb(*free))]
@@ -83,14 +83,14 @@ fn size_of_copy(row_bytes: u64) -> u64 {
 }
 
 impl Compaction {
-    /// The default rules, with this patience.
+    /// The default limits, with this time limit.
     pub(crate) fn new(patience: Duration, cache_bytes: u64) -> Self {
         let (min_bytes, spare_bytes) = (COMPACTION_MIN_BYTES, COMPACTION_SPARE_BYTES);
         Self { patience, min_bytes, spare_bytes, cache_bytes, after: None }
     }
 
-    /// Copies the database of the directory `path` if less than half of its file would be left. If that fails, logs the
-    /// reason and goes on with the database as it is. Blocks.
+    /// Copies the database of the directory `path` if less than half of its file would be left. If that fails, logs the reason and
+    /// continues with the database as it is. Blocks.
     ///
     /// # Errors
     /// The database cannot be opened again, as at any start.
@@ -193,9 +193,9 @@ impl Compaction {
         Ok(())
     }
 
-    /// Puts the copy in the place of the old database. Nobody may have either of them open.
+    /// Puts the copy in the place of the old database. Both must be closed.
     fn replace(&self, store: &Path) -> io::Result<()> {
-        // sled would believe an index that belongs to the other file. Without one it reads all pages.
+        // sled would trust an index that belongs to the other file. Without one it reads all pages.
         opening::indexes(store)?.iter().try_for_each(fs::remove_file)?;
         File::open(store)?.sync_all()?;
         self.done(CompactionStep::Unindexed);

@@ -1,4 +1,4 @@
-//! Reasons for which a database stays as it is. What a copy does is tested with whole nodes, in `cluster/tests/compaction.rs`.
+//! Reasons for which a compaction is abandoned. A successful one is tested with whole nodes, in `cluster/tests/compaction.rs`.
 
 use super::*;
 use crate::{

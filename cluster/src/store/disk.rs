@@ -132,8 +132,7 @@ fn io_error(error: sled::Error) -> io::Error {
     }
 }
 
-/// The message for a failed write round, with what to do about it. sled passes errors on in their debug form, which is
-/// hard to read.
+/// The message for a failed write batch, with what to do about it. sled passes errors on in their debug form, which is hard to read.
 pub(crate) fn failure(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::StorageFull => "the disk is full: free up space, then restart this node".into(),
@@ -156,8 +155,8 @@ impl SledDisk {
     /// Opens the database under `path`, or creates it. It keeps at most `cache_bytes` in memory.
     ///
     /// # Errors
-    /// [`io::ErrorKind::WouldBlock`] when another process has it open; others when it cannot be read. There is no error
-    /// when sled cuts off a damaged tail: the caller must compare what is there with what was acknowledged.
+    /// [`io::ErrorKind::WouldBlock`] when another process has it open; others when it cannot be read. There is no error when sled cuts off
+    /// a corrupt tail: the caller must compare what is there with what was acknowledged.
     pub fn open(path: &Path, cache_bytes: u64) -> io::Result<Self> {
         Self::open_tidied(path, cache_bytes, None)
     }
@@ -212,7 +211,7 @@ impl SledDisk {
     /// The files that sled never syncs. There must be none.
     ///
     /// # Errors
-    /// When the folder cannot be read.
+    /// When the directory cannot be read.
     pub fn blobs(path: &Path) -> io::Result<Vec<PathBuf>> {
         match std::fs::read_dir(path.join("blobs")) {
             Ok(entries) => entries.map(|entry| entry.map(|e| e.path())).collect(),
@@ -265,8 +264,7 @@ impl Disk for SledDisk {
 
     fn close(&self) {
         let open = self.open.write().take();
-        // Dropping the database flushes once more, which may panic on a broken disk. Nothing can be lost by that any
-        // more.
+        // Dropping the database flushes once more, which may panic on a broken disk. Nothing can be lost by that anymore.
         let _ = guarded(|| {
             drop(open);
             Ok(())
@@ -307,8 +305,7 @@ impl DoubleEndedIterator for GuardedScan {
         self.step(DoubleEndedIterator::next_back)
     }
 }
-/// Adds the removal of the rows `from..to` to `batch`, at most as much as a round's bulk work. Returns the first key
-/// that is left.
+/// Adds the removal of the rows `from..to` to `batch`, at most as much as a batch's bulk work. Returns the first key that is left.
 ///
 /// # Errors
 /// When the disk fails.

@@ -9,7 +9,7 @@ use thiserror::Error;
 
 /// The first bytes of each envelope.
 pub(super) const MAGIC: [u8; 2] = *b"RC";
-/// The version that this program writes, for all kinds.
+/// The version that this release writes, for all kinds.
 const VERSION: u8 = 1;
 /// Magic 2 bytes, kind 1, version 1, length 4, crc32c 4.
 pub(crate) const HEADER_BYTES: usize = 12;
@@ -22,7 +22,7 @@ const USUAL_BYTES: usize = 256;
 pub(crate) enum ContentKind {
     /// The identity of the node.
     Identity = 1,
-    /// The last round, with the digest of the description rows.
+    /// The last batch, with the digest of the metadata rows.
     Round = 2,
     /// A group's vote and where its log begins and ends.
     LogLedger = 3,
@@ -36,9 +36,9 @@ pub(crate) enum ContentKind {
     SnapshotChunk = 8,
     /// A slot of the watermark file.
     Watermark = 7,
-    /// A question about the cluster itself, as it is sent.
+    /// A control request, as it is sent.
     Question = 9,
-    /// The answer to such a question.
+    /// The response to such a request.
     Answer = 10,
     /// A part of a backup.
     Backup = 11,
@@ -46,7 +46,7 @@ pub(crate) enum ContentKind {
     Probation = 12,
     /// The last vote of a replica that was dropped.
     LastVote = 13,
-    /// The changes of one round, in the journal.
+    /// The changes of one batch, in the WAL.
     JournalRecord = 14,
     /// How long the node has promised to withhold its vote.
     VotePromise = 15,
@@ -66,7 +66,7 @@ pub enum EnvelopeError {
         /// The kind that was expected.
         wanted: u8,
     },
-    /// Written by a newer program.
+    /// Written by a newer release.
     #[error("stored value has format version {found}, but this binary supports up to {VERSION}")]
     Newer {
         /// The version that was found.
@@ -119,7 +119,7 @@ pub(crate) fn sealed_len(beginning: &[u8]) -> Result<usize, EnvelopeError> {
 /// Opens an envelope of `kind` and returns its payload.
 ///
 /// # Errors
-/// [`EnvelopeError`] when it is not one, or is damaged.
+/// [`EnvelopeError`] when it is not one, or is corrupt.
 pub(crate) fn open(kind: ContentKind, sealed: &[u8]) -> Result<&[u8], EnvelopeError> {
     if sealed_len(sealed)? != sealed.len() {
         return Err(EnvelopeError::Malformed);

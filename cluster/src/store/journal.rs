@@ -1,7 +1,8 @@
-//! The journal: the changes of the latest rounds, in two files that take turns.
+//! The write-ahead log (WAL): the changes of the latest batches, in two alternating files.
 //!
-//! Each round adds one record, and one sync of a few bytes makes it durable. While the rounds of one file get into the database, the other file
-//! takes new ones. Files are written again from their beginning, and never get shorter: so a sync has nothing to do but write the record.
+//! Each batch adds one record, and one sync of a few bytes makes it durable. While the batches of one file get into the database, the other
+//! file takes new ones. Files are written again from their beginning, and never get shorter: so a sync has nothing to do but write the
+//! record.
 
 use super::{
     disk::{Bytes, ChangedRow},
@@ -13,7 +14,7 @@ use super::{
 use rollcall_presence::codec;
 use std::{fs::File, io, os::unix::fs::FileExt};
 
-/// Why a journal cannot be used.
+/// Why a WAL cannot be used.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct DamagedJournal(String);
@@ -22,7 +23,7 @@ fn damaged(why: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, DamagedJournal(why.into()))
 }
 
-/// The changes of a round.
+/// The changes of a batch.
 pub(super) type Rows = Vec<ChangedRow>;
 
 /// How far a file grows at once, bytes. Each growth makes one sync slower, since the file system has to write down the new length, too.
@@ -31,7 +32,7 @@ const GROWTH_BYTES: u64 = 256 * 1_024;
 /// writes all of it again for one changed byte.
 const PAGE_BYTES: usize = 4_096;
 
-/// A file of the journal. Tests simulate one that dies.
+/// A file of the WAL. Tests simulate one that dies.
 pub(super) trait JournalFile: Send + 'static {
     /// Reads the whole file.
     fn content(&self) -> io::Result<Vec<u8>>;
@@ -59,14 +60,14 @@ impl JournalFile for File {
     }
 }
 
-/// The changes of one round.
+/// The changes of one batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct JournalRecord {
-    /// The number of the round.
+    /// The number of the batch.
     pub round: u64,
-    /// The digest of the round before it.
+    /// The digest of the batch before it.
     pub before: Digest,
-    /// The rows, among them the one with the round's number.
+    /// The rows, among them the one with the batch's number.
     pub rows: Rows,
 }
 
@@ -74,7 +75,7 @@ struct Turn<F> {
     file: F,
     /// The length of the file.
     len: u64,
-    /// The length of the records that this turn wrote.
+    /// The length of the records written since this file became the active one.
     end: u64,
 }
 
@@ -92,14 +93,14 @@ impl<F: JournalFile> Turn<F> {
     }
 }
 
-/// The journal, open for writing.
+/// The WAL, open for writing.
 pub(super) struct Journal<F> {
     turns: [Turn<F>; 2],
     /// Which file takes new records.
     now: usize,
-    /// Marks the records that were written since the journal was opened. Older ones lie behind them in the files.
+    /// Marks the records that were written since the WAL was opened. Older ones lie behind them in the files.
     opening: u64,
-    /// The digest of the last round. Each record has that of the round before it, so that it fits one history alone.
+    /// The digest of the last batch. Each record has that of the batch before it, so that it fits one history alone.
     before: Digest,
     /// Records that are not written yet.
     unwritten: Vec<u8>,
@@ -107,7 +108,7 @@ pub(super) struct Journal<F> {
 }
 
 impl<F: JournalFile> Journal<F> {
-    /// Opens the journal in `files`. Returns the records after the round `after`, in order.
+    /// Opens the WAL in `files`. Returns the records after the batch `after`, in order.
     ///
     /// # Errors
     /// When the files cannot be read, records are missing, or they belong to a database with another history.
@@ -159,19 +160,19 @@ impl<F: JournalFile> Journal<F> {
         self.is_synced
     }
 
-    /// The length of the records since the last turn.
+    /// The length of the records since the last rotation.
     pub(super) const fn len(&self) -> u64 {
         self.turns[self.now].end + self.unwritten.len() as u64
     }
 
-    /// Goes on in the other file, from its beginning. All records must be synced, and those of the other file in the database.
+    /// Rotates to the other file, from its beginning. All records must be synced, and those of the other file in the database.
     pub(super) const fn turn(&mut self) {
         self.now = 1 - self.now;
         self.turns[self.now].end = 0;
     }
 }
 
-/// The records after round `after`, in order.
+/// The records after batch `after`, in order.
 fn records_after(contents: &[Vec<u8>; 2], after: u64) -> io::Result<Vec<JournalRecord>> {
     let (mut records, mut rests, mut last) = (Vec::new(), Vec::new(), None);
     for content in contents {
@@ -199,8 +200,8 @@ fn records_after(contents: &[Vec<u8>; 2], after: u64) -> io::Result<Vec<JournalR
     }
 }
 
-/// The records at the beginning of a file, each with the opening of the journal that wrote it, and the bytes after them. They end where one is
-/// torn, or an older one follows.
+/// The records at the beginning of a file, each with the id of the WAL instance that wrote it, and the bytes after them. They end where one
+/// is torn, or an older one follows.
 fn read(content: &[u8]) -> (Vec<(u64, JournalRecord)>, &[u8]) {
     let (mut records, mut rest): (Vec<(u64, JournalRecord)>, _) = (Vec::new(), content);
     while let Some((opening, record, after)) = first_record(rest) {
@@ -213,8 +214,8 @@ fn read(content: &[u8]) -> (Vec<(u64, JournalRecord)>, &[u8]) {
     (records, rest)
 }
 
-/// The round of a whole record somewhere in `rest` that this opening wrote after `round`. Users cannot forge one, since an opening is a random
-/// number that nobody is told.
+/// The batch number of an intact record somewhere in `rest` that this WAL instance wrote after `round`. Users cannot forge one, since the
+/// instance id is a random number that is never exposed.
 fn later_record(rest: &[u8], opening: u64, round: u64) -> Option<u64> {
     let places = (0..rest.len()).filter(|place| rest[*place..].starts_with(&envelope::MAGIC));
     let records = places.filter_map(|place| first_record(&rest[place..]));
@@ -224,7 +225,7 @@ fn later_record(rest: &[u8], opening: u64, round: u64) -> Option<u64> {
 fn first_record(content: &[u8]) -> Option<(u64, JournalRecord, &[u8])> {
     let (sealed, rest) = content.split_at_checked(envelope::sealed_len(content).ok()?)?;
     let payload = envelope::open(ContentKind::JournalRecord, sealed).ok()?;
-    // The checksum was right, so the lengths inside are as they were written. They need no bound.
+    // The checksum was right, so the lengths inside are as they were written. They need no limit.
     type Decoded = (u64, Digest, u64, Vec<(Vec<u8>, Option<Vec<u8>>)>);
     let decoded = bincode::decode_from_slice::<Decoded, _>(payload, bincode::config::standard());
     let ((opening, before, round, rows), _) = decoded.ok()?;
@@ -232,10 +233,10 @@ fn first_record(content: &[u8]) -> Option<(u64, JournalRecord, &[u8])> {
     Some((opening, JournalRecord { round, before, rows }, rest))
 }
 
-/// The round that made these changes.
+/// The batch row among these changes.
 ///
 /// # Errors
-/// When they are not those of a round.
+/// When they contain none.
 pub(super) fn round_of(rows: &Rows) -> io::Result<RoundRow> {
     let row = rows.iter().rev().find(|(key, _)| **key == *key::ROUND).and_then(|(_, value)| value.as_ref());
     let round = row.and_then(|sealed| RoundRow::opened(sealed).ok());

@@ -1,11 +1,11 @@
-//! The database behind a [journal](super::journal), which makes rounds cheap.
+//! The database behind a [WAL](super::journal), which makes batches cheap.
 //!
-//! sled needs many small writes, threads and page copies to make a few rows durable, so it does that for thousands of rounds at once. A round is
-//! durable as soon as its record is synced. Its rows are read from memory until a checkpoint puts them into the database: in the background,
-//! while the journal's other file takes new records.
+//! sled needs many small writes, threads and page copies to make a few rows durable, so it does that for thousands of batches at once. A
+//! batch is durable as soon as its record is synced. Its rows are read from memory until a checkpoint puts them into the database: in the
+//! background, while the WAL's other file takes new records.
 //!
-//! After a crash, the next opening puts the journal's rounds into the database before anybody reads it. The row with the last round's number
-//! goes into the database after all other rows of a checkpoint. So it never claims more than is there, and says which records are old.
+//! After a crash, the next opening puts the WAL's batches into the database before any read. The row with the last batch's number goes into
+//! the database after all other rows of a checkpoint. So it never claims more than is there, and says which records are old.
 
 use super::{
     disk::{Batch, Bytes, ChangedRow, Disk, Scan, SledDisk},
@@ -34,7 +34,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The files of the journal, in the folder of the database.
+/// The files of the WAL, in the directory of the database.
 const FILES: [&str; 2] = ["journal.0", "journal.1"];
 
 type Changes = BTreeMap<Bytes, Option<Bytes>>;
@@ -42,7 +42,7 @@ type Changes = BTreeMap<Bytes, Option<Bytes>>;
 /// Changes that are not in the database yet.
 #[derive(Default)]
 struct Unstored {
-    /// Those of the rounds since the last turn.
+    /// Those of the batches since the last rotation.
     new: Changes,
     /// Those that a checkpoint is putting into the database.
     turned: Arc<Changes>,
@@ -51,9 +51,9 @@ struct Unstored {
 /// How much is done at once.
 #[derive(Clone, Copy)]
 struct Amounts {
-    /// Length of the records after which the journal turns.
+    /// Length of the records after which the WAL rotates.
     turn: u64,
-    /// Most bytes that the database is handed at once.
+    /// Maximum bytes that the database is handed at once.
     batch: usize,
 }
 
@@ -62,9 +62,9 @@ const AMOUNTS: Amounts = Amounts { turn: JOURNAL_TURN_BYTES, batch: CHECKPOINT_B
 /// How the checkpoints stand.
 #[derive(Default)]
 struct Checkpoints {
-    /// Whether there are turned changes.
+    /// Whether there are frozen changes.
     is_due: bool,
-    /// Whether somebody waits for the present one.
+    /// Whether a caller waits for the current one.
     is_awaited: bool,
     is_closing: bool,
     /// Why the database can take nothing more.
@@ -75,25 +75,25 @@ struct Shared<F> {
     stored: Arc<dyn Disk>,
     journal: Mutex<Journal<F>>,
     unstored: RwLock<Unstored>,
-    /// Locked after the journal, never before it.
+    /// Locked after the WAL, never before it.
     checkpoints: Mutex<Checkpoints>,
     changed: Condvar,
-    /// The length of the journal's records since the last turn.
+    /// The length of the WAL's records since the last rotation.
     journaled: AtomicU64,
     amounts: Amounts,
 }
 
-/// A database with a journal.
+/// A database with a WAL.
 struct JournaledDisk<F: JournalFile = File> {
     shared: Arc<Shared<F>>,
     /// Makes the checkpoints. Without it, the writer makes them itself.
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-/// Opens the database under `path` with its journal, or creates both. It keeps at most `cache_bytes` in memory.
+/// Opens the database under `path` with its WAL, or creates both. It keeps at most `cache_bytes` in memory.
 ///
 /// # Errors
-/// Those of [`SledDisk::open`], and when the journal cannot be read or written.
+/// Those of [`SledDisk::open`], and when the WAL cannot be read or written.
 pub(crate) fn open(path: &Path, cache_bytes: u64) -> io::Result<Arc<dyn Disk>> {
     let stored = Arc::new(SledDisk::open(path, cache_bytes)?);
     let mut options = File::options();
@@ -114,7 +114,7 @@ pub(crate) fn open(path: &Path, cache_bytes: u64) -> io::Result<Arc<dyn Disk>> {
 }
 
 impl<F: JournalFile> JournaledDisk<F> {
-    /// Puts the rounds that are only in the journal into the database.
+    /// Puts the batches that are only in the WAL into the database.
     fn over(stored: Arc<dyn Disk>, files: [F; 2], amounts: Amounts) -> io::Result<Self> {
         let round = match stored.get(key::ROUND)? {
             Some(sealed) => RoundRow::opened(&sealed).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?,
@@ -209,16 +209,16 @@ impl<F: JournalFile> Shared<F> {
 
     /// So that what is deleted leaves the database soon, also if nothing else is written.
     fn turn_if_synced(&self) {
-        // The one who has the journal may wait for a checkpoint, which this thread makes. So it must not wait for long.
+        // The holder of the WAL lock may wait for a checkpoint, which this thread makes. So it must not wait for long.
         let patience = Duration::from_millis(CHECKPOINT_REST_MS);
         let Some(mut journal) = self.journal.try_lock_for(patience) else { return };
-        // The writer may have turned since this thread looked. What it turned is not in the database yet.
+        // The writer may have rotated since this thread checked. What it froze is not in the database yet.
         if !self.checkpoints.lock().is_due && journal.is_synced() && journal.len() > 0 {
             self.turn(&mut journal);
         }
     }
 
-    /// Turns to the other file of the journal. What was written so far must be synced, and the last checkpoint done.
+    /// Rotates to the other file of the WAL. What was written so far must be synced, and the last checkpoint done.
     fn turn(&self, journal: &mut Journal<F>) {
         {
             let mut unstored = self.unstored.write();
@@ -230,7 +230,7 @@ impl<F: JournalFile> Shared<F> {
         self.changed.notify_all();
     }
 
-    /// Puts the turned changes into the database.
+    /// Puts the frozen changes into the database.
     fn checkpoint(&self) -> io::Result<()> {
         if !self.checkpoints.lock().is_due {
             return Ok(());
@@ -263,8 +263,8 @@ impl<F: JournalFile> Shared<F> {
         self.store_batch(last)
     }
 
-    /// Makes a batch durable. sled writes again over space whose pages it has moved, but not during a batch. So each batch is synced before the
-    /// next one: a power cut must not find a page overwritten whose new place is not on the disk yet.
+    /// Makes one sled batch of a checkpoint durable. sled writes again over space whose pages it has moved, but not during a batch. So each
+    /// batch is synced before the next one: a power cut must not find a page overwritten whose new place is not on the disk yet.
     fn store_batch(&self, batch: Batch) -> io::Result<()> {
         if batch.is_empty() {
             return Ok(());
@@ -274,7 +274,7 @@ impl<F: JournalFile> Shared<F> {
         self.stored.sync()
     }
 
-    /// Rests when `done` of a checkpoint is done, if it is ahead of what comes into the journal. There is no rest while somebody waits for the
+    /// Rests when `done` of a checkpoint is done, if it is ahead of what comes into the WAL. There is no rest while a caller waits for the
     /// checkpoint.
     fn rest(&self, done: f64) {
         let half = self.amounts.turn as f64 / 2.0;
@@ -284,7 +284,7 @@ impl<F: JournalFile> Shared<F> {
         while !checkpoints.is_awaited && is_ahead() && !self.changed.wait_until(&mut checkpoints, rested).timed_out() {}
     }
 
-    /// Waits until the last checkpoint is done, and turns.
+    /// Waits until the last checkpoint is done, and rotates.
     fn make_room(&self, journal: &mut Journal<F>, has_thread: bool) -> io::Result<()> {
         if has_thread {
             let mut checkpoints = self.checkpoints.lock();
@@ -412,7 +412,7 @@ impl<F: JournalFile> Disk for JournaledDisk<F> {
         self.shared.noted(self.shared.journal.lock().sync())
     }
 
-    /// Puts everything into the database first, so that earlier versions, which know no journal, can open it.
+    /// Puts everything into the database first, so that earlier versions, which know no WAL, can open it.
     fn close(&self) {
         self.end_thread();
         let shared = &self.shared;

@@ -8,7 +8,7 @@ use rand_chacha::ChaCha8Rng;
 type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 type Rows = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 
-/// So small that a few rounds need a checkpoint of several steps.
+/// So small that a few batches need a checkpoint of several steps.
 const SMALL: Amounts = Amounts { turn: 400, batch: 60 };
 const ROUNDS: u64 = 40;
 
@@ -163,7 +163,7 @@ fn write_round(disk: &dyn Disk, rows: Rows) -> io::Result<()> {
     disk.sync()
 }
 
-/// Writes rounds with one machine that dies again and again. Returns how often it died.
+/// Writes batches with one machine that dies repeatedly. Returns how often it died.
 fn live_and_die(seed: u64) -> u64 {
     let chance = &mut ChaCha8Rng::seed_from_u64(seed);
     let machine = Machine {
@@ -174,7 +174,7 @@ fn live_and_die(seed: u64) -> u64 {
         files: [Platter::default(), Platter::default()],
     };
     let machine = Arc::new(Mutex::new(machine));
-    // The content after each round.
+    // The content after each batch.
     let mut after = vec![Content::new()];
     let (mut acknowledged, mut deaths) = (0, 0);
     while acknowledged < ROUNDS {

@@ -1,4 +1,4 @@
-//! The keys of all rows in the database: first description rows, then logs, then states.
+//! The keys of all rows in the database: first metadata rows, then logs, then states.
 //!
 //! Numbers are big-endian, so that byte order is numeric order. The tags are on disk and must not change. A zero byte
 //! ends a user id, which never contains one, so that the rows of two users never mix.
@@ -14,7 +14,7 @@ const APP_MAIN: u16 = 0;
 
 /// The identity of the node.
 pub(crate) const IDENTITY: &[u8] = &[TAG_META, b'i'];
-/// The last round.
+/// The last batch.
 pub(crate) const ROUND: &[u8] = &[TAG_META, b'r'];
 
 /// The longest promise of this node to withhold its vote that may still be in force.
@@ -176,14 +176,14 @@ pub(crate) fn deleted(revision: u64) -> Vec<u8> {
     key
 }
 
-/// The revision of the last deletion that is not named any more. Without one, this row does not exist.
+/// The revision of the last deletion that is not named anymore. Without one, this row does not exist.
 #[must_use]
 pub(crate) fn forgotten_deletion() -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();
     vec![a, b, FAMILY_FORGOTTEN]
 }
 
-/// How far the receiver of a webhook has been told.
+/// The delivery progress of a webhook.
 #[must_use]
 pub(crate) fn progress(webhook: &str) -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();

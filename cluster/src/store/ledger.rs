@@ -1,8 +1,8 @@
-//! The description rows: who the node is, which round was written last, and where each group's log and state stand.
+//! The metadata rows: who the node is, which batch was written last, and where each group's log and state stand.
 //!
-//! They make every loss visible at the next start. Each log row counts in the digest of its [`LogLedger`], and each
-//! state row in the digest of its [`StateHeader`]. These rows count in the digest of the [`RoundRow`], and the
-//! watermark has the number of that round. So no row can be missing, or be an older version of itself, unnoticed.
+//! They make every loss visible at the next start. Each log row counts in the digest of its [`LogLedger`], and each state row in the digest
+//! of its [`StateHeader`]. These rows count in the digest of the [`RoundRow`], and the watermark has the number of that batch. So no row
+//! can be missing, or be an older version of itself, unnoticed.
 
 use super::envelope::{self, ContentKind, EnvelopeError};
 use crate::raft::wire::{StoredLogId, StoredMembers, StoredVote};
@@ -56,8 +56,8 @@ pub(crate) struct StoredIdentity {
 /// Marks a replica as being on probation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct ProbationRow {
-    /// The generation of the node that wrote this row. Every start renews it. If it is not the present one, a program
-    /// that does not know probations ran in between, and the row no longer counts.
+    /// The generation of the node that wrote this row. Every start renews it. If it is not the current one, a release without probation ran
+    /// in between, and the row no longer counts.
     pub generation: u64,
 }
 
@@ -68,12 +68,12 @@ pub(crate) struct LastVoteRow {
     pub vote: StoredVote,
 }
 
-/// The last round of writes.
+/// The last batch of writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
 pub(crate) struct RoundRow {
-    /// The number of the round; it rises by one.
+    /// The number of the batch; it rises by one.
     pub number: u64,
-    /// The digest of all other description rows.
+    /// The digest of all other metadata rows.
     pub digest: Digest,
 }
 
@@ -88,7 +88,7 @@ pub(crate) struct LogLedger {
     pub purged: Option<StoredLogId>,
     /// The last entry.
     pub last: Option<StoredLogId>,
-    /// The first index that may still have rows on disk. While a purge goes on, it is below `purged`.
+    /// The first index that may still have rows on disk. While a purge continues, it is below `purged`.
     pub first: u64,
     /// The digest of the rows of all entries.
     pub digest: Digest,
@@ -109,10 +109,10 @@ pub(crate) struct StateHeader {
     pub digest: Digest,
 }
 
-/// Why a description row cannot be read.
+/// Why a metadata row cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum LedgerError {
-    /// The envelope is damaged or not the right one.
+    /// The envelope is corrupt or not the right one.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
     /// The content does not decode.
@@ -120,7 +120,7 @@ pub(crate) enum LedgerError {
     Codec(#[from] codec::CodecError),
 }
 
-/// A description row.
+/// A metadata row.
 pub(crate) trait Described: Encode + Decode<()> {
     /// The kind of its envelope.
     const KIND: ContentKind;
@@ -133,7 +133,7 @@ pub(crate) trait Described: Encode + Decode<()> {
     /// Reads the stored form.
     ///
     /// # Errors
-    /// When it is damaged or not of this kind.
+    /// When it is corrupt or not of this kind.
     fn opened(sealed: &[u8]) -> Result<Self, LedgerError> {
         Ok(codec::decode(envelope::open(Self::KIND, sealed)?)?)
     }
@@ -158,14 +158,14 @@ impl Described for StateHeader {
     const KIND: ContentKind = ContentKind::StateHeader;
 }
 
-/// The node's generation, according to the description rows.
+/// The node's generation, according to the metadata rows.
 #[must_use]
 pub(crate) fn generation(described: &BTreeMap<Vec<u8>, Vec<u8>>) -> u64 {
     let identity = described.get(super::key::IDENTITY).and_then(|sealed| StoredIdentity::opened(sealed).ok());
     identity.map_or(0, |identity| identity.generation)
 }
 
-/// The digest of the given description rows.
+/// The digest of the given metadata rows.
 #[must_use]
 pub(crate) fn described_digest(described: &BTreeMap<Vec<u8>, Vec<u8>>) -> Digest {
     let mut digest = Digest::default();

@@ -1,7 +1,7 @@
-//! The store: a sled database behind a journal, the one thread that writes to it, and the checks at a start.
+//! The store: a sled database behind a WAL, the one thread that writes to it, and the checks at a start.
 //!
-//! What was acknowledged survives a power cut. If acknowledged data is lost all the same, the next start notices. The
-//! store knows nothing of Raft but the stored forms of its data.
+//! What was acknowledged survives a power cut. If acknowledged data is lost anyway, the next start notices. The store knows nothing of Raft
+//! but the stored forms of its data.
 
 pub(crate) mod checks;
 pub(crate) mod compaction;

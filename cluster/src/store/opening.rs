@@ -1,8 +1,8 @@
 //! Opens or creates a data directory: locks it, lets sled recover, and checks everything.
 //!
-//! sled recovers what it can and does not report what it lost. So this module reads every row once. The rows must match
-//! their description rows, these the last round, and the last round the watermark. A store that has lost acknowledged
-//! data is refused, with the reason and what to do.
+//! sled recovers what it can and does not report what it lost. So this module reads every row once. The rows must match their metadata
+//! rows, these the last batch, and the last batch the watermark. A store that has lost acknowledged data is rejected, with the reason and
+//! what to do.
 
 use super::{
     checks, compaction,
@@ -34,7 +34,7 @@ const REMOVED: &str = "removed";
 /// This file exists after the node exited because another process had its identity.
 const DUPLICATE: &str = "duplicate";
 
-/// What to do with a directory that is damaged.
+/// What to do with a directory that is corrupt.
 const WAY_OUT: &str = "restore this directory from a backup, or move it away and start the node as a new member, which replicates all \
  data from its peers";
 
@@ -56,7 +56,7 @@ pub enum StartError {
         /// Why.
         source: io::Error,
     },
-    /// The database or its watermark is missing, damaged, or lacks data that was acknowledged.
+    /// The database or its watermark is missing, corrupt, or lacks data that was acknowledged.
     #[error("the store in {} is corrupt or incomplete: {why}. The node was not started. To continue, {WAY_OUT}", path.display())]
     Damaged {
         /// The directory.
@@ -67,7 +67,7 @@ pub enum StartError {
     /// `rollcall recover` did not finish. The node might serve data that is older than what clients have seen.
     #[error("recovery of {} did not finish; run `rollcall recover` on it again", .0.display())]
     Unrecovered(PathBuf),
-    /// The node is no member of its cluster any more. What is left here is not what the cluster has.
+    /// The node is no longer a member of its cluster. What is left here is not what the cluster has.
     #[error(
         "this node was removed from its cluster, so {path} can no longer be used. To reuse the machine, move that \
          directory away and start the node with the address of a member in cluster.join. If all other nodes are \
@@ -75,7 +75,7 @@ pub enum StartError {
          remains", path = .0.display()
     )]
     Removed(PathBuf),
-    /// A newer program wrote the store.
+    /// A newer release wrote the store.
     #[error("the store in {} was written by a newer version of Rollcall ({why}); run that version", path.display())]
     Newer {
         /// The directory.
@@ -104,21 +104,21 @@ pub enum StartError {
         /// The name in the settings.
         asked: NodeName,
     },
-    /// The node that was asked to let this one join has another cluster key.
+    /// The node that received the join request has another cluster key.
     #[error("the node at {address} uses a different cluster key; give this node the same key (cluster.key_file)")]
     WrongKey {
-        /// The address of the node that was asked.
+        /// The address of the node that was contacted.
         address: String,
     },
-    /// The node that was asked to let this one join belongs to another cluster.
+    /// The node that received the join request belongs to another cluster.
     #[error(
         "this node belongs to cluster {ours}, but {address} belongs to cluster {theirs}; set cluster.join to \
          nodes of this node's cluster, or use a different --data-dir"
     )]
     WrongCluster {
-        /// The address of the node that was asked.
+        /// The address of the node that was contacted.
         address: String,
-        /// The cluster of the node that was asked.
+        /// The cluster of the node that was contacted.
         theirs: String,
         /// The cluster of this node.
         ours: String,
@@ -130,7 +130,7 @@ pub enum StartError {
          different node.name"
     )]
     NameInUse {
-        /// The address of the node that was asked.
+        /// The address of the node that was contacted.
         address: String,
         /// The name.
         name: NodeName,
@@ -159,21 +159,21 @@ pub enum StartError {
         /// The data directory.
         path: PathBuf,
     },
-    /// The program is too old or too new for the cluster.
+    /// This release is too old or too new for the cluster.
     #[error(
         "this version of Rollcall is incompatible with the cluster at {address}: {why}; use the version that the \
          other nodes run"
     )]
     Incompatible {
-        /// The address of the node that was asked.
+        /// The address of the node that was contacted.
         address: String,
         /// What does not match.
         why: String,
     },
-    /// The cluster refused this node for another reason.
+    /// The cluster rejected this node for another reason.
     #[error("the cluster at {address} rejected this node: {why}")]
     Refused {
-        /// The address of the node that was asked.
+        /// The address of the node that was contacted.
         address: String,
         /// Why.
         why: String,
@@ -185,14 +185,14 @@ pub enum StartError {
          restart {name}, then start this node again"
     )]
     Unadvertised {
-        /// The address of the node that was asked.
+        /// The address of the node that was contacted.
         address: String,
         /// The node with that address; it may be this one.
         name: NodeName,
         /// The address.
         peer: String,
     },
-    /// No node let this one join in time.
+    /// No node admitted this one in time.
     #[error(
         "could not join a cluster within {} s ({said}); check the addresses in cluster.join, and that a node is \
          running there and its cluster has a leader",
@@ -201,7 +201,7 @@ pub enum StartError {
     NeverJoined {
         /// How long the node tried.
         patience: std::time::Duration,
-        /// The last answer from each address.
+        /// The last response from each address.
         said: String,
     },
     /// The links to other nodes did not start.
@@ -258,7 +258,7 @@ pub(crate) struct OpenedDir {
     pub states: BTreeMap<PartitionId, StateHeader>,
     /// The last votes of replicas that were dropped.
     pub last_votes: BTreeMap<PartitionId, StoredVote>,
-    /// Ranges of rows that belong to no present state: an install did not finish, or replaced the state.
+    /// Ranges of rows that belong to no current state: an install did not finish, or replaced the state.
     pub leftovers: Vec<(Vec<u8>, Vec<u8>)>,
     /// Ranges of rows of replicas that were being dropped. They must be removed before this node gets a new replica of
     /// the same partition.
@@ -306,7 +306,7 @@ pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&Expected>
     remove_unfinished_indexes(&store_path).map_err(io(&store_path))?;
     let disk = open_database(path, &store_path, open_disk)?;
     if SledDisk::blobs(&store_path).is_ok_and(|files| !files.is_empty()) {
-        // No value that this program stores is long enough for these files. The checks below still cover every row.
+        // No value that Rollcall stores is long enough for these files. The checks below still cover every row.
         tracing::error!(path = %store_path.display(), "the database wrote pages to blob files, which it never syncs");
     }
     if promised == 0 {
@@ -369,7 +369,7 @@ pub(super) fn open_database<T>(
     open(store).map_err(|source| match source.kind() {
         io::ErrorKind::WouldBlock => StartError::Held(path.to_owned()),
         kind if is_of_surroundings(kind) => StartError::Io { path: store.to_owned(), source },
-        // After a failed write, ext4 may refuse to read a file's new blocks until it is mounted again. No acknowledged change is in them.
+        // After a failed write, ext4 may fail to read a file's new blocks until it is mounted again. No acknowledged change is in them.
         _ if Errno::from_io_error(&source) == Some(Errno::IO) => {
             let text = format!("{source}; check the disk, remount it, then restart this node");
             StartError::Io { path: store.to_owned(), source: io::Error::other(text) }
@@ -383,7 +383,7 @@ pub(super) fn open_database<T>(
     })
 }
 
-/// Checks a database that is a copy, and returns its last round.
+/// Checks a database that is a copy, and returns its last batch.
 ///
 /// # Errors
 /// What is wrong with it.
@@ -413,7 +413,7 @@ pub(crate) fn end_recovery(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Marks `path` as that of a node that is no member any more: it would wait for its cluster for ever, or found another one.
+/// Marks `path` as that of a node that is no longer a member: it would wait for its cluster forever, or bootstrap another one.
 ///
 /// # Errors
 /// When the mark cannot be written.
@@ -435,19 +435,18 @@ fn write_marker(path: &Path, name: &str) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Creates a folder that only its owner can open, if there is none: sled makes its files readable for every user.
+/// Creates a directory that only its owner can open, if there is none: sled makes its files readable for every user.
 pub(super) fn make_private(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
-/// Whether the cause is the disk or its permissions, not the database. The user must not be told to move the database
-/// away then.
+/// Whether the cause is the disk or its permissions, not the database. The user must not be advised to move the database away then.
 fn is_of_surroundings(kind: io::ErrorKind) -> bool {
     use io::ErrorKind::{OutOfMemory, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
     matches!(kind, StorageFull | QuotaExceeded | PermissionDenied | ReadOnlyFilesystem | OutOfMemory)
 }
 
-/// Syncs the folders, so that new files can still be found after a power cut.
+/// Syncs the directories, so that new files can still be found after a power cut.
 fn sync_directories(path: &Path, store: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     for folder in [store, path].into_iter().chain(parent) {
@@ -466,7 +465,7 @@ fn remove_unfinished_indexes(store_path: &Path) -> io::Result<()> {
 /// sled's indexes of the pages of a database. Without one, sled reads all pages.
 ///
 /// # Errors
-/// When the folder cannot be read.
+/// When the directory cannot be read.
 pub(super) fn indexes(store_path: &Path) -> io::Result<Vec<PathBuf>> {
     let files = match std::fs::read_dir(store_path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -476,8 +475,8 @@ pub(super) fn indexes(store_path: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths.into_iter().filter(|path| is_index(path)).collect())
 }
 
-/// A hint for the error message if sled's page index exists: perhaps only the index is damaged. Without an index, sled
-/// reads all pages, and the checks still cover every row.
+/// A hint for the error message if sled's page index exists: perhaps only the index is corrupt. Without an index, sled reads all pages, and
+/// the checks still cover every row.
 fn index_hint(store_path: &Path) -> String {
     let indexes: Vec<String> =
         indexes(store_path).unwrap_or_default().iter().map(|path| path.display().to_string()).collect();

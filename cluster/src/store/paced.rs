@@ -1,7 +1,7 @@
-//! Runs the writer as a task of the async runtime instead of a thread, with a pause before each part of a round.
+//! Runs the writer as a task of the async runtime instead of a thread, with a pause before each part of a batch.
 //!
-//! This is for simulated disks, which never block. A whole cluster then runs on one thread, and a crash can come
-//! between any two parts of a round.
+//! This is for simulated disks, which never block. A whole cluster then runs on one thread, and a crash can come between any two parts of a
+//! batch.
 
 use super::{round_clock::RoundClock, rounds::Rounds, work::WorkQueue};
 use crate::options::{DiskPace, RoundPart};
@@ -9,7 +9,7 @@ use std::io;
 use tokio::time::sleep;
 
 impl Rounds {
-    /// Writes rounds until `queue` is closed and empty.
+    /// Writes batches until `queue` is closed and empty.
     ///
     /// # Errors
     /// When the disk fails, or `pace` simulates a failure.

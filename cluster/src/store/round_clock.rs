@@ -1,4 +1,4 @@
-//! Measures how long the writer's present round has been running, and counts the rounds.
+//! Measures how long the writer's current batch has been running, and counts the batches.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::time::Instant;
@@ -7,7 +7,7 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub(super) struct RoundClock {
     origin: Instant,
-    /// The start of the round, in milliseconds since `origin` plus one; 0 between rounds.
+    /// The start of the batch, in milliseconds since `origin` plus one; 0 between batches.
     since_ms: AtomicU64,
     rounds: AtomicU64,
 }
@@ -21,23 +21,23 @@ impl RoundClock {
         u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// A round begins.
+    /// A batch begins.
     pub(super) fn begin(&self) {
         self.since_ms.store(self.now_ms() + 1, Ordering::Relaxed);
     }
 
-    /// A round has succeeded.
+    /// A batch has succeeded.
     pub(super) fn end(&self) {
         self.rest();
         self.rounds.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// No round is running.
+    /// No batch is running.
     pub(super) fn rest(&self) {
         self.since_ms.store(0, Ordering::Relaxed);
     }
 
-    /// How long the present round has been running, ms; 0 between rounds.
+    /// How long the current batch has been running, ms; 0 between batches.
     pub(super) fn busy_ms(&self) -> u64 {
         match self.since_ms.load(Ordering::Relaxed) {
             0 => 0,
@@ -45,7 +45,7 @@ impl RoundClock {
         }
     }
 
-    /// How many rounds have succeeded.
+    /// How many batches have succeeded.
     pub(super) fn rounds(&self) -> u64 {
         self.rounds.load(Ordering::Relaxed)
     }

@@ -1,6 +1,6 @@
-//! Writes one round: collects the queued work of all groups into one batch and makes it durable.
+//! Group commit: collects the queued work of all groups into one batch and makes it durable.
 //!
-//! Callers get their answer only after the batch is synced and its number is handed to the watermark.
+//! Callers are notified only after the batch is synced and its number is handed to the watermark.
 
 use super::{
     disk::{Batch, Disk, remove},
@@ -36,12 +36,12 @@ pub(super) struct Rounds {
     sweeps: VecDeque<(Vec<u8>, Vec<u8>, Done)>,
 }
 
-/// A round that is being put together.
+/// A batch that is being put together.
 #[derive(Default)]
 pub(super) struct WriterRound {
     batch: Batch,
     touched: BTreeSet<PartitionId>,
-    /// The first entry that this round appends, by partition. It is not on disk yet.
+    /// The first entry that this batch appends, by partition. It is not on disk yet.
     appended: BTreeMap<PartitionId, u64>,
     done: Vec<Done>,
     room: Vec<OwnedSemaphorePermit>,
@@ -86,7 +86,7 @@ impl Rounds {
         self.position.applied.get(&partition).is_some_and(|applied| applied.index >= upto.index)
     }
 
-    /// Collects the work of one round. The batch is empty when there is nothing to write.
+    /// Collects the work of one batch. The batch is empty when there is nothing to write.
     pub(super) fn gather(&mut self, taken: RoundWork) -> io::Result<WriterRound> {
         let mut round = WriterRound::default();
         for work in taken.log {
@@ -100,7 +100,7 @@ impl Rounds {
                 round.touched.insert(partition);
             }
         }
-        // Bulk work comes before state work: a purge may only rely on state that earlier rounds made durable.
+        // Bulk work comes before state work: a purge may only rely on state that earlier batches made durable.
         self.bulk(&mut round, taken.bulk)?;
         self.states(&mut round, taken.state);
         for partition in std::mem::take(&mut round.touched) {
@@ -200,8 +200,8 @@ impl Rounds {
         Ok(())
     }
 
-    /// When a new start writes its identity, renews the probation rows of the previous start in the same round. So they
-    /// stay valid even if the start fails right after.
+    /// When a new start writes its identity, renews the probation rows of the previous start in the same batch. So they stay valid even if
+    /// the start fails right after.
     fn renew_probations(&mut self, batch: &mut Batch, before: u64) {
         let generation = generation(&self.position.described);
         if generation == before {
@@ -215,7 +215,7 @@ impl Rounds {
         }
     }
 
-    /// Removes the replica's description rows. Its other rows then belong to no replica; the caller removes them.
+    /// Removes the replica's metadata rows. Its other rows then belong to no replica; the caller removes them.
     fn forget(&mut self, round: &mut WriterRound, partition: PartitionId, last_vote: LastVote) {
         let vote = self.position.logs.remove(&partition).and_then(|log| log.vote);
         self.position.applied.remove(&partition);
@@ -281,7 +281,7 @@ impl Rounds {
         }
     }
 
-    /// Adds applied rows. A round takes effect as a whole, so it needs only the last value of each row and header.
+    /// Adds applied rows. A batch takes effect as a whole, so it needs only the last value of each row and header.
     fn states(&mut self, round: &mut WriterRound, steps: Vec<StateWork>) {
         let (mut rows, mut headers) = (BTreeMap::new(), BTreeMap::new());
         for work in steps {
@@ -318,7 +318,7 @@ impl Rounds {
         }
     }
 
-    /// Removes as many rows as one round may, and continues in the next round.
+    /// Removes as many rows as one batch may, and continues in the next batch.
     fn purge(&mut self, round: &mut WriterRound, partition: PartitionId, upto: StoredLogId) -> io::Result<()> {
         let log = self.position.logs.entry(partition).or_default();
         log.purged = log.purged.max(Some(upto));
@@ -330,7 +330,7 @@ impl Rounds {
         match next.as_deref().and_then(key::log_index) {
             Some(index) => log.first = index,
             None => match round.appended.get(&partition).filter(|first| **first <= upto.index) {
-                // Entries that this round appends are not on disk yet. The next round removes them.
+                // Entries that this batch appends are not on disk yet. The next batch removes them.
                 Some(first) => log.first = *first,
                 None => {
                     log.first = upto.index + 1;

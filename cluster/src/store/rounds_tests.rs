@@ -1,4 +1,4 @@
-//! Tests of what a round leaves on disk.
+//! Tests of what a batch leaves on disk.
 
 use super::*;
 use crate::store::ledger::StateHeader;

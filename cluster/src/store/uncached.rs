@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Makes later reads of the file at `path` come from the disk. If `path` is a folder, this applies to all files below it.
+/// Makes later reads of the file at `path` come from the disk. If `path` is a directory, this applies to all files below it.
 ///
 /// # Errors
 /// When data that was written before cannot be synced.

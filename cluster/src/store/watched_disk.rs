@@ -23,7 +23,7 @@ impl WatchedDisk {
 }
 
 fn note(failed: &OnceLock<String>, error: &io::Error) {
-    // A closed disk is no trouble: the node is stopping.
+    // A closed disk is not a failure: the node is stopping.
     if error.kind() != io::ErrorKind::NotConnected {
         failed.get_or_init(|| error.to_string());
     }

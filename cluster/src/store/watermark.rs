@@ -1,12 +1,12 @@
-//! The watermark: the number of the last durable round, in a file beside the database.
+//! The watermark: the number of the last durable batch, in a file beside the database.
 //!
-//! sled drops a damaged tail of its log without an error. The watermark reveals that: a database that ends before it
-//! has lost acknowledged data. A round is synced first and its number written afterwards, so the watermark never claims
-//! more than is durable. The number is synced while the next round is written, because a second sync before each answer
-//! would double the latency of writes. So the watermark is at most one round behind.
+//! sled drops a corrupt tail of its log without an error. The watermark reveals that: a database that ends before it has lost acknowledged
+//! data. A batch is synced first and its number written afterwards, so the watermark never claims more than is durable. The number is
+//! synced while the next batch is written, because a second sync before each response would double the latency of writes. So the watermark
+//! is at most one batch behind.
 //!
-//! A disk with a journal notices by itself when a round before the last one is missing. There the watermark is for files that are cut short or
-//! gone. Each number is written at once, and synced a little later: a sync for every round would cost as much as the round itself.
+//! A disk with a WAL notices by itself when a batch before the last one is missing. There the watermark is for files that are cut short or
+//! gone. Each number is written at once, and synced a little later: a sync for every batch would cost as much as the batch itself.
 
 use super::envelope::{self, ContentKind};
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -56,7 +56,7 @@ impl Watermark {
         watermark.raise(0)?;
         watermark.file.sync_all()?;
         std::fs::rename(&unfinished, path)?;
-        // Sync the folder too: after a power cut, a store without its watermark would be refused.
+        // Sync the directory too: after a power cut, a store without its watermark would be rejected.
         if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
             File::open(folder)?.sync_all()?;
         }
@@ -105,12 +105,12 @@ struct Numbers {
     closing: bool,
 }
 
-/// Writes the watermark after each round: on a thread of its own, or directly if the disk never blocks.
+/// Writes the watermark after each batch: on a thread of its own, or directly if the disk never blocks.
 pub(crate) struct Marker {
     watermark: Arc<Watermark>,
     shared: Arc<(Mutex<Numbers>, Condvar)>,
     thread: Option<JoinHandle<()>>,
-    /// How long a number may wait for its sync. With zero, the watermark is at most one round behind on disk.
+    /// How long a number may wait for its sync. With zero, the watermark is at most one batch behind on disk.
     lag: Duration,
 }
 
@@ -154,9 +154,8 @@ impl Marker {
         Self { watermark: Arc::new(watermark), shared: Arc::default(), thread: None, lag: Duration::ZERO }
     }
 
-    /// Asks the thread to write `number`. Without a lag, waits until the number before it is written, so that the
-    /// watermark is at most one behind. The very first number is waited for too: without it, the next start would treat the store as new and
-    /// delete it.
+    /// Signals the thread to write `number`. Without a lag, waits until the number before it is written, so that the watermark is at most
+    /// one behind. The very first number is waited for too: without it, the next start would treat the store as new and delete it.
     ///
     /// # Errors
     /// When the disk has failed.

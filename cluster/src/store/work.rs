@@ -1,7 +1,7 @@
 //! The work for the writer, and the queue in which it waits.
 //!
-//! Work on one group's log keeps its order, but votes may overtake the work of other groups. Each round takes a limited
-//! amount. Applied rows gather, and go with a round that is written anyway. They wait at most [`LAZY_MAX_MS`].
+//! Work on one group's log keeps its order, but votes may overtake the work of other groups. Each batch takes a limited amount. Applied
+//! rows gather, and go with a batch that is written anyway. They wait at most [`LAZY_MAX_MS`].
 
 use crate::{
     limits::{
@@ -56,7 +56,7 @@ pub(crate) enum LastVote {
     Goes,
 }
 
-/// Work on a group's log, or on description rows.
+/// Work on a group's log, or on metadata rows.
 pub(crate) enum LogWork {
     /// Store a vote.
     Vote(PartitionId, StoredVote, Done),
@@ -82,7 +82,7 @@ pub(crate) enum LogWork {
     /// Mark a replica as being on probation, or remove the mark. This keeps its order with appends, so that no entry is
     /// on disk without the mark.
     Probation(PartitionId, bool, Done),
-    /// Set a description row.
+    /// Set a metadata row.
     Describe(Vec<u8>, Vec<u8>, Done),
 }
 
@@ -113,7 +113,7 @@ pub(crate) struct StateWork {
     pub partition: PartitionId,
     /// The rows.
     pub rows: Vec<ChangedRow>,
-    /// The header. Only the last one of a round is encoded.
+    /// The header. Only the last one of a batch is encoded.
     pub header: StateHeader,
     /// The size of the rows.
     pub bytes: usize,
@@ -125,13 +125,13 @@ pub(crate) struct StateWork {
 
 /// Work that is not urgent.
 pub(crate) enum BulkWork {
-    /// Write rows of a snapshot that is being installed. One chunk has at most half of a round's bulk work.
+    /// Write rows of a snapshot that is being installed. One chunk has at most half of a batch's bulk work.
     Rows(Vec<Change>, Done),
     /// Remove all rows of `from..to`.
     Sweep(Vec<u8>, Vec<u8>, Done),
 }
 
-/// The work that one round takes.
+/// The work that one batch takes.
 #[derive(Default)]
 pub(crate) struct RoundWork {
     /// Work on logs.
@@ -172,7 +172,7 @@ impl WorkQueue {
         if !waiting.dead {
             let had_state = waiting.state_since.is_some();
             put(&mut waiting);
-            // Further applied rows do not change when the next round is due. A wake-up for each would cost a context switch.
+            // Further applied rows do not change when the next batch is due. A wake-up for each would cost a context switch.
             if waiting.is_urgent() || !had_state {
                 drop(waiting);
                 self.wake.notify_one();
@@ -208,7 +208,7 @@ impl WorkQueue {
         });
     }
 
-    /// Asks the writer to write the applied rows now.
+    /// Signals the writer to write the applied rows now.
     pub(crate) fn want_state(&self) {
         self.put(|w| w.state_wanted = !w.state.is_empty());
     }
@@ -218,7 +218,7 @@ impl WorkQueue {
         self.put(|w| w.bulk.push_back(work));
     }
 
-    /// Records the last committed entry. It is written with the next applied rows at the latest, and starts no round.
+    /// Records the last committed entry. It is written with the next applied rows at the latest, and starts no batch.
     pub(crate) fn committed(&self, partition: PartitionId, committed: StoredLogId) {
         self.waiting.lock().committed.insert(partition, committed);
     }
@@ -247,8 +247,8 @@ impl WorkQueue {
         let _ = self.died.subscribe().wait_for(|died| *died).await;
     }
 
-    /// Waits until a round is due and `not_before` has passed, and takes its work; `None` once the queue is closed and
-    /// empty. With `at_once`, a round is due even if it is empty. Blocks.
+    /// Waits until a batch is due and `not_before` has passed, and takes its work; `None` once the queue is closed and empty. With
+    /// `at_once`, a batch is due even if it is empty. Blocks.
     pub(crate) fn take(&self, at_once: bool, not_before: std::time::Instant) -> Option<RoundWork> {
         let mut waiting = self.waiting.lock();
         while let Some(patience) = waiting.patience(at_once) {
@@ -283,7 +283,7 @@ impl WorkQueue {
     }
 }
 
-/// How long to wait for more work before the next round.
+/// How long to wait for more work before the next batch.
 enum Patience {
     Left(Duration),
     Endless,
@@ -299,7 +299,7 @@ impl WaitingWork {
             || self.state_bytes >= LAZY_MAX_BYTES
     }
 
-    /// Whether the next round leaves the applied rows for a later one. Only a round of appends does.
+    /// Whether the next batch leaves the applied rows for a later one. Only a batch of appends does.
     fn is_gathering(&self) -> bool {
         let is_young = |since: Instant| since.elapsed() < Duration::from_millis(LAZY_GATHER_MS);
         let only_appends = !self.log.is_empty() && self.log.iter().all(|work| matches!(work, LogWork::Append { .. }));
@@ -310,7 +310,7 @@ impl WaitingWork {
             && self.state_since.is_some_and(is_young)
     }
 
-    /// How long the next round can wait; `None` when it is due.
+    /// How long the next batch can wait; `None` when it is due.
     fn patience(&self, at_once: bool) -> Option<Patience> {
         let lazy = self.state_since.map(|since| Duration::from_millis(LAZY_MAX_MS).saturating_sub(since.elapsed()));
         let now = at_once || self.is_urgent() || lazy.is_some_and(|left| left.is_zero());
@@ -351,8 +351,8 @@ impl WaitingWork {
         let mut bytes = 0;
         let mut appended = BTreeSet::new();
         while bytes < ROUND_APPEND_MAX_BYTES {
-            // A truncation looks on the disk for the entries to remove. If this round appends to the same log, the
-            // truncation waits for the next round.
+            // A truncation looks on the disk for the entries to remove. If this batch appends to the same log, the truncation waits for the
+            // next batch.
             match self.log.front() {
                 Some(LogWork::Truncate(partition, ..)) if appended.contains(partition) => break,
                 Some(LogWork::Append { partition, .. }) => {

@@ -1,4 +1,4 @@
-//! Tests of the order in which rounds take work.
+//! Tests of the order in which batches take work.
 
 use super::*;
 

@@ -1,8 +1,8 @@
 //! The writer: the only thread that writes to the database.
 //!
-//! Each round writes the work of all groups as one batch, with the number of the round. It syncs the database, hands
-//! the number to the watermark, and then answers the callers. A failed write is never tried again: it ends the process.
-//! With simulated disks, the writer is a task of the async runtime instead of a thread.
+//! It writes the work of all groups as one numbered batch (group commit). It syncs the database, hands the number to the watermark, and
+//! then notifies the callers. A failed write is never tried again: it ends the process. With simulated disks, the writer is a task of the
+//! async runtime instead of a thread.
 
 use super::{
     disk::{self, Disk},
@@ -35,9 +35,9 @@ pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 /// What the writer continues from.
 #[derive(Default)]
 pub(crate) struct Position {
-    /// The last round.
+    /// The last batch.
     pub round: RoundRow,
-    /// The description rows by key, in their stored form.
+    /// The metadata rows by key, in their stored form.
     pub described: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The logs' ledgers, by partition.
     pub logs: BTreeMap<PartitionId, LogLedger>,
@@ -137,13 +137,13 @@ impl Writer {
         room(&self.overlay_room, bytes, OVERLAY_MAX_BYTES).await
     }
 
-    /// How long the present round has been running, ms; 0 between rounds.
+    /// How long the current batch has been running, ms; 0 between batches.
     #[must_use]
     pub(crate) fn busy_ms(&self) -> u64 {
         self.clock.busy_ms()
     }
 
-    /// How many rounds were written.
+    /// How many batches were written.
     #[must_use]
     pub(crate) fn rounds(&self) -> u64 {
         self.clock.rounds()
@@ -174,7 +174,7 @@ impl Writer {
     }
 }
 
-/// A request for more than the whole room takes the whole room. Otherwise it would wait for ever.
+/// A request for more than the whole room takes the whole room. Otherwise it would wait forever.
 async fn room(semaphore: &Arc<Semaphore>, bytes: usize, most: usize) -> Option<OwnedSemaphorePermit> {
     let permits = u32::try_from(bytes.min(most)).unwrap_or(u32::MAX);
     Arc::clone(semaphore).acquire_many_owned(permits).await.ok()

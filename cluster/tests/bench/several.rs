@@ -25,7 +25,7 @@ fn unix_ms() -> u64 {
     u64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap()
 }
 
-/// The nodes by number. Node 1 founds the cluster.
+/// The nodes by number. Node 1 bootstraps the cluster.
 pub struct Several {
     pub board: Arc<Switchboard>,
     pub dir: tempfile::TempDir,
@@ -108,7 +108,7 @@ impl Several {
         Ok(cluster)
     }
 
-    /// Starts a node. Node 1 founds the cluster, and the others join it.
+    /// Starts a node. Node 1 bootstraps the cluster, and the others join it.
     pub async fn start(&self, n: u64) -> Arc<Cluster> {
         let join: &[u64] = if n == 1 { &[] } else { &[1, 2] };
         self.try_start(n, self.options(n, join), b"key").await.unwrap()

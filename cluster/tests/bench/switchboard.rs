@@ -1,8 +1,8 @@
 //! Test helper: links several nodes in one process without sockets. Each node is plugged into the switchboard.
 //!
-//! Links are as strict as real ones: only members that know and admit each other can reach each other, each under its own
-//! identity. Each direction can be cut: then a request does not arrive, or it is carried out and its answer is lost. The
-//! presence lane needs both directions.
+//! Links are as strict as real ones: only members that know and admit each other can reach each other, each under its own identity. Each
+//! direction can be cut: then a request does not arrive, or it is executed and its response is lost. The presence lane needs both
+//! directions.
 #![allow(dead_code, reason = "each test uses a part of it")]
 
 use super::plug::Plug;
@@ -20,7 +20,7 @@ use std::{
     time::Duration,
 };
 
-/// Longer than any answer takes, unless it is cut off.
+/// Longer than any response takes, unless it is cut off.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(20);
 
 /// Connects the nodes that are plugged in.
@@ -124,7 +124,7 @@ impl Switchboard {
         self.0.lock().linked.contains(&pair(a, b))
     }
 
-    /// Links the nodes that should be linked, unlinks the others, and tells both sides.
+    /// Links the nodes that should be linked, unlinks the others, and notifies both sides.
     fn refresh(&self) {
         let (plugs, cut) = {
             let wires = self.0.lock();
@@ -174,7 +174,7 @@ impl Switchboard {
     fn linked(&self, from: &Plug, to: &NodeName) -> Option<Arc<Plug>> {
         let is_linked = || self.0.lock().linked.contains(&pair(&from.peer.name, to));
         if !is_linked() {
-            // A real link is retried, so a node that was refused before may be admitted now.
+            // A real link is retried, so a node that was rejected before may be admitted now.
             self.refresh();
         }
         self.other_end(from, to).filter(|_| is_linked())
@@ -192,7 +192,7 @@ struct Cord {
 }
 
 impl Cord {
-    /// Sends a request to `other`. It is always carried out completely, but its answer may be lost.
+    /// Sends a request to `other`. It is always executed completely, but its response may be lost.
     async fn ask_of<T, F>(
         &self,
         to: &NodeName,

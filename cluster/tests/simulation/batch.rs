@@ -1,6 +1,6 @@
 //! Runs many seeds, each in its own process, and as many at once as there are cores.
 //!
-//! A run exits with 0 if all is well and with 1 if it found a fault. Its last line has its figures. A run that does not end in time is
+//! A run exits with 0 if all is well and with 1 if it found a fault. Its last line has its statistics. A run that does not end in time is
 //! stuck.
 
 use std::{
@@ -27,7 +27,7 @@ pub(crate) struct Batch {
     pub(crate) idle: u64,
     /// The seeds that failed, with the output of each run.
     pub(crate) failed: Vec<(u64, String)>,
-    /// The sums of all runs' figures, by name.
+    /// The sums of all runs' statistics, by name.
     pub(crate) sums: std::collections::BTreeMap<String, u64>,
     /// The longest time that a cluster took to heal, in milliseconds.
     pub(crate) worst_healed_ms: u64,
@@ -59,10 +59,10 @@ pub(crate) fn usage(seed: u64, plant: Option<&str>) -> String {
     format!("cargo test -p rollcall-cluster --test simulation -- --seed {seed} --verbose{plant}")
 }
 
-/// Runs each of `seeds` with the program at `program`, until `enough` of them have failed.
+/// Runs each of `seeds` with the executable at `program`, until `enough` of them have failed.
 ///
 /// # Errors
-/// If the program cannot be run.
+/// If the executable cannot be run.
 pub(crate) fn batch(program: &Path, seeds: &[u64], plant: Option<&str>, enough: usize) -> io::Result<Batch> {
     let (next, done) = (AtomicU64::new(0), Mutex::new(Batch::default()));
     let failure: Mutex<Option<io::Error>> = Mutex::default();
@@ -117,7 +117,7 @@ fn scratch() -> PathBuf {
 /// Runs a seed in its own process. Returns whether all was well, and the output.
 ///
 /// # Errors
-/// If the program cannot be run.
+/// If the executable cannot be run.
 pub(crate) fn run_apart(program: &Path, seed: u64, plant: Option<&str>) -> io::Result<(bool, String)> {
     let root = tempfile::tempdir_in(scratch())?;
     let mut command = Command::new(program);

@@ -1,7 +1,7 @@
 //! The source of all random numbers in a run: the seed.
 //!
 //! Faults are drawn from a separate generator. In addition, tokio, openraft and the standard library's hash maps ask the system for random
-//! numbers. This module replaces the system function and computes its answers from the seed, so that a run is the same in every process.
+//! numbers. This module replaces the system function and computes its responses from the seed, so that a run is the same in every process.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

@@ -1,4 +1,4 @@
-//! Simulated clients. They write and read through any node that considers itself the home, and record the answers.
+//! Simulated clients. They write and read through any node that considers itself the home, and record the responses.
 //!
 //! Some wait between finding the home and proposing a command, like a home that was paused. Some repeat unanswered writes with the same
 //! idempotency key.
@@ -23,7 +23,7 @@ use tokio::time::{sleep, timeout};
 
 /// How many users each partition has.
 const USERS_EACH: usize = 2;
-/// How long a read waits until its home is confirmed. The real program waits less.
+/// How long a read waits until its home is confirmed. The real server waits less.
 const CONFIRM: Duration = Duration::from_secs(5);
 /// How often a client looks for a home or repeats an unanswered write. Each round takes at least 50 ms.
 const ROUNDS: usize = 60;

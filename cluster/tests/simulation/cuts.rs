@@ -1,4 +1,4 @@
-//! Cuts single links between four to seven nodes, and sometimes kills a node. Every partition with a majority must go on serving.
+//! Cuts single links between four to seven nodes, and sometimes kills a node. Every partition with a majority must keep serving.
 //!
 //! There are no other faults meanwhile, so it is known which partitions must serve, and by when.
 
@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 /// How many nodes such a cluster has.
 pub(crate) const NODES: std::ops::Range<u64> = 4..8;
-/// How much longer a cut lasts after it was judged, in milliseconds.
+/// How much longer a cut lasts after it was checked, in milliseconds.
 const LASTS_MS: std::ops::Range<u64> = 0..10_000;
 /// How long a node has been dead when the links are cut, in milliseconds. It may or may not be declared dead by then.
 const DEAD_MS: std::ops::Range<u64> = 0..9_000;
@@ -23,7 +23,7 @@ const CONFIRM: Duration = Duration::from_secs(1);
 /// The number of a run's first cut.
 const NUMBER: u64 = 1_000;
 
-/// Cuts some links once or twice and judges which partitions are served. Returns how many links were cut.
+/// Cuts some links once or twice and checks which partitions are served. Returns how many links were cut.
 pub(crate) async fn wreak(world: &Arc<World>) -> u64 {
     let mut count = 0;
     for number in NUMBER..=NUMBER + world.chance.within(0..2) {

@@ -205,7 +205,7 @@ async fn suspend(world: &Arc<World>, victim: u64, lasts: Duration) -> bool {
     true
 }
 
-/// Asks a node to hand over its partitions, and then kills it. Its next start cancels the drain.
+/// Drains a node, and then kills it. Its next start cancels the drain.
 async fn drain(world: &Arc<World>, victim: u64) -> bool {
     let Some((n, _, cluster)) = world.chance.one(&world.running()) else { return false };
     let asked = cluster.drain(&name(victim)).await;
@@ -215,7 +215,7 @@ async fn drain(world: &Arc<World>, victim: u64) -> bool {
     true
 }
 
-/// Removes a node for good if there are more than three. The first two always stay, since joining nodes connect to them.
+/// Removes a node permanently if there are more than three. The first two always stay, since joining nodes connect to them.
 async fn remove(world: &Arc<World>, all: &[u64]) -> bool {
     let Some(gone) = world.chance.one(&others(&others(all, 1), 2)).filter(|_| all.len() > 3) else { return false };
     let Some((_, _, cluster)) = world.chance.one(&world.running()) else { return false };

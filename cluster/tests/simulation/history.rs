@@ -1,4 +1,4 @@
-//! Judges what clients saw of one user by the committed history.
+//! Checks what clients saw of one user by the committed history.
 //!
 //! Every status text is set only once, so the committed history gives the order of all writes. Given that order, the reads and writes of a
 //! user are linearizable exactly if none of the checks below fails.
@@ -10,9 +10,9 @@ use std::collections::BTreeMap;
 pub(crate) enum Fate {
     /// It was acknowledged at this time, in microseconds.
     Acknowledged(u64),
-    /// There was no answer. It may have taken effect, or may still do so.
+    /// There was no response. It may have taken effect, or may still do so.
     Unknown,
-    /// It was refused and has no effect.
+    /// It was rejected and has no effect.
     Refused,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Read {
 /// A violation: the name of the check, and the details.
 pub(crate) type Wrong = (&'static str, String);
 
-/// Judges `writes` and `reads` by `committed`, which lists the texts in the order in which they were committed.
+/// Checks `writes` and `reads` by `committed`, which lists the texts in the order in which they were committed.
 pub(crate) fn judge(committed: &[String], writes: &[Write], reads: &[Read]) -> Vec<Wrong> {
     let mut wrong = Vec::new();
     let mut place: BTreeMap<&str, usize> = BTreeMap::new();

@@ -1,8 +1,8 @@
-//! Records a run: the answers that clients got, and what every replica published.
+//! Records a run: the responses that clients got, and what every replica published.
 //!
-//! Each promise is a check with a name. A planted fault must be caught by the right one.
+//! Each invariant has a named check. An injected bug must be caught by the right one.
 //! - `acknowledged-is-kept`: an acknowledged status or contact is still there at the end.
-//! - `once`: nothing is committed twice, without a request, or after a refusal. A write without an answer has one effect or none.
+//! - `once`: nothing is committed twice, without a request, or after a rejection. A write without a response has one effect or none.
 //! - `one-home`: only one node acknowledges writes in a term of a partition, and a status takes effect only in the term it was made in.
 //! - `versions-rise`: the versions that a replica publishes of a user rise, and each version has the same presence everywhere.
 //! - `published-is-committed`: a confirmed read returns something from the committed history.
@@ -38,7 +38,7 @@ pub(crate) struct Seen {
     homes: BTreeMap<(PartitionId, u64), u64>,
     /// For each user and version, the published presence.
     published: BTreeMap<(UserId, u64), String>,
-    /// The partitions that may have lost their quorum for good. A repair commits its source's whole log, which may differ from what the
+    /// The partitions that may have lost their quorum permanently. A repair commits its source's whole log, which may differ from what the
     /// lost replicas committed. No home serves those versions: they are raised before a leader is ready.
     pub(crate) forked: BTreeSet<PartitionId>,
     log: Log,

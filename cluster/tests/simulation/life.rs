@@ -15,7 +15,7 @@ use tokio::time::sleep;
 /// A moment at which a node can die.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Moment {
-    /// Before this part of a round of the node's writer.
+    /// Before this part of a batch of the node's writer.
     Round(RoundPart),
     /// After applying entries, before anything learns of their outcome.
     Publish,

@@ -1,7 +1,7 @@
 //! Simulated links. Each message has a delay and may be lost, and it is delivered only if the receiver is still there.
 //!
-//! The sender cannot tell a lost request from a lost answer, since nothing arrives in either case. Nodes reach each other only if both are
-//! members that know and admit each other.
+//! The sender cannot tell a lost request from a lost response, since nothing arrives in either case. Nodes reach each other only if both
+//! are members that know and admit each other.
 //!
 //! The switchboard in `cluster/tests/bench/` also links nodes without sockets. It delivers at once and has the presence lane; these links draw
 //! delays and losses from the seed.
@@ -22,9 +22,9 @@ use std::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long to wait for an answer if the caller does not say.
+/// How long to wait for a response if the caller does not say.
 const ANSWER: Duration = Duration::from_secs(20);
-/// The percentage of snapshots whose sender gives up before it has an answer.
+/// The percentage of snapshots whose sender gives up before it has a response.
 const SNAPSHOTS_BROKEN_PERCENT: u64 = 30;
 /// When it gives up, in microseconds. This may be while rows are sent, or while the receiver installs them.
 const BREAK_US: std::ops::Range<u64> = 0..30_000;
@@ -143,7 +143,7 @@ impl Cord {
         (self.net.stands(&self.plug) && self.plug.reaches(&other)).then_some(other)
     }
 
-    /// Sends a request to `to`. The receiver completes the request even if the answer is lost.
+    /// Sends a request to `to`. The receiver completes the request even if the response is lost.
     async fn ask_of<T, F>(
         &self,
         to: &NodeName,
@@ -259,7 +259,7 @@ impl PeerLink for Cord {
         }))
     }
 
-    /// The presence lane belongs to the program `rollcall` and is not used here.
+    /// The presence lane belongs to the node crate and is not used here.
     fn tell_presence(&self, _: &NodeName, _: Vec<u8>) -> bool {
         false
     }

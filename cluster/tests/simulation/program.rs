@@ -29,14 +29,14 @@ fn asked() -> Result<Asked, String> {
             "--plant" => asked.plant = Some(value()?),
             "--here" => asked.here = Some(value()?.into()),
             "--verbose" => asked.verbose = true,
-            // Ignores the options that cargo passes to every test program.
+            // Ignores the options that cargo passes to every test binary.
             _ => {}
         }
     }
     Ok(asked)
 }
 
-/// Runs the seeds that the command line asks for.
+/// Runs the seeds that the command line selects.
 fn program(fresh: u64) -> ExitCode {
     match asked().and_then(|asked| act(&asked, fresh)) {
         Ok(true) => ExitCode::SUCCESS,
@@ -86,7 +86,7 @@ fn one(asked: &Asked, seed: u64) -> Result<bool, String> {
     Ok(report.wrong.is_empty())
 }
 
-/// Each planted fault, the checks that may catch it, and the number of seeds within which one of them must.
+/// Each injected bug, the checks that may catch it, and the number of seeds within which one of them must.
 const PLANTED: [(&str, &[&str], u64); 11] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"], 100),
     ("no-term-fence", &["one-home"], 100),
@@ -101,7 +101,7 @@ const PLANTED: [(&str, &[&str], u64); 11] = [
     ("fence-never-checked", &["lost-stay-fenced"], 200),
 ];
 
-/// The test program. It runs the kept seeds and `fresh` new ones, runs one seed twice, and checks the planted faults if they are built in.
+/// The test binary. It runs the kept seeds and `fresh` new ones, runs one seed twice, and checks the injected bugs if they are built in.
 /// Its output has the form of cargo's own tests.
 pub(crate) fn test(fresh: u64) -> ExitCode {
     const NAMES: [&str; 3] = [
@@ -152,7 +152,7 @@ fn twice(seed: u64) -> Result<bool, String> {
     Ok(first == second)
 }
 
-/// Whether a planted fault is caught by one of its checks.
+/// Whether an injected bug is caught by one of its checks.
 fn caught((plant, checks, seeds_max): &(&str, &[&str], u64)) -> Result<bool, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     // Only a seed with a repair can catch a bug in the repair.
@@ -172,7 +172,7 @@ fn many(asked: &Asked, seeds: &[u64]) -> Result<bool, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let plant = asked.plant.as_deref();
     let began = Instant::now();
-    // One failure is enough for a planted fault. Without one, a few failures are enough to start with.
+    // One failure is enough for an injected bug. Without one, a few failures are enough to start with.
     let enough = if plant.is_some() { 1 } else { 5 };
     let done = batch(&program, seeds, plant, enough).map_err(|error| error.to_string())?;
     for (seed, said) in &done.failed {

@@ -1,4 +1,4 @@
-//! One run: forms a cluster, uses it while faults happen, lets it recover, and judges it.
+//! One run: forms a cluster, uses it while faults happen, lets it recover, and checks it.
 
 use super::{
     chance,
@@ -30,7 +30,7 @@ const HEALING_MAX: Duration = Duration::from_secs(30);
 pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(120);
 /// How often conditions are checked.
 const LOOK: Duration = Duration::from_millis(100);
-/// How long after the last wrong clock no partition's time may be ahead any more.
+/// How long after the last wrong clock no partition's time may be ahead anymore.
 const CLOCKS_RIGHT_AFTER: Duration = Duration::from_secs(60);
 const CLIENTS: u64 = 4;
 /// How many operations each client performs.
@@ -40,7 +40,7 @@ const ROWS_MAX: usize = 10_000;
 
 /// The result of a run.
 pub(crate) struct Report {
-    /// One line with the figures of the run. It is the same whenever the seed is run.
+    /// One line with the statistics of the run. It is the same whenever the seed is run.
     pub(crate) line: String,
     pub(crate) wrong: Vec<history::Wrong>,
 }
@@ -246,7 +246,7 @@ async fn tell_time(world: &Arc<World>, users: &[UserId]) {
     }
 }
 
-/// Judges what clients saw by the final content of the replicas.
+/// Checks what clients saw by the final content of the replicas.
 pub(crate) fn conclude(world: &World, users: &[UserId]) {
     for user in users {
         let id = partition_of(user, world.partitions);

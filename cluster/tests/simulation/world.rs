@@ -28,7 +28,7 @@ use tokio::time::{Instant, sleep};
 const EPOCH_MS: u64 = 1_700_000_000_000;
 /// How many log entries lead to a snapshot. There are few, so that every run takes and installs snapshots and purges logs.
 const SNAPSHOT_ENTRIES: std::ops::Range<u64> = 20..400;
-/// How long each part of a writer's round takes, in microseconds.
+/// How long each part of a writer's batch takes, in microseconds.
 const PART_US: std::ops::Range<u64> = 20..2_500;
 
 /// A node, running or not.
@@ -194,7 +194,7 @@ impl World {
                 Err(_) if !life.is_alive() => {}
                 Err(error) => {
                     let is_expected = matches!(error, StartError::NeverJoined { .. });
-                    // A node that is being removed may be refused when it starts.
+                    // A node that is being removed may be rejected when it starts.
                     if !is_expected && !held(&world.leaving).contains(&n) {
                         world.blame("starts-again", format!("n{n} failed to start: {error}"));
                     }

@@ -1,4 +1,4 @@
-//! Tests of questions, answers and messages between nodes that reach each other.
+//! Tests of requests, responses and messages between nodes that reach each other.
 
 use super::bench::{heartbeat, name, two, until, vote};
 use crate::{links::interface::LinkError, raft::link::RaftResponse};

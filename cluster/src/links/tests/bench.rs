@@ -59,7 +59,7 @@ pub(crate) struct ReceivedFrames {
     pub(crate) admits: AtomicBool,
     /// Each chunk of a snapshot waits for a permit.
     pub(crate) taking: Semaphore,
-    /// Answers to votes wait for a permit.
+    /// Responses to votes wait for a permit.
     pub(crate) voting: Semaphore,
     /// Held while a message is delivered.
     pub(crate) deaf: Mutex<()>,
@@ -154,7 +154,7 @@ impl PeerSide for BenchSide {
     ) -> BoxFuture<'a, Option<SnapshotAnswer>> {
         Box::pin(async move {
             let heard = Arc::clone(&self.0);
-            // In a task of its own, which goes on when the link is lost, as a state machine does.
+            // In a task of its own, which keeps running when the link is lost, as a state machine does.
             let taken = tokio::spawn(async move {
                 let mut whole = Vec::new();
                 let taken = loop {

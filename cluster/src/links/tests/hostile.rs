@@ -214,7 +214,7 @@ impl Acceptor for Impostor {
             let challenge = Challenge { cluster_id: hello.cluster_id, from, nonce: [2; 32] };
             outbox.greet(Greeting::Challenge(challenge).encoded());
             let Ok(Greeting::Proof(proof)) = next_greeting(&mut incoming).await else { return };
-            outbox.greet(Greeting::Welcome(proof).encoded()); // the dialler's own proof, sent back
+            outbox.greet(Greeting::Welcome(proof).encoded()); // the dialer's own proof, sent back
             while let Ok(Some(_)) = incoming.message().await {}
         });
         Ok(body)

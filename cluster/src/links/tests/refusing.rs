@@ -1,10 +1,10 @@
-//! Tests of nodes that are refused, and of the reasons that they get.
+//! Tests of nodes that are rejected, and of the reasons that they get.
 
 use super::bench::{BenchNode, With, acquaint, linked, name, until};
 use crate::links::interface::{JoinFailure, LinkError, PeerAt};
 use std::sync::atomic::Ordering;
 
-/// Waits until `node` has been refused several times, and checks that there is no link.
+/// Waits until `node` has been rejected several times, and checks that there is no link.
 async fn stays_refused(node: &BenchNode, other: &BenchNode) {
     for _ in 0..5 {
         let asked = node.control(other, b"hello").await;

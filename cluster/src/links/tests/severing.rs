@@ -147,7 +147,7 @@ async fn more_questions_than_are_answered_at_once_are_refused_as_not_carried_out
     let more = 100;
     let asked = (0..ANSWERING_MAX + more).map(|_| a.link.ask(&b.name, PartitionId(1), vote()));
     let (answers, ()) = tokio::join!(join_all(asked), async {
-        // The first refusal comes while the others wait. After it they may be answered.
+        // The first rejection comes while the others wait. After it they may complete.
         assert!(tokio::time::timeout(DEADLINE, a.control(&b, b"x")).await.is_ok());
         b.heard.voting.add_permits(ANSWERING_MAX + more);
     });
