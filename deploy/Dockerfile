@@ -1,4 +1,4 @@
-# One node. From the root of the repository:
+# Image of a single node. From the repository root:
 #   docker build -f deploy/Dockerfile -t rollcall .
 #   docker run -p 127.0.0.1:7700:7700 -v rollcall:/var/lib/rollcall rollcall
 FROM rust:1.95-bookworm AS build
@@ -10,7 +10,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
     deploy/program && cp target/dist/rollcall /usr/bin/rollcall
 
 FROM debian:bookworm-slim
-# The certificates are for commands over TLS.
+# CA certificates for outgoing HTTPS.
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates \
@@ -25,8 +25,7 @@ USER 10001
 WORKDIR /var/lib/rollcall
 VOLUME /var/lib/rollcall
 EXPOSE 7700 7701
-# The image has no program that speaks HTTP. If /healthz is served over TLS, or its port is set in a file, the container needs a check
-# of its own.
+# The image has no HTTP client. Override this check if /healthz is served over TLS or its port is set in a configuration file.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=10s CMD ["bash", "-c", \
     "at=${ROLLCALL_HTTP__OPS_LISTEN:-$ROLLCALL_HTTP__LISTEN} && exec 3<>/dev/tcp/127.0.0.1/${at##*:} && printf 'GET /healthz HTTP/1.0\\r\\n\\r\\n' >&3 && read -r line <&3 && [[ $line == *' 200 '* ]]"]
 ENTRYPOINT ["rollcall"]

@@ -1,10 +1,10 @@
-# Rules for Prometheus. Load this file with `rule_files`, and scrape /metrics of every node in a job named "rollcall".
-# docs/operations.md says more about each alert. `promtool test rules alerts_test.yml` tests them.
+# Prometheus alerting rules. Load this file with `rule_files`, and scrape /metrics of every node in a job named "rollcall".
+# docs/operations/monitor.md explains each alert. `promtool test rules alerts_test.yml` tests them.
 groups:
   - name: rollcall
     rules:
       # A pod that is deleted or cannot be scheduled leaves service discovery, and then has no `up` series at all. The second
-      # condition notices that the cluster has more members than the job has targets.
+      # condition detects that the cluster has more members than the job has targets.
       - alert: RollcallNodeDown
         expr: >-
           up{job="rollcall"} == 0
@@ -13,12 +13,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ if $labels.instance }}{{ $labels.instance }} does not answer{{ else }}A member of the cluster is missing from service discovery{{ end }}"
+          summary: "{{ if $labels.instance }}{{ $labels.instance }} is down{{ else }}A member of the cluster is missing from service discovery{{ end }}"
           action: >-
-            Read the end of its log, and start it again. Until it is back, the loss of another node may stop writes. One that was removed
-            from the cluster has to leave this job, too.
+            Read the end of the node's log and restart it. Until then, losing another node may stop writes. If the node was removed
+            from the cluster, remove it from the scrape job.
 
-      # One node of two or more; a node by itself is RollcallNodeDown.
+      # Applies to two or more nodes. RollcallNodeDown covers a single node.
       - alert: RollcallHalfDown
         expr: >-
           (count by (job) (up{job="rollcall"} == 0) / count by (job) (up{job="rollcall"}) >= 0.5
@@ -28,10 +28,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the nodes do not answer"
+          summary: "{{ $value | humanizePercentage }} of the nodes are down"
           action: >-
-            Bring back any of them: nothing is lost, and writes go on by themselves. `rollcall repair` is only for nodes that are
-            gone for good.
+            Start the nodes. No data is lost, and writes resume automatically. Use `rollcall repair` only if they are permanently lost.
 
       - alert: RollcallNotScraped
         expr: absent(up{job="rollcall"})
@@ -39,10 +38,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Prometheus scrapes no node of Rollcall"
+          summary: "Prometheus has no Rollcall targets"
           action: "Check the scrape job named rollcall. Without it no other alert can fire."
 
-      # Counted only while a balancer or Kubernetes asks /readyz.
+      # Fires only if a load balancer or Kubernetes probes /readyz.
       - alert: RollcallNodeNotReady
         expr: >-
           sum by (job, instance) (increase(rollcall_http_requests_total{job="rollcall", route="/readyz", class="5xx"}[1m])) > 0
@@ -50,12 +49,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} runs, but answers /readyz with 503"
+          summary: "{{ $labels.instance }} is running, but /readyz returns 503"
           action: >-
-            It is drained, or does not reach a majority of the nodes; `rollcall status` says which. A restart ends a drain. Else check the
-            network between the nodes, on the port for peers.
+            The node is drained or cannot reach a majority; `rollcall status` shows which. Restart a drained node. Otherwise, check the
+            network on the peer port and the peer certificates.
 
-      # A node that is cut off reports every partition as leaderless, so the node with the best view counts.
+      # An isolated node reports every partition as leaderless, so use the minimum across nodes.
       - alert: RollcallPartitionsWithoutLeader
         expr: min by (job) (rollcall_partitions_leaderless{job="rollcall"}) > 0
         for: 1m
@@ -63,9 +62,9 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} partitions have no leader; their users cannot write"
-          action: "`rollcall status` names them. Start the nodes that are down; the log of the others has the reason if none is."
+          action: "Run `rollcall status` and start the nodes that are down. If all are up, read the logs of the affected replicas."
 
-      # Requests and frames; /readyz is asked by balancers, not by users.
+      # Counts requests and frames, excluding readiness probes.
       - alert: RollcallUnavailable
         expr: >-
           sum by (job) (rate(rollcall_refusals_total{job="rollcall", code="unavailable"}[1m]))
@@ -74,8 +73,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $value | printf "%.1f" }} requests a second are answered 503'
-          action: "`rollcall status` says whether nodes or partitions are missing. If none is, the cluster is overloaded: see its disks."
+          summary: '{{ $value | printf "%.1f" }} requests/s fail with 503'
+          action: "Run `rollcall status`. If no node or partition is down, the cluster is overloaded: check disk latency."
 
       - alert: RollcallReplicasMissing
         expr: sum by (job) (rollcall_partitions_short{job="rollcall"}) > 0
@@ -83,8 +82,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} partitions lack a replica: the loss of another node may stop their users"
-          action: "`rollcall status` names the node that is missing. Start it, or add another one and remove it."
+          summary: "{{ $value }} partitions are under-replicated; losing another node may make them unavailable"
+          action: "Find the missing node with `rollcall status`. Start it, or replace it (docs/operations/replace-a-node.md)."
 
       - alert: RollcallOpenFiles
         expr: rollcall_open_files{job="rollcall"} / rollcall_open_files_max{job="rollcall"} > 0.8
@@ -92,8 +91,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has opened {{ $value | humanizePercentage }} of the files that it may"
-          action: "Raise LimitNOFILE of its unit, or ulimit -n, and restart it: a client that finds no file left is refused."
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptor limit"
+          action: "Raise LimitNOFILE in the unit, or ulimit -Hn, and restart the node. At the limit, new clients are rejected."
 
       - alert: RollcallDiskNearlyFull
         expr: rollcall_warnings{job="rollcall", code="disk_nearly_full"} > 0
@@ -101,7 +100,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Less than 10 % of the data disk of {{ $labels.instance }} is free"
+          summary: "Less than 10% of the data disk of {{ $labels.instance }} is free"
           action: "Free up space or grow the disk. A node exits when its disk is full."
 
       - alert: RollcallCertificateExpiring
@@ -121,15 +120,15 @@ groups:
           severity: warning
         annotations:
           summary: "The cluster reports the warning {{ $labels.code }}"
-          action: "`rollcall status` names the affected nodes and says what to do."
+          action: "`rollcall status` shows the affected nodes and the fix."
 
       - alert: RollcallInternalErrors
         expr: sum by (job, instance) (increase(rollcall_refusals_total{job="rollcall", code="internal"}[10m])) > 0
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} answered requests with 500"
-          action: "The log of that time says why. If it is not the disk, it is a defect: report it with these lines."
+          summary: "{{ $labels.instance }} returned 500 responses"
+          action: "Find the cause in the log. Unless the disk failed, report a bug and include the log lines."
 
       - alert: RollcallSlowWrites
         expr: >-
@@ -139,16 +138,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "One write in a hundred takes over {{ $value | humanizeDuration }}"
-          action: "Every write waits for the disks of two nodes. Look at their latency (`iostat -x 5`), then at processors."
+          summary: "p99 write latency is {{ $value | humanizeDuration }}"
+          action: "Each write waits for an fsync on a quorum. Check disk latency on every node (`iostat -x 5`), then CPU usage."
 
       - alert: RollcallRestarting
         expr: resets(rollcall_uptime_seconds{job="rollcall"}[30m]) >= 3
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has started {{ $value }} times within 30 minutes"
-          action: "A node says why it ends in its last line of log: a disk that fails or is full, or too little memory."
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times within 30 minutes"
+          action: "Read the last log line before each restart. Common causes are a failed or full disk and running out of memory."
 
       - alert: RollcallTokensRefused
         expr: >-
@@ -158,16 +157,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value | printf "%.1f" }} tokens a second are refused'
-          action: "The log says why. Most often nodes lack a key that tokens are signed with, or a clock is wrong."
+          summary: '{{ $value | printf "%.1f" }} tokens/s are rejected'
+          action: "Find the reason in the log. Usually a node lacks the signing key, or a clock is wrong."
 
       - alert: RollcallWebhookBehind
         expr: max by (job, webhook) (rollcall_webhook_behind_seconds{job="rollcall"}) > 600
         labels:
           severity: warning
         annotations:
-          summary: "The receiver {{ $labels.webhook }} has not taken changes for {{ $value | humanizeDuration }}"
-          action: "The log says what it answers. Nothing is lost: it gets the latest states once it answers 2xx."
+          summary: "Webhook {{ $labels.webhook }} is behind by {{ $value | humanizeDuration }}"
+          action: "Find the receiver's response in the log. Nothing is lost: it gets the latest states once it returns 2xx."
 
       - alert: RollcallClientsLimited
         expr: >-
@@ -176,8 +175,8 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: '{{ $value | printf "%.1f" }} requests a second are refused as {{ $labels.code }}'
-          action: "Look for a client that repeats requests without a pause. If all are honest, raise the limit (docs/reference/settings.md)."
+          summary: '{{ $value | printf "%.1f" }} requests/s are rejected with {{ $labels.code }}'
+          action: "Look for a client that retries without backoff. For legitimate traffic, raise the limit (docs/reference/settings.md)."
 
       - alert: RollcallMixedVersions
         expr: count by (job) (count by (job, version) (rollcall_build_info{job="rollcall"})) > 1
@@ -186,4 +185,4 @@ groups:
           severity: info
         annotations:
           summary: "Nodes run {{ $value }} versions"
-          action: "Finish the update: what the new version adds is refused until every node runs it."
+          action: "Finish the upgrade. New features are unavailable until every node runs the new version."

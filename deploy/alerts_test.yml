@@ -1,11 +1,11 @@
 # promtool test rules alerts_test.yml
-# Each alert fires in the case it is for, and none does in a calm one or during a restart.
+# Each alert fires in its scenario, and none fires in a healthy cluster or during a restart.
 rule_files:
   - alerts.yml
 evaluation_interval: 15s
 
 tests:
-  - name: a calm cluster, of which one node is restarted
+  - name: a healthy cluster in which one node restarts
     interval: 15s
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
@@ -30,7 +30,7 @@ tests:
         values: "0x199 1x20 0x179"
       - series: 'rollcall_certificate_expiry_timestamp_seconds{job="rollcall", instance="n1", certificate="http"}'
         values: "2592000x400"
-      # A balancer hears 503 while the node stops and starts.
+      # The load balancer gets 503 while the node stops and starts.
       - series: 'rollcall_http_requests_total{job="rollcall", instance="n2", route="/readyz", class="5xx"}'
         values: "0x199 4 _ _ 3x198"
       - series: 'rollcall_http_requests_total{job="rollcall", instance="n1", route="/v1/connect", class="2xx"}'
@@ -52,7 +52,7 @@ tests:
         eval_time: 99m
         exp_samples: []
 
-  - name: one of three nodes is gone
+  - name: one of three nodes is down
     interval: 15s
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
@@ -67,13 +67,13 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: rollcall, instance: n3}
             exp_annotations:
-              summary: "n3 does not answer"
-              action: "Read the end of its log, and start it again. Until it is back, the loss of another node may stop writes. One that was removed from the cluster has to leave this job, too."
+              summary: "n3 is down"
+              action: "Read the end of the node's log and restart it. Until then, losing another node may stop writes. If the node was removed from the cluster, remove it from the scrape job."
       - alertname: RollcallHalfDown
         eval_time: 7m
         exp_alerts: []
 
-  - name: two of three nodes are gone
+  - name: two of three nodes are down
     interval: 15s
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
@@ -108,10 +108,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: rollcall}
             exp_annotations:
-              summary: "66.67% of the nodes do not answer"
+              summary: "66.67% of the nodes are down"
               action: >-
-                Bring back any of them: nothing is lost, and writes go on by themselves. `rollcall repair` is only for nodes that are
-                gone for good.
+                Start the nodes. No data is lost, and writes resume automatically. Use `rollcall repair` only if they are permanently lost.
 
   - name: a cluster that is not scraped
     interval: 15s
@@ -125,7 +124,7 @@ tests:
           - labels: '{alertname="RollcallNotScraped"}'
             value: 1
 
-  - name: defects, slow disks, restarts, refused tokens, clients that repeat, two versions
+  - name: internal errors, slow disks, restarts, rejected tokens, rate-limited clients, mixed versions
     interval: 15s
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
@@ -167,7 +166,7 @@ tests:
           - labels: '{alertname="RollcallTokensRefused"}'
             value: 1
 
-  - name: a node has long been missing, and another one has many files open
+  - name: missing replicas, and a node near its file descriptor limit
     interval: 1m
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
@@ -228,7 +227,7 @@ tests:
           - labels: '{alertname="RollcallNodeDown"}'
             value: 1
 
-  - name: a node is cut off, and later 11 partitions are down for seven hours
+  - name: a node is isolated, and later 11 partitions are down for seven hours
     interval: 1m
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'

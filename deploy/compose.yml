@@ -1,4 +1,4 @@
-# Three nodes behind HAProxy. In this folder:
+# Three nodes behind HAProxy. In this directory:
 #   docker build -f Dockerfile -t rollcall ..
 #   docker compose up --detach
 #   docker compose exec n1 rollcall status
@@ -13,9 +13,9 @@ x-node: &node
   depends_on:
     keys:
       condition: service_completed_successfully
-  # Longer than a node takes to hand over its partitions and clients.
+  # Leaves time to transfer leaderships and clients.
   stop_grace_period: 60s
-  # Each client is an open file.
+  # Each client uses a file descriptor.
   ulimits:
     nofile: 1048576
   read_only: true
@@ -26,15 +26,15 @@ x-settings: &settings
   # Health checks and metrics, on a port that HAProxy does not forward clients to.
   ROLLCALL_HTTP__OPS_LISTEN: 0.0.0.0:7790
   ROLLCALL_PEER__LISTEN: 0.0.0.0:7701
-  # The same on every node: n1 founds the cluster once all three wait for one.
+  # The same on every node: n1 bootstraps the cluster once all three have started.
   ROLLCALL_CLUSTER__JOIN: n1:7701,n2:7701,n3:7701
   ROLLCALL_CLUSTER__KEY_FILE: /etc/rollcall/cluster.key
   ROLLCALL_AUTH__KEY_FILE: /etc/rollcall/auth.key
-  # HAProxy has an address in one of the networks that Docker makes.
+  # HAProxy has an address in one of Docker's default networks.
   ROLLCALL_HTTP__TRUSTED_PROXIES: 172.16.0.0/12,192.168.0.0/16
 
 services:
-  # Makes the two keys that all nodes share, once.
+  # Generates the two shared keys on the first run.
   keys:
     image: rollcall
     pull_policy: never
@@ -78,7 +78,7 @@ services:
   haproxy:
     image: haproxy:3.2-alpine
     restart: unless-stopped
-    # This machine only. Tokens pass here: end TLS in HAProxy before you open it to others.
+    # Loopback only. Requests carry tokens, so terminate TLS in HAProxy before you expose this port.
     ports: ["127.0.0.1:7700:7700"]
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
 

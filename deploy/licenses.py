@@ -1,15 +1,15 @@
-"""Prints the licences of everything that is compiled into the program, from the sources that cargo has fetched."""
+"""Prints the licenses of all dependencies compiled into the binary, from the sources that cargo has fetched."""
 
 import json
 import subprocess
 from pathlib import Path
 
-# How the names of such files begin.
+# Prefixes of license file names.
 NAMES = ("licen", "copying", "copyright", "notice", "unlicense")
 
 
 def compiled_in(metadata):
-    """The packages that the program is made of, without those that only build or test it."""
+    """The binary's dependencies, excluding build and dev dependencies."""
     packages = {package["id"]: package for package in metadata["packages"]}
     nodes = {node["id"]: node for node in metadata["resolve"]["nodes"]}
     open_ids = [id for id, package in packages.items() if package["name"] == "rollcall"]
@@ -20,7 +20,7 @@ def compiled_in(metadata):
             if is_normal and dependency["pkg"] not in seen:
                 seen.add(dependency["pkg"])
                 open_ids.append(dependency["pkg"])
-    # Those without a source are of this repository.
+    # Packages without a source are workspace members.
     return sorted((packages[id] for id in seen if packages[id]["source"]), key=lambda package: package["name"])
 
 
@@ -36,10 +36,10 @@ def main():
     command = ["cargo", "metadata", "--locked", "--format-version", "1", "--filter-platform", host]
     metadata = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
     users = {}
-    print("The program rollcall contains these packages, each under its own licence. The texts follow.\n")
+    print("The rollcall binary contains these packages, each under its own license. The license texts follow.\n")
     for package in compiled_in(metadata):
         name = f"{package['name']} {package['version']}"
-        print(f"{name}: {package['license'] or 'see its text'}")
+        print(f"{name}: {package['license'] or 'see the license text'}")
         for text in texts(package):
             users.setdefault(text, []).append(name)
     for text, names in users.items():

@@ -1,4 +1,4 @@
-# For clients: nodes that are ready.
+# Client traffic, routed to ready pods.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +12,7 @@ spec:
       port: 7700
       targetPort: http
 ---
-# For the nodes themselves. They have to find each other before they are ready: a node is ready once it is in a cluster.
+# Peer discovery. Includes pods that are not ready, because a node becomes ready only after it joins the cluster.
 apiVersion: v1
 kind: Service
 metadata:

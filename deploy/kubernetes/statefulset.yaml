@@ -7,7 +7,7 @@ metadata:
 spec:
   serviceName: rollcall-peers
   replicas: 3
-  # All at once: nodes that found a cluster together wait for each other.
+  # Start all pods at once, because bootstrapping waits for every node.
   podManagementPolicy: Parallel
   # Time for a restarted node to catch up, before the next one is stopped.
   minReadySeconds: 30
@@ -22,7 +22,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than a node takes to hand over its partitions and clients, after http.shutdown_delay_ms.
+      # Leaves time to transfer leaderships and clients, after http.shutdown_delay_ms.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -54,25 +54,25 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # A folder of the node's own: the volume itself belongs to root.
+            # A subdirectory, because root owns the volume itself.
             - name: ROLLCALL_NODE__DATA_DIR
               value: /var/lib/rollcall/data
             - name: ROLLCALL_HTTP__LISTEN
               value: 0.0.0.0:7700
             - name: ROLLCALL_HTTP__ADVERTISE
               value: $(ROLLCALL_NODE__NAME).rollcall-peers:7700
-            # Health and metrics, which clients do not reach here.
+            # Health checks and metrics, on a port that the client Service does not expose.
             - name: ROLLCALL_HTTP__OPS_LISTEN
               value: 0.0.0.0:7790
-            # Kubernetes and balancers go on sending for some seconds after a pod was told to stop.
+            # Kubernetes and load balancers keep routing to a pod for a few seconds after SIGTERM.
             - name: ROLLCALL_HTTP__SHUTDOWN_DELAY_MS
               value: "10000"
             - name: ROLLCALL_PEER__LISTEN
               value: 0.0.0.0:7701
             - name: ROLLCALL_PEER__ADVERTISE
               value: $(ROLLCALL_NODE__NAME).rollcall-peers:7701
-            # The same on every node: the first one founds the cluster once all of them wait for one. One that lost its disk founds no
-            # second cluster.
+            # The same on every node. The first bootstraps the cluster once all have started, and does not create a second cluster if
+            # it loses its disk.
             - name: ROLLCALL_CLUSTER__JOIN
               value: rollcall-0.rollcall-peers:7701,rollcall-1.rollcall-peers:7701,rollcall-2.rollcall-peers:7701
             - name: ROLLCALL_CLUSTER__KEY_FILE
@@ -88,7 +88,7 @@ spec:
               containerPort: 7701
             - name: ops
               containerPort: 7790
-          # Answered from the start, also while the node waits for others.
+          # Succeeds from startup, even while the node waits for its peers.
           livenessProbe:
             httpGet:
               path: /healthz
