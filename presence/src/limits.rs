@@ -47,7 +47,7 @@ pub const HISTORY_MAX_ENTRIES: u32 = 1_000;
 pub const HISTORY_AGE_S: u64 = 2_592_000;
 /// Maximum history entries that one [`DropExpired`](crate::Intent::DropExpired) drops. Removing that many rows takes about a millisecond.
 pub const HISTORY_DROP_MAX: u64 = 256;
-/// Maximum expired history entries dropped with each new one. More than one, so that the backlog shrinks; few, so that the write stays fast.
+/// Maximum expired history entries dropped with each new one: more than one, so that the backlog shrinks, but few, to keep writes fast.
 pub const HISTORY_DROP_WITH_ENTRY: u64 = 4;
 /// How long an idempotency key is remembered.
 pub const KEY_LIFETIME_MS: u64 = 600_000;
