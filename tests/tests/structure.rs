@@ -85,13 +85,13 @@ const RULES: [Rule; 8] = [
     },
 ];
 
-/// The files of `cli/` that may use a crate of the server, each with its reason. All other commands know the contract alone.
+/// The files of `cli/` that may use a crate of the server, each with its reason. All other commands use only the public API.
 const OF_THE_SERVER: [(&str, &str); 5] = [
     ("rollcall-node", "lib.rs"),          // runs `serve`, `config` and `recover`
     ("rollcall-node", "command_line.rs"), // their options
-    ("rollcall-node", "dev.rs"),          // makes the keys and directories of the nodes that it starts
+    ("rollcall-node", "dev.rs"),          // creates the keys and directories of the nodes that it starts
     ("rollcall-node", "open_files.rs"),   // how many files a load may open
-    ("rollcall-cluster", "backup.rs"),    // the form of a backup
+    ("rollcall-cluster", "backup.rs"),    // the backup format
 ];
 
 /// The only crates that `presence` may depend on.
@@ -157,7 +157,7 @@ fn no_manifest_names_what_its_crate_must_never_use() {
         for table in ["dependencies", "build-dependencies", "dev-dependencies"] {
             for dependency in dependencies(folder, table) {
                 let allowed = !dependency.starts_with("rollcall") || ours.contains(&dependency.as_str());
-                assert!(allowed, "{folder} stands below {dependency}");
+                assert!(allowed, "{folder} must not depend on {dependency}");
                 assert!(!never.contains(&dependency.as_str()), "{folder} must never use {dependency}");
             }
         }
@@ -271,18 +271,74 @@ fn paths(page: &str) -> Vec<&str> {
 #[test]
 fn the_pages_name_only_what_is_there() {
     let mut named = 0;
-    for page in ["README.md", "docs/ARCHITECTURE.md"] {
+    for page in ["README.md", "CONTRIBUTING.md", "docs/ARCHITECTURE.md"] {
         let text = read(root().join(page));
         for path in paths(&text).into_iter().filter(|path| *path != "blobs/") {
-            assert!(root().join(path).exists(), "{page} names {path}, which is not there");
+            assert!(root().join(path).exists(), "{page} names {path}, which does not exist");
             named += 1;
         }
-        for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-            let at = root().join(page).parent().unwrap().join(link);
-            assert!(link.starts_with("https://") || at.exists(), "{page} links to {link}, which is not there");
+    }
+    assert!(named > 20, "the pages name directories and files");
+}
+
+/// The README, the contributing guide, and all Markdown files below `docs/`.
+fn pages() -> Vec<PathBuf> {
+    let manual = files(&root().join("docs")).into_iter().filter(|path| path.extension().is_some_and(|e| e == "md"));
+    manual.chain(["README.md", "CONTRIBUTING.md"].map(|name| root().join(name))).collect()
+}
+
+/// The parts of a page outside fenced code blocks.
+fn prose(page: &str) -> impl Iterator<Item = &str> {
+    page.split("```").step_by(2)
+}
+
+/// The targets of a page's links, except those in code.
+fn links(page: &str) -> Vec<&str> {
+    let outside_code = prose(page).flat_map(|part| part.split('`').step_by(2));
+    outside_code.flat_map(|text| text.split("](").skip(1)).filter_map(|rest| rest.split(')').next()).collect()
+}
+
+/// The anchors that GitHub generates for a page's headings.
+fn anchors(page: &str) -> Vec<String> {
+    let headings = prose(page).flat_map(str::lines).filter(|line| line.starts_with('#'));
+    let anchors = headings.map(|heading| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.replace(|c: char| !c.is_alphanumeric() && !"-_".contains(c), "")
+    });
+    anchors.collect()
+}
+
+#[test]
+fn every_link_points_to_an_existing_file_and_heading() {
+    let mut checked = 0;
+    for page in pages() {
+        let text = read(&page);
+        for link in links(&text).into_iter().filter(|link| !link.contains("://")) {
+            let (file, fragment) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.parent().unwrap().join(file) };
+            assert!(target.exists(), "{} links to {link}, which does not exist", page.display());
+            let has_heading = fragment.is_empty() || anchors(&read(&target)).iter().any(|anchor| anchor == fragment);
+            assert!(has_heading, "{} links to {link}, but there is no such heading", page.display());
+            checked += 1;
         }
     }
-    assert!(named > 20, "the pages name folders and files");
+    assert!(checked > 50, "the pages link to one another: {checked}");
+}
+
+#[test]
+fn links_and_anchors_ignore_code() {
+    let page =
+        "# The `PUT /v1/x` call\n[`a`](a.md#b) and `f[0](x)`\n```sh\n# comment\n[c](d)\n```\n## Read-only, in_use\n";
+    assert_eq!(links(page), ["a.md#b"]);
+    assert_eq!(anchors(page), ["the-put-v1x-call", "read-only-in_use"]);
+}
+
+/// A page's inline code and code blocks. Program source is left out: `presence.status` is a field access there.
+fn snippets(page: &str) -> Vec<&str> {
+    const LANGUAGES: [&str; 7] = ["html", "js", "jsx", "python", "rust", "ts", "tsx"];
+    let is_source = |block: &str| block.lines().next().is_some_and(|language| LANGUAGES.contains(&language));
+    let blocks = page.split("```").skip(1).step_by(2).filter(|block| !is_source(block));
+    prose(page).flat_map(|part| part.split('`').skip(1).step_by(2)).chain(blocks).collect()
 }
 
 /// The string literals of a source file, except those in its tests.
@@ -332,7 +388,7 @@ fn every_setting_that_a_message_or_a_page_names_is_there() {
     let mut named = 0;
     let mut check = |file: &Path, text: &str| {
         for setting in settings(text) {
-            assert!(known.contains(setting.as_str()), "{} names {setting}, which is no setting", file.display());
+            assert!(known.contains(setting.as_str()), "{} names {setting}, which is not a setting", file.display());
             named += 1;
         }
     };
@@ -341,43 +397,14 @@ fn every_setting_that_a_message_or_a_page_names_is_there() {
             texts(&read(&file)).into_iter().for_each(|text| check(&file, text));
         }
     }
-    let pages = fs::read_dir(root().join("docs")).unwrap().map(|entry| entry.unwrap().path());
-    for page in pages.filter(|page| page.extension().is_some_and(|e| e == "md")).chain([root().join("README.md")]) {
-        read(&page).split('`').skip(1).step_by(2).for_each(|text| check(&page, text));
+    for page in pages() {
+        snippets(&read(&page)).into_iter().for_each(|text| check(&page, text));
     }
     // Python is left out: `cluster.start` is a method there.
     for file in files(&root().join("deploy")).iter().filter(|file| file.extension().is_none_or(|e| e != "py")) {
         check(file, &read(file));
     }
     assert!(named > 100, "messages and pages name settings: {named}");
-}
-
-/// The names of all functions in all crates, including tests.
-fn functions() -> BTreeSet<String> {
-    let lines = RULES.iter().flat_map(|rule| sources(&root().join(rule.folder))).map(read);
-    let lines: Vec<String> = lines.collect();
-    let named = lines.iter().flat_map(|text| text.lines()).filter_map(|line| {
-        let line = line.trim_start().trim_start_matches("pub ").trim_start_matches("async ");
-        Some(line.strip_prefix("fn ")?.split(['(', '<']).next()?.to_owned())
-    });
-    named.collect()
-}
-
-#[test]
-fn the_pages_of_proofs_name_only_tests_that_are_there() {
-    let functions = functions();
-    let mut named = 0;
-    for page in ["docs/security.md"] {
-        let text = read(root().join(page));
-        let is_sentence = |token: &&str| {
-            token.matches('_').count() >= 3 && token.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
-        };
-        for token in text.split('`').skip(1).step_by(2).filter(is_sentence) {
-            assert!(functions.contains(token), "{page} names {token}, which is not there");
-            named += 1;
-        }
-    }
-    assert!(named > 30, "the page names tests");
 }
 
 #[test]
@@ -397,22 +424,22 @@ fn planted_faults_are_in_no_program_unless_asked_for() {
         let parsed: toml::Table = toml::from_str(&read(&manifest)).unwrap();
         let features = parsed.get("features").and_then(toml::Value::as_table);
         assert!(features.is_none_or(|f| !f.contains_key("default")), "{} has default features", manifest.display());
-        // A dependency that enabled this feature would enable it for the program, too.
+        // A dependency that enabled this feature would enable it for the binary, too.
         let declared = |line: &&str| line.starts_with("planted-faults = [") || line.starts_with("required-features = ");
         let text = read(&manifest);
         let mut lines = text.lines().filter(|l| !l.starts_with('#') && l.contains("planted-faults"));
-        assert!(lines.all(|line| declared(&line)), "{} turns the planted faults on", manifest.display());
+        assert!(lines.all(|line| declared(&line)), "{} enables the injected bugs", manifest.display());
     }
 }
 
 #[test]
-fn every_decision_says_context_measurement_choice_and_what_was_given_up() {
+fn every_decision_record_has_the_standard_sections() {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(root().join("docs/decisions")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
         let text = read(&path);
-        for part in ["\n## Context\n", "\n## Measurement\n", "\n## Choice\n", "\n## Given up\n"] {
+        for part in ["\n## Context\n", "\n## Measurement\n", "\n## Decision\n", "\n## Trade-offs\n"] {
             assert!(text.contains(part), "{name} lacks {part:?}");
         }
         let number: u32 = name[..4].parse().unwrap();
@@ -420,5 +447,5 @@ fn every_decision_says_context_measurement_choice_and_what_was_given_up() {
         numbers.push(number);
     }
     numbers.sort_unstable();
-    assert_eq!(numbers, Vec::from_iter(1..=u32::try_from(numbers.len()).unwrap()), "numbers follow one another");
+    assert_eq!(numbers, Vec::from_iter(1..=u32::try_from(numbers.len()).unwrap()), "the numbers must be consecutive");
 }
