@@ -1,53 +1,57 @@
-# What CI runs, one recipe a stage. `just` alone lists them; without `just`, call .ci/run with the stage's name.
+# Development tasks; `just` lists them. CI stages can also be run directly, with `.ci/run STAGE`.
 
 default:
     @just --list
 
-# Everything CI does, in its order
+# Run all CI stages
 ci:
     .ci/run
 
-# The code is formatted
+# Check formatting
 fmt:
     .ci/run fmt
 
-# No warning anywhere
+# Compile with Clippy; warnings are errors
 lint:
     .ci/run lint
 
-# Licences, bans and sources of all dependencies
+# Check dependency licenses, bans and sources
 deny:
     .ci/run deny
 
-# Known vulnerabilities; needs the advisory database
+# Check for known vulnerabilities; needs the advisory database
 advisories:
     cargo deny check advisories
 
-# All tests
+# Run all tests
 test:
     .ci/run test
 
-# Faults built in on purpose are found
+# Check that the simulation catches its injected bugs
 planted:
     cargo test --workspace --test simulation planted
 
-# schemathesis against a real server, a short run
+# Run Schemathesis briefly against a server
 schema:
     .ci/run schema
 
-# The packages for other languages, against a real server
+# Test the TypeScript and generated clients against a server
 clients:
     .ci/run clients
 
-# docs/reference/settings.md and config/rollcall.example.toml from the declarations of the settings
+# Regenerate docs/reference/settings.md and config/rollcall.example.toml
 settings:
     cargo run -p rollcall-config --example write_reference
 
-# What is published: the program with its licences, a Debian package, and checksums
+# Regenerate docs/reference/openapi.json
+openapi:
+    UPDATE_OPENAPI=1 cargo test -p rollcall-tests --test promises reference::
+
+# Build the release artifacts: the binary with its licenses, a Debian package, and checksums
 dist:
     deploy/dist
 
-# The files in deploy/, each by a tool of its kind, and tried with nodes on this machine
+# Validate the files in deploy/ and test them with local nodes
 deploy:
     deploy/check
 
