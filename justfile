@@ -57,6 +57,6 @@ deploy:
 
 # What Rollcall costs beside Redis and etcd, in all scenarios or those named: docs/performance.md
 compare *scenarios:
-    deploy/program
-    cargo build --profile dist -p rollcall-tests --example compare
-    target/dist/examples/compare {{scenarios}}
+    cargo build --release --bin rollcall
+    cargo build --release -p rollcall-tests --example compare
+    target/release/examples/compare {{scenarios}}

@@ -1,9 +1,9 @@
 //! Measures Rollcall beside Redis and etcd, and prints a table of what each costs.
 //!
-//! `just compare [SCENARIO…]` builds it and the program, both fully optimised: this program must not be what a reference waits for.
+//! `just compare [SCENARIO…]` builds it and the server in release mode, so that the load generator is not the bottleneck.
 //!
 //! docs/performance.md says what each row means. This needs Linux, since it reads `/proc`, and the Debian packages redis-server and
-//! etcd-server. Without them, their figures are missing.
+//! etcd-server. Without them, their results are missing.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
 
 mod comparison;
@@ -20,17 +20,16 @@ struct Options {
     /// What to measure; all unless named
     #[arg(value_enum)]
     scenarios: Vec<Scenario>,
-    /// The program `rollcall` to measure
-    #[arg(long, value_name = "FILE", default_value = "target/dist/rollcall")]
+    /// The `rollcall` binary to measure
+    #[arg(long, value_name = "FILE", default_value = "target/release/rollcall")]
     program: PathBuf,
-    /// The program whose `bench` is the load, if not the one to measure: an older build has another one, and the published build a quicker one than
-    /// what the references are loaded by
+    /// The binary whose `bench` generates the load, if not the measured one. Use it to compare two builds under the same load
     #[arg(long, value_name = "FILE")]
     load: Option<PathBuf>,
-    /// Who is whose friend: two names on each line, such as the graphs of snap.stanford.edu; otherwise a ring of the same size
+    /// A friend graph with two names per line, such as the graphs of snap.stanford.edu; otherwise a ring of the same size
     #[arg(long, value_name = "FILE")]
     graph: Option<PathBuf>,
-    /// How often each measurement is made, in turns with its reference; the table has the medians
+    /// Repetitions of each measurement, alternating with its reference; the table shows medians
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     /// How long each measurement takes

@@ -11,7 +11,7 @@ use std::{
 use tokio::{io::AsyncReadExt as _, task::JoinSet};
 
 /// Writes a frame to each friend of one person after the other, `per_s` persons a second or, if it is 0, as many as possible. Returns the
-/// processor time for a frame.
+/// CPU time for a frame.
 pub(super) async fn time_per_frame(crowd: &Crowd, per_s: usize, time: Duration) -> Duration {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("its address");
@@ -57,7 +57,7 @@ fn write_frames(sockets: &mut [TcpStream], friends: &[Vec<usize>], per_s: usize,
     (thread_time() - before) / frames.max(1)
 }
 
-/// The processor time of this thread.
+/// The CPU time of this thread.
 fn thread_time() -> Duration {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     let [seconds, nanoseconds] = [time.tv_sec, time.tv_nsec].map(|n| u64::try_from(n).expect("a positive time"));

@@ -7,24 +7,13 @@ use super::{
     Plan,
     nodes::Nodes,
     redis::Redis,
-    table::{Figure, Goal, Table},
+    table::{Figure, Table},
 };
 
 pub(super) async fn measure(plan: &Plan, table: &mut Table) {
-    let rate = Figure {
-        what: "connections opened, each with all friends watched".into(),
-        unit: "/s",
-        beside: "Redis",
-        goal: Goal::AtLeast(3_000.0),
-    };
-    let cost = Figure {
-        what: "processor time of the server for one of them".into(),
-        unit: "µs",
-        beside: "Redis",
-        goal: Goal::None,
-    };
-    let memory =
-        Figure { what: "memory of a connected user".into(), unit: "KiB", beside: "Redis", goal: Goal::AtMost(12.0) };
+    let rate = Figure { what: "connection rate, each watching all friends".into(), unit: "/s", beside: "Redis" };
+    let cost = Figure { what: "CPU time per connection".into(), unit: "µs", beside: "Redis" };
+    let memory = Figure { what: "memory per connected user".into(), unit: "KiB", beside: "Redis" };
     let people = plan.crowd.people() as f64;
     let node = Nodes::start(1, plan).await;
     let graph = plan.crowd.file.path().display().to_string();

@@ -1,4 +1,4 @@
-//! Changes that are told to friends, on one node: the processor time of the server for each, beside Redis. Rollcall has each change on disk
+//! Changes that are told to friends, on one node: the CPU time of the server for each, beside Redis. Rollcall has each change on disk
 //! before it tells anybody, Redis has nothing on disk.
 //!
 //! Rollcall sends only the latest state to a friend who has not read the one before. What is skipped so is counted apart, and is no delivery.
@@ -8,51 +8,44 @@ use super::{
     nodes::Nodes,
     pace::drive,
     redis::Redis,
-    table::{Figure, Goal, Table},
+    table::{Figure, Table},
 };
 use tokio::time::Instant;
 
 /// How many connections change at Redis, each with one request in flight.
 const PUBLISHERS: usize = 64;
 
-/// A rate, and the goals for it as multiples of Redis.
+/// An offered load in changes per second; 0 saturates the server.
 struct Rate {
     per_s: usize,
-    cost: f64,
 }
 
-const RATES: [Rate; 3] =
-    [Rate { per_s: 2_000, cost: 0.7 }, Rate { per_s: 50, cost: 1.5 }, Rate { per_s: 0, cost: 1.0 }];
-/// How much a frame may take, as a multiple of the loop that only writes.
-const TIMES_LOOP: f64 = 1.6;
+const RATES: [Rate; 3] = [Rate { per_s: 50 }, Rate { per_s: 2_000 }, Rate { per_s: 0 }];
 
 impl Rate {
-    fn figure(&self, what: &str, unit: &'static str, beside: &'static str, goal: Goal) -> Figure {
+    fn figure(&self, what: &str, unit: &'static str, beside: &'static str) -> Figure {
         let rate = if self.per_s == 0 { "saturated".to_owned() } else { format!("{} changes/s", self.per_s) };
-        Figure { what: format!("{what}, {rate}"), unit, beside, goal }
+        Figure { what: format!("{what}, {rate}"), unit, beside }
     }
 
     fn cost(&self) -> Figure {
-        self.figure("processor time of the server for a delivery", "µs", "Redis", Goal::AtMostTimes(self.cost))
+        self.figure("CPU time per delivery", "µs", "Redis")
     }
 
     fn frame(&self) -> Figure {
-        let goal = if self.per_s == 0 { Goal::None } else { Goal::AtMostTimes(TIMES_LOOP) };
-        self.figure("the same for a frame sent", "µs", "a bare loop", goal)
+        self.figure("CPU time per frame", "µs", "a bare loop")
     }
 
     fn p99(&self) -> Figure {
-        let goal = if self.per_s == 50 { Goal::AtMostTimes(1.0) } else { Goal::None };
-        self.figure("99 % of friends have a change within", "ms", "Redis", goal)
+        self.figure("p99 delivery latency", "ms", "Redis")
     }
 
     fn deliveries(&self) -> Figure {
-        let goal = if self.per_s == 0 { Goal::AtLeastTimes(1.0) } else { Goal::None };
-        self.figure("deliveries", "/s", "Redis", goal)
+        self.figure("delivery throughput", "/s", "Redis")
     }
 
     fn covered(&self) -> Figure {
-        self.figure("skipped for a later state of the same person, and not counted above", "/s", "", Goal::None)
+        self.figure("skipped by conflation", "/s", "")
     }
 }
 

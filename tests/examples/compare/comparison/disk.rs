@@ -3,7 +3,7 @@
 use super::{
     Plan,
     nodes::Nodes,
-    table::{Figure, Goal, Table},
+    table::{Figure, Table},
 };
 use std::{
     fs,
@@ -50,14 +50,8 @@ fn taken(folders: &[PathBuf]) -> (u64, Instant) {
 }
 
 pub(super) async fn measure(plan: &Plan, table: &mut Table) {
-    let each =
-        Figure { what: "disk for a change, on each node".into(), unit: "KB", beside: "", goal: Goal::AtMost(0.4) };
-    let left = Figure {
-        what: "disk that is left after all users are deleted and the nodes started again, of what it was".into(),
-        unit: "%",
-        beside: "",
-        goal: Goal::None,
-    };
+    let each = Figure { what: "disk space per write and node".into(), unit: "KB", beside: "" };
+    let left = Figure { what: "disk space left after deleting all users and restarting".into(), unit: "%", beside: "" };
     let mut nodes = Nodes::start(NODES, plan).await;
     let folders: Vec<_> = (0..NODES).map(|at| nodes.cluster.node(at).data.clone()).collect();
     let (mut filling, mut full) = (None, taken(&folders));

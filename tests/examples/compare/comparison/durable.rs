@@ -6,23 +6,19 @@ use super::{
     etcd::Etcd,
     nodes::Nodes,
     pace::drive,
-    table::{Figure, Goal, Table},
+    table::{Figure, Table},
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How many changes a second there should be, as a multiple of etcd's.
-const TIMES_ETCD: f64 = 4.0;
-
 fn per_s(connections: usize) -> Figure {
-    let what = format!("durable changes of status, {connections} connections with one in flight each");
-    Figure { what, unit: "/s", beside: "etcd", goal: Goal::AtLeastTimes(TIMES_ETCD) }
+    let what = format!("write throughput, {connections} connections");
+    Figure { what, unit: "/s", beside: "etcd" }
 }
 
-fn half(connections: usize) -> Figure {
-    let what = format!("half of them are answered within, {connections} connections");
-    let goal = if connections == 64 { Goal::AtMost(8.0) } else { Goal::None };
-    Figure { what, unit: "ms", beside: "etcd", goal }
+fn latency(percentile: &str, connections: usize) -> Figure {
+    let what = format!("{percentile} write latency, {connections} connections");
+    Figure { what, unit: "ms", beside: "etcd" }
 }
 
 /// Changes as fast as they are answered.
@@ -33,11 +29,12 @@ pub(super) async fn writes(plan: &Plan, table: &mut Table) {
         let count = connections.to_string();
         let done = nodes.bench(&["--load", "writes", "--connections", &count, "--duration", &duration]).await;
         table.ours(&per_s(*connections), done.figure("/answered/per_s"));
-        table.ours(&half(*connections), done.figure("/answered/p50_ms"));
-        assert!(done.figure("/refused") == 0.0, "writes were refused");
+        table.ours(&latency("p50", *connections), done.figure("/answered/p50_ms"));
+        table.ours(&latency("p99", *connections), done.figure("/answered/p99_ms"));
+        assert!(done.figure("/refused") == 0.0, "writes were rejected");
     }
     drop(nodes);
-    let syncs = Figure { what: "writes to this disk, each synced".into(), unit: "/s", beside: "", goal: Goal::None };
+    let syncs = Figure { what: "fsync rate of the disk".into(), unit: "/s", beside: "" };
     table.ours(&syncs, syncs_per_s(plan.time.min(Duration::from_secs(2))));
     if plan.alone {
         return;
@@ -48,7 +45,8 @@ pub(super) async fn writes(plan: &Plan, table: &mut Table) {
         let begun = Instant::now();
         let times = drive(putters, 0, plan.time).await;
         table.theirs(&per_s(*connections), times.count() / begun.elapsed().as_secs_f64());
-        table.theirs(&half(*connections), times.percentile_ms(50.0));
+        table.theirs(&latency("p50", *connections), times.percentile_ms(50.0));
+        table.theirs(&latency("p99", *connections), times.percentile_ms(99.0));
     }
 }
 
@@ -57,17 +55,11 @@ pub(super) async fn changes(plan: &Plan, table: &mut Table) {
     const FRIENDS: usize = 20;
     let Plan { people, changes_per_s, .. } = *plan;
     let cost = Figure {
-        what: format!("processor time of all three nodes for a change, {changes_per_s}/s, {FRIENDS} friends each"),
+        what: format!("cluster CPU time per write, {changes_per_s}/s, {FRIENDS} friends each"),
         unit: "ms",
         beside: "etcd",
-        goal: Goal::AtMost(0.6),
     };
-    let half = Figure {
-        what: format!("half of the changes are answered within, {changes_per_s}/s"),
-        unit: "ms",
-        beside: "etcd",
-        goal: Goal::None,
-    };
+    let half = Figure { what: format!("p50 write latency, {changes_per_s}/s"), unit: "ms", beside: "etcd" };
     let [people, rate, friends] = [people, changes_per_s, FRIENDS].map(|n| n.to_string());
     let duration = format!("{}s", plan.time.as_secs());
     let nodes = Nodes::start(3, plan).await;
@@ -90,9 +82,8 @@ pub(super) async fn changes(plan: &Plan, table: &mut Table) {
 
 /// Nodes that nobody uses.
 pub(super) async fn idle(plan: &Plan, table: &mut Table) {
-    let share =
-        Figure { what: "an idle node of three".into(), unit: "% of a core", beside: "etcd", goal: Goal::AtMost(1.0) };
-    let memory = Figure { what: "memory of an empty node".into(), unit: "MiB", beside: "", goal: Goal::AtMost(50.0) };
+    let share = Figure { what: "CPU usage of an idle node".into(), unit: "% of a core", beside: "etcd" };
+    let memory = Figure { what: "memory of an empty node".into(), unit: "MiB", beside: "" };
     let nodes = Nodes::start(3, plan).await;
     let each = idling(plan.time, || nodes.used()).await / 3.0;
     table.ours(&share, each);

@@ -75,7 +75,7 @@ impl Etcd {
         putters
     }
 
-    /// The processor time of all members.
+    /// The CPU time of all members.
     pub(super) fn used(&self) -> Duration {
         self.servers.iter().map(Reference::used).sum()
     }

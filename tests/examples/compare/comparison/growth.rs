@@ -3,7 +3,7 @@
 use super::{
     Plan,
     nodes::Nodes,
-    table::{Figure, Goal, Table},
+    table::{Figure, Table},
 };
 
 /// Friends of each person where the number of nodes grows.
@@ -25,7 +25,7 @@ impl Default for Sizes {
 }
 
 fn figure(what: &str, of: &str, unit: &'static str) -> Figure {
-    Figure { what: format!("{what}, {of}"), unit, beside: "", goal: Goal::None }
+    Figure { what: format!("{what}, {of}"), unit, beside: "" }
 }
 
 pub(super) async fn measure(plan: &Plan, table: &mut Table) {
@@ -40,9 +40,9 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
         let (users, told) = (*people as f64, done.figure("/notifications/count").max(1.0));
         let taken = done.memory_kib("changing").saturating_sub(done.memory_kib("connecting"));
         let us = |phase| done.phase(phase).used.as_secs_f64() * 1e6;
-        table.ours(&figure("memory of a connected user", &of, "KiB"), taken as f64 / users);
-        table.ours(&figure("processor time for a connection", &of, "µs"), us("connecting") / users);
-        table.ours(&figure("processor time for a delivery", &of, "µs"), us("changing") / told);
+        table.ours(&figure("memory per connected user", &of, "KiB"), taken as f64 / users);
+        table.ours(&figure("CPU time per connection", &of, "µs"), us("connecting") / users);
+        table.ours(&figure("CPU time per delivery", &of, "µs"), us("changing") / told);
     }
     let [people, friends] = [plan.people, FRIENDS].map(|n| n.to_string());
     let args = ["--users", &people, "--friends", &friends, "--changes-per-s", &rate, "--duration", &duration];
@@ -50,7 +50,7 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
         let nodes = Nodes::start(*count, plan).await;
         let done = nodes.bench(&args).await;
         let used = done.phase("changing").used.as_secs_f64() * 1_000.0;
-        let what = format!("processor time of all nodes for a change, {rate}/s, {FRIENDS} friends each");
+        let what = format!("cluster CPU time per write, {rate}/s, {FRIENDS} friends each");
         table.ours(&figure(&what, &format!("{count} nodes"), "ms"), used / done.figure("/acknowledged/count").max(1.0));
     }
 }

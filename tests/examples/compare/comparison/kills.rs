@@ -2,15 +2,15 @@
 
 use super::{
     Plan,
-    table::{Figure, Goal, Table},
+    table::{Figure, Table},
 };
 use rollcall_tests::killed_nodes;
 use std::time::Duration;
 
 pub(super) async fn measure(plan: &Plan, table: &mut Table) {
-    let what = |part: &str| format!("{part} until a user of a killed node can write again, {} kills", plan.kills);
-    let half = Figure { what: what("half the time"), unit: "s", beside: "", goal: Goal::None };
-    let worst = Figure { what: what("longest time"), unit: "s", beside: "", goal: Goal::AtMost(1.5) };
+    let what = |part: &str| format!("{part} write failover time after `kill -9`, {} kills", plan.kills);
+    let half = Figure { what: what("p50"), unit: "s", beside: "" };
+    let worst = Figure { what: what("maximum"), unit: "s", beside: "" };
     let (waits, verdict) = killed_nodes(plan.kills).await;
     verdict.must_be_faultless();
     let mut all: Vec<f64> = waits.iter().flatten().map(Duration::as_secs_f64).collect();

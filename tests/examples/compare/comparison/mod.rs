@@ -31,23 +31,23 @@ pub(crate) use table::Table;
 /// What can be measured by itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
-    /// Durable changes a second on three nodes, beside etcd
+    /// Durable write throughput on three nodes, beside etcd
     Writes,
-    /// The processor time of three nodes for a durable change, beside etcd
+    /// The CPU time of three nodes for a durable change, beside etcd
     Changes,
-    /// What three nodes and an empty one take when nobody is there
+    /// CPU and memory usage of idle nodes
     Idle,
-    /// Changes told to friends on one node, beside Redis and a loop that only writes
+    /// Fan-out on one node, beside Redis and a loop that only writes
     Deliveries,
-    /// Many people who connect at once, and the memory that they take, beside Redis
+    /// A connection storm and the memory per user, beside Redis
     Connects,
     /// Plain reads over HTTP, beside a route that does nothing
     Reads,
-    /// How long users cannot write after their node was killed
+    /// Write failover time after a node is killed
     Kills,
-    /// The disk that changes take, and what is left after the users are deleted
+    /// Disk space per write, and what is left after the users are deleted
     Disk,
-    /// What more users, friends and nodes cost
+    /// Scaling with users, friends and nodes
     Growth,
 }
 

@@ -60,7 +60,7 @@ impl Nodes {
         self.cluster.running().iter().map(|at| self.cluster.node(*at).process()).collect()
     }
 
-    /// The processor time of all nodes.
+    /// The CPU time of all nodes.
     pub(super) fn used(&self) -> Duration {
         self.processes().into_iter().map(processor_time).sum()
     }
@@ -98,7 +98,7 @@ impl Nodes {
         let phases = phases.collect();
         assert!(!figures.is_null(), "the benchmark failed: {begun:?}");
         if figures["complete"] == false {
-            eprintln!("  NOT everybody holds what was acknowledged");
+            eprintln!("  some clients did NOT receive an acknowledged state");
         }
         Benched { figures, phases, memory_kib }
     }

@@ -4,7 +4,7 @@ use super::{
     Plan,
     empty_route::EmptyRoute,
     nodes::{Nodes, bench_command, figures},
-    table::{Figure, Goal, Table},
+    table::{Figure, Table},
 };
 use serde_json::Value;
 use std::{fs, process::Stdio, slice::from_ref};
@@ -14,8 +14,8 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     let connections = plan.connections[0].to_string();
     let duration = format!("{}s", plan.time.as_secs());
     let args = ["--load", "reads", "--connections", &connections, "--duration", &duration];
-    let what = format!("reads of a presence, {connections} connections with one in flight each");
-    let reads = Figure { what, unit: "/s", beside: "an empty route", goal: Goal::AtLeastTimes(0.8) };
+    let what = format!("read throughput, {connections} connections");
+    let reads = Figure { what, unit: "/s", beside: "an empty route" };
     let node = Nodes::start(1, plan).await;
     table.ours(&reads, node.bench(&args).await.figure("/answered/per_s"));
     drop(node);

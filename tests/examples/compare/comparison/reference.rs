@@ -32,7 +32,7 @@ impl Reference {
                 Some(Self { child, reaper })
             }
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                eprintln!("{program} is not installed, so that its figures will be missing");
+                eprintln!("{program} is not installed, so its results will be missing");
                 None
             }
             Err(error) => panic!("{program}: {error}"),

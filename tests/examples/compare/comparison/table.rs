@@ -1,19 +1,6 @@
-//! The table: what Rollcall takes, what the reference takes in the same run, and the goal.
+//! The results table: Rollcall beside a reference from the same run.
 
 use std::fmt;
-
-/// What a figure should be.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum Goal {
-    /// It is there to explain others.
-    None,
-    AtMost(f64),
-    AtLeast(f64),
-    /// At most this many times the reference.
-    AtMostTimes(f64),
-    /// At least this many times the reference.
-    AtLeastTimes(f64),
-}
 
 /// One row's heading.
 #[derive(Debug, Clone)]
@@ -22,7 +9,6 @@ pub(crate) struct Figure {
     pub(crate) unit: &'static str,
     /// What it is compared with, or an empty string.
     pub(crate) beside: &'static str,
-    pub(crate) goal: Goal,
 }
 
 /// A row, with a value for each round.
@@ -71,36 +57,11 @@ impl Row {
     pub(crate) fn reference(&self) -> Option<f64> {
         median(&self.theirs)
     }
-
-    /// The goal in words, and the value that just reaches it. There is none where the reference is missing.
-    fn goal(&self) -> (String, Option<f64>) {
-        let (unit, beside) = (self.figure.unit, self.figure.beside);
-        let of = |times: f64| self.reference().map(|reference| reference * times);
-        match self.figure.goal {
-            Goal::None => (String::new(), None),
-            Goal::AtMost(goal) => (format!("at most {} {unit}", rounded(goal)), Some(goal)),
-            Goal::AtLeast(goal) => (format!("at least {} {unit}", rounded(goal)), Some(goal)),
-            Goal::AtMostTimes(times) => (format!("at most {times} × {beside}"), of(times)),
-            Goal::AtLeastTimes(times) => (format!("at least {times} × {beside}"), of(times)),
-        }
-    }
-
-    /// How the value stands to the goal.
-    fn reached(&self, goal: f64, value: f64) -> String {
-        let is_met = match self.figure.goal {
-            Goal::AtLeast(_) | Goal::AtLeastTimes(_) => value >= goal,
-            _ => value <= goal,
-        };
-        format!("{} × the goal, {}", rounded(value / goal), if is_met { "met" } else { "missed" })
-    }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(
-            f,
-            "| what | Rollcall | reference in the same run | ratio | goal | reached |\n|---|---|---|---|---|---|"
-        )?;
+        writeln!(f, "| measurement | Rollcall | reference | ratio |\n|---|---|---|---|")?;
         for row in &self.rows {
             let (unit, beside) = (row.figure.unit, row.figure.beside);
             let ours = row.value().map_or_else(String::new, |value| format!("{} {unit}", rounded(value)));
@@ -112,9 +73,7 @@ impl fmt::Display for Table {
             let ratio = row.value().zip(row.reference()).filter(|(_, reference)| *reference > 0.0);
             let ratio =
                 ratio.map_or_else(String::new, |(value, reference)| format!("{} ×", rounded(value / reference)));
-            let (goal, bound) = row.goal();
-            let reached = row.value().zip(bound).map_or_else(String::new, |(value, bound)| row.reached(bound, value));
-            writeln!(f, "| {} | {ours} | {theirs} | {ratio} | {goal} | {reached} |", row.figure.what)?;
+            writeln!(f, "| {} | {ours} | {theirs} | {ratio} |", row.figure.what)?;
         }
         Ok(())
     }
