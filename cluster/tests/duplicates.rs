@@ -6,8 +6,9 @@ use crate::bench::{
 };
 use rollcall_cluster::{Cluster, NoObserver, NoPresence, Options, StartError, Surroundings};
 use std::{
+    path::PathBuf,
     process::Command,
-    sync::{Arc, Mutex},
+    sync::{Arc, OnceLock},
 };
 
 /// The number under which the copy of node 3 runs. `Several::moved` gives it that port.
@@ -78,32 +79,69 @@ async fn a_copy_of_a_single_node_starts_neither_beside_it_nor_after_it() {
     several.stop_all().await;
 }
 
+/// A process that records why it would exit.
+struct Process {
+    cluster: Arc<Cluster>,
+    marker: PathBuf,
+    exit_reason: Arc<OnceLock<String>>,
+}
+
+impl Process {
+    async fn start(options: Options) -> Self {
+        let exit_reason = Arc::new(OnceLock::new());
+        let reason = Arc::clone(&exit_reason);
+        let on_fatal = Arc::new(move |why: &str| drop(reason.set(why.to_owned())));
+        let surroundings = Surroundings { on_fatal: Some(on_fatal), ..Surroundings::default() };
+        let marker = options.data_dir.join("duplicate");
+        let options = Options { cluster_keys: vec![b"key".to_vec()], ..options };
+        let started = Cluster::start_within(options, Arc::new(NoObserver), Arc::new(NoPresence), surroundings);
+        Self { cluster: started.await.unwrap(), marker, exit_reason }
+    }
+
+    async fn exits_in_favor_of(self, other: &Self) {
+        bench::until("the duplicate exits", || self.exit_reason.get().is_some()).await;
+        let reason = self.exit_reason.get().unwrap();
+        assert!(reason.contains(&format!("node n3 is already running at {}", other.cluster.peer_addr())), "{reason}");
+        assert!(self.marker.exists());
+        self.cluster.stop().await;
+    }
+
+    async fn serves(self, several: &Several) {
+        several.nodes.lock().unwrap().insert(3, Arc::clone(&self.cluster));
+        is_admitted(several, &self.cluster).await;
+        several.write(1).await;
+        assert_eq!((self.exit_reason.get(), self.marker.exists()), (None, false));
+        several.stop_all().await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn of_two_that_both_got_to_run_the_one_that_the_cluster_did_not_admit_exits() {
+async fn a_copy_that_started_first_exits_before_the_other_members_are_back() {
     let (several, copy) = with_copy().await;
     // Without members to report its address, the original cannot find the copy when it starts.
     several.stop_all().await;
-    let reasons = Arc::new(Mutex::new(Vec::new()));
-    let markers = [&copy, &several.options(3, &[])].map(|options| options.data_dir.join("duplicate"));
-    let mut both = Vec::new();
-    for (index, options) in [copy, several.options(3, &[])].into_iter().enumerate() {
-        let reasons = Arc::clone(&reasons);
-        let on_fatal = Arc::new(move |reason: &str| reasons.lock().unwrap().push((index, reason.to_owned())));
-        let surroundings = Surroundings { on_fatal: Some(on_fatal), ..Surroundings::default() };
-        let options = Options { cluster_keys: vec![b"key".to_vec()], ..options };
-        both.push(
-            Cluster::start_within(options, Arc::new(NoObserver), Arc::new(NoPresence), surroundings).await.unwrap(),
-        );
-    }
+    let copy = Process::start(copy).await;
+    let original = Process::start(several.options(3, &[])).await;
+    copy.exits_in_favor_of(&original).await;
     tokio::join!(several.start(1), several.start(2));
-    bench::until("one of them exits", || !reasons.lock().unwrap().is_empty()).await;
-    let (index, reason) = reasons.lock().unwrap()[0].clone();
-    assert!(reason.contains("node n3 is already running at"), "{reason}");
-    assert_eq!(markers.map(|marker| marker.exists()), [index == 0, index == 1]);
-    both.remove(index).stop().await;
-    several.nodes.lock().unwrap().insert(3, Arc::clone(&both[0]));
-    is_admitted(&several, &both[0]).await;
-    several.write(1).await;
-    assert_eq!(reasons.lock().unwrap().len(), 1);
+    original.serves(&several).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_directory_that_a_node_moved_from_exits_once_the_other_members_are_back() {
+    let (several, moved) = with_copy().await;
+    // After two starts, the generation is beyond the one that the old directory starts with.
+    for _ in 0..2 {
+        let running = several.try_start(COPY, moved.clone(), b"key").await.unwrap();
+        is_admitted(&several, &running).await;
+        several.write(2).await;
+        several.stop(COPY).await;
+    }
     several.stop_all().await;
+    // Neither knows the address of the other.
+    let outdated = Process::start(several.options(3, &[])).await;
+    let moved = Process::start(moved).await;
+    tokio::join!(several.start(1), several.start(2));
+    outdated.exits_in_favor_of(&moved).await;
+    moved.serves(&several).await;
 }

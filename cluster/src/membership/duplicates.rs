@@ -1,8 +1,9 @@
 //! Detects a second process with this node's identity, as when a copy of a data directory runs beside its original.
 //!
 //! A node exits only if the other process itself responds, so a restart or a new address is never mistaken for a duplicate. A starting
-//! node checks before its groups run, and yields to any duplicate. If both got past that check, because they started together or could
-//! not reach each other, the one that the cluster has admitted stays.
+//! node checks before its groups run, and yields to any duplicate. A node at a new address keeps checking its previous one until a
+//! member knows of the move. If both still get to run, the one that the cluster has admitted stays. Until then they vote as one node,
+//! which Raft does not tolerate, so the earlier checks are the ones that protect data.
 
 use super::{
     Control,
@@ -75,11 +76,10 @@ impl DuplicateSearch<'_> {
     }
 }
 
-/// Whether the running process `me` must exit in favor of `other`. The cluster admits one process for each generation, and never an
-/// earlier generation again. It cannot distinguish two that advertise the same address, so the one that is reached there stays.
-fn must_yield(me: &ProcessIdentity, other: &ProcessIdentity, is_at_my_address: bool) -> bool {
-    let wins_tie = other.generation == me.generation && (!me.is_admitted || is_at_my_address);
-    other.nonce != me.nonce && other.is_admitted && (other.generation > me.generation || wins_tie)
+/// Whether the running process `me` must exit in favor of `other`, which it reached at an address that it or a member has for this node.
+/// The cluster admits one process for each generation, and never an earlier generation again.
+fn must_yield(me: &ProcessIdentity, other: &ProcessIdentity) -> bool {
+    other.nonce != me.nonce && other.is_admitted && other.generation >= me.generation
 }
 
 impl Control {
@@ -104,28 +104,43 @@ impl Control {
             if self.process_identity().is_admitted && self.is_in_placement_group(interval) {
                 continue;
             }
-            let (base, placement) = (&self.base, self.placement_now());
-            let search = DuplicateSearch {
-                link: &*base.link,
-                cluster_id: &base.cluster_id,
-                me: &base.about,
-                placement: &placement,
-                join: &base.join,
-            };
+            let placement = self.placement_now();
             let wins = |address: &str, other: &ProcessIdentity| {
                 // The members link with only one of the two. If that is this one, the other never learns that it was admitted.
-                let is_at_my_address = address == base.about.peer;
                 let names_other = |member: &Member| member.generation == other.generation && member.peer == address;
-                let is_recorded = !is_at_my_address && placement.members.get(self.me()).is_some_and(names_other);
+                let is_recorded = placement.members.get(self.me()).is_some_and(names_other);
                 let other = ProcessIdentity { is_admitted: other.is_admitted || is_recorded, ..other.clone() };
-                must_yield(&self.process_identity(), &other, is_at_my_address)
+                must_yield(&self.process_identity(), &other)
             };
-            if let Some(address) = search.find(wins).await {
-                mark_duplicate(&base.data_dir);
-                let error = StartError::Duplicate { name: self.me().clone(), address, path: base.data_dir.clone() };
-                return (base.on_fatal)(&error.to_string());
+            if self.exit_if_duplicate(&placement, wins).await {
+                return;
             }
         }
+    }
+
+    /// Ends the process, and returns true, if this node has a new address and another process runs as this node at the previous one.
+    /// That process cannot find this one while the members are down.
+    pub(super) async fn exit_if_previous_address_is_in_use(&self, placement: &Placement) -> bool {
+        let previous = placement.members.get(self.me()).map(|member| member.peer.as_str());
+        let Some(previous) = previous.filter(|previous| *previous != self.base.about.peer) else { return false };
+        self.exit_if_duplicate(placement, |address, other| address == previous && other.nonce != self.nonce).await
+    }
+
+    /// Ends the process, and returns true, if there is a duplicate for which `wins` holds.
+    async fn exit_if_duplicate(&self, placement: &Placement, wins: impl Fn(&str, &ProcessIdentity) -> bool) -> bool {
+        let base = &self.base;
+        let search = DuplicateSearch {
+            link: &*base.link,
+            cluster_id: &base.cluster_id,
+            me: &base.about,
+            placement,
+            join: &base.join,
+        };
+        let Some(address) = search.find(wins).await else { return false };
+        mark_duplicate(&base.data_dir);
+        let error = StartError::Duplicate { name: self.me().clone(), address, path: base.data_dir.clone() };
+        (base.on_fatal)(&error.to_string());
+        true
     }
 
     /// Whether this node leads the placement group with a quorum, or has heard from its leader within `recently`.
@@ -147,13 +162,13 @@ mod tests {
 
     #[test]
     fn only_the_process_that_the_cluster_does_not_use_exits() {
-        let exits = |one, other| (must_yield(&one, &other, false), must_yield(&other, &one, false));
+        let exits = |one, other| (must_yield(&one, &other), must_yield(&other, &one));
         assert_eq!(exits(process(1, 5, true), process(2, 5, false)), (false, true));
         assert_eq!(exits(process(1, 5, true), process(2, 4, false)), (false, true));
         assert_eq!(exits(process(1, 5, true), process(2, 4, true)), (false, true), "its placement is outdated");
         assert_eq!(exits(process(1, 5, false), process(2, 5, false)), (false, false), "the cluster has not decided");
         assert_eq!(exits(process(1, 5, true), process(2, 6, false)), (false, false), "the cluster has not decided");
-        assert!(must_yield(&process(1, 5, true), &process(2, 5, true), true), "peers reach the other one");
-        assert!(!must_yield(&process(1, 5, true), &process(1, 5, true), true), "it has reached itself");
+        assert!(must_yield(&process(1, 5, true), &process(2, 5, true)), "peers reach the other one");
+        assert!(!must_yield(&process(1, 5, true), &process(1, 5, true)), "it has reached itself");
     }
 }

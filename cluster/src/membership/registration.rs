@@ -19,19 +19,35 @@ fn offered_rules(placement: &Placement, newest: u16) -> u16 {
     if placement.members.len() > 1 { newest.min(placement.rules.saturating_add(1)) } else { newest }
 }
 
+/// What came of announcing this start.
+enum AnnounceOutcome {
+    /// A member knows this node's address.
+    Accepted,
+    /// This node is not a member anymore.
+    Removed,
+    /// No member has accepted it.
+    Pending,
+}
+
 impl Control {
     /// Registers this start, and keeps it registered until the node is removed.
     pub(crate) async fn register(self: Arc<Self>) {
         let mut placement = self.placement();
         let mut pause_ms = JOIN_PAUSE_MS.0;
         let mut met = Instant::now();
+        let mut is_address_known = false;
         loop {
             let now = placement.borrow_and_update().clone();
             if self.base.founder && !now.is_founded() {
                 self.found().await;
             } else if !self.is_settled(&now) || met.elapsed() > Duration::from_millis(LOST_MS) {
-                if self.announce(pause_ms > JOIN_PAUSE_MS.0).await {
+                if !is_address_known && self.exit_if_previous_address_is_in_use(&now).await {
                     return;
+                }
+                match self.announce(pause_ms > JOIN_PAUSE_MS.0).await {
+                    AnnounceOutcome::Removed => return,
+                    AnnounceOutcome::Accepted => is_address_known = true,
+                    AnnounceOutcome::Pending => {}
                 }
             } else {
                 pause_ms = JOIN_PAUSE_MS.0;
@@ -90,8 +106,8 @@ impl Control {
         }
     }
 
-    /// Announces this start. Returns whether the node learned that it is no longer a member.
-    async fn announce(&self, by_address: bool) -> bool {
+    /// Announces this start.
+    async fn announce(&self, by_address: bool) -> AnnounceOutcome {
         let rules = offered_rules(&self.placement_now(), self.base.about.rules);
         let question = MembershipQuestion::Announce {
             cluster_id: self.base.cluster_id.clone(),
@@ -111,10 +127,11 @@ impl Control {
                     );
                 }
                 self.be_welcome(&welcome);
+                return AnnounceOutcome::Accepted;
             }
             Some(MembershipAnswer::NotWelcome(JoinRefusal::Removed)) => {
                 self.note_removal();
-                return true;
+                return AnnounceOutcome::Removed;
             }
             Some(MembershipAnswer::NotWelcome(refusal)) => {
                 tracing::error!(
@@ -125,7 +142,7 @@ impl Control {
             }
             answer => tracing::debug!(?answer, "this node's restart is not registered yet"),
         }
-        false
+        AnnounceOutcome::Pending
     }
 
     /// Sends the request to all known addresses in parallel. Any member passes the request on to the placement leader. If there is none, it
