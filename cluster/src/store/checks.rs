@@ -232,7 +232,7 @@ fn check_log(
         return Err(format!("entry {next} is truncated"));
     }
     if last != ledger.last {
-        return Err(format!("it ends with entry {next}, but should end with {:?}", ledger.last));
+        return Err(format!("its last entry is {last:?}, but should be {:?}", ledger.last));
     }
     if digest != ledger.digest { Err("digest mismatch".into()) } else { Ok(extent) }
 }
