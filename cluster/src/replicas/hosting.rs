@@ -85,7 +85,7 @@ pub(crate) struct Hosting {
     context: ReplicaContext,
     partitions: Vec<Arc<Partition>>,
     seats: BTreeMap<PartitionId, Seat>,
-    found: Mutex<Found>,
+    stored: Mutex<Found>,
     placement: PlacementBoard,
     placement_writes: Arc<Semaphore>,
     /// Held for reading by each forced restart.
@@ -132,9 +132,9 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
 }
 
 impl Hosting {
-    /// Empty places for `partitions` partitions and the placement group. `found` is what their replicas are opened with.
+    /// Empty places for `partitions` partitions and the placement group. `stored` is what their replicas are opened with.
     #[must_use]
-    pub(crate) fn new(context: ReplicaContext, partitions: u16, found: Found) -> Arc<Self> {
+    pub(crate) fn new(context: ReplicaContext, partitions: u16, stored: Found) -> Arc<Self> {
         let seat = |id| {
             let shell = Arc::new(Partition::new(id));
             (id, Seat { shell, turn: Semaphore::new(1), leaving: Mutex::new(None) })
@@ -147,7 +147,7 @@ impl Hosting {
             context,
             partitions,
             seats,
-            found: Mutex::new(found),
+            stored: Mutex::new(stored),
             placement,
             placement_writes,
             restarts: tokio::sync::RwLock::default(),
@@ -164,7 +164,7 @@ impl Hosting {
     /// # Errors
     /// [`StartError`].
     pub(crate) async fn open_held(&self) -> Result<(), StartError> {
-        let held: Vec<PartitionId> = self.found.lock().held();
+        let held: Vec<PartitionId> = self.stored.lock().held();
         try_join_all(held.into_iter().map(|id| self.open(id))).await.map(|_| ())
     }
 
@@ -194,7 +194,7 @@ impl Hosting {
             return Ok(());
         }
         self.finish_drop(id, seat).await.map_err(|e| failed(id, &e))?;
-        let on_disk = self.found.lock().take(id);
+        let on_disk = self.stored.lock().take(id);
         self.start_replica(id, seat, on_disk).await
     }
 
@@ -267,7 +267,7 @@ impl Hosting {
         self.context.writer.queue().forget(id, LastVote::Stays, done);
         forgotten.await.map_err(|_| DropError::Disk)?;
         if let Some(vote) = replica.log().vote() {
-            self.found.lock().last_votes.insert(id, vote);
+            self.stored.lock().last_votes.insert(id, vote);
         }
         for (from, to) in [key::log_range(id), key::state_range(id)] {
             sweep(&self.context.writer, from, to).await.map_err(|_| DropError::Disk)?;

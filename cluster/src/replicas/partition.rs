@@ -96,9 +96,9 @@ impl Partition {
 
     /// Uses `replica` from now on. `health` says whether the disk keeps up; without that this node is not the home.
     pub(crate) fn seat(&self, replica: Arc<Replica>, health: watch::Receiver<bool>) {
-        let mut seat = self.replica.write();
+        let mut slot = self.replica.write();
         role::follow(replica.group(), replica.state().term(), health, Arc::clone(&self.board));
-        *seat = Some(replica);
+        *slot = Some(replica);
     }
 
     /// Stops using the replica, and returns it. All readers have finished by then.
@@ -118,8 +118,8 @@ impl Partition {
     /// The permit to install a snapshot in the replica here; `None` if there is no replica, or another snapshot is being installed.
     pub(crate) fn landing(&self) -> Option<Landing> {
         // Taken under the lock, so a caller that removes the replica also waits for this install.
-        let seat = self.replica.read();
-        seat.as_ref().and_then(Replica::landing)
+        let slot = self.replica.read();
+        slot.as_ref().and_then(Replica::landing)
     }
 
     /// The number of the partition.
@@ -244,8 +244,8 @@ impl Partition {
     /// [`NotHeld`] when no replica is kept here.
     pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> Result<T, NotHeld> {
         // The lock is held while reading, because the rows of a dropped replica vanish one by one.
-        let seat = self.replica.read();
-        Ok(seat.as_ref().ok_or(NotHeld)?.state().read(read))
+        let slot = self.replica.read();
+        Ok(slot.as_ref().ok_or(NotHeld)?.state().read(read))
     }
 
     /// Works on the state of the replica here. The replica cannot be dropped meanwhile, so `work` must be brief.
@@ -253,8 +253,8 @@ impl Partition {
     /// # Errors
     /// [`NotHeld`] when no replica is kept here.
     pub(crate) fn with_state<T>(&self, work: impl FnOnce(&Arc<StateCell>) -> T) -> Result<T, NotHeld> {
-        let seat = self.replica.read();
-        Ok(work(seat.as_ref().ok_or(NotHeld)?.state()))
+        let slot = self.replica.read();
+        Ok(work(slot.as_ref().ok_or(NotHeld)?.state()))
     }
 
     /// The partition as the replica here sees it; `None` without a replica.

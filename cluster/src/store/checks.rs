@@ -81,14 +81,14 @@ pub(crate) fn identity(found: &StoredIdentity, expected: &Expected) -> Result<()
 /// # Errors
 /// When the disk fails.
 pub(crate) fn read_described(disk: &dyn Disk) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, StoreRefusal> {
-    let mut described = BTreeMap::new();
+    let mut rows = BTreeMap::new();
     for row in disk.scan(&[0], &[1]) {
         let (key, sealed) = row?;
         if key != key::ROUND {
-            described.insert(key.to_vec(), sealed.to_vec());
+            rows.insert(key.to_vec(), sealed.to_vec());
         }
     }
-    Ok(described)
+    Ok(rows)
 }
 
 /// What reading a whole log shows.

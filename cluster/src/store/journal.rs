@@ -141,11 +141,11 @@ impl<F: JournalFile> Journal<F> {
         if self.unwritten.is_empty() {
             return Ok(());
         }
-        let turn = &mut self.turns[self.now];
-        turn.file.write(turn.end, &self.unwritten)?;
-        turn.end += self.unwritten.len() as u64;
+        let segment = &mut self.turns[self.now];
+        segment.file.write(segment.end, &self.unwritten)?;
+        segment.end += self.unwritten.len() as u64;
         self.unwritten.clear();
-        if turn.end > turn.len { turn.grow() } else { Ok(()) }
+        if segment.end > segment.len { segment.grow() } else { Ok(()) }
     }
 
     /// Makes the written records survive a power cut.
