@@ -78,8 +78,8 @@ pub(crate) fn line_or_null(max_bytes: usize) -> Shape {
 
 /// A string enum. Give it a name in the document, or code generators derive one from its location.
 pub(crate) fn word(text: &str, words: &[&str]) -> Shape {
-    let word = typed(Type::String).enum_values(Some(words.iter().map(|w| Value::from(*w))));
-    word.description(Some(text)).into()
+    let schema = typed(Type::String).enum_values(Some(words.iter().map(|w| Value::from(*w))));
+    schema.description(Some(text)).into()
 }
 
 /// An integer from `min` to `max`.
