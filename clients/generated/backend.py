@@ -25,11 +25,11 @@ from rollcall_client.models import (
 T = TypeVar("T")
 
 
-def result(answer: T | Problem | None) -> T:
+def result(response: T | Problem | None) -> T:
     """Returns the response of a call, or raises an exception with the error detail."""
-    if answer is None or isinstance(answer, Problem):
-        raise RuntimeError(answer.detail if answer else "unexpected response from the server")
-    return answer
+    if response is None or isinstance(response, Problem):
+        raise RuntimeError(response.detail if response else "unexpected response from the server")
+    return response
 
 
 def befriend(client: AuthenticatedClient, user: str, friends: list[str]) -> None:
@@ -56,8 +56,8 @@ def in_a_call(client: AuthenticatedClient, user: str) -> Iterator[None]:
         while not ended.wait(session.heartbeat_ms / 1000):
             # The server may be restarting. The session lasts for a few heartbeats.
             with suppress(HTTPError):
-                answer = heartbeat.sync_detailed(user, session.session, client=client)
-                if answer.status_code == HTTPStatus.NOT_FOUND:
+                response = heartbeat.sync_detailed(user, session.session, client=client)
+                if response.status_code == HTTPStatus.NOT_FOUND:
                     opened = open_session.sync(user, client=client, body=call)
                     session = opened if isinstance(opened, OpenedSession) else session
 

@@ -57,7 +57,7 @@ def check_frames(url: str, token: str, schemas: dict[str, Any]) -> None:
         kind: getattr(rollcall_client.models, reference.rsplit("/", 1)[1])
         for kind, reference in schemas["ServerFrame"]["discriminator"]["mapping"].items()
     }
-    asked = [
+    requests = [
         {"type": "watch", "users": ["friend-0"]},
         {"type": "watch", "users": {"friend-1": 7}},
         {"type": "activity", "state": "idle"},
@@ -71,16 +71,16 @@ def check_frames(url: str, token: str, schemas: dict[str, Any]) -> None:
     seen = set()
     headers = {"Authorization": f"Bearer {token}"}
     with connect(f"{url.replace('http', 'ws', 1)}/v1/connect?setting=true", additional_headers=headers) as socket:
-        for number, frame in enumerate(asked):
+        for number, frame in enumerate(requests):
             reference = schemas["ClientFrame"]["discriminator"]["mapping"][frame["type"]]
             sent = getattr(rollcall_client.models, reference.rsplit("/", 1)[1]).from_dict(frame | {"id": number})
             socket.send(json.dumps(sent.to_dict()))
-        answered = 0
-        while answered < len(asked):
+        responses = 0
+        while responses < len(requests):
             frame = json.loads(socket.recv(timeout=DEADLINE_S))
             parsed = types[frame["type"]].from_dict(frame)
             assert parsed.to_dict() == frame and not parsed.additional_properties, frame
-            answered += frame.get("id") is not None
+            responses += frame.get("id") is not None
             seen.add(frame["type"])
     assert {"welcome", "snapshot", "setting", "ok", "pong", "error"} <= seen, seen
 

@@ -11,7 +11,7 @@ const keyFile = process.env.ROLLCALL_AUTH_KEY ?? '../../rollcall-data/auth.key';
 if (!existsSync(keyFile)) throw new Error(`${keyFile} is missing. Start Rollcall first: cargo run --release`);
 const key = readFileSync(keyFile, 'utf8').trimEnd();
 const port = Number(process.env.PORT ?? 8080);
-const people = new Set();
+const users = new Set();
 const readers = new Set();
 
 // Filled by the webhook in `rollcall.toml`. Without that configuration, no push notifications are sent.
@@ -20,7 +20,7 @@ const secretFile = new URL('webhook.secret', import.meta.url);
 const secret = Buffer.from(readFileSync(secretFile, 'utf8').trim().replace('whsec_', ''), 'base64');
 
 /** Signs a token that is valid for ten minutes. Any JWT library can do this. */
-function mint(user, scope = 'user') {
+function signToken(user, scope = 'user') {
   const part = (value) => Buffer.from(JSON.stringify(value)).toString('base64url');
   const claims = { sub: user, scope, rooms: ['chat'], exp: Math.floor(Date.now() / 1000) + 600 };
   const signed = `${part({ alg: 'HS256', kid: 'local' })}.${part(claims)}`;
@@ -30,16 +30,16 @@ function mint(user, scope = 'user') {
 /** Adds contacts. Adding bob to alice's contacts lets bob see alice. In this chat all users are friends. */
 async function befriend(user, friends) {
   const headers = {
-    authorization: `Bearer ${mint('chat', 'service')}`,
+    authorization: `Bearer ${signToken('chat', 'service')}`,
     'content-type': 'application/json',
   };
   const url = new URL(`/v1/users/${encodeURIComponent(user)}/contacts`, rollcall);
-  const answer = await fetch(url, {
+  const response = await fetch(url, {
     method: 'POST',
     headers,
     body: JSON.stringify({ add: friends }),
   });
-  if (!answer.ok) throw new Error((await answer.json()).detail);
+  if (!response.ok) throw new Error((await response.json()).detail);
 }
 
 /** Verifies the webhook's signature and timestamp. Any Standard Webhooks library can do this. */
@@ -63,24 +63,24 @@ const routes = {
   // A real app gets the user from its login session. This one accepts any name.
   async 'POST /token'(request, response) {
     const user = await body(request);
-    if (!people.has(user)) {
-      const others = [...people];
+    if (!users.has(user)) {
+      const others = [...users];
       // Add the user before the first await, or two users who log in concurrently miss each other.
-      people.add(user);
+      users.add(user);
       try {
         await befriend(user, others);
         for (const other of others) await befriend(other, [user]);
       } catch (error) {
-        people.delete(user);
+        users.delete(user);
         throw error;
       }
     }
-    response.end(mint(user));
+    response.end(signToken(user));
   },
   async 'POST /messages'(request, response) {
     const message = JSON.parse(await body(request));
     for (const reader of readers) reader.write(`data: ${JSON.stringify(message)}\n\n`);
-    for (const user of people) {
+    for (const user of users) {
       if (user !== message.from && presences.get(user)?.status === 'offline') push(user);
     }
     response.end();

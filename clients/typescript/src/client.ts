@@ -1,9 +1,9 @@
 import { Connection, type ConnectionOptions, type ConnectionState } from './connection.js';
 import { closed, RollcallError } from './errors.js';
 import { add, call, type Listener } from './listeners.js';
-import { followPage, type PageEvents } from './page.js';
+import { observePage, type PageEvents } from './page.js';
 import { isNewer, toMyStatus, toPresence, type MyStatus, type Presence, type SettableStatus } from './presence.js';
-import type { Refusal, ServerFrame, Welcome, WirePresence } from './protocol.js';
+import type { ErrorFrame, ServerFrame, Welcome, WirePresence } from './protocol.js';
 import { bind, publish } from './reactivity.js';
 import { storeResume, takeNewerResume, takeResume } from './resume.js';
 import type { Room, RoomOptions } from './room.js';
@@ -86,7 +86,7 @@ export class Rollcall {
 
   /** The users that the app watches, and the listeners for each. */
   readonly #watched = new Map<string, Set<Listener<Presence>>>();
-  /** The users that this connection watches explicitly. The value is 0, the id of a pending `unwatch`, or `REFUSED`. */
+  /** The users that this connection watches explicitly. The value is 0, the id of a pending `unwatch`, or `REJECTED`. */
   readonly #sent = new Map<string, number>();
   #syncing = false;
 
@@ -98,7 +98,7 @@ export class Rollcall {
   #frozen = false;
   /** The activity last sent to the server. */
   #sentActivity = '';
-  #activityAnswered = true;
+  #activityAcked = true;
 
   /** Creates a client. It does nothing until `connect()` is called. */
   constructor(options: Options) {
@@ -118,7 +118,7 @@ export class Rollcall {
         // A listener has called `close()` or `connect()`.
         if (state !== this.#connection.state) return;
         // Until it is connected for the first time, it stays in `connecting`.
-        if (state !== 'reconnecting' || this.#state !== 'connecting') this.#change(state);
+        if (state !== 'reconnecting' || this.#state !== 'connecting') this.#setState(state);
       },
       error: (error) => {
         if (!this.#emit('error', error)) console.warn(String(error));
@@ -145,7 +145,7 @@ export class Rollcall {
     if (this.#page) return;
     this.#page = new AbortController();
     this.#connection.resume ??= takeResume();
-    this.#listenLast = followPage(this.#idleAfter, this.#pageEvents, this.#page.signal);
+    this.#listenLast = observePage(this.#idleAfter, this.#pageEvents, this.#page.signal);
     this.#connection.open();
   }
 
@@ -243,12 +243,12 @@ export class Rollcall {
     const state = this.#frozen ? 'idle' : this.#activity;
     if (state === this.#sentActivity || !this.#isOpen()) return;
     this.#sentActivity = state;
-    this.#activityAnswered = false;
-    this.#connection.ask({ type: 'activity', state }, (answer) => {
-      this.#activityAnswered = true;
-      if (answer.type !== 'error') return;
+    this.#activityAcked = false;
+    this.#connection.request({ type: 'activity', state }, (response) => {
+      this.#activityAcked = true;
+      if (response.type !== 'error') return;
       this.#sentActivity = '';
-      this.#retry(answer, () => this.#sendActivity());
+      this.#retry(response, () => this.#sendActivity());
     });
   }
 
@@ -279,12 +279,12 @@ export class Rollcall {
   }
 
   /** Calls `again` after the server's retry delay. An error without a delay is final and is reported. */
-  #retry({ code, detail, after_ms }: Refusal, again: () => void): void {
+  #retry({ code, detail, after_ms }: ErrorFrame, again: () => void): void {
     if (after_ms === null) this.#connection.report(new RollcallError(code, detail));
     else setTimeout(again, after_ms);
   }
 
-  #change(state: ConnectionState): void {
+  #setState(state: ConnectionState): void {
     if (state === this.#state) return;
     this.#state = state;
     this.#emit('connection', state);
@@ -301,7 +301,7 @@ export class Rollcall {
     this.#listenLast?.();
     if (!resumed) this.#sentActivity = 'active';
     // The server may have missed it. Each activity frame is a write, so it is resent only in this case.
-    else if (!this.#activityAnswered) this.#sentActivity = '';
+    else if (!this.#activityAcked) this.#sentActivity = '';
     this.#sendActivity();
     this.#sendStatus();
     this.#rooms.onConnected(hasNewToken);
@@ -309,7 +309,7 @@ export class Rollcall {
     this.#sent.clear();
     earlier.forEach((user) => this.#dropUnused(user));
     this.#complete = false;
-    if (this.#connection.old) {
+    if (this.#connection.legacy) {
       this.#unconfirmed = new Set(this.#friends);
       return;
     }
@@ -342,7 +342,7 @@ export class Rollcall {
         this.#merge(frame.presences, this.#friends);
         this.#scheduleSync();
         // A listener may have closed the client.
-        if (this.#isOpen()) this.#change('connected');
+        if (this.#isOpen()) this.#setState('connected');
         return;
       case 'presence':
         for (const { user } of frame.presences) if (!this.#sent.has(user)) this.#addFriend(user);
@@ -394,7 +394,7 @@ export class Rollcall {
     const fresh = [...this.#presences.values()].filter(({ user }) => !this.#shown(user)?.stale);
     const copies = fresh.map((presence) => ({ ...presence, stale: true }));
     for (const copy of copies) this.#staleCopies.set(copy.user, copy);
-    this.#announce(copies);
+    this.#emitChanges(copies);
   }
 
   /** Stores newer presences, then calls the listeners. `confirmed` are users who are unchanged unless `presences` has them. */
@@ -408,13 +408,13 @@ export class Rollcall {
     for (const user of [...presences.map((wire) => wire.user), ...confirmed]) {
       if (this.#staleCopies.delete(user)) changed.add(user);
     }
-    this.#announce([...changed].flatMap((user) => this.#presences.get(user) ?? []));
+    this.#emitChanges([...changed].flatMap((user) => this.#presences.get(user) ?? []));
   }
 
-  #announce(news: Presence[]): void {
-    this.#listIsOutdated ||= news.some(({ user }) => this.#friends.has(user));
+  #emitChanges(updates: Presence[]): void {
+    this.#listIsOutdated ||= updates.some(({ user }) => this.#friends.has(user));
     const listChanged = this.#listIsOutdated && this.#complete;
-    for (const presence of news) {
+    for (const presence of updates) {
       call(this.#watched.get(presence.user), presence);
       this.#emit('presence', presence);
     }
@@ -437,9 +437,9 @@ export class Rollcall {
     const missing = [...this.#watched.keys()].filter(
       (user) => !this.#friends.has(user) && (this.#sent.get(user) ?? 1) > 0,
     );
-    const held = missing.filter((user) => this.#presences.has(user));
+    const cached = missing.filter((user) => this.#presences.has(user));
     const unknown = missing.filter((user) => !this.#presences.has(user));
-    for (const users of chunks(held)) this.#watchNow(users, true);
+    for (const users of chunks(cached)) this.#watchNow(users, true);
     for (const users of chunks(unknown)) this.#watchNow(users, false);
 
     // `unwatch` would also stop the updates of a friend.
@@ -447,12 +447,12 @@ export class Rollcall {
       (user) => !this.#watched.has(user) && !this.#friends.has(user) && this.#sent.get(user) === 0,
     );
     for (const users of chunks(unused)) {
-      const id = this.#connection.ask({ type: 'unwatch', users }, (answer) => {
+      const id = this.#connection.request({ type: 'unwatch', users }, (response) => {
         // The app watches the other users again.
         const ended = users.filter((user) => this.#sent.get(user) === id);
-        if (answer.type === 'error') {
+        if (response.type === 'error') {
           for (const user of ended) this.#sent.set(user, 0);
-          return this.#retry(answer, () => this.#scheduleSync());
+          return this.#retry(response, () => this.#scheduleSync());
         }
         for (const user of ended) {
           this.#sent.delete(user);
@@ -465,10 +465,10 @@ export class Rollcall {
 
   #watchNow(users: string[], areKnown: boolean): void {
     for (const user of users) this.#sent.set(user, 0);
-    this.#connection.ask({ type: 'watch', users: areKnown ? this.#versions(users) : users }, (answer) => {
-      if (answer.type === 'snapshot') return this.#merge(answer.presences, answer.more ? [] : users);
-      if (answer.type !== 'error') return;
-      const isInvalid = answer.code === 'invalid_request';
+    this.#connection.request({ type: 'watch', users: areKnown ? this.#versions(users) : users }, (response) => {
+      if (response.type === 'snapshot') return this.#merge(response.presences, response.more ? [] : users);
+      if (response.type !== 'error') return;
+      const isInvalid = response.code === 'invalid_request';
       if (isInvalid && users[1] !== undefined) {
         // One invalid ID fails the whole frame. Bisect the list to isolate it.
         const half = users.length >> 1;
@@ -476,10 +476,10 @@ export class Rollcall {
         return this.#watchNow(users.slice(half), areKnown);
       }
       for (const user of users) {
-        if (isInvalid) this.#sent.set(user, REFUSED);
+        if (isInvalid) this.#sent.set(user, REJECTED);
         else if (this.#sent.get(user) === 0) this.#sent.delete(user);
       }
-      this.#retry(answer, () => this.#scheduleSync());
+      this.#retry(response, () => this.#scheduleSync());
     });
   }
 
@@ -494,12 +494,13 @@ export class Rollcall {
     const pending = this.#pendingStatus;
     if (!pending || !this.#isOpen()) return;
     const before = this.#myStatus;
-    this.#connection.ask(pending.frame, (answer) => {
+    this.#connection.request(pending.frame, (response) => {
       // A later status has replaced this one.
       if (pending !== this.#pendingStatus) return;
-      if (answer.type === 'error' && answer.after_ms !== null) return this.#retry(answer, () => this.#sendStatus());
+      if (response.type === 'error' && response.after_ms !== null)
+        return this.#retry(response, () => this.#sendStatus());
       this.#pendingStatus = undefined;
-      if (answer.type === 'error') return pending.reject(new RollcallError(answer.code, answer.detail));
+      if (response.type === 'error') return pending.reject(new RollcallError(response.code, response.detail));
       // The `setting` frame may come later, and older servers send none.
       if (this.#myStatus === before) this.#setMyStatus(pending.status);
       pending.resolve();
@@ -516,7 +517,7 @@ export class Rollcall {
 }
 
 /** Marks a user in `#sent` whose watch the server rejected. */
-const REFUSED = -1;
+const REJECTED = -1;
 
 function* chunks(users: string[]): Iterable<string[]> {
   for (let at = 0; at < users.length; at += FRAME_MAX_USERS) yield users.slice(at, at + FRAME_MAX_USERS);

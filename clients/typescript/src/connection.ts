@@ -1,6 +1,6 @@
 import { hostOf, socketUrl } from './address.js';
 import { RollcallError } from './errors.js';
-import type { Answer, Goodbye, Refusal, ServerFrame, Welcome } from './protocol.js';
+import type { ResponseFrame, Goodbye, ErrorFrame, ServerFrame, Welcome } from './protocol.js';
 import { FETCH_MAX_MS, fetchTimeout, Tokens, type TokenRequest } from './tokens.js';
 
 /**
@@ -21,8 +21,8 @@ const WAIT_AFTER_TIMEOUT_MS = 1_000;
 const WAIT_MS = 5_000;
 const WAIT_MAX_MS = 60_000;
 /** Code 1000 ends the session. After any other code the session lasts for its grace period, and the next connection resumes it. */
-const SIGN_OFF = 1000;
-const LOST = 3008;
+const CLOSE_NORMAL = 1000;
+const CLOSE_LOST = 3008;
 
 /** The global objects. Outside of a page some of them are missing. */
 const runtime: Partial<typeof globalThis> = globalThis;
@@ -77,7 +77,7 @@ export interface ConnectionOwner {
 export class Connection {
   state: ConnectionState = 'connecting';
   /** Whether the server rejects `setting=true` and `watch` with `contacts`, because it is an older version. */
-  old = false;
+  legacy = false;
   resume: string | null = null;
   readonly tokens: Tokens;
 
@@ -104,11 +104,11 @@ export class Connection {
   #socket: WebSocketLike | undefined;
   #pingMs = 0;
   #lastId = 0;
-  readonly #requests = new Map<number, (answer: Answer) => void>();
+  readonly #requests = new Map<number, (response: ResponseFrame) => void>();
   /** One timer for the next attempt, the handshake timeout, the next ping and the pong timeout. */
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** Whether the current wait may be cut short. It may not if the server has set it. */
-  #mayHurry = false;
+  #canSkipWait = false;
 
   constructor(options: ConnectionOptions, owner: ConnectionOwner) {
     this.#options = options;
@@ -117,7 +117,7 @@ export class Connection {
     this.tokens = new Tokens({
       getToken: (request) => options.getToken(request),
       rooms: () => owner.rooms(),
-      request: (frame, done) => this.ask(frame, done),
+      request: (frame, done) => this.request(frame, done),
       report: (error) => this.report(error),
     });
   }
@@ -127,25 +127,25 @@ export class Connection {
     this.#open = true;
     // Deferred, because React's strict mode opens, closes and opens again at once.
     this.#connectIn(0);
-    this.#change('connecting');
+    this.#setState('connecting');
   }
 
   /** Closes the connection and does not reconnect. The default code also ends the session. */
-  close(code = SIGN_OFF): void {
+  close(code = CLOSE_NORMAL): void {
     this.#open = this.#suspended = false;
     // Without a socket the server is not notified, so the session can still be resumed.
     if (this.#socket) this.resume = null;
     this.#disconnect(code);
     this.tokens.onClosed();
-    this.#change('disconnected');
+    this.#setState('disconnected');
   }
 
   /** Closes the socket until `restore()`. The session lasts for its grace period. */
   suspend(): void {
     this.#suspended = true;
-    this.#mayHurry = false;
-    this.#disconnect(LOST);
-    if (this.state === 'connected') this.#change('reconnecting');
+    this.#canSkipWait = false;
+    this.#disconnect(CLOSE_LOST);
+    if (this.state === 'connected') this.#setState('reconnecting');
   }
 
   restore(): void {
@@ -159,7 +159,7 @@ export class Connection {
   wake(): void {
     if (this.state === 'connected') {
       if (!this.#pinged) this.#ping();
-    } else if (this.#mayHurry && runtime.navigator?.onLine !== false) {
+    } else if (this.#canSkipWait && runtime.navigator?.onLine !== false) {
       this.#failures = 0;
       this.#connectIn(0);
     }
@@ -170,7 +170,7 @@ export class Connection {
   }
 
   /** Sends a request and calls `done` with each response. If the connection is lost, `done` is not called. */
-  ask(frame: object, done: (answer: Answer) => void): number {
+  request(frame: object, done: (response: ResponseFrame) => void): number {
     const id = ++this.#lastId;
     this.#requests.set(id, done);
     this.send({ ...frame, id });
@@ -184,29 +184,29 @@ export class Connection {
     this.#owner.error(error);
   }
 
-  #change(state: ConnectionState): void {
+  #setState(state: ConnectionState): void {
     if (state === this.state) return;
     this.state = state;
     this.#owner.state(state);
   }
 
-  #after(ms: number, then: () => void): void {
+  #setTimer(ms: number, then: () => void): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(then, ms);
   }
 
   #connectIn(ms: number): void {
-    this.#after(ms, () => void this.#connect());
+    this.#setTimer(ms, () => void this.#connect());
   }
 
   async #connect(): Promise<void> {
-    this.#mayHurry = false;
+    this.#canSkipWait = false;
     const attempt = (this.#attempt = {});
     try {
       const address = this.#address();
       this.#hasNewToken = !this.tokens.isReusable();
       if (this.#hasNewToken) {
-        this.#after(FETCH_MAX_MS, () => this.#reconnect(fetchTimeout()));
+        this.#setTimer(FETCH_MAX_MS, () => this.#reconnect(fetchTimeout()));
         const token = await this.tokens.fetch();
         if (attempt !== this.#attempt) return;
         this.tokens.current = token;
@@ -244,16 +244,16 @@ export class Connection {
     return socketUrl(this.#urls[this.#url % this.#urls.length] ?? '', {
       device: this.#options.device ?? (runtime.document ? 'web' : 'unknown'),
       ...(this.resume && { resume: this.resume }),
-      ...(!this.old && { watch: 'none', setting: 'true' }),
+      ...(!this.legacy && { watch: 'none', setting: 'true' }),
     });
   }
 
   #receive(frame: ServerFrame): void {
     if (frame.type === 'goodbye') return this.#onGoodbye(frame);
-    if (frame.type === 'error' && frame.id === null) return this.#onRefusal(frame);
+    if (frame.type === 'error' && frame.id === null) return this.#onConnectionError(frame);
     if (frame.type === 'welcome') this.#pingMs = Math.min(frame.ping_ms, SILENCE_MS);
     this.#pinged = false;
-    this.#after(this.#pingMs, () => this.#ping());
+    this.#setTimer(this.#pingMs, () => this.#ping());
     if (frame.type === 'welcome') {
       this.resume = frame.resume;
       this.tokens.onConnected();
@@ -261,7 +261,7 @@ export class Connection {
       this.#owner.welcome(frame, this.#hasNewToken);
       return this.#owner.state('connected');
     }
-    if ('id' in frame && frame.id !== null) return this.#answered(frame.id, frame);
+    if ('id' in frame && frame.id !== null) return this.#onResponse(frame.id, frame);
     // The connection is complete only now: the server can still reject the contact list after `welcome`.
     if (frame.type === 'snapshot' && !frame.more) {
       this.#failures = this.#slowHandshakes = 0;
@@ -270,11 +270,11 @@ export class Connection {
     this.#owner.frame(frame);
   }
 
-  #answered(id: number, answer: Answer): void {
+  #onResponse(id: number, response: ResponseFrame): void {
     const done = this.#requests.get(id);
     // All parts of a snapshot, and of a room's list, have the same id.
-    if (!('more' in answer && answer.more)) this.#requests.delete(id);
-    done?.(answer);
+    if (!('more' in response && response.more)) this.#requests.delete(id);
+    done?.(response);
   }
 
   #ping(): void {
@@ -282,7 +282,7 @@ export class Connection {
     const isSlow = this.#missedPong && (this.#failures > 0 || this.#requests.size > 0);
     this.#pinged = true;
     // The ping has an id, because an error without an id ends the connection.
-    this.ask({ type: 'ping' }, () => (this.#missedPong = false));
+    this.request({ type: 'ping' }, () => (this.#missedPong = false));
     this.#expectFrame(isSlow ? SLOW_MAX_MS : PONG_MAX_MS, () => {
       this.#missedPong = true;
       this.#reconnect(undefined, null, WAIT_AFTER_TIMEOUT_MS);
@@ -291,14 +291,14 @@ export class Connection {
 
   /** Calls `onTimeout` unless a frame arrives within `ms`. */
   #expectFrame(ms: number, onTimeout: () => void): void {
-    this.#after(ms, () => this.#after(PENDING_FRAMES_MS, onTimeout));
+    this.#setTimer(ms, () => this.#setTimer(PENDING_FRAMES_MS, onTimeout));
   }
 
   /** Handles the end of a connection that the server announces. */
   #onGoodbye({ reason, reconnect, after_ms }: Goodbye): void {
     if (reason === 'token_expired') this.tokens.current = '';
     if (reconnect) return this.#reconnect(undefined, after_ms);
-    this.close(LOST);
+    this.close(CLOSE_LOST);
     if (reason === 'revoked') {
       this.report(
         new RollcallError(reason, 'The session was ended through the API. Call connect() to open a new one.'),
@@ -307,10 +307,10 @@ export class Connection {
   }
 
   /** Handles an error without an id. Such an error concerns the whole connection. */
-  #onRefusal({ code, detail, after_ms }: Refusal): void {
-    if (code === 'invalid_request' && !this.old && this.state !== 'connected') {
-      this.old = true;
-      this.#disconnect(LOST);
+  #onConnectionError({ code, detail, after_ms }: ErrorFrame): void {
+    if (code === 'invalid_request' && !this.legacy && this.state !== 'connected') {
+      this.legacy = true;
+      this.#disconnect(CLOSE_LOST);
       return this.#connectIn(0);
     }
     if (code === 'unauthenticated' || code === 'forbidden') this.tokens.current = '';
@@ -319,12 +319,12 @@ export class Connection {
 
   /** Closes what is left of the connection, and tries the next URL after a wait. */
   #reconnect(error?: RollcallError, afterMs?: number | null, firstWaitMs = WAIT_MS): void {
-    const round = Math.floor(this.#failures++ / this.#urls.length);
+    const cycles = Math.floor(this.#failures++ / this.#urls.length);
     this.#url++;
-    this.#disconnect(LOST);
-    this.#mayHurry = afterMs == null;
-    this.#connectIn(afterMs ?? backoff(round, firstWaitMs));
-    if (this.state === 'connected') this.#change('reconnecting');
+    this.#disconnect(CLOSE_LOST);
+    this.#canSkipWait = afterMs == null;
+    this.#connectIn(afterMs ?? backoff(cycles, firstWaitMs));
+    if (this.state === 'connected') this.#setState('reconnecting');
     if (error) this.report(error);
   }
 
@@ -344,6 +344,6 @@ export function backoff(failures: number, firstMs = WAIT_MS): number {
 }
 
 function unreachable(address: string): RollcallError {
-  const advice = "Check that the server is running and that http.allowed_origins includes this origin.";
-  return new RollcallError('unreachable', `Cannot connect to ${hostOf(address)}. ${advice}`);
+  const hint = 'Check that the server is running and that http.allowed_origins includes this origin.';
+  return new RollcallError('unreachable', `Cannot connect to ${hostOf(address)}. ${hint}`);
 }

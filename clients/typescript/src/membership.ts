@@ -2,7 +2,7 @@
 import type { Connection } from './connection.js';
 import { RollcallError } from './errors.js';
 import { call, type Listener } from './listeners.js';
-import type { Answer, Refusal, RoomFrame, WireMember } from './protocol.js';
+import type { ResponseFrame, ErrorFrame, RoomFrame, WireMember } from './protocol.js';
 import { JOINING, Room, type Member, type RoomSnapshot, type SharedRoom } from './room.js';
 
 /** The server's limit for a state. It only selects the fallback: the server decides what is valid. */
@@ -17,7 +17,7 @@ export interface MembershipOwner {
 }
 
 /** How a handle wants the member to appear. A plain lookup accepts either. */
-type Wish = 'listed' | 'counted' | 'either';
+type Listing = 'listed' | 'counted' | 'either';
 
 export class Membership implements SharedRoom {
   snapshot: RoomSnapshot<unknown> = JOINING;
@@ -26,7 +26,7 @@ export class Membership implements SharedRoom {
   readonly #id: string;
   readonly #owner: MembershipOwner;
   /** The number of handles with each preference. */
-  readonly #handles: Record<Wish, number> = { listed: 0, counted: 0, either: 0 };
+  readonly #handles: Record<Listing, number> = { listed: 0, counted: 0, either: 0 };
   #listed = false;
   #ended = false;
   /** Identifies the current join. Responses to earlier ones are ignored. */
@@ -54,17 +54,17 @@ export class Membership implements SharedRoom {
   }
 
   /** Returns a new handle. Its state applies only if it makes a counted member listed. */
-  acquire<S>(wish: Wish, state?: S): Room<S> {
-    if (wish === 'listed' && !this.#listed && state !== undefined) this.#store(state);
-    this.#count(wish, 1);
-    return new Room<S>(this.#id, this, () => this.#count(wish, -1));
+  acquire<S>(listing: Listing, state?: S): Room<S> {
+    if (listing === 'listed' && !this.#listed && state !== undefined) this.#store(state);
+    this.#count(listing, 1);
+    return new Room<S>(this.#id, this, () => this.#count(listing, -1));
   }
 
   /** Leaves the room for all handles. */
   leave(): void {
     if (this.#ended) return;
     const { connection } = this.#owner;
-    if (connection.state === 'connected') connection.ask({ type: 'leave', room: this.#id }, () => {});
+    if (connection.state === 'connected') connection.request({ type: 'leave', room: this.#id }, () => {});
     this.#end('left', null);
   }
 
@@ -75,33 +75,33 @@ export class Membership implements SharedRoom {
     this.#reset();
     const attempt = (this.#attempt = {});
     const refresh = this.#owner.prepareRefresh();
-    this.#request({ type: 'join', listed: this.#listed }, (answer, state) => {
-      if (answer.type !== 'error') {
+    this.#request({ type: 'join', listed: this.#listed }, (response, state) => {
+      if (response.type !== 'error') {
         this.#joined = true;
         this.#accepted = state;
-        if (answer.type === 'members') this.receive(answer);
+        if (response.type === 'members') this.receive(response);
         return this.#sendState();
       }
-      const error = toError(answer);
-      if (answer.after_ms !== null) {
-        this.#retry = setTimeout(() => this.join(mayRefresh), answer.after_ms);
+      const error = toError(response);
+      if (response.after_ms !== null) {
+        this.#retry = setTimeout(() => this.join(mayRefresh), response.after_ms);
         this.#update({ error });
-      } else if (answer.code === 'forbidden' && mayRefresh) {
+      } else if (response.code === 'forbidden' && mayRefresh) {
         refresh().then(
           () => attempt === this.#attempt && this.join(false),
           (cause: unknown) => {
             if (attempt !== this.#attempt) return;
-            this.#end('rejected', new RollcallError(answer.code, answer.detail, cause));
+            this.#end('rejected', new RollcallError(response.code, response.detail, cause));
             connection.report(cause as RollcallError);
           },
         );
-      } else if (answer.code === 'invalid_request' && (state !== this.#accepted || state !== this.#state)) {
+      } else if (response.code === 'invalid_request' && (state !== this.#accepted || state !== this.#state)) {
         // An invalid state that was set without a connection must not end the membership.
         this.#discard(state);
         this.join(mayRefresh);
         connection.report(error);
       } else if (
-        answer.code === 'limit_exceeded' &&
+        response.code === 'limit_exceeded' &&
         this.#listed &&
         (this.#handles.counted || this.snapshot.status === 'joined')
       ) {
@@ -124,22 +124,22 @@ export class Membership implements SharedRoom {
   flush(): void {
     if (!this.#joined || this.#state === this.#sent) return;
     this.#inFlight++;
-    this.#request({ type: 'state' }, (answer, state) => {
+    this.#request({ type: 'state' }, (response, state) => {
       const next = () => {
         this.#inFlight--;
         this.#sendState();
       };
-      if (answer.type !== 'error') {
+      if (response.type !== 'error') {
         this.#accepted = state;
         next();
-      } else if (answer.after_ms !== null) {
+      } else if (response.after_ms !== null) {
         this.#sent = '';
-        this.#retry = setTimeout(next, answer.after_ms);
+        this.#retry = setTimeout(next, response.after_ms);
       } else {
         if (this.#sent === state) this.#sent = this.#accepted;
         this.#discard(state);
         next();
-        this.#owner.connection.report(toError(answer));
+        this.#owner.connection.report(toError(response));
       }
     });
   }
@@ -154,8 +154,8 @@ export class Membership implements SharedRoom {
     } else {
       for (const id of frame.left) this.#members.delete(id);
       for (const { member, state } of frame.changed) {
-        const held = this.#members.get(member);
-        if (held) this.#members.set(member, { ...held, state });
+        const cached = this.#members.get(member);
+        if (cached) this.#members.set(member, { ...cached, state });
       }
       this.#add(frame.joined);
     }
@@ -183,12 +183,12 @@ export class Membership implements SharedRoom {
   }
 
   /** Adds or removes a handle. Leaves after the last one, and joins again if `listed` changes. */
-  #count(wish: Wish, change: number): void {
-    this.#handles[wish] += change;
+  #count(listing: Listing, change: number): void {
+    this.#handles[listing] += change;
     const { listed, counted, either } = this.#handles;
     if (!listed && !counted) {
       if (!either) this.leave();
-    } else if (wish !== 'either' && this.#listed !== listed > 0) {
+    } else if (listing !== 'either' && this.#listed !== listed > 0) {
       this.#listed = listed > 0;
       // Without a current join, the next one includes the change. It may be waiting for a new token.
       if (this.#attempt) this.join();
@@ -213,11 +213,11 @@ export class Membership implements SharedRoom {
   }
 
   /** Sends a frame with the newest state. Calls `done` with that state, unless the join is outdated by then. */
-  #request(frame: object, done: (answer: Answer, state: string) => void): void {
+  #request(frame: object, done: (response: ResponseFrame, state: string) => void): void {
     const [attempt, state] = [this.#attempt, this.#state];
     this.#sent = state;
-    this.#owner.connection.ask({ ...frame, room: this.#id, state: JSON.parse(state) as unknown }, (answer) => {
-      if (attempt === this.#attempt) done(answer, state);
+    this.#owner.connection.request({ ...frame, room: this.#id, state: JSON.parse(state) as unknown }, (response) => {
+      if (attempt === this.#attempt) done(response, state);
     });
   }
 
@@ -246,7 +246,7 @@ export class Membership implements SharedRoom {
   }
 }
 
-const toError = ({ code, detail }: Refusal) => new RollcallError(code, detail);
+const toError = ({ code, detail }: ErrorFrame) => new RollcallError(code, detail);
 
 /** The size in UTF-8. Older React Native has no `TextEncoder`. */
 const byteLength = (json: string) => encodeURI(json).replace(/%../g, '.').length;

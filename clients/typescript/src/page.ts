@@ -18,7 +18,7 @@ const INPUT = ['pointerdown', 'pointermove', 'keydown', 'wheel', 'touchstart'];
  * Listens to the page until `signal` is aborted. Does nothing outside of a page. Returns a function that moves the `pagehide`
  * listener behind all others, so that those of the app can still use the connection.
  */
-export function followPage(idleAfter: number, events: PageEvents, signal: AbortSignal): (() => void) | undefined {
+export function observePage(idleAfter: number, events: PageEvents, signal: AbortSignal): (() => void) | undefined {
   if (typeof document === 'undefined') return;
   const on = (target: EventTarget, types: string[], listener: () => void) => {
     // Uses the capture phase, because apps can stop the propagation of events.
@@ -28,17 +28,17 @@ export function followPage(idleAfter: number, events: PageEvents, signal: AbortS
   let lastInput = 0;
   let timer: ReturnType<typeof setTimeout> | undefined;
   // There can be a thousand input events per second, so each only stores the time. The timer compares it when it fires.
-  const look = () => {
+  const checkIdle = () => {
     clearTimeout(timer);
     const left = lastInput + idleAfter - Date.now();
-    timer = left > 0 ? setTimeout(look, Math.min(left, 2 ** 31 - 1)) : undefined;
+    timer = left > 0 ? setTimeout(checkIdle, Math.min(left, 2 ** 31 - 1)) : undefined;
     if (!timer) events.activity('idle');
   };
   const input = () => {
     lastInput = Date.now();
     if (timer) return;
     events.activity('active');
-    look();
+    checkIdle();
   };
   if (idleAfter > 0) {
     on(window, INPUT, input);
@@ -56,7 +56,7 @@ export function followPage(idleAfter: number, events: PageEvents, signal: AbortS
   on(document, ['freeze'], () => events.freeze(idleAfter > 0));
   on(document, ['resume'], () => {
     // The idle timer did not run while the page was frozen.
-    if (timer) look();
+    if (timer) checkIdle();
     events.freeze(false);
     events.wake();
   });

@@ -42,8 +42,8 @@ export function toMyStatus({ status, text, meta, expires_at }: WireSetting): MyS
 }
 
 /** Whether a received presence has to replace the stored one. */
-export function isNewer(held: Presence | undefined, { version, stale }: WirePresence): boolean {
-  if (!held || version === held.version) return stale !== held?.stale;
+export function isNewer(cached: Presence | undefined, { version, stale }: WirePresence): boolean {
+  if (!cached || version === cached.version) return stale !== cached?.stale;
   // Version 0 always replaces: the viewer has lost permission to see the user.
-  return version === 0 || version > held.version;
+  return version === 0 || version > cached.version;
 }

@@ -63,7 +63,7 @@ export interface RoomChange {
 
 export type RoomFrame = Members | RoomChange;
 
-export interface Refusal {
+export interface ErrorFrame {
   type: 'error';
   id: number | null;
   code: string;
@@ -78,11 +78,11 @@ export interface Goodbye {
   after_ms: number | null;
 }
 
-export type Answer = Snapshot | Members | Refusal | { type: 'ok'; id: number } | { type: 'pong'; id: number };
+export type ResponseFrame = Snapshot | Members | ErrorFrame | { type: 'ok'; id: number } | { type: 'pong'; id: number };
 
 export type ServerFrame =
   | Welcome
-  | Answer
+  | ResponseFrame
   | Goodbye
   | { type: 'presence'; presences: WirePresence[] }
   | { type: 'unwatched'; users: string[] }

@@ -66,7 +66,7 @@ export function useRollcall(): Rollcall {
  */
 export function useFriends(): readonly Presence[];
 export function useFriends<T>(select: (friends: readonly Presence[]) => T): T;
-export function useFriends(select: (friends: readonly Presence[]) => unknown = itself): unknown {
+export function useFriends(select: (friends: readonly Presence[]) => unknown = identity): unknown {
   const rollcall = useRollcall();
   const subscribe = useCallback((changed: () => void) => rollcall.on('friends', changed), [rollcall]);
   const read = useCallback(() => rollcall.friends(), [rollcall]);
@@ -79,7 +79,7 @@ export function useFriends(select: (friends: readonly Presence[]) => unknown = i
  */
 export function usePresence(user: string): Presence | undefined;
 export function usePresence<T>(user: string, select: (presence: Presence | undefined) => T): T;
-export function usePresence(user: string, select: (presence: Presence | undefined) => unknown = itself): unknown {
+export function usePresence(user: string, select: (presence: Presence | undefined) => unknown = identity): unknown {
   const rollcall = useRollcall();
   const subscribe = useCallback((changed: () => void) => rollcall.watch(user, changed), [rollcall, user]);
   const read = useCallback(() => rollcall.presence(user), [rollcall, user]);
@@ -164,7 +164,7 @@ export function useConnection(): ConnectionState {
 }
 
 const NO_FRIENDS: readonly Presence[] = [];
-const itself = (value: unknown) => value;
+const identity = (value: unknown) => value;
 
 /** Like `useSyncExternalStore`, for a selected part of the store. An equal part keeps its identity, which avoids a render. */
 function useSelected<S, T>(

@@ -25,11 +25,11 @@ export class Rooms implements MembershipOwner {
   /** Returns a new handle on a room, and joins it if it is the first. */
   acquire<S>(id: string, state?: S, options?: RoomOptions): Room<S> {
     const known = this.#memberships.get(id);
-    const wish = options?.listed === false ? 'counted' : 'listed';
-    if (known) return known.acquire(state === undefined && !options ? 'either' : wish, state);
+    const listing = options?.listed === false ? 'counted' : 'listed';
+    if (known) return known.acquire(state === undefined && !options ? 'either' : listing, state);
     const membership = new Membership(id, state, this);
     this.#memberships.set(id, membership);
-    const room = membership.acquire<S>(wish);
+    const room = membership.acquire<S>(listing);
     membership.join();
     return room;
   }

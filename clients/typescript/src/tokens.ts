@@ -1,6 +1,6 @@
 // Fetches tokens from the app, and replaces the token of an open connection: before it expires, and on request.
 import { closed, RollcallError } from './errors.js';
-import type { Answer } from './protocol.js';
+import type { ResponseFrame } from './protocol.js';
 
 /** The timeout for `getToken`, so that a request that hangs does not block all later ones. */
 export const FETCH_MAX_MS = 20_000;
@@ -20,7 +20,7 @@ export interface TokenRequest {
 export interface TokenOwner {
   getToken(request: TokenRequest): string | Promise<string>;
   rooms(): string[];
-  request(frame: object, done: (answer: Answer) => void): void;
+  request(frame: object, done: (response: ResponseFrame) => void): void;
   report(error: RollcallError): void;
 }
 
@@ -64,7 +64,10 @@ export class Tokens {
     } catch (error) {
       throw new RollcallError('token_unavailable', `getToken failed: ${String(error)}`, error);
     }
-    throw new RollcallError('token_unavailable', 'getToken did not return a JWT. Check the response from your backend.');
+    throw new RollcallError(
+      'token_unavailable',
+      'getToken did not return a JWT. Check the response from your backend.',
+    );
   }
 
   /** Resolves once the server has accepted a token that was fetched after this call. Waits for a connection. */
@@ -100,7 +103,7 @@ export class Tokens {
     if (!refresh || this.#running || !this.#connected) return;
     this.#running = refresh;
     this.#waiting = undefined;
-    this.#after(FETCH_MAX_MS, () => this.#finish(refresh, fetchTimeout()));
+    this.#setTimer(FETCH_MAX_MS, () => this.#finish(refresh, fetchTimeout()));
     try {
       for (let fetches = 1; ; fetches++) {
         const rooms = this.#owner.rooms();
@@ -119,14 +122,14 @@ export class Tokens {
 
   #send(refresh: Refresh, token: string): void {
     clearTimeout(this.#timer);
-    this.#owner.request({ type: 'token', token }, (answer) => {
-      if (answer.type !== 'error') {
+    this.#owner.request({ type: 'token', token }, (response) => {
+      if (response.type !== 'error') {
         this.current = token;
         this.#finish(refresh);
-      } else if (answer.after_ms === null) {
-        this.#finish(refresh, new RollcallError(answer.code, answer.detail));
+      } else if (response.after_ms === null) {
+        this.#finish(refresh, new RollcallError(response.code, response.detail));
       } else {
-        this.#after(answer.after_ms, () => this.#send(refresh, token));
+        this.#setTimer(response.after_ms, () => this.#send(refresh, token));
       }
     });
   }
@@ -146,14 +149,14 @@ export class Tokens {
     // The server has accepted the token, so this clock is wrong. The server will announce when the token expires.
     if (!(left > 0)) return;
     const wait = Math.max(1_000, left - Math.min(RENEWAL_MS, left / 5));
-    this.#after(Math.min(wait, TIMER_MAX_MS), () => {
+    this.#setTimer(Math.min(wait, TIMER_MAX_MS), () => {
       this.refresh().catch((error: unknown) => {
         if (this.#connected) this.#owner.report(error as RollcallError);
       });
     });
   }
 
-  #after(ms: number, then: () => void): void {
+  #setTimer(ms: number, then: () => void): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(then, ms);
   }

@@ -58,8 +58,8 @@ describe.runIf(executablePath)('in a browser', () => {
   }
 
   async function sessions(user: string): Promise<number> {
-    const answer = (await server.call('GET', `/v1/users/${user}/sessions`)) as { sessions: unknown[] };
-    return answer.sessions.length;
+    const response = (await server.call('GET', `/v1/users/${user}/sessions`)) as { sessions: unknown[] };
+    return response.sessions.length;
   }
 
   test('friends see each other come, change and go', async () => {

@@ -16,10 +16,10 @@ afterAll(async () => {
 });
 
 test('people who log in at the same time can all see each other', async () => {
-  const people = Array.from({ length: 8 }, (_, n) => someone(`user${String(n)}`));
-  await Promise.all(people.map((user) => fetch(`${chat.url}token`, { method: 'POST', body: user })));
-  for (const user of people) {
+  const users = Array.from({ length: 8 }, (_, n) => someone(`user${String(n)}`));
+  await Promise.all(users.map((user) => fetch(`${chat.url}token`, { method: 'POST', body: user })));
+  for (const user of users) {
     const { contacts } = (await server.call('GET', `/v1/users/${user}/contacts`)) as { contacts: { user: string }[] };
-    expect(contacts.map((contact) => contact.user).sort()).toEqual(people.filter((other) => other !== user).sort());
+    expect(contacts.map((contact) => contact.user).sort()).toEqual(users.filter((other) => other !== user).sort());
   }
 });

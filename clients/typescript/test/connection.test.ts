@@ -15,7 +15,7 @@ afterEach(() => {
 
 test('a lost connection comes back after a random wait that doubles up to a minute', async () => {
   vi.spyOn(Math, 'random').mockReturnValue(0.5);
-  const { told } = await connected(server);
+  const { events } = await connected(server);
   server.down.add('one.test');
   server.session.end();
   for (const wait of [2_500, 5_000, 10_000, 20_000, 30_000, 30_000]) {
@@ -27,9 +27,9 @@ test('a lost connection comes back after a random wait that doubles up to a minu
   }
   server.down.clear();
   await pass(30_000);
-  expect(told.connection).toEqual(['connecting', 'connected', 'reconnecting', 'connected'].slice(1));
+  expect(events.connection).toEqual(['connecting', 'connected', 'reconnecting', 'connected'].slice(1));
   // The same error is reported once.
-  expect(told.error.map((error) => error.code)).toEqual(['unreachable']);
+  expect(events.error.map((error) => error.code)).toEqual(['unreachable']);
 });
 
 test('the session is resumed after a lost connection', async () => {
@@ -42,7 +42,7 @@ test('the session is resumed after a lost connection', async () => {
 
 test('the server says when to come back', async () => {
   await connected(server);
-  server.session.tell({ type: 'goodbye', reason: 'drain', reconnect: true, after_ms: 7_000 });
+  server.session.push({ type: 'goodbye', reason: 'drain', reconnect: true, after_ms: 7_000 });
   await pass(6_999);
   expect(server.sessions.length).toBe(1);
   await pass(1);
@@ -50,63 +50,63 @@ test('the server says when to come back', async () => {
 });
 
 test('a refused connection comes back when the server says', async () => {
-  server.refusal = { code: 'unavailable', detail: 'no quorum', after_ms: 9_000 };
-  const { told } = await connected(server);
-  expect(told.error[0]).toMatchObject({ code: 'unavailable', message: 'no quorum' });
-  server.refusal = undefined;
+  server.rejection = { code: 'unavailable', detail: 'no quorum', after_ms: 9_000 };
+  const { events } = await connected(server);
+  expect(events.error[0]).toMatchObject({ code: 'unavailable', message: 'no quorum' });
+  server.rejection = undefined;
   await pass(8_999);
   expect(server.sessions.length).toBe(1);
   await pass(1);
-  expect(told.connection).toEqual(['connected']);
+  expect(events.connection).toEqual(['connected']);
 });
 
 test('another server of the list is taken when one is down', async () => {
   vi.spyOn(Math, 'random').mockReturnValue(0);
   server.down.add('one.test');
-  const { told } = await connected(server, { url: ['http://one.test', 'https://two.test/presence/'] });
+  const { events } = await connected(server, { url: ['http://one.test', 'https://two.test/presence/'] });
   await pass(5_000);
-  expect(told.connection).toEqual(['connected']);
+  expect(events.connection).toEqual(['connected']);
   expect(server.session.url.href).toMatch(/^wss:\/\/two\.test\/presence\/v1\/connect\?/);
 });
 
 test('a connection that is dead without a word is noticed and replaced', async () => {
-  const { told } = await connected(server);
+  const { events } = await connected(server);
   server.silent = true;
   const { session } = server;
   await pass(5_000);
   expect(session.sent('ping').length).toBe(1);
   await pass(4_250);
-  expect(told.connection).toEqual(['connected', 'reconnecting']);
+  expect(events.connection).toEqual(['connected', 'reconnecting']);
   // Code 1000 would end the session.
   expect(session.closed).toBe(3008);
   server.silent = false;
   await pass(5_000);
-  expect(told.connection.at(-1)).toBe('connected');
+  expect(events.connection.at(-1)).toBe('connected');
 });
 
 test('a quiet connection that answers is kept', async () => {
-  const { told } = await connected(server);
+  const { events } = await connected(server);
   await pass(3_000_000);
-  expect(told.connection).toEqual(['connected']);
+  expect(events.connection).toEqual(['connected']);
 });
 
 test('a connection that another one has replaced ends quietly and for good', async () => {
-  const { rollcall, told } = await connected(server);
-  server.session.tell({ type: 'goodbye', reason: 'replaced', reconnect: false, after_ms: null });
+  const { rollcall, events } = await connected(server);
+  server.session.push({ type: 'goodbye', reason: 'replaced', reconnect: false, after_ms: null });
   await pass(300_000);
   expect(server.sessions.length).toBe(1);
-  expect(told.connection).toEqual(['connected', 'disconnected']);
-  expect(told.error).toEqual([]);
+  expect(events.connection).toEqual(['connected', 'disconnected']);
+  expect(events.error).toEqual([]);
   rollcall.connect();
   await soon();
   expect(rollcall.connectionState).toBe('connected');
 });
 
 test('a revoked session is told as an error', async () => {
-  const { told } = await connected(server);
-  server.session.tell({ type: 'goodbye', reason: 'revoked', reconnect: false, after_ms: null });
-  expect(told.error.map((error) => error.code)).toEqual(['revoked']);
-  expect(told.connection.at(-1)).toBe('disconnected');
+  const { events } = await connected(server);
+  server.session.push({ type: 'goodbye', reason: 'revoked', reconnect: false, after_ms: null });
+  expect(events.error.map((error) => error.code)).toEqual(['revoked']);
+  expect(events.connection.at(-1)).toBe('disconnected');
 });
 
 test('a token is replaced before it ends, without a new connection', async () => {
@@ -126,9 +126,9 @@ test('a backend that gives no new token is asked again before the old one ends',
   const token = tokenFor(600);
   const getToken = vi.fn<() => Promise<string>>().mockResolvedValueOnce(token).mockRejectedValueOnce(new Error('503'));
   getToken.mockImplementation(() => Promise.resolve(tokenFor(600)));
-  const { told } = await connected(server, { getToken });
+  const { events } = await connected(server, { getToken });
   await pass(595_000);
-  expect(told.error.map((error) => error.code)).toEqual(['token_unavailable']);
+  expect(events.error.map((error) => error.code)).toEqual(['token_unavailable']);
   expect(server.session.sent('token').length).toBe(1);
 });
 
@@ -139,7 +139,7 @@ test('a good token is used again for the next connection, and an ended one is no
   await pass(5_000);
   expect(server.sessions.length).toBe(2);
   expect(getToken).toHaveBeenCalledTimes(1);
-  server.session.tell({ type: 'goodbye', reason: 'token_expired', reconnect: true, after_ms: 0 });
+  server.session.push({ type: 'goodbye', reason: 'token_expired', reconnect: true, after_ms: 0 });
   await soon();
   expect(server.sessions.length).toBe(3);
   expect(getToken).toHaveBeenCalledTimes(2);
@@ -147,57 +147,57 @@ test('a good token is used again for the next connection, and an ended one is no
 
 test('a refused token is not used twice', async () => {
   const getToken = vi.fn(() => tokenFor(3_600));
-  server.refusal = { code: 'unauthenticated', detail: 'the signature is wrong' };
-  const { told } = await connected(server, { getToken });
-  server.refusal = undefined;
+  server.rejection = { code: 'unauthenticated', detail: 'the signature is wrong' };
+  const { events } = await connected(server, { getToken });
+  server.rejection = undefined;
   await pass(5_000);
   expect(getToken).toHaveBeenCalledTimes(2);
-  expect(told.error.map((error) => error.message)).toEqual(['the signature is wrong']);
+  expect(events.error.map((error) => error.message)).toEqual(['the signature is wrong']);
 });
 
 test('getToken may fail for a while', async () => {
   const getToken = vi.fn<() => Promise<string>>().mockRejectedValueOnce(new Error('no network'));
   getToken.mockImplementation(() => Promise.resolve(tokenFor(3_600)));
-  const { told } = await connected(server, { getToken });
-  expect(told.error[0]?.message).toContain('no network');
+  const { events } = await connected(server, { getToken });
+  expect(events.error[0]?.message).toContain('no network');
   await pass(5_000);
-  expect(told.connection).toEqual(['connected']);
+  expect(events.connection).toEqual(['connected']);
 });
 
 test('a getToken that never answers is given up', async () => {
   const getToken = vi.fn<() => Promise<string>>().mockReturnValueOnce(new Promise(() => {}));
   getToken.mockImplementation(() => Promise.resolve(tokenFor(3_600)));
-  const { told } = await connected(server, { getToken });
+  const { events } = await connected(server, { getToken });
   await pass(25_000);
-  expect(told.connection).toEqual(['connected']);
-  expect(told.error.map(({ code }) => code)).toEqual(['token_unavailable']);
+  expect(events.connection).toEqual(['connected']);
+  expect(events.error.map(({ code }) => code)).toEqual(['token_unavailable']);
 });
 
 test('an older server is asked only for what it knows', async () => {
   server.old = true;
-  const { rollcall, told } = await connected(server);
-  expect(told.connection).toEqual(['connected']);
-  expect(told.error).toEqual([]);
+  const { rollcall, events } = await connected(server);
+  expect(events.connection).toEqual(['connected']);
+  expect(events.error).toEqual([]);
   expect([...server.session.url.searchParams.keys()]).toEqual(['device']);
   await rollcall.setStatus('dnd', { text: 'reading' });
   expect(rollcall.myStatus()).toMatchObject({ status: 'dnd', text: 'reading' });
 });
 
 test('closing signs off, and ends everything', async () => {
-  const { rollcall, told } = await connected(server);
+  const { rollcall, events } = await connected(server);
   rollcall.close();
   expect(server.session.closed).toBe(1000);
-  expect(told.connection).toEqual(['connected', 'disconnected']);
+  expect(events.connection).toEqual(['connected', 'disconnected']);
   expect(vi.getTimerCount()).toBe(0);
   await expect(rollcall.setStatus('away')).rejects.toMatchObject({ code: 'closed' });
 });
 
 test('without a WebSocket the error says what to pass', async () => {
   vi.stubGlobal('WebSocket', undefined);
-  const { told } = await connected(server, { WebSocket: undefined as never });
+  const { events } = await connected(server, { WebSocket: undefined as never });
   vi.unstubAllGlobals();
-  expect(told.error[0]?.code).toBe('no_websocket');
-  expect(told.error[0]?.message).toContain('ws package');
+  expect(events.error[0]?.code).toBe('no_websocket');
+  expect(events.error[0]?.message).toContain('ws package');
 });
 
 test('an activity that was lost with the connection is sent again', async () => {
@@ -219,9 +219,9 @@ test('an activity that was lost with the connection is sent again', async () => 
 
 test('a server that refuses the contacts is asked less and less often', async () => {
   const limit = { code: 'limit_exceeded', detail: 'at most 50000 watches' };
-  server.refuses.watch = Array.from({ length: 1_000 }, () => limit);
-  const { told } = await connected(server);
+  server.rejects.watch = Array.from({ length: 1_000 }, () => limit);
+  const { events } = await connected(server);
   await pass(10 * 60_000);
   expect(server.sessions.length).toBeLessThan(60);
-  expect(told.error).toHaveLength(1);
+  expect(events.error).toHaveLength(1);
 });

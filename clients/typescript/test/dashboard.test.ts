@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Cluster } from './support/cluster.js';
 
 const executablePath = process.env.CHROMIUM;
-const program = process.env.ROLLCALL ?? '';
+const binary = process.env.ROLLCALL ?? '';
 
 describe.runIf(executablePath)('the dashboard', () => {
   let cluster: Cluster;
@@ -22,7 +22,7 @@ describe.runIf(executablePath)('the dashboard', () => {
 
   test('says that a node is missing, and what to do', async () => {
     const [first, , last] = cluster.nodes;
-    const token = execFileSync(program, ['token', 'ops', '--scope', 'admin', '--auth-key', cluster.keyFile], {
+    const token = execFileSync(binary, ['token', 'ops', '--scope', 'admin', '--auth-key', cluster.keyFile], {
       encoding: 'utf8',
     });
     const page = await browser.newPage();

@@ -13,7 +13,7 @@ beforeEach(() => {
   vi.spyOn(Math, 'random').mockReturnValue(0.989);
   server = new Mock();
   server.contacts.set('bob', presence('bob', { status: 'online', version: 5 }));
-  server.people.set('dan', presence('dan', { status: 'online', version: 3 }));
+  server.users.set('dan', presence('dan', { status: 'online', version: 3 }));
 });
 afterEach(() => {
   vi.useRealTimers();
@@ -22,7 +22,7 @@ afterEach(() => {
 });
 
 test('a client on a frozen node resumes on another within the grace period, also while it sends', async () => {
-  const { rollcall, told } = await connected(server, { url });
+  const { rollcall, events } = await connected(server, { url });
   const room = rollcall.room('chat');
   await soon();
   const { resume } = server;
@@ -32,19 +32,19 @@ test('a client on a frozen node resumes on another within the grace period, also
     room.set({ ms });
     await pass(100);
   }
-  expect(told.connection).toEqual(['connected', 'reconnecting', 'connected']);
+  expect(events.connection).toEqual(['connected', 'reconnecting', 'connected']);
   expect([server.session.url.host, server.session.url.searchParams.get('resume')]).toEqual(['two.test', resume]);
 });
 
 test('presences are stale without a connection, until the server confirms each', async () => {
-  const { rollcall, told } = await connected(server);
+  const { rollcall, events } = await connected(server);
   const listener = vi.fn();
   rollcall.watch('dan', listener);
   await soon();
   const stale = () => [rollcall.friends()[0]?.stale, rollcall.presence('dan')?.stale];
   server.session.end();
   expect(stale()).toEqual([true, true]);
-  expect(told.friends.at(-1)).toMatchObject([{ status: 'online', version: 5, stale: true }]);
+  expect(events.friends.at(-1)).toMatchObject([{ status: 'online', version: 5, stale: true }]);
   server.latency = 1_000;
   await pass(5_000);
   expect(stale()).toEqual([true, true]);
@@ -58,10 +58,10 @@ test('presences are stale without a connection, until the server confirms each',
 });
 
 test('a listener may close the client when presences become stale', async () => {
-  const { rollcall, told } = await connected(server);
+  const { rollcall, events } = await connected(server);
   rollcall.on('friends', () => rollcall.close());
   server.session.end();
-  expect(told.connection).toEqual(['connected', 'disconnected']);
+  expect(events.connection).toEqual(['connected', 'disconnected']);
   expect(vi.getTimerCount()).toBe(0);
 });
 
@@ -87,19 +87,19 @@ test('a response that is always slow arrives on the second connection', async ()
 });
 
 test('a pong that is processed right after an overdue timer keeps the connection', async () => {
-  const { told } = await connected(server);
+  const { events } = await connected(server);
   server.latency = 4_001;
   await pass(60_000);
-  expect(told.connection).toEqual(['connected']);
+  expect(events.connection).toEqual(['connected']);
 });
 
 test('a background tab whose timers fire once a minute keeps its connection', async () => {
   const exact = setTimeout;
   vi.stubGlobal('setTimeout', (then: () => void, ms: number) => exact(then, Math.ceil(ms / 60_000) * 60_000));
-  const { told } = await connected(server);
+  const { events } = await connected(server);
   await pass(3_600_000);
   vi.unstubAllGlobals();
-  expect(told.connection).toEqual(['connected']);
+  expect(events.connection).toEqual(['connected']);
 });
 
 test('an idle connection sends 12 pings a minute, and one that receives frames sends none', async () => {

@@ -73,11 +73,11 @@ test('a user who is idle stays so in a new session', async () => {
 });
 
 test('a page that wakes up finds a dead connection at once', async () => {
-  const { told } = await page();
+  const { events } = await page();
   server.silent = true;
   show('visible');
   await pass(10_000);
-  expect(told.connection).toEqual(['connected', 'reconnecting']);
+  expect(events.connection).toEqual(['connected', 'reconnecting']);
 });
 
 test('the client comes back as soon as the network does', async () => {
@@ -95,7 +95,7 @@ test('the client comes back as soon as the network does', async () => {
 
 test('a page that wakes up does not come back earlier than the server wants', async () => {
   await page();
-  server.session.tell({ type: 'goodbye', reason: 'drain', reconnect: true, after_ms: 9_000 });
+  server.session.push({ type: 'goodbye', reason: 'drain', reconnect: true, after_ms: 9_000 });
   window.dispatchEvent(new Event('online'));
   await pass(8_999);
   expect(server.sessions.length).toBe(1);
@@ -139,13 +139,13 @@ test('a closed client no longer listens to the page', async () => {
 
 test('an activity that the server cannot take now never overtakes a later one', async () => {
   await page({ idleAfter: MINUTE });
-  server.refuses.activity = [{ code: 'rate_limited', detail: 'slower', after_ms: 1_000 }];
+  server.rejects.activity = [{ code: 'rate_limited', detail: 'slower', after_ms: 1_000 }];
   await pass(MINUTE);
   expect(activities()).toEqual(['idle']);
   window.dispatchEvent(new Event('keydown'));
   await pass(10_000);
   expect(activities()).toEqual(['idle', 'active']);
-  server.refuses.activity = [{ code: 'rate_limited', detail: 'slower', after_ms: 1_000 }];
+  server.rejects.activity = [{ code: 'rate_limited', detail: 'slower', after_ms: 1_000 }];
   await pass(MINUTE + 1_000);
   expect(activities()).toEqual(['idle', 'active', 'idle', 'idle']);
 });

@@ -21,12 +21,12 @@ async function reconnect() {
 }
 
 test('friends are known at once, and follow what changes', async () => {
-  const { rollcall, told } = await connected(server);
+  const { rollcall, events } = await connected(server);
   expect(rollcall.friends().map(({ user, status }) => `${user} ${status}`)).toEqual(['amy away', 'bob online']);
   server.change('bob', { status: 'offline', last_seen: 17, version: 6 });
   expect(rollcall.presence('bob')).toMatchObject({ status: 'offline', lastSeen: 17 });
-  expect(told.presence.map(({ user }) => user)).toEqual(['bob', 'amy', 'bob']);
-  expect(told.friends.length).toBe(2);
+  expect(events.presence.map(({ user }) => user)).toEqual(['bob', 'amy', 'bob']);
+  expect(events.friends.length).toBe(2);
 });
 
 test('the higher version wins, and version 0 always replaces', async () => {
@@ -40,26 +40,26 @@ test('the higher version wins, and version 0 always replaces', async () => {
 });
 
 test('stale is shown apart, and never as offline', async () => {
-  const { rollcall, told } = await connected(server);
+  const { rollcall, events } = await connected(server);
   server.change('bob', { stale: true });
   expect(rollcall.presence('bob')).toMatchObject({ status: 'online', stale: true, version: 5 });
   server.change('bob', { stale: false });
   expect(rollcall.presence('bob')).toMatchObject({ status: 'online', stale: false });
   server.change('bob', {});
-  expect(told.presence.length).toBe(4);
+  expect(events.presence.length).toBe(4);
 });
 
 test('a status of a later version is other', async () => {
   const { rollcall } = await connected(server);
   server.change('bob', { status: 'asleep', version: 6 });
   expect(rollcall.presence('bob')?.status).toBe('other');
-  server.session.tell({ type: 'dance', steps: 3 });
+  server.session.push({ type: 'dance', steps: 3 });
   expect(rollcall.connectionState).toBe('connected');
 });
 
 test('after a lost connection only what has changed is sent and told', async () => {
   server.contacts.set('dan', presence('dan', { status: 'online', version: 3 }));
-  const { rollcall, told } = await connected(server);
+  const { rollcall, events } = await connected(server);
   const before = rollcall.friends();
   await reconnect();
   expect(server.session.sent('watch')).toEqual([{ type: 'watch', contacts: { bob: 5, amy: 9, dan: 3 }, more: false }]);
@@ -69,7 +69,7 @@ test('after a lost connection only what has changed is sent and told', async () 
   server.contacts.delete('bob');
   server.contacts.set('amy', presence('amy'));
   server.contacts.set('cat', presence('cat', { status: 'online', version: 2 }));
-  told.friends.length = 0;
+  events.friends.length = 0;
   await pass(10_000);
   expect(rollcall.friends().map(({ user, status }) => `${user} ${status}`)).toEqual([
     'amy offline',
@@ -77,7 +77,7 @@ test('after a lost connection only what has changed is sent and told', async () 
     'dan online',
   ]);
   // An unchanged friend is in every list.
-  expect(told.friends.every((friends) => friends.some(({ user }) => user === 'dan'))).toBe(true);
+  expect(events.friends.every((friends) => friends.some(({ user }) => user === 'dan'))).toBe(true);
   expect(rollcall.presence('bob')).toBeUndefined();
 });
 
@@ -103,7 +103,7 @@ test('many friends are named in frames of 500', async () => {
 });
 
 test('a refused list of friends is sent anew when the server says', async () => {
-  server.refuses.watch = [{ code: 'rate_limited', detail: 'too many ids', after_ms: 4_000 }];
+  server.rejects.watch = [{ code: 'rate_limited', detail: 'too many ids', after_ms: 4_000 }];
   const { rollcall } = await connected(server);
   expect(rollcall.friends()).toEqual([]);
   await pass(4_000);
@@ -121,8 +121,8 @@ test('an older server sends all friends, and those it leaves out are gone', asyn
 });
 
 test('users are watched in one frame, and again after a lost connection', async () => {
-  server.people.set('dan', presence('dan', { status: 'online', version: 3 }));
-  const { rollcall, told } = await connected(server);
+  server.users.set('dan', presence('dan', { status: 'online', version: 3 }));
+  const { rollcall, events } = await connected(server);
   const listener = vi.fn();
   rollcall.watch(['dan', 'eve'], listener);
   rollcall.watch('dan');
@@ -139,7 +139,7 @@ test('users are watched in one frame, and again after a lost connection', async 
   await reconnect();
   expect(server.session.sent('watch').slice(1)).toMatchObject([{ users: { dan: 3, eve: 0 } }]);
   server.change('dan', { status: 'away', version: 4 });
-  expect(told.presence.at(-1)).toMatchObject({ user: 'dan', status: 'away' });
+  expect(events.presence.at(-1)).toMatchObject({ user: 'dan', status: 'away' });
   expect(rollcall.friends().length).toBe(2);
 });
 
@@ -174,20 +174,20 @@ test('a former friend that the app watches is still followed', async () => {
   const { rollcall } = await connected(server);
   rollcall.watch('bob');
   await soon();
-  server.people.set('bob', presence('bob'));
+  server.users.set('bob', presence('bob'));
   server.contacts.delete('bob');
-  server.session.tell({ type: 'unwatched', users: ['bob'] });
+  server.session.push({ type: 'unwatched', users: ['bob'] });
   await soon();
   expect(rollcall.friends().map(({ user }) => user)).toEqual(['amy']);
   expect(rollcall.presence('bob')).toMatchObject({ status: 'offline', version: 0 });
 });
 
 test('a refused watch says why', async () => {
-  const { rollcall, told } = await connected(server);
-  server.refuses.watch = [{ code: 'limit_exceeded', detail: '5000 users can be watched' }];
+  const { rollcall, events } = await connected(server);
+  server.rejects.watch = [{ code: 'limit_exceeded', detail: '5000 users can be watched' }];
   rollcall.watch('dan');
   await soon();
-  expect(told.error).toMatchObject([{ code: 'limit_exceeded', message: '5000 users can be watched' }]);
+  expect(events.error).toMatchObject([{ code: 'limit_exceeded', message: '5000 users can be watched' }]);
 });
 
 test('a listener that throws stops no other', async () => {
@@ -208,8 +208,8 @@ test('refused watches are sent again as the app wants them by then', async () =>
   const end = rollcall.watch('dan');
   await soon();
   const later = { code: 'rate_limited', detail: 'too many ids', after_ms: 1_000 };
-  server.refuses.watch = [later];
-  server.refuses.unwatch = [later];
+  server.rejects.watch = [later];
+  server.rejects.unwatch = [later];
   rollcall.watch('eve')();
   end();
   rollcall.watch('fay');
@@ -235,7 +235,7 @@ test('a watched user who becomes a friend stays one when the watch ends', async 
   const { rollcall } = await connected(server);
   const end = rollcall.watch('dan');
   await soon();
-  server.session.tell({ type: 'snapshot', id: null, presences: [presence('dan')], more: false });
+  server.session.push({ type: 'snapshot', id: null, presences: [presence('dan')], more: false });
   expect(rollcall.friends().length).toBe(3);
   end();
   await soon();
@@ -244,15 +244,15 @@ test('a watched user who becomes a friend stays one when the watch ends', async 
 });
 
 test('an invalid id keeps nobody else from being watched', async () => {
-  server.people.set('cat', presence('cat', { status: 'online', version: 3 }));
-  server.people.set('dan', presence('dan', { status: 'away', version: 4 }));
-  const { rollcall, told } = await connected(server);
+  server.users.set('cat', presence('cat', { status: 'online', version: 3 }));
+  server.users.set('dan', presence('dan', { status: 'away', version: 4 }));
+  const { rollcall, events } = await connected(server);
   rollcall.watch(['cat', '', 'dan']);
   await soon();
   expect(['cat', 'dan'].map((user) => rollcall.presence(user)?.status)).toEqual(['online', 'away']);
-  expect(told.error.map(({ code }) => code)).toEqual(['invalid_request']);
-  const asked = server.session.sent('watch').length;
+  expect(events.error.map(({ code }) => code)).toEqual(['invalid_request']);
+  const requested = server.session.sent('watch').length;
   rollcall.watch('eve');
   await soon();
-  expect(server.session.sent('watch').slice(asked)).toMatchObject([{ users: ['eve'] }]);
+  expect(server.session.sent('watch').slice(requested)).toMatchObject([{ users: ['eve'] }]);
 });

@@ -47,17 +47,17 @@ async function reconnect() {
 }
 
 test('forbidden joins share one new token, and succeed without an error', async () => {
-  const { rollcall, getToken, told } = await client();
+  const { rollcall, getToken, events } = await client();
   const rooms = granted.map((id) => rollcall.room(id));
   expect(rooms[0]).toMatchObject({ status: 'joining', error: null });
   await soon();
   expect(rooms.map(({ status }) => status)).toEqual(['joined', 'joined', 'joined']);
   expect(getToken.mock.calls).toEqual([[{ rooms: [] }], [{ rooms: ['a', 'b', 'c'] }]]);
-  expect(told.error).toEqual([]);
+  expect(events.error).toEqual([]);
 });
 
 test('a forbidden join is retried once, and room() can try again later', async () => {
-  const { rollcall, getToken, told } = await client();
+  const { rollcall, getToken, events } = await client();
   const room = rollcall.room('secret');
   const listener = vi.fn();
   room.on('change', listener);
@@ -66,7 +66,7 @@ test('a forbidden join is retried once, and room() can try again later', async (
   expect([server.session.sent('join').length, getToken.mock.calls.length, listener.mock.calls.length]).toEqual([
     2, 2, 1,
   ]);
-  expect(told.error).toEqual([room.error]);
+  expect(events.error).toEqual([room.error]);
 
   granted.push('secret');
   const again = rollcall.room('secret');
@@ -113,7 +113,7 @@ test('a token that was requested before a join does not remove the client from t
 
 test('a full room, a delayed join and a removal each have their status and error', async () => {
   const { rollcall } = await connected(server);
-  server.refuses.join = [
+  server.rejects.join = [
     { code: 'limit_exceeded', detail: 'the room is full' },
     { code: 'unavailable', detail: 'no quorum', after_ms: 1_000 },
   ];
@@ -193,7 +193,7 @@ test('refreshToken() survives a reconnect and a rate limit', async () => {
   const done = vi.fn();
   void rollcall.refreshToken().then(done);
   await soon();
-  server.refuses.token = [{ code: 'rate_limited', detail: 'too many frames', after_ms: 1_000 }];
+  server.rejects.token = [{ code: 'rate_limited', detail: 'too many frames', after_ms: 1_000 }];
   await reconnect();
   await pass(1_999);
   expect(done).not.toHaveBeenCalled();
@@ -203,7 +203,7 @@ test('refreshToken() survives a reconnect and a rate limit', async () => {
 
 test('refreshToken() rejects if the server rejects the token, or the client is closed', async () => {
   const { rollcall } = await client();
-  server.refuses.token = [{ code: 'unauthenticated', detail: 'the signature is wrong' }];
+  server.rejects.token = [{ code: 'unauthenticated', detail: 'the signature is wrong' }];
   await expect(rollcall.refreshToken()).rejects.toMatchObject({ code: 'unauthenticated' });
   const interrupted = rollcall.refreshToken();
   rollcall.close();
@@ -230,7 +230,7 @@ test('frames about an earlier stay do not affect the next one', async () => {
   const { rollcall, room } = await inRoom();
   room.leave();
   const next = rollcall.room('a');
-  server.session.tell({ type: 'room', room: 'a', joined: [], changed: [], left: [], total: 7 });
+  server.session.push({ type: 'room', room: 'a', joined: [], changed: [], left: [], total: 7 });
   expect(next.total).toBe(0);
   server.session.remove('a');
   await soon();
@@ -253,7 +253,7 @@ test('one state is in flight per room, and only the newest waits', async () => {
 
 test('a rate-limited state is retried once, as the newest one', async () => {
   const { room } = await inRoom();
-  server.refuses.state = [{ code: 'rate_limited', detail: 'too many frames', after_ms: 1_000 }];
+  server.rejects.state = [{ code: 'rate_limited', detail: 'too many frames', after_ms: 1_000 }];
   for (const x of [1, 2, 3]) {
     room.set({ x });
     await pass(100);
@@ -276,18 +276,18 @@ test('a state that is lost with the connection is sent with the next join', asyn
 });
 
 test('an invalid state is dropped, and ends no stay', async () => {
-  const { room, told } = await inRoom();
+  const { room, events } = await inRoom();
   const invalid = { code: 'invalid_request', detail: 'state is too large' };
-  server.refuses.state = [invalid];
+  server.rejects.state = [invalid];
   room.set({ x: 1 });
   room.set({ x: 2 });
   await soon();
   server.session.end();
   room.set({ x: 3 });
-  server.refuses.join = [invalid];
+  server.rejects.join = [invalid];
   await pass(2_500);
   expect([room.status, server.session.rooms.get('a')]).toEqual(['joined', { x: 2 }]);
-  expect(told.error.map(({ code }) => code)).toEqual(['invalid_request', 'invalid_request']);
+  expect(events.error.map(({ code }) => code)).toEqual(['invalid_request', 'invalid_request']);
 });
 
 test('leaveRoom() releases all handles, and they do not affect the next stay', async () => {
@@ -320,14 +320,14 @@ test('a plain lookup never changes whether the member is listed', async () => {
 });
 
 test('a counted member stays if the list is full', async () => {
-  const { rollcall, told } = await connected(server);
+  const { rollcall, events } = await connected(server);
   const counted = rollcall.room('a', {}, { listed: false });
   await soon();
-  server.refuses.join = [{ code: 'limit_exceeded', detail: 'the room is full' }];
+  server.rejects.join = [{ code: 'limit_exceeded', detail: 'the room is full' }];
   rollcall.room('a', { z: 1 });
   await soon();
   expect([counted.status, listings()]).toEqual(['joined', [false, true, false]]);
-  expect(told.error.map(({ code }) => code)).toEqual(['limit_exceeded']);
+  expect(events.error.map(({ code }) => code)).toEqual(['limit_exceeded']);
 });
 
 test('a change of listed waits for the new token of a rejoin', async () => {

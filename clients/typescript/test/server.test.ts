@@ -21,7 +21,7 @@ afterAll(() => server.remove());
 function client(user: string, options: Partial<Options> = {}) {
   const rollcall = connect({ url: server.url, getToken: () => server.token(user), WebSocket, ...options });
   open.push(rollcall);
-  return { rollcall, told: record(rollcall) };
+  return { rollcall, events: record(rollcall) };
 }
 
 test('friends see each other come, change and go', async () => {
@@ -38,7 +38,7 @@ test('friends see each other come, change and go', async () => {
   await until(() => one.rollcall.presence(bob)?.status).toBe('away');
   two.rollcall.close();
   await until(() => one.rollcall.friends()).toMatchObject([{ user: bob, status: 'offline' }]);
-  expect(one.told.error).toEqual([]);
+  expect(one.events.error).toEqual([]);
 });
 
 test('contacts come and go with the list of the app', async () => {
@@ -59,7 +59,7 @@ test('no friend flickers when the server is killed and comes back', async () => 
   await until(() => one.rollcall.presence(bob)?.status).toBe('online');
   await two.rollcall.setStatus('dnd');
   await until(() => one.rollcall.presence(bob)?.status).toBe('dnd');
-  one.told.presence.length = 0;
+  one.events.presence.length = 0;
 
   await server.kill('SIGKILL');
   await until(() => one.rollcall.connectionState).toBe('reconnecting');
@@ -67,37 +67,37 @@ test('no friend flickers when the server is killed and comes back', async () => 
   await server.run();
   await done;
   await until(() => one.rollcall.presence(bob)).toMatchObject({ status: 'away', stale: false });
-  expect(one.told.presence.map(({ status }) => status)).not.toContain('offline');
-  expect(one.told.connection).toEqual(['connected', 'reconnecting', 'connected']);
+  expect(one.events.presence.map(({ status }) => status)).not.toContain('offline');
+  expect(one.events.connection).toEqual(['connected', 'reconnecting', 'connected']);
 });
 
 test('a fresh token keeps the connection past the end of the first', async () => {
   const alice = someone('alice');
   const getToken = vi.fn(() => server.token(alice, { exp: Math.floor(Date.now() / 1_000) + 4 }));
-  const { rollcall, told } = client(alice, { getToken });
+  const { rollcall, events } = client(alice, { getToken });
   await until(() => getToken.mock.calls.length).toBeGreaterThan(2);
   expect(rollcall.connectionState).toBe('connected');
-  expect(told).toMatchObject({ connection: ['connected'], error: [] });
+  expect(events).toMatchObject({ connection: ['connected'], error: [] });
 });
 
 test('a wrong token is an error that says what is wrong, until there is a right one', async () => {
   const alice = someone('alice');
   const getToken = vi.fn(() => server.token(alice));
   getToken.mockReturnValueOnce(`${server.token(alice).slice(0, -4)}AAAA`);
-  const { told } = client(alice, { getToken });
-  await until(() => told.connection).toEqual(['connected']);
-  expect(told.error.map(({ code }) => code)).toEqual(['unauthenticated']);
+  const { events } = client(alice, { getToken });
+  await until(() => events.connection).toEqual(['connected']);
+  expect(events.error.map(({ code }) => code)).toEqual(['unauthenticated']);
 });
 
 test('a session that the app ends stays ended', async () => {
   const alice = someone('alice');
-  const { rollcall, told } = client(alice);
+  const { rollcall, events } = client(alice);
   await until(() => rollcall.connectionState).toBe('connected');
   const path = `/v1/users/${alice}/sessions`;
   const { sessions } = (await server.call('GET', path)) as { sessions: { session: string }[] };
   await server.call('DELETE', `${path}/${sessions[0]?.session ?? ''}`);
   await until(() => rollcall.connectionState).toBe('disconnected');
-  expect(told.error.map(({ code }) => code)).toEqual(['revoked']);
+  expect(events.error.map(({ code }) => code)).toEqual(['revoked']);
 });
 
 test('a refused status says why', async () => {
@@ -163,7 +163,7 @@ test('a room shows who is here and what they do, also after a restart of the ser
 test('a room that the token does not name is an error that says so', async () => {
   const alice = client(someone('alice'));
   alice.rollcall.room('chat-42');
-  await until(() => alice.told.error.map(({ code }) => code)).toEqual(['forbidden']);
+  await until(() => alice.events.error.map(({ code }) => code)).toEqual(['forbidden']);
 });
 
 test('a state that is refused changes nothing, and who is removed from a room sees nobody there', async () => {
@@ -172,7 +172,7 @@ test('a state that is refused changes nothing, and who is removed from a room se
   const room = alice.rollcall.room<object>('chat-43', { typing: true });
   await until(() => room.members.length).toBe(1);
   room.set({ text: 'x'.repeat(2000) });
-  await until(() => alice.told.error.map(({ code }) => code)).toEqual(['invalid_request']);
+  await until(() => alice.events.error.map(({ code }) => code)).toEqual(['invalid_request']);
   room.set({ typing: false });
   await until(() => room.members[0]?.state).toEqual({ typing: false });
   await server.call('DELETE', `/v1/rooms/chat-43/users/${user}`);
@@ -181,12 +181,12 @@ test('a state that is refused changes nothing, and who is removed from a room se
 
 test.each(['joining', 'joined'])('invalid states do not discard a valid one that waits while %s', async (status) => {
   const user = someone('alice');
-  const { rollcall, told } = client(user, { getToken: () => server.token(user, { rooms: ['*'] }) });
+  const { rollcall, events } = client(user, { getToken: () => server.token(user, { rooms: ['*'] }) });
   const room = rollcall.room<object>(someone('chat'), { x: 0 });
   await until(() => room.status).toBe(status);
   for (const state of [{ x: 1 }, { x: 2 }, [], { text: 'é'.repeat(600) }, { text: 'x'.repeat(2_000) }]) room.set(state);
   await until(() => room.members[0]?.state).toEqual({ x: 2 });
-  expect(told.error.map(({ code }) => code)).toEqual(['invalid_request']);
+  expect(events.error.map(({ code }) => code)).toEqual(['invalid_request']);
 });
 
 test('a member is listed while any handle asks for it', async () => {

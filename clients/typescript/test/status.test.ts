@@ -18,7 +18,7 @@ test('the own status is the same in every tab', async () => {
   expect(two.rollcall.myStatus()).toEqual({ status: 'online', text: null, meta: {}, expiresAt: null });
   await one.rollcall.setStatus('dnd', { text: 'reading', expiresIn: 3_600 });
   expect(server.sessions[0]?.sent('status')).toMatchObject([{ status: 'dnd', text: 'reading', expires_in_s: 3_600 }]);
-  expect(two.told.status.at(-1)).toMatchObject({ status: 'dnd', text: 'reading' });
+  expect(two.events.status.at(-1)).toMatchObject({ status: 'dnd', text: 'reading' });
   expect(one.rollcall.myStatus()).toEqual(two.rollcall.myStatus());
 });
 
@@ -37,7 +37,7 @@ test('a status that is set without a connection is sent with the next', async ()
 
 test('of several statuses the last one counts', async () => {
   const { rollcall } = await connected(server);
-  server.refuses.status = [{ code: 'unavailable', detail: 'no quorum', after_ms: 3_000 }];
+  server.rejects.status = [{ code: 'unavailable', detail: 'no quorum', after_ms: 3_000 }];
   const first = rollcall.setStatus('away');
   await soon();
   await rollcall.setStatus('dnd');
@@ -48,7 +48,7 @@ test('of several statuses the last one counts', async () => {
 
 test('a status that the server cannot take now is sent again when it says', async () => {
   const { rollcall } = await connected(server);
-  server.refuses.status = [{ code: 'unavailable', detail: 'no quorum', after_ms: 3_000 }];
+  server.rejects.status = [{ code: 'unavailable', detail: 'no quorum', after_ms: 3_000 }];
   const done = rollcall.setStatus('away');
   await pass(2_999);
   expect(server.setting.status).toBe('online');
@@ -59,7 +59,7 @@ test('a status that the server cannot take now is sent again when it says', asyn
 
 test('a refused status says why', async () => {
   const { rollcall } = await connected(server);
-  server.refuses.status = [{ code: 'invalid_request', detail: 'text: at most 512 bytes' }];
+  server.rejects.status = [{ code: 'invalid_request', detail: 'text: at most 512 bytes' }];
   await expect(rollcall.setStatus('dnd', { text: 'x'.repeat(600) })).rejects.toMatchObject({
     name: 'RollcallError',
     code: 'invalid_request',
@@ -77,7 +77,7 @@ test('closing ends what is being set', async () => {
 
 test('the answer to an earlier status does not end a later one', async () => {
   const { rollcall } = await connected(server);
-  server.refuses.status = [
+  server.rejects.status = [
     { code: 'invalid_request', detail: 'text: at most 512 bytes' },
     { code: 'unavailable', detail: 'no quorum', after_ms: 3_000 },
   ];

@@ -5,9 +5,9 @@ const $ = (selector) => document.querySelector(selector);
 const me = await logIn();
 const rollcall = connect({
   getToken: async () => {
-    const answer = await fetch('token', { method: 'POST', body: me });
-    if (!answer.ok) throw new Error(await answer.text());
-    return answer.text();
+    const response = await fetch('token', { method: 'POST', body: me });
+    if (!response.ok) throw new Error(await response.text());
+    return response.text();
   },
 });
 

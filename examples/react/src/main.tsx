@@ -7,9 +7,9 @@ import { RollcallProvider, useConnection, useFriends, useMyStatus, usePresence, 
 const me = decodeURIComponent(location.search.slice(1)) || (prompt('Your name') ?? 'nobody');
 
 async function getToken() {
-  const answer = await fetch('/token', { method: 'POST', body: me });
-  if (!answer.ok) throw new Error(await answer.text());
-  return answer.text();
+  const response = await fetch('/token', { method: 'POST', body: me });
+  if (!response.ok) throw new Error(await response.text());
+  return response.text();
 }
 
 function App() {

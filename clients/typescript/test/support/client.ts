@@ -7,11 +7,11 @@ import type { Mock } from './mock.js';
 export type RecordedEvents = { [E in keyof Events]: Events[E][] };
 
 export function record(rollcall: Rollcall): RecordedEvents {
-  const told: RecordedEvents = { presence: [], friends: [], status: [], connection: [], error: [] };
-  for (const event of Object.keys(told) as (keyof Events)[]) {
-    rollcall.on(event, (value) => (told[event] as unknown[]).push(value));
+  const events: RecordedEvents = { presence: [], friends: [], status: [], connection: [], error: [] };
+  for (const event of Object.keys(events) as (keyof Events)[]) {
+    rollcall.on(event, (value) => (events[event] as unknown[]).push(value));
   }
-  return told;
+  return events;
 }
 
 export const tokenFor = (seconds: number, rooms = ['*']) =>
@@ -25,12 +25,12 @@ export async function connected(server: Mock, options: Partial<Options> = {}) {
     WebSocket: server.WebSocket,
     ...options,
   });
-  const told = record(rollcall);
+  const events = record(rollcall);
   rollcall.connect();
   await soon();
   // With an older server, the client needs a second attempt.
   if (server.old) await pass(1);
-  return { rollcall, told };
+  return { rollcall, events };
 }
 
 /** Runs everything that is due now. */

@@ -22,26 +22,26 @@ export class Cluster {
   static async start(): Promise<Cluster> {
     const folder = await mkdtemp(join(tmpdir(), 'rollcall-cluster-'));
     const args = ['dev', '--nodes', '3', '--port', '0', '--data-dir', join(folder, 'dev')];
-    const program = spawn(process.env.ROLLCALL ?? '', args, { stdio: ['ignore', 'pipe', 'inherit'] });
-    const output = await untilReady(program);
+    const child = spawn(process.env.ROLLCALL ?? '', args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    const output = await untilReady(child);
     const [one, two, three] = [...output.matchAll(NODE)].map(([, , url = '', id]) => ({ url, process: Number(id) }));
     if (!one || !two || !three) throw new Error(`Expected three nodes:\n${output}`);
     return new Cluster([one, two, three], join(folder, 'dev', 'auth.key'), async () => {
-      const ended = new Promise((resolve) => program.once('exit', resolve));
-      program.kill();
+      const ended = new Promise((resolve) => child.once('exit', resolve));
+      child.kill();
       await ended;
       await rm(folder, { recursive: true, force: true });
     });
   }
 }
 
-function untilReady(program: ChildProcess): Promise<string> {
+function untilReady(child: ChildProcess): Promise<string> {
   let output = '';
   return new Promise((resolve, reject) => {
-    program.stdout?.on('data', (chunk: Buffer) => {
+    child.stdout?.on('data', (chunk: Buffer) => {
       output += String(chunk);
       if (output.includes('Ctrl-C')) resolve(output);
     });
-    program.once('exit', () => reject(new Error(`The cluster did not start:\n${output}`)));
+    child.once('exit', () => reject(new Error(`The cluster did not start:\n${output}`)));
   });
 }

@@ -43,7 +43,7 @@ export class Session implements WebSocketLike {
   }
 
   /** Sends a frame to the client. */
-  tell(frame: object): void {
+  push(frame: object): void {
     if (this.closed !== undefined || this.server.silent || this.server.frozen.has(this.url.host)) return;
     (this.onmessage as (event: { data: string }) => void)({ data: JSON.stringify(frame) });
   }
@@ -58,8 +58,8 @@ export class Session implements WebSocketLike {
   send(text: string): void {
     const frame = JSON.parse(text) as Frame;
     this.frames.push(frame);
-    if (this.server.latency) setTimeout(() => this.#answer(frame), this.server.latency);
-    else queueMicrotask(() => this.#answer(frame));
+    if (this.server.latency) setTimeout(() => this.#respond(frame), this.server.latency);
+    else queueMicrotask(() => this.#respond(frame));
   }
 
   close(code = 1005): void {
@@ -72,7 +72,7 @@ export class Session implements WebSocketLike {
 
   remove(room: string): void {
     this.rooms.delete(room);
-    this.tell({ type: 'removed', room });
+    this.push({ type: 'removed', room });
   }
 
   #mayJoin(room: string): boolean {
@@ -84,12 +84,12 @@ export class Session implements WebSocketLike {
   /** The client is the only member. Its id names the room. */
   #join(id: number | null, room: string, state: unknown): void {
     if (!this.#mayJoin(room)) {
-      return this.tell({ type: 'error', id, code: 'forbidden', detail: `${room} is not permitted`, after_ms: null });
+      return this.push({ type: 'error', id, code: 'forbidden', detail: `${room} is not permitted`, after_ms: null });
     }
     this.rooms.set(room, state);
     const me = `me-in-${room}`;
     const members = [{ member: me, user: 'me', device: 'web', state, since: 1 }];
-    this.tell({ type: 'members', id, room, me, members, total: 1, more: false });
+    this.push({ type: 'members', id, room, me, members, total: 1, more: false });
   }
 
   #begin(): void {
@@ -98,15 +98,15 @@ export class Session implements WebSocketLike {
     if (server.errorOnly.has(url.host)) return (this.onerror as () => void)();
     if (server.frozen.has(url.host)) return;
     const asksForSetting = url.searchParams.has('setting');
-    const refusal =
-      server.old && asksForSetting ? { code: 'invalid_request', detail: 'setting is not known' } : server.refusal;
-    if (refusal) {
-      this.tell({ type: 'error', id: null, after_ms: null, ...refusal });
+    const rejection =
+      server.old && asksForSetting ? { code: 'invalid_request', detail: 'setting is not known' } : server.rejection;
+    if (rejection) {
+      this.push({ type: 'error', id: null, after_ms: null, ...rejection });
       return this.end();
     }
     const resumed = url.searchParams.get('resume') === server.resume;
     server.resume = `resume-${String(server.sessions.length)}`;
-    this.tell({
+    this.push({
       type: 'welcome',
       user: 'me',
       session: 's',
@@ -115,7 +115,7 @@ export class Session implements WebSocketLike {
       ping_ms: 20_000,
       resume: server.resume,
     });
-    if (asksForSetting) this.tell({ type: 'setting', setting: server.setting });
+    if (asksForSetting) this.push({ type: 'setting', setting: server.setting });
     if (url.searchParams.get('watch') !== 'none') this.#follow();
   }
 
@@ -125,30 +125,30 @@ export class Session implements WebSocketLike {
     const presences = newer([...contacts.values()], this.#known);
     do {
       const part = presences.splice(0, this.server.partSize);
-      this.tell({ type: 'snapshot', id, presences: part, more: presences.length > 0 });
+      this.push({ type: 'snapshot', id, presences: part, more: presences.length > 0 });
     } while (presences.length);
     const gone = Object.keys(this.#known).filter((user) => !contacts.has(user));
-    if (gone.length) this.tell({ type: 'unwatched', users: gone });
+    if (gone.length) this.push({ type: 'unwatched', users: gone });
   }
 
-  #answer(frame: Frame): void {
+  #respond(frame: Frame): void {
     const { server } = this;
     const id = frame.id ?? null;
-    const refusal = server.refuses[frame.type]?.shift();
-    if (refusal) return this.tell({ type: 'error', id, after_ms: null, ...refusal });
+    const rejection = server.rejects[frame.type]?.shift();
+    if (rejection) return this.push({ type: 'error', id, after_ms: null, ...rejection });
     switch (frame.type) {
       case 'ping':
-        return this.tell({ type: 'pong', id });
+        return this.push({ type: 'pong', id });
       case 'watch': {
         if (frame.contacts) {
           Object.assign(this.#known, frame.contacts);
           if (!frame.more) this.#follow(id);
           return;
         }
-        const asked = frame.users as string[] | Record<string, number>;
-        const [users, known] = Array.isArray(asked) ? [asked, {}] : [Object.keys(asked), asked];
+        const requested = frame.users as string[] | Record<string, number>;
+        const [users, known] = Array.isArray(requested) ? [requested, {}] : [Object.keys(requested), requested];
         if (users.includes('')) {
-          return this.tell({
+          return this.push({
             type: 'error',
             id,
             code: 'invalid_request',
@@ -157,8 +157,8 @@ export class Session implements WebSocketLike {
           });
         }
         for (const user of users) this.users.add(user);
-        const presences = users.map((user) => server.people.get(user) ?? presence(user));
-        return this.tell({ type: 'snapshot', id, presences: newer(presences, known), more: false });
+        const presences = users.map((user) => server.users.get(user) ?? presence(user));
+        return this.push({ type: 'snapshot', id, presences: newer(presences, known), more: false });
       }
       case 'unwatch':
         for (const user of frame.users as string[]) this.users.delete(user);
@@ -173,18 +173,18 @@ export class Session implements WebSocketLike {
         break;
       case 'token':
         this.token = frame.token as string;
-        this.tell({ type: 'ok', id });
+        this.push({ type: 'ok', id });
         for (const room of this.rooms.keys()) if (!this.#mayJoin(room)) this.remove(room);
         return;
       case 'status': {
         const { status, text = null, meta = {} } = frame as Partial<WireSetting>;
         server.setting = { status: status ?? '', text, meta, expires_at: null };
         for (const session of server.sessions) {
-          if (session.url.searchParams.has('setting')) session.tell({ type: 'setting', setting: server.setting });
+          if (session.url.searchParams.has('setting')) session.push({ type: 'setting', setting: server.setting });
         }
       }
     }
-    if (id !== null) this.tell({ type: 'ok', id });
+    if (id !== null) this.push({ type: 'ok', id });
   }
 }
 
@@ -199,7 +199,7 @@ export class Mock {
   readonly sessions: Session[] = [];
   readonly contacts = new Map<string, WirePresence>();
   /** The presences of users that are not contacts. */
-  readonly people = new Map<string, WirePresence>();
+  readonly users = new Map<string, WirePresence>();
   setting: WireSetting = { status: 'online', text: null, meta: {}, expires_at: null };
   resume = '';
   /** The number of presences in a frame. */
@@ -217,9 +217,9 @@ export class Mock {
   /** Whether the server rejects `setting=true`, like an older version. */
   old = false;
   /** The error for every new connection. */
-  refusal: { code: string; detail: string; after_ms?: number } | undefined;
+  rejection: { code: string; detail: string; after_ms?: number } | undefined;
   /** The errors for the next frames of each type. */
-  readonly refuses: Record<string, { code: string; detail: string; after_ms?: number }[]> = {};
+  readonly rejects: Record<string, { code: string; detail: string; after_ms?: number }[]> = {};
 
   /** The class to pass to the client. */
   get WebSocket(): new (url: string, protocols: string[]) => Session {
@@ -241,12 +241,12 @@ export class Mock {
 
   /** Changes a user's presence and sends it to all watchers. */
   change(user: string, fields: Partial<WirePresence>): void {
-    const all = this.contacts.has(user) ? this.contacts : this.people;
+    const all = this.contacts.has(user) ? this.contacts : this.users;
     const changed = { ...(all.get(user) ?? presence(user)), ...fields };
     all.set(user, changed);
     for (const session of this.sessions) {
       const watches = session.users.has(user) || (session.followsContacts && this.contacts.has(user));
-      if (watches) session.tell({ type: 'presence', presences: [changed] });
+      if (watches) session.push({ type: 'presence', presences: [changed] });
     }
   }
 }

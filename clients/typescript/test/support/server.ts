@@ -33,12 +33,12 @@ export class Server {
 
   /** Starts the server process. After `kill`, it starts again with the same data and address. */
   async run(): Promise<void> {
-    const program = process.env.ROLLCALL;
-    if (!program) throw new Error('Set ROLLCALL to the path of a built server, such as ../../target/debug/rollcall.');
+    const binary = process.env.ROLLCALL;
+    if (!binary) throw new Error('Set ROLLCALL to the path of a built server, such as ../../target/debug/rollcall.');
     const http = this.url ? new URL(this.url).host : '127.0.0.1:0';
     const args = ['--data-dir', join(this.#folder, 'data'), '--http', http, '--peer', '127.0.0.1:0'];
     const env = { ...process.env, ...this.#settings };
-    const child = (this.#process = spawn(program, args, { env, stdio: ['ignore', 'pipe', 'pipe'] }));
+    const child = (this.#process = spawn(binary, args, { env, stdio: ['ignore', 'pipe', 'pipe'] }));
     let output = '';
     const url = await new Promise<string>((resolve, reject) => {
       const fail = () => reject(new Error(`The server did not start:\n${output}`));
