@@ -179,7 +179,7 @@ impl Api {
     /// # Errors
     /// 400.
     pub(crate) fn knows(&self, identity: &Identity) -> Result<(), Problem> {
-        let known = UserId::known_under(self.service().rules(), &identity.user);
+        let known = UserId::new_for_protocol_version(self.service().rules(), &identity.user);
         known.map(drop).map_err(|e| Problem::invalid("sub", e.rule))
     }
 

@@ -14,9 +14,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::{future::BoxFuture, stream::BoxStream};
 use rollcall_presence::{
-    Activity, Answer, Carried, Device, HistoryEntry, Intent, ListKind, MemberId, Meta, NodeName, PartitionId, Privacy,
-    Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind, Setting, Status, UnixMs, UserId, Viewer,
-    outcome::Capacity,
+    Activity, CommandReply, Device, HistoryEntry, Intent, ListKind, MemberId, Meta, NodeName, PartitionId, Privacy,
+    Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind, SessionStatus, Status, StatusSetting, UnixMs,
+    UserId, Viewer, outcome::Capacity,
 };
 use serde::Serialize;
 use std::{
@@ -43,7 +43,7 @@ pub struct LiveSession {
     /// Whether the user is active or idle.
     pub activity: Activity,
     /// The session status and its text.
-    pub carried: Carried,
+    pub carried: SessionStatus,
     /// How the session shows that it is alive.
     pub kind: SessionKind,
     /// When it was opened.
@@ -249,7 +249,7 @@ pub enum Delivery {
     /// Contacts that are no longer watched.
     Unwatched(Vec<UserId>),
     /// The user's current manual status.
-    Setting(Arc<Setting>),
+    Setting(Arc<StatusSetting>),
     /// The complete list of a room. It replaces the client's list.
     RoomList(Box<RoomList>),
     /// Changes in a room.
@@ -332,7 +332,11 @@ pub trait Connection: Send + 'static {
     ///
     /// # Errors
     /// `UnknownSession` when it has ended, or `Unavailable`.
-    async fn activity(&mut self, activity: Option<Activity>, carried: Option<Carried>) -> Result<(), ServiceError>;
+    async fn activity(
+        &mut self,
+        activity: Option<Activity>,
+        carried: Option<SessionStatus>,
+    ) -> Result<(), ServiceError>;
 
     /// Joins a room, or replaces the connection's entry in it. `entry` is `None` for a connection without a session, which only watches.
     /// The changes after the returned list are delivered.
@@ -373,7 +377,8 @@ pub trait PresenceService: Send + Sync + 'static {
     ///
     /// # Errors
     /// [`ServiceError`]. Only after `Unavailable` may the write still take effect.
-    async fn write(&self, user: &UserId, intent: Intent, key: Option<RequestKey>) -> Result<Answer, ServiceError>;
+    async fn write(&self, user: &UserId, intent: Intent, key: Option<RequestKey>)
+    -> Result<CommandReply, ServiceError>;
 
     /// Records a heartbeat of a session. Its activity and session status are made durable if they changed; `None` leaves either
     /// unchanged.
@@ -385,7 +390,7 @@ pub trait PresenceService: Send + Sync + 'static {
         user: &UserId,
         session: &SessionId,
         activity: Option<Activity>,
-        carried: Option<Carried>,
+        carried: Option<SessionStatus>,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError>;
 
@@ -393,7 +398,7 @@ pub trait PresenceService: Send + Sync + 'static {
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError>;
 
     /// The manual status and the presence of a user.
-    async fn status(&self, user: &UserId) -> Result<(Setting, Seen), ServiceError>;
+    async fn status(&self, user: &UserId) -> Result<(StatusSetting, Seen), ServiceError>;
 
     /// One page of a list, in byte order of the ids, starting after `after`.
     async fn list(

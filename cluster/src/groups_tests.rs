@@ -35,8 +35,8 @@ use crate::{
 use futures::future::BoxFuture;
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
 use rollcall_presence::{
-    Command, Intent, ManualStatus, Meta, Newcomer, NodeName, Outcome, PartitionId, Placement, PlacementCommand,
-    RULES_VERSION, UserId,
+    Command, Intent, JoiningNode, ManualStatus, Meta, NodeName, Outcome, PROTOCOL_VERSION, PartitionId, Placement,
+    PlacementCommand, UserId,
 };
 use std::{
     collections::BTreeMap,
@@ -179,7 +179,7 @@ impl GroupNode {
 
     /// Makes this node send promises, as it does once it knows that its leaders can decode them.
     fn send_promises(&self) {
-        self.hosting.show_placement(Placement { epoch: 1, rules: RULES_VERSION, ..Placement::default() });
+        self.hosting.show_placement(Placement { epoch: 1, protocol_version: PROTOCOL_VERSION, ..Placement::default() });
     }
 
     fn partition(&self) -> &Arc<Partition> {

@@ -213,17 +213,17 @@ impl PeerSide for NodeSide {
 mod tests {
     use super::*;
     use crate::links::interface::NoPresence;
-    use rollcall_presence::{Newcomer, PlacementCommand, apply_placement};
+    use rollcall_presence::{JoiningNode, PlacementCommand, apply_placement};
 
-    fn newcomer(generation: u64, peer: &str) -> Newcomer {
-        Newcomer {
+    fn newcomer(generation: u64, peer: &str) -> JoiningNode {
+        JoiningNode {
             name: NodeName::new("n1").unwrap(),
             raft_id: 1,
             generation,
             http: "h:1".into(),
             peer: peer.into(),
             version: "0".into(),
-            rules: 1,
+            protocol_version: 1,
         }
     }
 
@@ -235,7 +235,7 @@ mod tests {
     fn a_member_is_where_its_latest_start_says_until_the_placement_knows() {
         let (side, mut placement) = (NodeSide::new(Arc::new(NoPresence)), Placement::default());
         let first = newcomer(3, "p:3");
-        let found = PlacementCommand::Found { cluster_id: "c".into(), partitions: 2, replication: 3, first };
+        let found = PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 2, replication: 3, first };
         apply_placement(&mut placement, &found).unwrap();
         let at = |placement: &Placement| side.members(placement)[0].peer.clone();
         assert!(!side.has_moved(&placement, &lives(1, 3, "p:33")), "the placement knows that start");

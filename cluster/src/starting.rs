@@ -41,7 +41,7 @@ use crate::{
     upkeep::{self, spawn_vital},
 };
 use futures::future::try_join;
-use rollcall_presence::{Newcomer, Placement, RULES_VERSION, UnixMs};
+use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement, UnixMs};
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
@@ -181,7 +181,7 @@ async fn belong(
     options: &Options,
     store: &mut Store,
     links: &StartedLinks,
-    about: &Newcomer,
+    about: &JoiningNode,
 ) -> Result<(), StartError> {
     let unique = reject_duplicate(options, store, links, about);
     if knows_nothing(store) {
@@ -203,7 +203,7 @@ async fn reject_duplicate(
     options: &Options,
     store: &Store,
     links: &StartedLinks,
-    me: &Newcomer,
+    me: &JoiningNode,
 ) -> Result<(), StartError> {
     let (cluster_id, path) = (&store.identity.cluster_id, options.data_dir.clone());
     if cluster_id.is_empty() {
@@ -265,7 +265,7 @@ async fn remember_founding(
     options: &Options,
 ) -> Result<(), StartError> {
     let mut placement = control.placement();
-    let founded = placement.wait_for(|placement| placement.is_founded());
+    let founded = placement.wait_for(|placement| placement.is_bootstrapped());
     if timeout(Duration::from_millis(FOUND_MS), founded).await.is_err() {
         tracing::warn!("cluster bootstrap has not completed yet");
         return Ok(());
@@ -371,17 +371,17 @@ async fn link_up(
     Ok(StartedLinks { link, side, addr })
 }
 
-fn newcomer(options: &Options, identity: &StoredIdentity, addr: SocketAddr) -> Newcomer {
+fn newcomer(options: &Options, identity: &StoredIdentity, addr: SocketAddr) -> JoiningNode {
     // Every address needs a port, even that of a node without links.
     let addr = SocketAddr::new(addr.ip(), addr.port().max(1));
-    Newcomer {
+    JoiningNode {
         name: identity.node.clone(),
         raft_id: identity.raft_id,
         generation: identity.generation,
         http: options.http_advertise.clone(),
         peer: options.peer_advertise.clone().unwrap_or_else(|| addr.to_string()),
         version: options.version.clone(),
-        rules: RULES_VERSION,
+        protocol_version: PROTOCOL_VERSION,
     }
 }
 
@@ -390,7 +390,7 @@ async fn be_let_in(
     options: &Options,
     store: &mut Store,
     links: &StartedLinks,
-    about: &Newcomer,
+    about: &JoiningNode,
 ) -> Result<(), StartError> {
     let cluster_id = Some(store.identity.cluster_id.clone()).filter(|id| !id.is_empty());
     let asked = Asked { addresses: &options.join, cluster_id, partitions: options.partitions, newcomer: about };
@@ -427,7 +427,7 @@ async fn be_taken_back(
     options: &Options,
     store: &Store,
     links: &StartedLinks,
-    about: &Newcomer,
+    about: &JoiningNode,
 ) -> Result<(), StartError> {
     let cluster_id = Some(store.identity.cluster_id.clone());
     let asked = Asked { addresses: &options.join, cluster_id, partitions: options.partitions, newcomer: about };

@@ -16,7 +16,7 @@ async fn under_load_an_entry_holds_many_commands_and_each_has_its_own_outcome() 
         async move { (name.clone(), bench.propose(cluster, &name, open_session(n)).await.unwrap()) }
     });
     let outcomes = join_all(proposals).await;
-    assert!(outcomes.iter().all(|(name, outcome)| outcome.user == *name && outcome.answer.is_ok()));
+    assert!(outcomes.iter().all(|(name, outcome)| outcome.user == *name && outcome.reply.is_ok()));
     let revisions: BTreeSet<u64> = outcomes.iter().map(|(_, outcome)| outcome.revision).collect();
     assert_eq!(revisions.len(), 1_000, "one revision each");
     let witnessed = bench.witness.0.lock().unwrap().clone();
@@ -93,7 +93,7 @@ async fn a_repeated_key_has_one_effect_also_after_a_restart() {
     let cluster = bench.start().await;
     let term = bench.home(&cluster, PartitionId(0)).await;
     let again = cluster.partition(PartitionId(0)).propose(keyed(term)).await.unwrap();
-    assert_eq!((&again.answer, again.revision), (&first.answer, first.revision));
+    assert_eq!((&again.reply, again.revision), (&first.reply, first.revision));
     cluster.stop().await;
 }
 
@@ -119,7 +119,7 @@ async fn a_deleted_user_leaves_no_row_and_returns_at_a_higher_version() {
         .unwrap();
     let after = bench.propose(&cluster, &name, open_session(2)).await.unwrap();
     assert!(after.presence.as_ref().unwrap().version > before.presence.as_ref().unwrap().version);
-    assert!(other.answer.is_ok());
+    assert!(other.reply.is_ok());
     cluster.stop().await;
     bench.start().await.stop().await;
 }

@@ -3,7 +3,7 @@
 
 use crate::bench::{self, Bench, open_session, put_status, user};
 use rollcall_cluster::{ProposeError, Role, StartError};
-use rollcall_presence::{Answer, ListKind, NodeName, PartitionId};
+use rollcall_presence::{CommandReply, ListKind, NodeName, PartitionId};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_acknowledged_is_there_after_a_restart() {
@@ -36,7 +36,7 @@ async fn everything_acknowledged_is_there_after_a_restart() {
             .unwrap();
     }
     let outcome = bench.propose(&cluster, &user(0), put_status(7)).await.unwrap();
-    assert!(matches!(outcome.answer, Ok(Answer::Status { .. })));
+    assert!(matches!(outcome.reply, Ok(CommandReply::Status { .. })));
     cluster.stop().await;
 }
 
@@ -52,7 +52,7 @@ async fn a_restart_begins_a_new_term() {
     let second = bench.home(&cluster, PartitionId(0)).await;
     assert!(second > first, "{second} after {first}");
     let outcome = cluster.partition(PartitionId(0)).propose(stale).await.unwrap();
-    assert!(outcome.answer.is_err(), "a command of an older term has no effect: {:?}", outcome.answer);
+    assert!(outcome.reply.is_err(), "a command of an older term has no effect: {:?}", outcome.reply);
     assert_eq!(cluster.partition(PartitionId(0)).confirm().await.unwrap(), second);
     cluster.stop().await;
 }

@@ -22,7 +22,7 @@ use crate::{
 };
 use futures::future::try_join_all;
 use rollcall_api::{service::ServiceError, warnings::Warnings};
-use rollcall_presence::{PartitionId, Refusal, UserId, Viewer};
+use rollcall_presence::{PartitionId, Rejection, UserId, Viewer};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The viewer's half of the visibility decision: the users that the viewer blocks.
@@ -232,13 +232,13 @@ impl From<HomeError> for ServiceError {
     fn from(error: HomeError) -> Self {
         let unavailable = |why| Self::Unavailable { why, after_ms: RETRY_AFTER_MS };
         match error {
-            HomeError::Refused(Refusal::UnknownSession | Refusal::OldAttachment) => Self::UnknownSession,
-            HomeError::Refused(Refusal::KeyReused) => Self::KeyReused,
-            HomeError::Refused(Refusal::LimitExceeded { what, max }) => Self::capacity(what, max),
-            HomeError::Refused(Refusal::Fenced { .. }) => {
+            HomeError::Refused(Rejection::UnknownSession | Rejection::OldAttachment) => Self::UnknownSession,
+            HomeError::Refused(Rejection::KeyReused) => Self::KeyReused,
+            HomeError::Refused(Rejection::LimitExceeded { what, max }) => Self::capacity(what, max),
+            HomeError::Refused(Rejection::Fenced { .. }) => {
                 unavailable("the leader of the user's partition has just changed")
             }
-            HomeError::Refused(Refusal::UnknownRules(_)) => Self::Internal,
+            HomeError::Refused(Rejection::UnsupportedProtocol(_)) => Self::Internal,
             HomeError::Busy => unavailable("too many requests in flight"),
             HomeError::NoHome => unavailable("the partition leader for this user or room is unreachable"),
             HomeError::Unknown => unavailable("the outcome is unknown: the request may still take effect"),

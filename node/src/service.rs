@@ -39,9 +39,9 @@ use rollcall_api::{
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{
-    Activity, Answer, Carried, ConnectionAt, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName,
-    PartitionId, Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, Setting, UnixMs, UserId, Viewer,
-    visibility::viewer_allows,
+    Activity, CommandReply, ConnectionRef, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName,
+    PartitionId, Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionStatus, StatusSetting, UnixMs,
+    UserId, Viewer, visibility::viewer_allows,
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -142,7 +142,12 @@ fn masked(viewer: &Viewer, blocked: bool, seen: Seen) -> Seen {
 
 #[async_trait]
 impl PresenceService for NodeService {
-    async fn write(&self, user: &UserId, intent: Intent, key: Option<RequestKey>) -> Result<Answer, ServiceError> {
+    async fn write(
+        &self,
+        user: &UserId,
+        intent: Intent,
+        key: Option<RequestKey>,
+    ) -> Result<CommandReply, ServiceError> {
         tracing::trace!(target: "rollcall::path", hop = "NodeService::write");
         let is_privacy = matches!(intent, Intent::PutPrivacy(_));
         match self.ask(user, HomeRequest::Write { user: user.clone(), intent, key }).await? {
@@ -162,7 +167,7 @@ impl PresenceService for NodeService {
         user: &UserId,
         session: &SessionId,
         activity: Option<Activity>,
-        carried: Option<Carried>,
+        carried: Option<SessionStatus>,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
         let (home, user, session) = (user, user.clone(), session.clone());
@@ -182,7 +187,7 @@ impl PresenceService for NodeService {
             session: session.id,
             device: session.device,
             activity: session.activity,
-            carried: session.carried,
+            carried: session.session_status,
             kind: session.kind,
             opened: session.opened_at,
             last_heartbeat: last_heard,
@@ -190,7 +195,7 @@ impl PresenceService for NodeService {
         Ok(sessions.into_iter().map(live).collect())
     }
 
-    async fn status(&self, user: &UserId) -> Result<(Setting, Seen), ServiceError> {
+    async fn status(&self, user: &UserId) -> Result<(StatusSetting, Seen), ServiceError> {
         match self.ask(user, HomeRequest::Status(user.clone())).await? {
             HomeReply::Status { setting, presence, stale } => Ok((setting, Seen { presence, stale })),
             _ => Err(ServiceError::Internal),
@@ -388,7 +393,7 @@ impl PresenceService for NodeService {
 struct ConnectionPlace {
     node: Arc<Node>,
     user: UserId,
-    at: Option<ConnectionAt>,
+    at: Option<ConnectionRef>,
 }
 
 impl ConnectionPlace {

@@ -116,7 +116,7 @@ impl ClusterView {
         let partitions: Vec<PartitionStatus> =
             homes.partitions().iter().map(|home| partition_status(homes, &placement, home.id(), &reports)).collect();
         let up = nodes.iter().filter(|n| !matches!(n.state, NodeState::Unreachable | NodeState::Unknown)).count();
-        let replication = if placement.is_founded() { placement.voters_wanted() } else { 1 };
+        let replication = if placement.is_bootstrapped() { placement.voters_wanted() } else { 1 };
         let moves = placement.incoming().filter_map(|incoming| moving(incoming, &reports)).collect();
         ClusterStatus {
             cluster_id: self.cluster_id.clone(),
@@ -210,7 +210,7 @@ impl ClusterView {
 async fn warnings(node: &Node, placement: &Placement) -> Vec<Warning> {
     let peers = node.homes.peers();
     let this = &peers.this().node;
-    let reports_them = |member: &Member| !member.is_down() && member.rules >= RULES_WITH_WARNINGS;
+    let reports_them = |member: &Member| !member.is_down() && member.protocol_version >= RULES_WITH_WARNINGS;
     let others = placement.members.iter().filter(|(name, member)| *name != this && reports_them(member));
     let requests = others.map(|(name, _)| async move {
         match peers.ask(name, &PeerQuestion::Warnings, Duration::from_millis(REPORT_DEADLINE_MS)).await {

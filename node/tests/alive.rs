@@ -12,7 +12,7 @@ use rollcall_node::home::{
     partition::{HomePartition, HomeRules},
 };
 use rollcall_presence::{
-    Answer, Command, Intent, Ledger, NodeName, Outcome, PartitionId, SessionId, UnixMs, UserId, Visibility,
+    Command, CommandReply, Intent, Ledger, NodeName, Outcome, PartitionId, SessionId, UnixMs, UserId, Visibility,
     command::HISTORY_AGE_NEVER,
 };
 use std::sync::{Arc, Mutex, atomic::Ordering};
@@ -152,7 +152,7 @@ async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
         let (fanout, intent) = (Fanout::default(), Intent::DeleteUser);
         fanout.begin(vec![home.clone()]);
         let command = Command { user: alice(), term: 1, at: 0, key: None, intent };
-        let nothing = Outcome::unchanged(&Ledger::default(), &command, Ok(Answer::Done));
+        let nothing = Outcome::unchanged(&Ledger::default(), &command, Ok(CommandReply::Done));
         let outcome = Outcome { ended: vec![SessionId::new("a-session").unwrap()], ..nothing };
         *group.then.lock().unwrap() = Some(Box::new(move || {
             fanout.applied(PartitionId(0), 1, &[Arc::new(outcome)]);

@@ -6,7 +6,7 @@ use rollcall_node::{
     messages::request::{HomeReply, HomeRequest, SessionWanted},
 };
 use rollcall_presence::{
-    ConnectionAt, Device, NodeInstance, NodeName, SessionId, UserId, Visibility, command::HISTORY_AGE_NEVER,
+    ConnectionRef, Device, NodeInstance, NodeName, SessionId, UserId, Visibility, command::HISTORY_AGE_NEVER,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -22,7 +22,7 @@ async fn an_actor_stops_once_a_new_connection_has_its_contacts() {
     let single_home = SingleHome::start(rules).await;
     let (home, user) = (&single_home.home, UserId::new("alice").unwrap());
     write(home, &user, status(60)).await;
-    let at = ConnectionAt { instance: NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }, number: 1 };
+    let at = ConnectionRef { instance: NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }, number: 1 };
     let (session, device) = (SessionId::new("a-session").unwrap(), Device::new("web").unwrap());
     let wanted = Some(SessionWanted { session, device, resume_hash: [1; 32], resume: None });
     home.serve(HomeRequest::Connect { user: user.clone(), at: at.clone(), wanted }).await.unwrap();

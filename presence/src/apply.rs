@@ -5,7 +5,7 @@
 
 mod history_entries;
 mod lists;
-mod restoring;
+mod restore;
 mod time_correction;
 
 use crate::{
@@ -16,10 +16,10 @@ use crate::{
     idempotency::{KeyLookup, KeyTable},
     ledger::Ledger,
     limits::HISTORY_DROP_MAX,
-    outcome::{Answer, Capacity, ChangedRow, Outcome, Refusal},
+    outcome::{Capacity, ChangedRow, CommandReply, Outcome, Rejection},
     public::{self, PublicPresence},
-    record::{Activity, Carried, Session, SessionKind, Setting, UserRecord},
-    restored::{RestoreMark, RestorePart},
+    record::{Activity, Session, SessionKind, SessionStatus, StatusSetting, UserRecord},
+    restored::{RestorePart, RestoreProgress},
     status::{ManualStatus, Status},
 };
 use alloc::vec::Vec;
@@ -42,7 +42,7 @@ pub trait Relations {
     fn listed(&self, list: ListKind) -> Vec<UserId>;
 
     /// The progress of the user's restore, if one is in progress.
-    fn restoring(&self) -> Option<RestoreMark>;
+    fn restoring(&self) -> Option<RestoreProgress>;
 
     /// A part of that restore, if it has been stored.
     fn part(&self, part: u32) -> Option<RestorePart>;
@@ -63,14 +63,14 @@ pub fn apply(
     command: &Command,
 ) -> Outcome {
     if command.term != term {
-        return refused(ledger, command, Refusal::Fenced { made: command.term, applied: term });
+        return rejected(ledger, command, Rejection::Fenced { made: command.term, applied: term });
     }
     let now = ledger.advance(command.at);
     if let Some(key) = &command.key {
         match keys.look_up(key, now) {
             KeyLookup::New => {}
-            KeyLookup::Repeated(answer) => return Outcome { answer: *answer, ..nothing(ledger, command) },
-            KeyLookup::Reused => return refused(ledger, command, Refusal::KeyReused),
+            KeyLookup::Repeated(reply) => return Outcome { reply: *reply, ..no_change(ledger, command) },
+            KeyLookup::Reused => return rejected(ledger, command, Rejection::KeyReused),
         }
     }
     let before = record.clone();
@@ -83,18 +83,18 @@ pub fn apply(
         record: record.clone().unwrap_or_else(UserRecord::unknown),
         rows: Vec::new(),
         ended: Vec::new(),
-        entered: None,
-        returns: false,
-        lift: None,
-        dated: None,
+        first_new_seq: None,
+        needs_new_version: false,
+        restore_floor: None,
+        corrected: None,
     };
-    transaction.date_back(&command.intent);
-    let answer = transaction.take(&command.intent);
-    if answer.is_err() {
-        transaction.undate(before.as_ref());
+    transaction.clamp_future_times(&command.intent);
+    let reply = transaction.execute(&command.intent);
+    if reply.is_err() {
+        transaction.undo_time_correction(before.as_ref());
     }
-    if let Some(Lift { version, latest }) = transaction.lift {
-        ledger.lift(version, latest);
+    if let Some(RestoreFloor { version, latest }) = transaction.restore_floor {
+        ledger.advance_past(version, latest);
     }
     let mut outcome = if matches!(command.intent, Intent::DeleteUser) {
         *keys = KeyTable::default();
@@ -102,32 +102,32 @@ pub fn apply(
         let is_stored = before.is_some() || relations.restoring().is_some();
         Outcome { deleted: is_stored, ..deleted(ledger, command, before.as_ref()) }
     } else {
-        settle(transaction, ledger, command, before.as_ref(), record, answer)
+        build_outcome(transaction, ledger, command, before.as_ref(), record, reply)
     };
-    let dated = relations.ahead_until() > now && keys.date_back(now);
+    let corrected = relations.ahead_until() > now && keys.clamp_future_times(now);
     if matches!(command.intent, Intent::DropExpired) {
-        outcome.keys_changed = keys.drop_expired(now) || dated;
+        outcome.keys_changed = keys.drop_expired(now) || corrected;
     }
     if let Some(key) = &command.key {
         // The key of a deletion is kept after the user is gone. If the client repeats the deletion later, it must not
         // delete a user who has come back meanwhile.
-        keys.remember(key, now, outcome.answer.clone());
+        keys.remember(key, now, outcome.reply.clone());
         outcome.keys_changed = true;
     }
     if outcome.record_changed || outcome.keys_changed || outcome.deleted {
         ledger.revision += 1;
     }
     outcome.revision = ledger.revision;
-    count(ledger, before.as_ref(), record.as_ref());
+    update_counts(ledger, before.as_ref(), record.as_ref());
     outcome
 }
 
-fn nothing(ledger: &Ledger, command: &Command) -> Outcome {
-    Outcome::unchanged(ledger, command, Ok(Answer::Done))
+fn no_change(ledger: &Ledger, command: &Command) -> Outcome {
+    Outcome::unchanged(ledger, command, Ok(CommandReply::Done))
 }
 
-fn refused(ledger: &Ledger, command: &Command, why: Refusal) -> Outcome {
-    Outcome::unchanged(ledger, command, Err(why))
+fn rejected(ledger: &Ledger, command: &Command, reason: Rejection) -> Outcome {
+    Outcome::unchanged(ledger, command, Err(reason))
 }
 
 fn deleted(ledger: &Ledger, command: &Command, before: Option<&UserRecord>) -> Outcome {
@@ -135,41 +135,41 @@ fn deleted(ledger: &Ledger, command: &Command, before: Option<&UserRecord>) -> O
     Outcome {
         presence: shown.then(|| PublicPresence::never_seen(command.user.clone())),
         ended: before.map(|r| r.sessions.iter().map(|s| s.id.clone()).collect()).unwrap_or_default(),
-        ..nothing(ledger, command)
+        ..no_change(ledger, command)
     }
 }
 
 /// Builds the outcome of a transaction: public status, version and history.
-fn settle(
+fn build_outcome(
     mut transaction: Transaction<'_, impl Relations>,
     ledger: &Ledger,
     command: &Command,
     before: Option<&UserRecord>,
     record: &mut Option<UserRecord>,
-    answer: Result<Answer, Refusal>,
+    reply: Result<CommandReply, Rejection>,
 ) -> Outcome {
     let unknown = UserRecord::unknown();
     let was = before.unwrap_or(&unknown);
-    transaction.show();
+    transaction.update_public_status();
     // A time correction does not count as a change of the manual status.
-    let dated = transaction.dated.take();
-    transaction.note(dated.as_ref().unwrap_or(was), &command.intent);
+    let corrected = transaction.corrected.take();
+    transaction.record_change(corrected.as_ref().unwrap_or(was), &command.intent);
     let shown_before = PublicPresence::of(&command.user, was);
     let mut presence = PublicPresence::of(&command.user, &transaction.record);
-    let changed = transaction.returns || !presence.same_fields(&shown_before);
+    let changed = transaction.needs_new_version || !presence.same_fields(&shown_before);
     if changed {
         transaction.record.shown.version = ledger.revision + 1;
         presence.version = ledger.revision + 1;
     }
     for row in &mut transaction.rows {
         if let ChangedRow::History(entry) = row
-            && transaction.entered.is_some_and(|from| from <= entry.seq)
+            && transaction.first_new_seq.is_some_and(|from| from <= entry.seq)
         {
             entry.version = presence.version;
         }
     }
-    let answer = match answer {
-        Ok(Answer::Status { setting, .. }) => Ok(Answer::Status { setting, presence: presence.clone() }),
+    let reply = match reply {
+        Ok(CommandReply::Status { setting, .. }) => Ok(CommandReply::Status { setting, presence: presence.clone() }),
         other => other,
     };
     let record_changed = transaction.record != *was || !transaction.rows.is_empty();
@@ -178,18 +178,18 @@ fn settle(
         *record = Some(transaction.record);
     }
     Outcome {
-        answer,
+        reply,
         presence: changed.then_some(presence),
         rows: transaction.rows,
         record_changed,
         ended: transaction.ended,
         end_cause: command.intent.end_cause(),
-        ..nothing(ledger, command)
+        ..no_change(ledger, command)
     }
 }
 
 /// Updates the ledger's counts.
-fn count(ledger: &mut Ledger, before: Option<&UserRecord>, after: Option<&UserRecord>) {
+fn update_counts(ledger: &mut Ledger, before: Option<&UserRecord>, after: Option<&UserRecord>) {
     let sessions = |r: Option<&UserRecord>| r.map_or(0, |r| r.sessions.len() as u64);
     let alive = |r: Option<&UserRecord>| sessions(r) > 0;
     ledger.users = ledger.users + u64::from(after.is_some()) - u64::from(before.is_some());
@@ -198,7 +198,7 @@ fn count(ledger: &mut Ledger, before: Option<&UserRecord>, after: Option<&UserRe
 }
 
 /// The highest version and the latest time that were restored.
-struct Lift {
+struct RestoreFloor {
     version: u64,
     latest: UnixMs,
 }
@@ -215,70 +215,77 @@ struct Transaction<'a, R> {
     rows: Vec<ChangedRow>,
     ended: Vec<SessionId>,
     /// The sequence of the first history entry that this command wrote.
-    entered: Option<u64>,
+    first_new_seq: Option<u64>,
     /// Whether a restored user had a version before but has none now. The user gets a new version then, even if the
     /// presence looks unchanged.
-    returns: bool,
+    needs_new_version: bool,
     /// Set by a restore. The partition's revision and time must advance past it.
-    lift: Option<Lift>,
+    restore_floor: Option<RestoreFloor>,
     /// The record after its times were corrected, if any had to be.
-    dated: Option<UserRecord>,
+    corrected: Option<UserRecord>,
 }
 
 impl<R: Relations> Transaction<'_, R> {
     /// Executes the intent on the record. On `Err`, nothing has changed.
-    fn take(&mut self, intent: &Intent) -> Result<Answer, Refusal> {
+    fn execute(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
         match intent {
-            Intent::OpenSession { .. } | Intent::OpenCarrying { .. } => self.open(intent),
+            Intent::OpenSession { .. } | Intent::OpenSessionWithStatus { .. } => self.open(intent),
             Intent::AttachSession { session, resume_hash, held_by } => {
                 let now = self.now;
-                let session = self.live(session)?;
+                let session = self.live_session(session)?;
                 if session.resume_hash != Some(*resume_hash) {
-                    return Err(Refusal::UnknownSession);
+                    return Err(Rejection::UnknownSession);
                 }
                 session.attachment += 1;
                 session.held_by = Some(held_by.clone());
-                session.heard_at = now;
-                Ok(Answer::Session(session.clone()))
+                session.last_contact = now;
+                Ok(CommandReply::Session(session.clone()))
             }
             Intent::SetActivity { session, activity } => self.change_session(session, Some(*activity), None),
-            Intent::SetCarried { session, activity, carried } => self.change_session(session, *activity, Some(carried)),
-            Intent::EndSession { session, attachment, cause, heard_at } => {
-                self.end(session, *attachment, *cause, *heard_at)
+            Intent::SetSessionStatus { session, activity, session_status } => {
+                self.change_session(session, *activity, Some(session_status))
             }
-            Intent::EndHeld { held_by, heard_at } => {
+            Intent::EndSession { session, attachment, cause, last_contact } => {
+                self.end(session, *attachment, *cause, *last_contact)
+            }
+            Intent::EndByConnection { held_by, last_contact } => {
                 let held = self.record.sessions.iter().find(|s| s.held_by.as_ref() == Some(held_by));
                 match held.map(|s| s.id.clone()) {
-                    Some(session) => self.end(&session, None, EndCause::Expired, *heard_at),
-                    None => Ok(Answer::Done),
+                    Some(session) => self.end(&session, None, EndCause::Expired, *last_contact),
+                    None => Ok(CommandReply::Done),
                 }
             }
             Intent::PutStatus { status, text, meta, expires_in_s } => {
                 let expires_at = expires_in_s.map(|s| self.now.saturating_add(s.saturating_mul(1_000)));
-                self.set(Setting { status: *status, text: text.clone(), meta: meta.clone(), expires_at })
+                self.set_manual_status(StatusSetting {
+                    status: *status,
+                    text: text.clone(),
+                    meta: meta.clone(),
+                    expires_at,
+                })
             }
-            Intent::ClearStatus => self.set(Setting::automatic()),
+            Intent::ClearStatus => self.set_manual_status(StatusSetting::automatic()),
             Intent::ExpireStatus { expires_at } if self.record.setting.expires_at == Some(*expires_at) => {
-                self.set(Setting::automatic())
+                self.set_manual_status(StatusSetting::automatic())
             }
             Intent::ExpireStatus { .. }
             | Intent::DeleteUser
-            | Intent::NoteProgress { .. }
-            | Intent::UpdateWebhook { .. } => Ok(Answer::Done),
+            | Intent::SaveWebhookProgress { .. }
+            | Intent::UpdateWebhook { .. } => Ok(CommandReply::Done),
             Intent::ChangeList(changes) => self.change_list(changes),
             Intent::PutPrivacy(privacy) => {
                 self.record.privacy = *privacy;
-                Ok(Answer::Privacy(*privacy))
+                Ok(CommandReply::Privacy(*privacy))
             }
             Intent::PutProfile(profile) => {
                 self.record.has_profile = true;
                 self.rows.push(ChangedRow::Profile(Some(profile.clone())));
-                Ok(Answer::Profile(profile.clone()))
+                Ok(CommandReply::Profile(profile.clone()))
             }
             Intent::DropExpired => {
                 let kept = self.record.history_first..self.record.history_next;
-                self.keep_from(self.first_kept(kept, HISTORY_DROP_MAX));
-                Ok(Answer::Done)
+                self.drop_history_before(self.first_kept(kept, HISTORY_DROP_MAX));
+                Ok(CommandReply::Done)
             }
             Intent::Restore(part) => self.restore(part),
             Intent::DeleteProfile => {
@@ -286,43 +293,45 @@ impl<R: Relations> Transaction<'_, R> {
                     self.record.has_profile = false;
                     self.rows.push(ChangedRow::Profile(None));
                 }
-                Ok(Answer::Done)
+                Ok(CommandReply::Done)
             }
         }
     }
 
-    fn live(&mut self, id: &SessionId) -> Result<&mut Session, Refusal> {
-        self.record.sessions.iter_mut().find(|s| s.id == *id).ok_or(Refusal::UnknownSession)
+    fn live_session(&mut self, id: &SessionId) -> Result<&mut Session, Rejection> {
+        self.record.sessions.iter_mut().find(|s| s.id == *id).ok_or(Rejection::UnknownSession)
     }
 
-    fn open(&mut self, intent: &Intent) -> Result<Answer, Refusal> {
-        let Some(opened) = self.new_session(intent) else { return Ok(Answer::Done) };
+    fn open(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
+        let Some(opened) = self.new_session(intent) else { return Ok(CommandReply::Done) };
         if let Some(open) = self.record.session(&opened.id) {
-            return Ok(Answer::Session(open.clone())); // a node retried the request because it got no response
+            return Ok(CommandReply::Session(open.clone())); // a node retried the request because it got no response
         }
         let max = self.policy.sessions_max;
         if self.record.sessions.len() >= max as usize {
-            return Err(Refusal::LimitExceeded { what: Capacity::Sessions, max });
+            return Err(Rejection::LimitExceeded { what: Capacity::Sessions, max });
         }
         self.record.sessions.push(opened.clone());
-        Ok(Answer::Session(opened))
+        Ok(CommandReply::Session(opened))
     }
 
     /// The session that an intent opens.
     fn new_session(&self, intent: &Intent) -> Option<Session> {
         let (id, device, activity) = match intent {
             Intent::OpenSession { session, device, activity, .. }
-            | Intent::OpenCarrying { session, device, activity, .. } => (session.clone(), device.clone(), *activity),
+            | Intent::OpenSessionWithStatus { session, device, activity, .. } => {
+                (session.clone(), device.clone(), *activity)
+            }
             _ => return None,
         };
         let opened = Session {
             id,
             device,
             activity,
-            carried: Carried::default(),
+            session_status: SessionStatus::default(),
             kind: SessionKind::Http,
             opened_at: self.now,
-            heard_at: self.now,
+            last_contact: self.now,
             attachment: 0,
             held_by: None,
             resume_hash: None,
@@ -332,7 +341,9 @@ impl<R: Relations> Transaction<'_, R> {
                 let (attachment, held_by) = (u32::from(*kind == SessionKind::WebSocket), held_by.clone());
                 Session { kind: *kind, attachment, held_by, resume_hash: *resume_hash, ..opened }
             }
-            Intent::OpenCarrying { carried, .. } => Session { carried: carried.clone(), ..opened },
+            Intent::OpenSessionWithStatus { session_status, .. } => {
+                Session { session_status: session_status.clone(), ..opened }
+            }
             _ => opened,
         })
     }
@@ -342,16 +353,16 @@ impl<R: Relations> Transaction<'_, R> {
         &mut self,
         id: &SessionId,
         activity: Option<Activity>,
-        carried: Option<&Carried>,
-    ) -> Result<Answer, Refusal> {
+        session_status: Option<&SessionStatus>,
+    ) -> Result<CommandReply, Rejection> {
         let now = self.now;
-        let session = self.live(id)?;
+        let session = self.live_session(id)?;
         let activity = activity.unwrap_or(session.activity);
-        let carried = carried.unwrap_or(&session.carried);
-        if session.activity != activity || session.carried != *carried {
-            (session.activity, session.carried, session.heard_at) = (activity, carried.clone(), now);
+        let session_status = session_status.unwrap_or(&session.session_status);
+        if session.activity != activity || session.session_status != *session_status {
+            (session.activity, session.session_status, session.last_contact) = (activity, session_status.clone(), now);
         }
-        Ok(Answer::Done)
+        Ok(CommandReply::Done)
     }
 
     fn end(
@@ -359,39 +370,39 @@ impl<R: Relations> Transaction<'_, R> {
         id: &SessionId,
         attachment: Option<u32>,
         cause: EndCause,
-        heard_at: UnixMs,
-    ) -> Result<Answer, Refusal> {
+        last_contact: UnixMs,
+    ) -> Result<CommandReply, Rejection> {
         let Some(at) = self.record.sessions.iter().position(|s| s.id == *id) else {
-            return Ok(Answer::Done); // the session has ended already
+            return Ok(CommandReply::Done); // the session has ended already
         };
         if attachment.is_some_and(|a| a != self.record.sessions[at].attachment) {
-            return Err(Refusal::OldAttachment);
+            return Err(Rejection::OldAttachment);
         }
         let session = self.record.sessions.remove(at);
         let heard = match cause {
             EndCause::Closed => self.now,
-            EndCause::Expired | EndCause::NodeLost => heard_at.max(session.heard_at).min(self.now),
+            EndCause::Expired | EndCause::NodeLost => last_contact.max(session.last_contact).min(self.now),
         };
-        self.evidence(heard);
+        self.update_last_seen(heard);
         self.ended.push(session.id);
-        Ok(Answer::Done)
+        Ok(CommandReply::Done)
     }
 
     /// Updates `last_seen`, unless the user is invisible.
-    fn evidence(&mut self, heard: UnixMs) {
+    fn update_last_seen(&mut self, last_contact: UnixMs) {
         if self.record.setting.status != ManualStatus::Invisible {
-            self.record.shown.last_seen = self.record.shown.last_seen.max(Some(heard));
+            self.record.shown.last_seen = self.record.shown.last_seen.max(Some(last_contact));
         }
     }
 
-    fn set(&mut self, setting: Setting) -> Result<Answer, Refusal> {
+    fn set_manual_status(&mut self, setting: StatusSetting) -> Result<CommandReply, Rejection> {
         self.record.setting = setting.clone();
         // `settle` fills in the real presence later.
-        Ok(Answer::Status { setting, presence: PublicPresence::never_seen(self.user.clone()) })
+        Ok(CommandReply::Status { setting, presence: PublicPresence::never_seen(self.user.clone()) })
     }
 
     /// Updates the public status from the sessions and the manual status.
-    fn show(&mut self) {
+    fn update_public_status(&mut self) {
         let status = public::masked(public::true_status(&self.record));
         let shown = &mut self.record.shown;
         if shown.status == status {

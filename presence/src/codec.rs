@@ -12,15 +12,15 @@ pub const DECODE_MAX_BYTES: usize = 4 * 1_024 * 1_024;
 
 const _: () = assert!(COMMAND_MAX_BYTES < DECODE_MAX_BYTES);
 
-/// A value of at most this many bytes may claim at most [`SMALL_CLAIM_MAX_BYTES`] of memory. Lengths inside the value
+/// A value of at most this many bytes may claim at most [`SMALL_ALLOC_MAX_BYTES`] of memory. Lengths inside the value
 /// come from outside, and memory is allocated before the items are read. A few bytes must not cost a megabyte.
 const SMALL_BYTES: usize = 4 * 1_024;
-const SMALL_CLAIM_MAX_BYTES: usize = 256 * 1_024;
-/// A larger value of at most this many bytes may claim at most [`MIDDLE_CLAIM_MAX_BYTES`]. Valid data never claims 16
+const SMALL_ALLOC_MAX_BYTES: usize = 256 * 1_024;
+/// A larger value of at most this many bytes may claim at most [`MEDIUM_ALLOC_MAX_BYTES`]. Valid data never claims 16
 /// times its size: lists that nodes send and store are limited (64 commands, 500 subjects, 1,024 partitions), or their
 /// items take a few times their encoded size in memory.
-const MIDDLE_BYTES: usize = 64 * 1_024;
-const MIDDLE_CLAIM_MAX_BYTES: usize = 1_024 * 1_024;
+const MEDIUM_BYTES: usize = 64 * 1_024;
+const MEDIUM_ALLOC_MAX_BYTES: usize = 1_024 * 1_024;
 
 /// A decoding error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -64,9 +64,9 @@ impl Writer for Appender<'_> {
 pub fn decode<T: Decode<()>>(bytes: &[u8]) -> Result<T, CodecError> {
     const BINARY: config::Configuration = config::standard();
     let decoded = if bytes.len() <= SMALL_BYTES {
-        bincode::decode_from_slice(bytes, BINARY.with_limit::<SMALL_CLAIM_MAX_BYTES>())
-    } else if bytes.len() <= MIDDLE_BYTES {
-        bincode::decode_from_slice(bytes, BINARY.with_limit::<MIDDLE_CLAIM_MAX_BYTES>())
+        bincode::decode_from_slice(bytes, BINARY.with_limit::<SMALL_ALLOC_MAX_BYTES>())
+    } else if bytes.len() <= MEDIUM_BYTES {
+        bincode::decode_from_slice(bytes, BINARY.with_limit::<MEDIUM_ALLOC_MAX_BYTES>())
     } else {
         bincode::decode_from_slice(bytes, BINARY.with_limit::<DECODE_MAX_BYTES>())
     };

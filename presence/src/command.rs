@@ -4,14 +4,14 @@
 //! [`ENTRY_MAX_COMMANDS`](crate::limits::ENTRY_MAX_COMMANDS) commands and the limits that apply to them.
 
 use crate::{
-    RULES_WITH_CORRECTION, RULES_WITH_DELETIONS, RULES_WITH_HISTORY_AGE, RULES_WITH_RESTORE, RULES_WITH_SESSION_STATUS,
-    UnixMs,
+    PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_HISTORY_AGE, PROTOCOL_WITH_RESTORE,
+    PROTOCOL_WITH_SESSION_STATUS, UnixMs,
     id::{Device, SessionId, UserId},
     limits,
-    record::{Activity, Carried, ConnectionAt, Meta, Privacy, Profile, SessionKind},
+    record::{Activity, ConnectionRef, Meta, Privacy, Profile, SessionKind, SessionStatus},
     restored::RestorePart,
     status::ManualStatus,
-    webhook::{RULES_WITH_WEBHOOK_STATE, WebhookUpdate},
+    webhook::{PROTOCOL_WITH_WEBHOOK_STATE, WebhookUpdate},
 };
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{
@@ -33,7 +33,7 @@ pub struct Policy {
     /// Maximum history entries per user.
     pub history_max: u32,
     /// History retention, ms; [`HISTORY_AGE_NEVER`] keeps entries forever. Since
-    /// [`RULES_WITH_HISTORY_AGE`](crate::RULES_WITH_HISTORY_AGE).
+    /// [`PROTOCOL_WITH_HISTORY_AGE`](crate::PROTOCOL_WITH_HISTORY_AGE).
     pub history_age_ms: u64,
 }
 
@@ -44,8 +44,9 @@ impl Policy {
     /// The part of the policy that entries can encode in this protocol version. A replica must apply exactly this part, or replicas
     /// would diverge.
     #[must_use]
-    pub fn under(self, rules: u16) -> Self {
-        let history_age_ms = if rules < RULES_WITH_HISTORY_AGE { HISTORY_AGE_NEVER } else { self.history_age_ms };
+    pub fn for_protocol_version(self, protocol_version: u16) -> Self {
+        let history_age_ms =
+            if protocol_version < PROTOCOL_WITH_HISTORY_AGE { HISTORY_AGE_NEVER } else { self.history_age_ms };
         Self { history_age_ms, ..self }
     }
 }
@@ -77,12 +78,12 @@ pub enum Correction {
 /// The content of one Raft entry. Its encoding depends on its protocol version: older versions omit newer fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// The protocol version it was proposed under ([`RULES_VERSION`](crate::RULES_VERSION)).
-    pub rules: u16,
+    /// The protocol version it was proposed under ([`PROTOCOL_VERSION`](crate::PROTOCOL_VERSION)).
+    pub protocol_version: u16,
     /// The limits of the home that proposed it.
     pub policy: Policy,
     /// Corrects the partition's time; such an entry may have no commands. Since
-    /// [`RULES_WITH_CORRECTION`](crate::RULES_WITH_CORRECTION).
+    /// [`PROTOCOL_WITH_CORRECTION`](crate::PROTOCOL_WITH_CORRECTION).
     pub correction: Correction,
     /// The commands, applied in this order.
     pub commands: Vec<Command>,
@@ -91,11 +92,11 @@ pub struct Entry {
 impl Encode for Entry {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         let Policy { contacts_max, blocks_max, sessions_max, history_max, history_age_ms } = self.policy;
-        (self.rules, contacts_max, blocks_max, sessions_max, history_max).encode(encoder)?;
-        if self.rules >= RULES_WITH_HISTORY_AGE {
+        (self.protocol_version, contacts_max, blocks_max, sessions_max, history_max).encode(encoder)?;
+        if self.protocol_version >= PROTOCOL_WITH_HISTORY_AGE {
             history_age_ms.encode(encoder)?;
         }
-        if self.rules >= RULES_WITH_CORRECTION {
+        if self.protocol_version >= PROTOCOL_WITH_CORRECTION {
             self.correction.encode(encoder)?;
         }
         self.commands.encode(encoder)
@@ -104,11 +105,13 @@ impl Encode for Entry {
 
 impl<C> Decode<C> for Entry {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (rules, contacts_max, blocks_max, sessions_max, history_max) = Decode::decode(decoder)?;
-        let history_age_ms = if rules < RULES_WITH_HISTORY_AGE { HISTORY_AGE_NEVER } else { Decode::decode(decoder)? };
+        let (protocol_version, contacts_max, blocks_max, sessions_max, history_max) = Decode::decode(decoder)?;
+        let history_age_ms =
+            if protocol_version < PROTOCOL_WITH_HISTORY_AGE { HISTORY_AGE_NEVER } else { Decode::decode(decoder)? };
         let policy = Policy { contacts_max, blocks_max, sessions_max, history_max, history_age_ms };
-        let correction = if rules < RULES_WITH_CORRECTION { Correction::None } else { Decode::decode(decoder)? };
-        Ok(Self { rules, policy, correction, commands: Decode::decode(decoder)? })
+        let correction =
+            if protocol_version < PROTOCOL_WITH_CORRECTION { Correction::None } else { Decode::decode(decoder)? };
+        Ok(Self { protocol_version, policy, correction, commands: Decode::decode(decoder)? })
     }
 }
 
@@ -183,7 +186,7 @@ pub enum Intent {
         /// How the cluster knows that the session is alive.
         kind: SessionKind,
         /// The connection that holds it (WebSocket only).
-        held_by: Option<ConnectionAt>,
+        held_by: Option<ConnectionRef>,
         /// SHA-256 of the resume token (WebSocket only).
         resume_hash: Option<[u8; 32]>,
     },
@@ -194,7 +197,7 @@ pub enum Intent {
         /// The hash of the resume token; it must equal the one that the session has.
         resume_hash: [u8; 32],
         /// The connection that holds it now.
-        held_by: ConnectionAt,
+        held_by: ConnectionRef,
     },
     /// Marks a session as active or idle.
     SetActivity {
@@ -212,7 +215,7 @@ pub enum Intent {
         /// Why it ends.
         cause: EndCause,
         /// The time of the last contact.
-        heard_at: UnixMs,
+        last_contact: UnixMs,
     },
     /// Replaces the manual status.
     PutStatus {
@@ -243,11 +246,11 @@ pub enum Intent {
     /// Removes the user and everything stored about them.
     DeleteUser,
     /// Ends the session that a connection holds. It has no effect if another connection took the session over.
-    EndHeld {
+    EndByConnection {
         /// The connection.
-        held_by: ConnectionAt,
+        held_by: ConnectionRef,
         /// The time of the last contact.
-        heard_at: UnixMs,
+        last_contact: UnixMs,
     },
     /// Drops history entries that are too old, at most [`HISTORY_DROP_MAX`](limits::HISTORY_DROP_MAX) at a time. Also
     /// drops expired idempotency keys, including the last key of a deleted user.
@@ -255,7 +258,7 @@ pub enum Intent {
     /// Restores one part of a user from a backup, unless the user exists already.
     Restore(Box<RestorePart>),
     /// Opens an HTTP session with a session status.
-    OpenCarrying {
+    OpenSessionWithStatus {
         /// The new id, generated by the node that received the request.
         session: SessionId,
         /// The device.
@@ -263,19 +266,19 @@ pub enum Intent {
         /// Whether the user is at the device.
         activity: Activity,
         /// The session status.
-        carried: Carried,
+        session_status: SessionStatus,
     },
     /// Replaces the session status, and optionally the activity.
-    SetCarried {
+    SetSessionStatus {
         /// Which session.
         session: SessionId,
         /// The new activity; `None` leaves it.
         activity: Option<Activity>,
         /// The new session status.
-        carried: Carried,
+        session_status: SessionStatus,
     },
     /// Records the partition revision up to which all changes were delivered to a webhook. It concerns no user.
-    NoteProgress {
+    SaveWebhookProgress {
         /// The name of the webhook.
         webhook: Box<str>,
         /// The revision.
@@ -294,9 +297,13 @@ impl Intent {
     /// The intent for a client's update of its live session. `None` leaves the activity or the session status unchanged. There is no
     /// intent if both are `None`.
     #[must_use]
-    pub fn of_session(session: SessionId, activity: Option<Activity>, carried: Option<Carried>) -> Option<Self> {
-        match (activity, carried) {
-            (activity, Some(carried)) => Some(Self::SetCarried { session, activity, carried }),
+    pub fn for_session_update(
+        session: SessionId,
+        activity: Option<Activity>,
+        session_status: Option<SessionStatus>,
+    ) -> Option<Self> {
+        match (activity, session_status) {
+            (activity, Some(session_status)) => Some(Self::SetSessionStatus { session, activity, session_status }),
             (Some(activity), None) => Some(Self::SetActivity { session, activity }),
             (None, None) => None,
         }
@@ -304,13 +311,13 @@ impl Intent {
 
     /// The first protocol version that has this intent. Older nodes cannot decode it.
     #[must_use]
-    pub fn since_rules(&self) -> u16 {
+    pub fn min_protocol_version(&self) -> u16 {
         match self {
-            Self::DropExpired => RULES_WITH_HISTORY_AGE,
-            Self::Restore(_) => RULES_WITH_RESTORE,
-            Self::OpenCarrying { .. } | Self::SetCarried { .. } => RULES_WITH_SESSION_STATUS,
-            Self::NoteProgress { .. } => RULES_WITH_DELETIONS,
-            Self::UpdateWebhook { .. } => RULES_WITH_WEBHOOK_STATE,
+            Self::DropExpired => PROTOCOL_WITH_HISTORY_AGE,
+            Self::Restore(_) => PROTOCOL_WITH_RESTORE,
+            Self::OpenSessionWithStatus { .. } | Self::SetSessionStatus { .. } => PROTOCOL_WITH_SESSION_STATUS,
+            Self::SaveWebhookProgress { .. } => PROTOCOL_WITH_DELETIONS,
+            Self::UpdateWebhook { .. } => PROTOCOL_WITH_WEBHOOK_STATE,
             _ => 1,
         }
     }
@@ -320,7 +327,7 @@ impl Intent {
     pub fn end_cause(&self) -> EndCause {
         match self {
             Self::EndSession { cause, .. } => *cause,
-            Self::EndHeld { .. } => EndCause::Expired,
+            Self::EndByConnection { .. } => EndCause::Expired,
             _ => EndCause::Closed,
         }
     }

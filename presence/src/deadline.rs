@@ -47,9 +47,9 @@ impl<K: Ord + Clone> Deadlines<K> {
         self.by_key.contains_key(key)
     }
 
-    /// Removes and returns the keys that are due at `now`, at most `most` of them; the rest stay due. A tick that is
+    /// Removes and returns the keys that are due at `now`, at most `limit` of them; the rest stay due. A tick that is
     /// over a second late first moves every deadline by its delay.
-    pub fn tick(&mut self, now: u64, most: usize) -> Vec<K> {
+    pub fn tick(&mut self, now: u64, limit: usize) -> Vec<K> {
         let late = now.saturating_sub(self.ticked_at).saturating_sub(self.every_ms);
         if late > TICK_LATE_MAX_MS {
             self.shift_ms = self.shift_ms.saturating_add(late);
@@ -57,7 +57,7 @@ impl<K: Ord + Clone> Deadlines<K> {
         self.ticked_at = self.ticked_at.max(now);
         let own_now = now.saturating_sub(self.shift_ms);
         let mut due = Vec::new();
-        while due.len() < most && self.by_time.first().is_some_and(|(at, _)| *at <= own_now) {
+        while due.len() < limit && self.by_time.first().is_some_and(|(at, _)| *at <= own_now) {
             if let Some((_, key)) = self.by_time.pop_first() {
                 self.by_key.remove(&key);
                 due.push(key);
@@ -68,14 +68,14 @@ impl<K: Ord + Clone> Deadlines<K> {
 
     /// Call this instead of [`tick`](Self::tick) while heartbeats cannot be received. The time until `now` does not count, and no
     /// deadline expires.
-    pub fn stand_still(&mut self, now: u64) {
+    pub fn pause_until(&mut self, now: u64) {
         self.shift_ms = self.shift_ms.saturating_add(now.saturating_sub(self.ticked_at));
         self.ticked_at = self.ticked_at.max(now);
     }
 
     /// Converts the caller's `now` into the time that deadlines are kept in, which leaves out pauses.
     #[must_use]
-    pub fn own_time(&self, now: u64) -> u64 {
+    pub fn unpaused_time(&self, now: u64) -> u64 {
         now.saturating_sub(self.shift_ms)
     }
 
@@ -130,10 +130,10 @@ mod tests {
         let mut deadlines = Deadlines::new(0, 100);
         deadlines.set("before", 500);
         for now in 1..=100 {
-            deadlines.stand_still(now * 100);
+            deadlines.pause_until(now * 100);
         }
         deadlines.set("meanwhile", 10_400);
-        assert_eq!(deadlines.own_time(10_000), 0);
+        assert_eq!(deadlines.unpaused_time(10_000), 0);
         assert_eq!(deadlines.tick(10_100, 10), Vec::<&str>::new());
         assert_eq!(deadlines.tick(10_400, 10), vec!["meanwhile"]);
         assert_eq!(deadlines.tick(10_500, 10), vec!["before"]);

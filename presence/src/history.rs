@@ -47,14 +47,14 @@ pub enum Reason {
     /// Only the devices changed.
     DeviceChanged = 9,
     /// A session status or its text changed. Since
-    /// [`RULES_WITH_SESSION_STATUS`](crate::RULES_WITH_SESSION_STATUS).
+    /// [`PROTOCOL_WITH_SESSION_STATUS`](crate::PROTOCOL_WITH_SESSION_STATUS).
     SessionStatus = 10,
 }
 
 impl Reason {
     /// Whether the entry was caused by a change of the manual status.
     #[must_use]
-    pub fn is_of_setting(self) -> bool {
+    pub fn is_manual_status_change(self) -> bool {
         matches!(self, Self::StatusSet | Self::StatusCleared | Self::StatusExpired)
     }
 }

@@ -1,7 +1,7 @@
 //! Identifiers. Each is validated on construction, including when it is decoded from disk or from another node.
 
 use crate::{
-    RULES_WITH_WIDE_IDS,
+    PROTOCOL_WITH_WIDE_IDS,
     limits::{DEVICE_MAX_BYTES, NODE_NAME_MAX_BYTES, SESSION_ID_MAX_BYTES, USER_ID_MAX_BYTES},
 };
 use alloc::{string::String, sync::Arc};
@@ -188,22 +188,26 @@ impl MemberId {
 impl UserId {
     /// The first protocol version that allows this id's characters. Older nodes cannot decode the id.
     #[must_use]
-    pub fn since_rules(&self) -> u16 {
-        if self.bytes().any(|b| matches!(b, b'|' | b'=')) { RULES_WITH_WIDE_IDS } else { 1 }
+    pub fn min_protocol_version(&self) -> u16 {
+        if self.bytes().any(|b| matches!(b, b'|' | b'=')) { PROTOCOL_WITH_WIDE_IDS } else { 1 }
     }
 
     /// Validates `text` like [`new`](Self::new), for a cluster that runs the given protocol version.
     ///
     /// # Errors
     /// [`InvalidId`]. If only a newer protocol version allows the id, the error says that all nodes must be upgraded first.
-    pub fn known_under(rules: u16, text: &str) -> Result<Self, InvalidId> {
+    pub fn new_for_protocol_version(protocol_version: u16, text: &str) -> Result<Self, InvalidId> {
         let id = Self::new(text)?;
-        if id.since_rules() <= rules { Ok(id) } else { Err(InvalidId { what: "user id", rule: NOT_YET }) }
+        if id.min_protocol_version() <= protocol_version {
+            Ok(id)
+        } else {
+            Err(InvalidId { what: "user id", rule: UPGRADE_REQUIRED })
+        }
     }
 }
 
 /// The reason given when some node of the cluster could not decode the id yet.
-const NOT_YET: &str = "can contain | and = once every node is upgraded to a version that supports them";
+const UPGRADE_REQUIRED: &str = "can contain | and = once every node is upgraded to a version that supports them";
 
 #[cfg(test)]
 mod tests {
@@ -223,12 +227,12 @@ mod tests {
     #[test]
     fn an_id_that_an_older_node_cannot_read_waits_until_all_are_renewed() {
         for wide in ["auth0|5f7c8e", "YW5hIGI="] {
-            let refused = UserId::known_under(RULES_WITH_WIDE_IDS - 1, wide).unwrap_err();
-            assert!(refused.rule.contains("once every node"), "{refused}");
-            assert_eq!(UserId::known_under(RULES_WITH_WIDE_IDS, wide).as_deref(), Ok(wide));
+            let error = UserId::new_for_protocol_version(PROTOCOL_WITH_WIDE_IDS - 1, wide).unwrap_err();
+            assert!(error.rule.contains("once every node"), "{error}");
+            assert_eq!(UserId::new_for_protocol_version(PROTOCOL_WITH_WIDE_IDS, wide).as_deref(), Ok(wide));
         }
-        assert_eq!(UserId::known_under(1, "a+b@c").as_deref(), Ok("a+b@c"));
-        assert!(UserId::known_under(RULES_WITH_WIDE_IDS, "a/b").is_err());
+        assert_eq!(UserId::new_for_protocol_version(1, "a+b@c").as_deref(), Ok("a+b@c"));
+        assert!(UserId::new_for_protocol_version(PROTOCOL_WITH_WIDE_IDS, "a/b").is_err());
     }
 
     #[test]

@@ -6,17 +6,17 @@ use crate::{
     UnixMs,
     command::RequestKey,
     limits::{KEY_LIFETIME_MS, KEYS_MAX},
-    outcome::{Answer, Refusal},
+    outcome::{CommandReply, Rejection},
 };
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-struct RememberedAnswer {
+struct StoredReply {
     key: Box<str>,
     digest: [u8; 32],
     at: UnixMs,
-    answer: Result<Answer, Refusal>,
+    reply: Result<CommandReply, Rejection>,
 }
 
 /// What the table knows about a key.
@@ -25,14 +25,14 @@ pub enum KeyLookup {
     /// The key is new, or was used too long ago.
     New,
     /// The same request was made before and got this response.
-    Repeated(Box<Result<Answer, Refusal>>),
+    Repeated(Box<Result<CommandReply, Rejection>>),
     /// The key was used for another request.
     Reused,
 }
 
 /// The most recent keys of a user, oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
-pub struct KeyTable(Vec<RememberedAnswer>);
+pub struct KeyTable(Vec<StoredReply>);
 
 impl KeyTable {
     /// Whether the table is empty.
@@ -46,13 +46,13 @@ impl KeyTable {
     pub fn look_up(&self, key: &RequestKey, now: UnixMs) -> KeyLookup {
         match self.0.iter().find(|r| r.key == key.key && now < r.at.saturating_add(KEY_LIFETIME_MS)) {
             None => KeyLookup::New,
-            Some(r) if r.digest == key.digest => KeyLookup::Repeated(Box::new(r.answer.clone())),
+            Some(r) if r.digest == key.digest => KeyLookup::Repeated(Box::new(r.reply.clone())),
             Some(_) => KeyLookup::Reused,
         }
     }
 
     /// Clamps future timestamps to `now`. Returns whether there were any.
-    pub(crate) fn date_back(&mut self, now: UnixMs) -> bool {
+    pub(crate) fn clamp_future_times(&mut self, now: UnixMs) -> bool {
         let mut is_ahead = false;
         for remembered in self.0.iter_mut().filter(|r| r.at > now) {
             (remembered.at, is_ahead) = (now, true);
@@ -80,11 +80,11 @@ impl KeyTable {
     }
 
     /// Stores the response for `key`. Drops expired keys, and the oldest ones if there are too many.
-    pub fn remember(&mut self, key: &RequestKey, now: UnixMs, answer: Result<Answer, Refusal>) {
+    pub fn remember(&mut self, key: &RequestKey, now: UnixMs, reply: Result<CommandReply, Rejection>) {
         self.0.retain(|r| r.key != key.key && now < r.at.saturating_add(KEY_LIFETIME_MS));
         if self.0.len() >= KEYS_MAX {
             self.0.drain(..=self.0.len() - KEYS_MAX);
         }
-        self.0.push(RememberedAnswer { key: key.key.clone(), digest: key.digest, at: now, answer });
+        self.0.push(StoredReply { key: key.key.clone(), digest: key.digest, at: now, reply });
     }
 }

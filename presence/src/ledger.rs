@@ -30,7 +30,7 @@ pub struct Ledger {
 impl Ledger {
     /// Moves the revision above all versions that lost replicas may have published. Clients ignore versions that are
     /// lower than the one they have.
-    pub fn leap(&mut self) {
+    pub fn skip_revisions(&mut self) {
         self.revision = self.revision.saturating_add(RESTORED_VERSION_GAP);
     }
 
@@ -50,7 +50,7 @@ impl Ledger {
 
     /// Moves the revision above a restored `version`, and the time to `latest` at least. Versions up to `version` plus
     /// the gap may have been published before.
-    pub(crate) fn lift(&mut self, version: u64, latest: UnixMs) -> UnixMs {
+    pub(crate) fn advance_past(&mut self, version: u64, latest: UnixMs) -> UnixMs {
         if version > 0 {
             self.revision = self.revision.max(version.saturating_add(RESTORED_VERSION_GAP));
         }

@@ -33,20 +33,20 @@ pub use history::{HistoryEntry, Reason};
 pub use id::{Device, InvalidId, MemberId, NodeName, RoomId, SessionId, UserId, ZoneName};
 pub use idempotency::KeyTable;
 pub use ledger::Ledger;
-pub use outcome::{Answer, ChangedRow, Outcome, Refusal};
+pub use outcome::{ChangedRow, CommandReply, Outcome, Rejection};
 pub use placement::{
-    Applied, Assignment, IncomingReplica, Member, MemberPhase, MemberState, Move, Newcomer, ObservedNodes,
-    PartitionRepair, Placement, PlacementCommand, PlacementRefusal, RULES_WITH_REPAIR, RepairMode, Repairs,
+    Applied, Assignment, IncomingReplica, JoiningNode, Member, MemberPhase, MemberState, Move, ObservedNodes,
+    PROTOCOL_WITH_REPAIR, PartitionRepair, Placement, PlacementCommand, PlacementRejection, RepairMode, Repairs,
     RestartPoint, TargetReplicas, WantedReplicas, apply_placement, placement_voters, plan_moves,
 };
 pub use public::PublicPresence;
 pub use record::{
-    Activity, Audience, Carried, ConnectionAt, Meta, NodeInstance, Privacy, Profile, Session, SessionKind, Setting,
-    UserRecord,
+    Activity, Audience, ConnectionRef, Meta, NodeInstance, Privacy, Profile, Session, SessionKind, SessionStatus,
+    StatusSetting, UserRecord,
 };
-pub use restored::{BackupRecord, RestoreMark, RestorePart, RestoredAs};
+pub use restored::{BackupRecord, RestoreOutcome, RestorePart, RestoreProgress};
 pub use ring::{PartitionId, Ring, partition_of, partition_of_room};
-pub use status::{CarriedStatus, ManualStatus, Status, TrueStatus};
+pub use status::{ManualStatus, SessionStatusKind, Status, TrueStatus};
 pub use visibility::{Viewer, Visibility};
 
 /// Milliseconds since the Unix epoch.
@@ -58,34 +58,34 @@ pub type UnixMs = u64;
 /// 1: the initial version. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`] restores
 /// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair and
 /// stored webhook state, among others. Each addition has a constant with the version that introduced it.
-pub const RULES_VERSION: u16 = 5;
+pub const PROTOCOL_VERSION: u16 = 5;
 
 /// The first protocol version in which history has a maximum age.
-pub const RULES_WITH_HISTORY_AGE: u16 = 2;
+pub const PROTOCOL_WITH_HISTORY_AGE: u16 = 2;
 
 /// The first protocol version in which a user can be restored.
-pub const RULES_WITH_RESTORE: u16 = 3;
+pub const PROTOCOL_WITH_RESTORE: u16 = 3;
 
 /// The first protocol version in which user ids may contain `|` and `=`.
-pub const RULES_WITH_WIDE_IDS: u16 = 4;
+pub const PROTOCOL_WITH_WIDE_IDS: u16 = 4;
 
 /// The first protocol version in which an entry may correct a partition's time.
-pub const RULES_WITH_CORRECTION: u16 = 4;
+pub const PROTOCOL_WITH_CORRECTION: u16 = 4;
 
 /// The first protocol version that supports session status.
-pub const RULES_WITH_SESSION_STATUS: u16 = 4;
+pub const PROTOCOL_WITH_SESSION_STATUS: u16 = 4;
 
 /// The first protocol version in which nodes notify a connection of changes to its user's manual status.
-pub const RULES_WITH_TOLD_SETTING: u16 = 4;
+pub const PROTOCOL_WITH_SETTING_FRAME: u16 = 4;
 
 /// The first protocol version that supports zones.
-pub const RULES_WITH_ZONES: u16 = 4;
+pub const PROTOCOL_WITH_ZONES: u16 = 4;
 
 /// The first protocol version that supports listing users by status.
-pub const RULES_WITH_USERS_BY_STATUS: u16 = 4;
+pub const PROTOCOL_WITH_USERS_BY_STATUS: u16 = 4;
 
 /// The first protocol version that supports rooms. Rooms are never stored.
-pub const RULES_WITH_ROOMS: u16 = 4;
+pub const PROTOCOL_WITH_ROOMS: u16 = 4;
 
 /// The first protocol version in which the ids of deleted users are kept for a day.
-pub const RULES_WITH_DELETIONS: u16 = 4;
+pub const PROTOCOL_WITH_DELETIONS: u16 = 4;

@@ -7,15 +7,15 @@ use crate::{
     id::{SessionId, UserId},
     ledger::Ledger,
     public::PublicPresence,
-    record::{Privacy, Profile, Session, Setting},
-    restored::{RestoreMark, RestorePart, RestoredAs},
+    record::{Privacy, Profile, Session, StatusSetting},
+    restored::{RestoreOutcome, RestorePart, RestoreProgress},
 };
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
 
 /// The reply to a command that took effect.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum Answer {
+pub enum CommandReply {
     /// Done; there is nothing to return.
     Done,
     /// The session that was opened or taken over.
@@ -23,7 +23,7 @@ pub enum Answer {
     /// The manual status, and the resulting presence.
     Status {
         /// The manual status.
-        setting: Setting,
+        setting: StatusSetting,
         /// The presence.
         presence: PublicPresence,
     },
@@ -34,12 +34,12 @@ pub enum Answer {
     /// The profile.
     Profile(Profile),
     /// What happened to a part of a restore.
-    Restored(RestoredAs),
+    Restored(RestoreOutcome),
 }
 
 /// Why a command was rejected. A rejected command changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
-pub enum Refusal {
+pub enum Rejection {
     /// No live session has this id, or the resume token does not match.
     #[error("session not found")]
     UnknownSession,
@@ -67,7 +67,7 @@ pub enum Refusal {
     },
     /// The entry was proposed under a protocol version that this node does not support.
     #[error("protocol version {0} is not supported by this node; upgrade it")]
-    UnknownRules(u16),
+    UnsupportedProtocol(u16),
 }
 
 /// What a limit counts.
@@ -106,9 +106,9 @@ pub enum ChangedRow {
     /// A new history entry.
     History(HistoryEntry),
     /// A history entry whose future timestamp has been corrected.
-    HistoryDated(HistoryEntry),
+    HistoryTimeCorrected(HistoryEntry),
     /// `other` stays on the list. Only its future timestamp has been corrected.
-    ListedDated {
+    ListTimeCorrected {
         /// Which list.
         list: ListKind,
         /// The other user.
@@ -126,7 +126,7 @@ pub enum ChangedRow {
     /// The new profile; `None` removes it.
     Profile(Option<Profile>),
     /// The progress of a restore; `None` when it has ended.
-    Restoring(Option<RestoreMark>),
+    Restoring(Option<RestoreProgress>),
     /// A part of a restore, kept until the last part comes; `None` removes it.
     Part {
         /// The number of the part.
@@ -146,7 +146,7 @@ pub struct Outcome {
     /// The partition's time when the command was applied. It falls only when the time is corrected.
     pub at: UnixMs,
     /// What the client gets.
-    pub answer: Result<Answer, Refusal>,
+    pub reply: Result<CommandReply, Rejection>,
     /// The new public presence, if it changed.
     pub presence: Option<PublicPresence>,
     /// The changed rows other than the record.
@@ -167,12 +167,12 @@ pub struct Outcome {
 impl Outcome {
     /// The outcome of a `command` that changed nothing.
     #[must_use]
-    pub fn unchanged(ledger: &Ledger, command: &Command, answer: Result<Answer, Refusal>) -> Self {
+    pub fn unchanged(ledger: &Ledger, command: &Command, reply: Result<CommandReply, Rejection>) -> Self {
         Self {
             user: command.user.clone(),
             revision: ledger.revision,
             at: ledger.now,
-            answer,
+            reply,
             presence: None,
             rows: Vec::new(),
             record_changed: false,

@@ -6,7 +6,7 @@ use crate::{
     UnixMs,
     id::{Device, UserId},
     record::{Activity, Audience, Meta, Session, UserRecord},
-    status::{CarriedStatus, ManualStatus, Status, TrueStatus},
+    status::{ManualStatus, SessionStatusKind, Status, TrueStatus},
 };
 use alloc::{boxed::Box, vec::Vec};
 use bincode::{Decode, Encode};
@@ -109,15 +109,16 @@ pub fn true_status(record: &UserRecord) -> TrueStatus {
 /// The most recently opened live session whose session status is `dnd`.
 #[must_use]
 pub fn dnd_session(record: &UserRecord) -> Option<&Session> {
-    record.sessions.iter().rev().find(|s| s.carried.status == CarriedStatus::Dnd)
+    record.sessions.iter().rev().find(|s| s.session_status.status == SessionStatusKind::Dnd)
 }
 
 /// The status text: that of the manual status, or else that of the session that the status comes from.
 #[must_use]
 pub fn text(record: &UserRecord) -> Option<&str> {
-    let carried =
-        || dnd_session(record).filter(|_| record.setting.status == ManualStatus::Online)?.carried.text.as_deref();
-    record.setting.text.as_deref().or_else(carried)
+    let session_status = || {
+        dnd_session(record).filter(|_| record.setting.status == ManualStatus::Online)?.session_status.text.as_deref()
+    };
+    record.setting.text.as_deref().or_else(session_status)
 }
 
 /// Whether any live session is active.

@@ -7,7 +7,7 @@ use crate::{
     UnixMs,
     id::{Device, NodeName, SessionId},
     limits::{PROFILE_META_MAX_BYTES, STATUS_META_MAX_BYTES},
-    status::{CarriedStatus, ManualStatus, Status},
+    status::{ManualStatus, SessionStatusKind, Status},
 };
 use alloc::{boxed::Box, string::String, vec::Vec};
 use bincode::{
@@ -47,7 +47,7 @@ const _: () = assert!(STATUS_META_MAX_BYTES < PROFILE_META_MAX_BYTES);
 
 /// The manual status, with its text, metadata and expiry. A PUT replaces all of it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct Setting {
+pub struct StatusSetting {
     /// The status.
     pub status: ManualStatus,
     /// Free text, at most 512 bytes.
@@ -58,7 +58,7 @@ pub struct Setting {
     pub expires_at: Option<UnixMs>,
 }
 
-impl Setting {
+impl StatusSetting {
     /// The default: no manual status.
     #[must_use]
     pub fn automatic() -> Self {
@@ -78,9 +78,9 @@ pub enum Activity {
 
 /// The status that an app sets for one session, for example during a call. The user's manual status takes precedence.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
-pub struct Carried {
+pub struct SessionStatus {
     /// The status.
-    pub status: CarriedStatus,
+    pub status: SessionStatusKind,
     /// Free text, at most 512 bytes.
     pub text: Option<Box<str>>,
 }
@@ -107,7 +107,7 @@ pub struct NodeInstance {
 /// A connection as the user's home knows it: the node instance that holds the socket, and that instance's number for
 /// it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Encode, Decode)]
-pub struct ConnectionAt {
+pub struct ConnectionRef {
     /// The node instance.
     pub instance: NodeInstance,
     /// The connection's number. It counts the connections since the node started.
@@ -123,18 +123,18 @@ pub struct Session {
     pub device: Device,
     /// Whether the user is at the device.
     pub activity: Activity,
-    /// The session status. Since [`RULES_WITH_SESSION_STATUS`](crate::RULES_WITH_SESSION_STATUS).
-    pub carried: Carried,
+    /// The session status. Since [`PROTOCOL_WITH_SESSION_STATUS`](crate::PROTOCOL_WITH_SESSION_STATUS).
+    pub session_status: SessionStatus,
     /// How the cluster knows that it is alive.
     pub kind: SessionKind,
     /// When it was opened.
     pub opened_at: UnixMs,
     /// The last stored contact. The home may know of later ones that are only in memory.
-    pub heard_at: UnixMs,
+    pub last_contact: UnixMs,
     /// Counts the connections that have held the session. A report with an older number is ignored.
     pub attachment: u32,
     /// The connection that holds it (WebSocket only).
-    pub held_by: Option<ConnectionAt>,
+    pub held_by: Option<ConnectionRef>,
     /// SHA-256 of the resume token (WebSocket only).
     pub resume_hash: Option<[u8; 32]>,
 }
@@ -145,34 +145,34 @@ pub struct Session {
 enum EncodedActivity {
     Active,
     Idle,
-    ActiveCarrying(Carried),
-    IdleCarrying(Carried),
+    ActiveWithStatus(SessionStatus),
+    IdleWithStatus(SessionStatus),
 }
 
 impl EncodedActivity {
     fn of(session: &Session) -> Self {
-        match (session.activity, session.carried == Carried::default()) {
+        match (session.activity, session.session_status == SessionStatus::default()) {
             (Activity::Active, true) => Self::Active,
             (Activity::Idle, true) => Self::Idle,
-            (Activity::Active, false) => Self::ActiveCarrying(session.carried.clone()),
-            (Activity::Idle, false) => Self::IdleCarrying(session.carried.clone()),
+            (Activity::Active, false) => Self::ActiveWithStatus(session.session_status.clone()),
+            (Activity::Idle, false) => Self::IdleWithStatus(session.session_status.clone()),
         }
     }
 
-    fn parts(self) -> (Activity, Carried) {
+    fn parts(self) -> (Activity, SessionStatus) {
         match self {
-            Self::Active => (Activity::Active, Carried::default()),
-            Self::Idle => (Activity::Idle, Carried::default()),
-            Self::ActiveCarrying(carried) => (Activity::Active, carried),
-            Self::IdleCarrying(carried) => (Activity::Idle, carried),
+            Self::Active => (Activity::Active, SessionStatus::default()),
+            Self::Idle => (Activity::Idle, SessionStatus::default()),
+            Self::ActiveWithStatus(session_status) => (Activity::Active, session_status),
+            Self::IdleWithStatus(session_status) => (Activity::Idle, session_status),
         }
     }
 }
 
 impl Encode for Session {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { id, device, kind, opened_at, heard_at, attachment, held_by, resume_hash, .. } = self;
-        (id, device, EncodedActivity::of(self), kind, opened_at, heard_at, attachment, held_by, resume_hash)
+        let Self { id, device, kind, opened_at, last_contact, attachment, held_by, resume_hash, .. } = self;
+        (id, device, EncodedActivity::of(self), kind, opened_at, last_contact, attachment, held_by, resume_hash)
             .encode(encoder)
     }
 }
@@ -180,9 +180,20 @@ impl Encode for Session {
 impl<C> Decode<C> for Session {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let (id, device) = Decode::decode(decoder)?;
-        let (activity, carried) = EncodedActivity::decode(decoder)?.parts();
-        let (kind, opened_at, heard_at, attachment, held_by, resume_hash) = Decode::decode(decoder)?;
-        Ok(Self { id, device, activity, carried, kind, opened_at, heard_at, attachment, held_by, resume_hash })
+        let (activity, session_status) = EncodedActivity::decode(decoder)?.parts();
+        let (kind, opened_at, last_contact, attachment, held_by, resume_hash) = Decode::decode(decoder)?;
+        Ok(Self {
+            id,
+            device,
+            activity,
+            session_status,
+            kind,
+            opened_at,
+            last_contact,
+            attachment,
+            held_by,
+            resume_hash,
+        })
     }
 }
 
@@ -248,7 +259,7 @@ pub struct Shown {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct UserRecord {
     /// The manual status.
-    pub setting: Setting,
+    pub setting: StatusSetting,
     /// Live sessions, oldest first.
     pub sessions: Vec<Session>,
     /// The privacy setting.
@@ -272,7 +283,7 @@ impl UserRecord {
     #[must_use]
     pub fn unknown() -> Self {
         Self {
-            setting: Setting::automatic(),
+            setting: StatusSetting::automatic(),
             sessions: Vec::new(),
             privacy: Privacy::default(),
             shown: Shown { status: Status::Offline, since: None, last_seen: None, version: 0 },

@@ -10,7 +10,7 @@ use crate::{
         PROFILE_META_MAX_BYTES, PROFILE_NAME_MAX_BYTES, RESTORED_AHEAD_MAX_MS, RESTORED_HISTORY_MAX,
         RESTORED_VERSION_MAX, STATUS_META_MAX_BYTES, TEXT_MAX_BYTES,
     },
-    record::{Privacy, Profile, Setting, Shown, UserRecord},
+    record::{Privacy, Profile, Shown, StatusSetting, UserRecord},
     status::ManualStatus,
 };
 use alloc::{boxed::Box, vec::Vec};
@@ -43,13 +43,13 @@ pub struct RestorePart {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct BackupRecord {
     /// The manual status.
-    pub setting: Setting,
+    pub setting: StatusSetting,
     /// The privacy setting.
     pub privacy: Privacy,
     /// What viewers were shown.
     pub shown: Shown,
     /// The last stored contact of the sessions that were live; `None` when there were none.
-    pub heard_at: Option<UnixMs>,
+    pub last_contact: Option<UnixMs>,
     /// The profile, if there was one.
     pub profile: Option<Profile>,
 }
@@ -62,7 +62,7 @@ impl BackupRecord {
             setting: record.setting.clone(),
             privacy: record.privacy,
             shown: record.shown,
-            heard_at: record.sessions.iter().map(|s| s.heard_at).max(),
+            last_contact: record.sessions.iter().map(|s| s.last_contact).max(),
             profile,
         }
     }
@@ -70,14 +70,14 @@ impl BackupRecord {
     /// The last contact that viewers may see. Activity while the user was invisible stays hidden.
     #[must_use]
     pub fn last_seen(&self) -> Option<UnixMs> {
-        let heard = self.heard_at.filter(|_| self.setting.status != ManualStatus::Invisible);
-        self.shown.last_seen.max(heard)
+        let last_contact = self.last_contact.filter(|_| self.setting.status != ManualStatus::Invisible);
+        self.shown.last_seen.max(last_contact)
     }
 }
 
 /// The progress of a user's restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub struct RestoreMark {
+pub struct RestoreProgress {
     /// The id of the backup.
     pub backup: u64,
     /// The number of the next part.
@@ -86,11 +86,11 @@ pub struct RestoreMark {
 
 /// What happened to a part.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub enum RestoredAs {
+pub enum RestoreOutcome {
     /// The part is stored, by this attempt or an earlier one.
-    Taken = 0,
+    Accepted = 0,
     /// The part was not applied: the user existed already, or the part came out of order.
-    LeftAlone = 1,
+    Skipped = 1,
 }
 
 impl RestorePart {
@@ -105,14 +105,14 @@ impl RestorePart {
     #[must_use]
     pub fn latest(&self) -> UnixMs {
         let listed = self.contacts.iter().chain(&self.blocks).map(|(_, added)| *added);
-        let shown = self.last.iter().flat_map(|kept| [kept.shown.since, kept.shown.last_seen, kept.heard_at]);
+        let shown = self.last.iter().flat_map(|kept| [kept.shown.since, kept.shown.last_seen, kept.last_contact]);
         listed.chain(self.history.iter().map(|entry| entry.at)).chain(shown.flatten()).max().unwrap_or(0)
     }
 
     /// Why this part must be rejected, or `None` if it is valid. `now` is the wall clock of the node that proposes it.
     /// This check limits how far a restore can move its partition's time and revision.
     #[must_use]
-    pub fn fault(&self, now: UnixMs) -> Option<&'static str> {
+    pub fn validation_error(&self, now: UnixMs) -> Option<&'static str> {
         if self.version() > RESTORED_VERSION_MAX || self.history_next > RESTORED_VERSION_MAX {
             return Some("a version or sequence number is out of range");
         }

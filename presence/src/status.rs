@@ -20,7 +20,7 @@ pub enum ManualStatus {
 /// The value of a session status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum CarriedStatus {
+pub enum SessionStatusKind {
     /// No session status.
     #[default]
     Online = 0,

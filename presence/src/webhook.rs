@@ -1,7 +1,7 @@
 //! What a partition stores about a webhook in addition to its progress, and the updates that change it.
 //!
 //! A receiver forgets all presences on a reset, so a reset has three durable steps. A partition that needs one pauses and reports it to
-//! partition 0. One node sends the reset. Then every partition lists its users again. Each step is a [`Requests`] counter, so a
+//! partition 0. One node sends the reset. Then every partition lists its users again. Each step is a [`RequestCounter`] counter, so a
 //! request that arrives while the step runs is not lost.
 
 use crate::{UnixMs, id::UserId, limits::RESTORED_VERSION_GAP};
@@ -9,19 +9,19 @@ use alloc::vec::Vec;
 use bincode::{Decode, Encode};
 
 /// The first protocol version that stores a [`WebhookState`].
-pub const RULES_WITH_WEBHOOK_STATE: u16 = 5;
+pub const PROTOCOL_WITH_WEBHOOK_STATE: u16 = 5;
 
 /// Maximum rejected users per webhook and partition. With the longest ids, their list still fits into one command.
 pub const REJECTED_USERS_MAX: usize = 1_000;
 
 /// Counts the requests for a step, and up to which one they are done.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Requests {
+pub struct RequestCounter {
     made: u64,
     done: u64,
 }
 
-impl Requests {
+impl RequestCounter {
     /// The number of the latest request, unless it is done.
     #[must_use]
     pub fn pending(self) -> Option<u64> {
@@ -41,11 +41,11 @@ pub struct WebhookState {
     /// Whether the partition sends nothing until the next reset.
     pub is_paused: bool,
     /// Resets that this partition has to report to partition 0.
-    pub reports: Requests,
+    pub reports: RequestCounter,
     /// Resets to send. Only those of partition 0 count.
-    pub resets: Requests,
+    pub resets: RequestCounter,
     /// Listings of all users who are not offline.
-    pub listings: Requests,
+    pub listings: RequestCounter,
 }
 
 /// A user whose presence the receiver rejects.

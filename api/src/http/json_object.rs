@@ -127,7 +127,7 @@ impl<'a> ObjectMembers<'a> {
         let Some(texts) = self.parsed::<Vec<String>>(name, IDS)? else {
             return Ok(None);
         };
-        let ids: Result<Vec<_>, _> = texts.iter().map(|t| UserId::known_under(self.1, t)).collect();
+        let ids: Result<Vec<_>, _> = texts.iter().map(|t| UserId::new_for_protocol_version(self.1, t)).collect();
         ids.map(Some).map_err(|e| Problem::invalid(name, e))
     }
 
@@ -177,7 +177,8 @@ impl<'a> ObjectMembers<'a> {
             if known.is_some_and(|v| v > INTEGER_MAX) {
                 return Err(Problem::invalid(name, "a version must be below 2^53"));
             }
-            users.push((UserId::known_under(self.1, &user).map_err(|e| Problem::invalid(name, e))?, known));
+            users
+                .push((UserId::new_for_protocol_version(self.1, &user).map_err(|e| Problem::invalid(name, e))?, known));
         }
         users.sort_by(|a, b| a.0.cmp(&b.0));
         users.dedup_by(|later, first| later.0 == first.0);
@@ -293,22 +294,22 @@ impl<'de> Deserialize<'de> for Watches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::{RULES_VERSION, RULES_WITH_WIDE_IDS};
+    use rollcall_presence::{PROTOCOL_VERSION, PROTOCOL_WITH_WIDE_IDS};
 
     fn members(json: &str) -> ObjectMembers<'_> {
-        ObjectMembers::parse(json.as_bytes(), "body", RULES_VERSION).unwrap()
+        ObjectMembers::parse(json.as_bytes(), "body", PROTOCOL_VERSION).unwrap()
     }
 
     #[test]
     fn a_member_that_was_not_taken_or_comes_twice_is_refused() {
         assert!(members(r#"{"a":1}"#).finish().unwrap_err().detail.starts_with("a:"));
         assert!(
-            ObjectMembers::parse(br#"{"a":1,"a":2}"#, "body", RULES_VERSION)
+            ObjectMembers::parse(br#"{"a":1,"a":2}"#, "body", PROTOCOL_VERSION)
                 .unwrap_err()
                 .detail
                 .contains("duplicate field")
         );
-        assert!(ObjectMembers::parse(br#"{"a":1,"\u0061":2}"#, "body", RULES_VERSION).is_err());
+        assert!(ObjectMembers::parse(br#"{"a":1,"\u0061":2}"#, "body", PROTOCOL_VERSION).is_err());
     }
 
     #[test]
@@ -366,7 +367,7 @@ mod tests {
                 assert!(refused.detail.starts_with("t: contains a truncated character"), "{cut}: {}", refused.detail);
             }
         }
-        let bytes = ObjectMembers::parse(b"{\"t\":\"\xf0\x9f\x98\"}", "body", RULES_VERSION).unwrap_err();
+        let bytes = ObjectMembers::parse(b"{\"t\":\"\xf0\x9f\x98\"}", "body", PROTOCOL_VERSION).unwrap_err();
         assert!(bytes.detail.contains("truncated character"), "{}", bytes.detail);
         assert_eq!(members(r#"{"t":"\ud83d\ude00"}"#).line("t", 4).unwrap().as_deref(), Some("😀"));
     }
@@ -393,7 +394,7 @@ mod tests {
     #[test]
     fn an_id_that_some_node_cannot_read_is_refused_wherever_it_stands() {
         let older =
-            |json: &'static str| ObjectMembers::parse(json.as_bytes(), "body", RULES_WITH_WIDE_IDS - 1).unwrap();
+            |json: &'static str| ObjectMembers::parse(json.as_bytes(), "body", PROTOCOL_WITH_WIDE_IDS - 1).unwrap();
         assert!(older(r#"{"users":["a","auth0|b"]}"#).users("users").unwrap_err().detail.contains("once every node"));
         assert!(older(r#"{"users":["YWI="]}"#).watches("users").unwrap_err().detail.contains("once every node"));
         assert!(older(r#"{"users":{"auth0|b":7}}"#).watches("users").is_err());

@@ -189,7 +189,7 @@ impl Call {
 
     /// Parses `text` as a user id that every node can read. `name` is the field for the error message.
     pub(crate) fn known(&self, name: &str, text: &str) -> Result<UserId, Problem> {
-        UserId::known_under(self.service().rules(), text).map_err(|e| Problem::invalid(name, e.rule))
+        UserId::new_for_protocol_version(self.service().rules(), text).map_err(|e| Problem::invalid(name, e.rule))
     }
 
     /// `{session}` of the path. `None` if no node can have created such an id: ids are opaque to clients, so this is

@@ -393,9 +393,9 @@ pub(crate) fn backup() -> RouteDescription {
 pub(crate) fn restore() -> RouteDescription {
     call(Admin, "cluster", "restore", "Restore users from a backup")
         .text(
-            "`rollcall restore` validates a backup file and sends it to this endpoint. The body contains only complete \
-             user items, in their original order. The request is safe to retry. It is rejected while any node runs a \
-             version that cannot restore the backup.",
+            "`rollcall restore` validates a backup file and sends it to this endpoint. The body contains complete \
+             backup items in their original order. The request is safe to retry. It is rejected while any node \
+             runs an older version.",
         )
         .flag("overwrite", "true overwrites existing users. The default is false.")
         .bytes_body()

@@ -27,7 +27,7 @@ pub(crate) fn after_user(list: ListKind, user: &UserId) -> String {
 
 /// The user after which the page starts, if the id is valid at protocol version `rules`.
 pub(crate) fn to_user(list: ListKind, cursor: &str, rules: u16) -> Result<UserId, Problem> {
-    decode(tag(list), cursor).and_then(|user| UserId::known_under(rules, &user).ok()).ok_or_else(malformed)
+    decode(tag(list), cursor).and_then(|user| UserId::new_for_protocol_version(rules, &user).ok()).ok_or_else(malformed)
 }
 
 /// The cursor of the page that starts before the history entry `seq`.
@@ -50,7 +50,7 @@ pub(crate) fn after_place(place: &UserPlace) -> String {
 pub(crate) fn to_place(cursor: &str, rules: u16) -> Result<UserPlace, Problem> {
     let place = |text: String| {
         let (partition, user) = text.split_once('/')?;
-        let after = if user.is_empty() { None } else { Some(UserId::known_under(rules, user).ok()?) };
+        let after = if user.is_empty() { None } else { Some(UserId::new_for_protocol_version(rules, user).ok()?) };
         Some(UserPlace { partition: PartitionId(partition.parse().ok()?), after })
     };
     decode(USERS, cursor).and_then(place).ok_or_else(malformed)
@@ -99,12 +99,12 @@ fn malformed() -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::RULES_VERSION;
+    use rollcall_presence::PROTOCOL_VERSION;
 
     #[test]
     fn a_cursor_leads_back_to_its_position() {
         let user = UserId::new(&"u".repeat(128)).unwrap();
-        assert_eq!(to_user(ListKind::Blocks, &after_user(ListKind::Blocks, &user), RULES_VERSION).unwrap(), user);
+        assert_eq!(to_user(ListKind::Blocks, &after_user(ListKind::Blocks, &user), PROTOCOL_VERSION).unwrap(), user);
         assert_eq!(to_entry(&before_entry(u64::MAX)).unwrap(), u64::MAX);
         let room = RoomTotal { total: u64::MAX, room: RoomId::new(&"r".repeat(128)).unwrap() };
         assert_eq!(to_room(&after_room(&room)).unwrap(), room);
@@ -112,18 +112,18 @@ mod tests {
         assert_eq!(to_member(&after_member(&member)).unwrap(), member);
         for after in [None, Some(user)] {
             let place = UserPlace { partition: PartitionId(1_023), after };
-            assert_eq!(to_place(&after_place(&place), RULES_VERSION).unwrap(), place);
+            assert_eq!(to_place(&after_place(&place), PROTOCOL_VERSION).unwrap(), place);
         }
     }
 
     #[test]
     fn a_malformed_or_foreign_cursor_is_refused() {
         let contacts = after_user(ListKind::Contacts, &UserId::new("bob").unwrap());
-        assert!(to_user(ListKind::Blocks, &contacts, RULES_VERSION).is_err());
+        assert!(to_user(ListKind::Blocks, &contacts, PROTOCOL_VERSION).is_err());
         for bad in ["", "!", "aGFsbG8", "ä", &"a".repeat(300)] {
-            assert!(to_user(ListKind::Contacts, bad, RULES_VERSION).is_err(), "{bad}");
+            assert!(to_user(ListKind::Contacts, bad, PROTOCOL_VERSION).is_err(), "{bad}");
             assert!(to_entry(bad).is_err(), "{bad}");
-            assert!(to_place(bad, RULES_VERSION).is_err(), "{bad}");
+            assert!(to_place(bad, PROTOCOL_VERSION).is_err(), "{bad}");
             assert!(to_member(bad).is_err() && to_room(bad).is_err(), "{bad}");
         }
     }

@@ -12,7 +12,7 @@ use crate::{
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
-use rollcall_presence::{Answer, Intent, ListChanges, ListKind, UnixMs, UserId, limits};
+use rollcall_presence::{CommandReply, Intent, ListChanges, ListKind, UnixMs, UserId, limits};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -60,7 +60,7 @@ fn another(field: &str, user: &UserId, other: &UserId) -> Result<(), Problem> {
     if user == other { Err(Problem::invalid(field, "must not be the user's own id")) } else { Ok(()) }
 }
 
-async fn write(call: &Call, user: &UserId, changes: ListChanges) -> Result<Answer, Problem> {
+async fn write(call: &Call, user: &UserId, changes: ListChanges) -> Result<CommandReply, Problem> {
     let key = call.key()?;
     call.charge_write(changes.add.len() + changes.remove.len())?;
     Ok(call.service().write(user, Intent::ChangeList(changes), key).await?)
@@ -99,7 +99,7 @@ async fn change(list: ListKind, api: Api, request: Request) -> Answered {
     }
     let changes = ListChanges { list, add: add.into_iter().collect(), remove: remove.into_iter().collect() };
     match write(&call, &user, changes).await? {
-        Answer::Total(total) => json(StatusCode::OK, &Total { total }),
+        CommandReply::Total(total) => json(StatusCode::OK, &Total { total }),
         other => Err(unexpected(&other)),
     }
 }

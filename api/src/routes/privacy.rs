@@ -6,7 +6,7 @@ use crate::{
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
-use rollcall_presence::{Answer, Audience, Intent, Privacy};
+use rollcall_presence::{Audience, CommandReply, Intent, Privacy};
 use serde::Serialize;
 
 const AUDIENCES: &str = "must be \"contacts\" or \"nobody\"";
@@ -43,7 +43,7 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> Answered {
     let key = call.key()?;
     call.charge_write(0)?;
     match call.service().write(&user, Intent::PutPrivacy(privacy), key).await? {
-        Answer::Privacy(privacy) => answer(privacy),
+        CommandReply::Privacy(privacy) => answer(privacy),
         other => Err(unexpected(&other)),
     }
 }

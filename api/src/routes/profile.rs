@@ -7,7 +7,7 @@ use crate::{
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
-use rollcall_presence::{Answer, Intent, Profile, limits};
+use rollcall_presence::{CommandReply, Intent, Profile, limits};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -43,7 +43,7 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> Answered {
     let key = call.key()?;
     call.charge_write(0)?;
     match call.service().write(&user, Intent::PutProfile(profile), key).await? {
-        Answer::Profile(profile) => answer(&profile),
+        CommandReply::Profile(profile) => answer(&profile),
         other => Err(unexpected(&other)),
     }
 }

@@ -14,8 +14,8 @@ use axum::extract::{Request, State};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use http::{HeaderValue, StatusCode, header};
 use rollcall_presence::{
-    Activity, Answer, Carried, CarriedStatus, Device, EndCause, Intent, RULES_WITH_SESSION_STATUS, SessionId,
-    SessionKind, UnixMs, limits,
+    Activity, CommandReply, Device, EndCause, Intent, PROTOCOL_WITH_SESSION_STATUS, SessionId, SessionKind,
+    SessionStatus, SessionStatusKind, UnixMs, limits,
 };
 use serde::Serialize;
 
@@ -42,7 +42,7 @@ struct ListedSessions {
     session: SessionId,
     device: Device,
     activity: Activity,
-    status: CarriedStatus,
+    status: SessionStatusKind,
     text: Option<Box<str>>,
     kind: SessionKind,
     opened: UnixMs,
@@ -52,7 +52,7 @@ struct ListedSessions {
 impl From<LiveSession> for ListedSessions {
     fn from(live: LiveSession) -> Self {
         let LiveSession { session, device, activity, carried, kind, opened, last_heartbeat } = live;
-        let Carried { status, text } = carried;
+        let SessionStatus { status, text } = carried;
         Self { session, device, activity, status, text, kind, opened, last_heartbeat }
     }
 }
@@ -61,15 +61,15 @@ impl From<LiveSession> for ListedSessions {
 /// is unchanged.
 pub(crate) fn carried(
     members: &mut ObjectMembers<'_>,
-    absent: Option<CarriedStatus>,
-) -> Result<Option<Carried>, Problem> {
+    absent: Option<SessionStatusKind>,
+) -> Result<Option<SessionStatus>, Problem> {
     let status = members.word("status", "must be \"online\" or \"dnd\"")?.or(absent);
     let text = members.line("text", limits::TEXT_MAX_BYTES)?;
-    let carried = status.map(|status| Carried { status, text });
-    if members.rules() >= RULES_WITH_SESSION_STATUS {
+    let carried = status.map(|status| SessionStatus { status, text });
+    if members.rules() >= PROTOCOL_WITH_SESSION_STATUS {
         return Ok(carried);
     }
-    match carried.filter(|carried| *carried != Carried::default()) {
+    match carried.filter(|carried| *carried != SessionStatus::default()) {
         Some(_) => Err(Problem::invalid("status", "is not supported until every node in the cluster is upgraded")),
         None => Ok(None), // no session has a session status yet
     }
@@ -94,11 +94,12 @@ pub(crate) async fn open(State(api): State<Api>, request: Request) -> Answered {
     let mut body = call.members()?;
     let device = body.id("device", Device::new)?.map_or_else(unknown_device, Ok)?;
     let activity = body.word("activity", ACTIVITIES)?.unwrap_or(Activity::Active);
-    let carried = carried(&mut body, Some(CarriedStatus::Online))?.filter(|carried| *carried != Carried::default());
+    let carried =
+        carried(&mut body, Some(SessionStatusKind::Online))?.filter(|carried| *carried != SessionStatus::default());
     body.finish()?;
     let session = fresh_id()?;
     let intent = match carried {
-        Some(carried) => Intent::OpenCarrying { session, device, activity, carried },
+        Some(carried) => Intent::OpenSessionWithStatus { session, device, activity, session_status: carried },
         None => {
             let kind = SessionKind::Http;
             Intent::OpenSession { session, device, activity, kind, held_by: None, resume_hash: None }
@@ -107,7 +108,7 @@ pub(crate) async fn open(State(api): State<Api>, request: Request) -> Answered {
     let key = call.key()?;
     call.charge_write(0)?;
     let session = match call.service().write(&user, intent, key).await? {
-        Answer::Session(session) => session.id,
+        CommandReply::Session(session) => session.id,
         other => return Err(unexpected(&other)),
     };
     let presence = &call.api().options().presence;
@@ -145,7 +146,7 @@ pub(crate) async fn end(State(api): State<Api>, request: Request) -> Answered {
     call.nothing_else()?;
     let key = call.key()?;
     if let Some(session) = session {
-        let intent = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, heard_at: now_ms() };
+        let intent = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: now_ms() };
         call.charge_write(0)?;
         call.service().write(&user, intent, key).await?;
     }
@@ -170,9 +171,9 @@ mod tests {
     fn a_text_alone_is_carried_by_a_new_session_and_changes_no_other() {
         let read =
             |json: &str, rules, absent| carried(&mut ObjectMembers::parse(json.as_bytes(), "body", rules)?, absent);
-        let (new, text) = (Some(CarriedStatus::Online), r#"{"text":"at work"}"#);
-        let at_work = Carried { status: CarriedStatus::Online, text: Some("at work".into()) };
-        let rules = RULES_WITH_SESSION_STATUS;
+        let (new, text) = (Some(SessionStatusKind::Online), r#"{"text":"at work"}"#);
+        let at_work = SessionStatus { status: SessionStatusKind::Online, text: Some("at work".into()) };
+        let rules = PROTOCOL_WITH_SESSION_STATUS;
         assert_eq!(read(text, rules, new).unwrap(), Some(at_work));
         assert_eq!(read(text, rules, None).unwrap(), None);
         assert!(read(text, rules - 1, new).is_err(), "some node would not know it");

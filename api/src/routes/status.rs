@@ -12,7 +12,7 @@ use crate::{
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
-use rollcall_presence::{Answer, Intent, ManualStatus, PublicPresence, Setting, UnixMs, limits};
+use rollcall_presence::{CommandReply, Intent, ManualStatus, PublicPresence, StatusSetting, UnixMs, limits};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -25,9 +25,9 @@ pub(crate) struct SettingJson<'a> {
     expires_at: Option<UnixMs>,
 }
 
-impl<'a> From<&'a Setting> for SettingJson<'a> {
-    fn from(setting: &'a Setting) -> Self {
-        let Setting { status, text, meta, expires_at } = setting;
+impl<'a> From<&'a StatusSetting> for SettingJson<'a> {
+    fn from(setting: &'a StatusSetting) -> Self {
+        let StatusSetting { status, text, meta, expires_at } = setting;
         Self { status: *status, text: text.as_deref(), meta: raw(meta.as_json()), expires_at: *expires_at }
     }
 }
@@ -49,7 +49,7 @@ pub(crate) fn read_status(members: &mut ObjectMembers<'_>) -> Result<Intent, Pro
     })
 }
 
-fn answer(setting: &Setting, presence: &PublicPresence, stale: bool) -> Answered {
+fn answer(setting: &StatusSetting, presence: &PublicPresence, stale: bool) -> Answered {
     json(StatusCode::OK, &StatusJson { setting: setting.into(), presence: PresenceJson::new(presence, stale) })
 }
 
@@ -58,7 +58,7 @@ async fn write(call: &Call, intent: Intent) -> Answered {
     let user = call.user()?;
     call.charge_write(0)?;
     match call.service().write(&user, intent, key).await? {
-        Answer::Status { setting, presence } => answer(&setting, &presence, false),
+        CommandReply::Status { setting, presence } => answer(&setting, &presence, false),
         other => Err(unexpected(&other)),
     }
 }

@@ -123,7 +123,7 @@ fn selected(call: &Call) -> Result<Selected, Problem> {
         (Some(_), None) => Err(query.invalid("watch", "must be contacts, or all with a service token")),
         (None, Some(users)) => {
             let rules = call.service().rules();
-            let ids = users.split(',').map(|user| UserId::known_under(rules, user));
+            let ids = users.split(',').map(|user| UserId::new_for_protocol_version(rules, user));
             let ids: BTreeSet<UserId> = ids.collect::<Result<_, _>>().map_err(|e| query.invalid("users", e))?;
             bounded("users", ids.len(), WATCH_FRAME_MAX_IDS)?;
             Ok(Selected::Users(ids.into_iter().collect()))

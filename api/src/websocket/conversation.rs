@@ -32,7 +32,7 @@ use crate::{
 };
 use activity::Backlog;
 use futures::future::BoxFuture;
-use rollcall_presence::{Answer, Intent, UnixMs, UserId};
+use rollcall_presence::{CommandReply, Intent, UnixMs, UserId};
 use std::{
     collections::BTreeMap,
     pin::Pin,
@@ -59,7 +59,7 @@ pub(super) enum ConversationEvent {
     Unsent(Frame),
     Delivery(Delivery),
     Message(Option<Result<Message, Error>>),
-    Written(Option<i64>, Result<Answer, ServiceError>),
+    Written(Option<i64>, Result<CommandReply, ServiceError>),
     StateCompleted(CompletedState),
 }
 
@@ -70,7 +70,7 @@ enum Unsent {
 }
 
 type Rest = Pin<Box<Sleep>>;
-type Writing = BoxFuture<'static, Result<Answer, ServiceError>>;
+type Writing = BoxFuture<'static, Result<CommandReply, ServiceError>>;
 
 /// One connection with all its state.
 pub(crate) struct Conversation {

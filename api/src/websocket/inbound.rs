@@ -9,7 +9,7 @@ use crate::{
     routes::{sessions, status},
 };
 use rollcall_presence::{
-    Activity, Carried, Intent, Meta, RoomId, UserId,
+    Activity, Intent, Meta, RoomId, SessionStatus, UserId,
     limits::{ROOM_STATE_MAX_BYTES, WATCH_FRAME_MAX_IDS},
 };
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ pub(crate) enum ClientRequest {
     Watch(Vec<(UserId, Option<u64>)>),
     WatchContacts(KnownContacts),
     Unwatch(Vec<UserId>),
-    Activity(Option<Activity>, Option<Carried>),
+    Activity(Option<Activity>, Option<SessionStatus>),
     Write(Intent),
     Token(String),
     Join(RoomId, WantedEntry),
@@ -154,10 +154,10 @@ fn state(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::RULES_VERSION;
+    use rollcall_presence::PROTOCOL_VERSION;
 
     fn parse(text: &str) -> Result<(Option<i64>, ClientRequest), RefusedFrame> {
-        super::parse(text, RULES_VERSION)
+        super::parse(text, PROTOCOL_VERSION)
     }
 
     #[test]

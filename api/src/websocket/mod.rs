@@ -42,7 +42,7 @@ use hyper::upgrade::OnUpgrade;
 use line::Line;
 pub(crate) use outbound::{fitting, goodbye_json};
 pub(crate) use pace::{ConnectionTimers, Due};
-use rollcall_presence::{Device, RULES_WITH_TOLD_SETTING};
+use rollcall_presence::{Device, PROTOCOL_WITH_SETTING_FRAME};
 use socket::ServedSocket;
 use std::{
     hash::{BuildHasher, RandomState},
@@ -52,7 +52,7 @@ use std::{
 /// Parses any text as a frame.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn read_any_frame(text: &str) {
-    let _ = inbound::parse(text, rollcall_presence::RULES_VERSION);
+    let _ = inbound::parse(text, rollcall_presence::PROTOCOL_VERSION);
 }
 
 /// The longest resume token that is looked up, bytes. A longer one cannot be valid, so it opens a new session like any
@@ -178,7 +178,7 @@ fn asked(identity: &Identity, query: Option<&str>, rules: u16) -> Result<Connect
         None
     };
     let setting = query.get("setting").is_some() && one_of("setting", "true", "false")?;
-    if setting && rules < RULES_WITH_TOLD_SETTING {
+    if setting && rules < PROTOCOL_WITH_SETTING_FRAME {
         return Err(query.invalid("setting", "is not supported until every node in the cluster is upgraded"));
     }
     Ok(ConnectRequest { viewer: identity.viewer(), session, watch_contacts, setting })

@@ -10,7 +10,7 @@ use crate::{
     service::{GoodbyeReason, Welcome},
     wire::EncodedPresence,
 };
-use rollcall_presence::{Setting, UserId, limits::WATCH_FRAME_MAX_IDS};
+use rollcall_presence::{StatusSetting, UserId, limits::WATCH_FRAME_MAX_IDS};
 use serde::Serialize;
 use std::{io::Cursor, sync::Arc};
 use tokio_tungstenite::tungstenite::protocol::frame::{
@@ -109,7 +109,7 @@ pub(crate) fn unwatched(users: &[UserId]) -> Frame {
     object(&UnwatchedBody { r#type: "unwatched", users })
 }
 
-pub(crate) fn setting(setting: &Setting) -> Frame {
+pub(crate) fn setting(setting: &StatusSetting) -> Frame {
     #[derive(Serialize)]
     struct SettingBody<'a> {
         r#type: &'static str,

@@ -2,7 +2,9 @@
 
 use crate::stage::{Socket, Stage, problem};
 use reqwest::Method;
-use rollcall_presence::{RULES_VERSION, RULES_WITH_SESSION_STATUS, RULES_WITH_TOLD_SETTING, RULES_WITH_WIDE_IDS};
+use rollcall_presence::{
+    PROTOCOL_VERSION, PROTOCOL_WITH_SESSION_STATUS, PROTOCOL_WITH_SETTING_FRAME, PROTOCOL_WITH_WIDE_IDS,
+};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 
@@ -34,10 +36,10 @@ async fn ids_that_some_node_cannot_read_are_refused_wherever_they_come_in() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("bob", "?watch=none").await;
     for user in ["auth0|5f7c8ec7c33c6c004bbafe82", "google-oauth2|1035", "YW5hIGI=", "a=b|c=="] {
-        *stage.fake.rules.lock() = RULES_VERSION;
+        *stage.fake.rules.lock() = PROTOCOL_VERSION;
         let codes = named_everywhere(&stage, user).await;
         assert!(codes.iter().all(|code| (200..300).contains(code)), "every node can read {user}: {codes:?}");
-        *stage.fake.rules.lock() = RULES_WITH_WIDE_IDS - 1;
+        *stage.fake.rules.lock() = PROTOCOL_WITH_WIDE_IDS - 1;
         let before = stage.fake.calls.load(Ordering::Relaxed);
         let codes = named_everywhere(&stage, user).await;
         assert!(codes.iter().all(|code| *code == 400), "{user}: {codes:?}");
@@ -58,7 +60,7 @@ async fn ids_that_some_node_cannot_read_are_refused_wherever_they_come_in() {
 async fn a_session_carries_a_status_once_every_node_can_read_it() {
     let stage = Stage::new().await;
     let call = json!({ "device": "call", "activity": "idle", "status": "dnd", "text": "in a call" });
-    *stage.fake.rules.lock() = RULES_WITH_SESSION_STATUS - 1;
+    *stage.fake.rules.lock() = PROTOCOL_WITH_SESSION_STATUS - 1;
     let refused = stage.post("alice", "/v1/users/me/sessions", call.clone()).await;
     assert!(problem(refused, 400, "invalid_request").await.starts_with("status:"));
     let opened: Value = stage.post("alice", "/v1/users/me/sessions", json!({})).await.json().await.unwrap();
@@ -68,7 +70,7 @@ async fn a_session_carries_a_status_once_every_node_can_read_it() {
     let mut socket = stage.observe("alice", "?watch=none").await;
     let frame = json!({ "type": "activity", "id": 1, "status": "dnd" });
     assert_eq!(socket.ask(frame.clone()).await["code"], "invalid_request");
-    *stage.fake.rules.lock() = RULES_WITH_SESSION_STATUS;
+    *stage.fake.rules.lock() = PROTOCOL_WITH_SESSION_STATUS;
     assert_eq!(stage.post("alice", "/v1/users/me/sessions", call).await.status(), 201);
     assert_eq!(stage.get("alice", "/v1/users/me/presence").await["text"], "in a call");
     assert_eq!(socket.ask(frame).await, json!({ "type": "ok", "id": 1 }));
@@ -78,7 +80,7 @@ async fn a_session_carries_a_status_once_every_node_can_read_it() {
 async fn the_setting_is_refused_while_some_node_cannot_tell_it() {
     let stage = Stage::new().await;
     assert_eq!(Socket::refused(stage.handshake("alice", "?setting=yes")).await, 400);
-    *stage.fake.rules.lock() = RULES_WITH_TOLD_SETTING - 1;
+    *stage.fake.rules.lock() = PROTOCOL_WITH_SETTING_FRAME - 1;
     assert_eq!(Socket::refused(stage.handshake("alice", "?setting=true")).await, 400);
     stage.observe("alice", "?setting=false").await;
 }

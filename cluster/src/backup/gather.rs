@@ -96,7 +96,7 @@ impl Gather {
             self.open.as_mut().and_then(|open| Some(BackupRecord::of(open.record.as_ref()?, open.profile.take())));
         // A user without a record was deleted, and only the key of the deletion is left.
         if let Some(mut kept) = last {
-            kept.heard_at = kept.heard_at.map(|heard| heard.max(self.alive_until));
+            kept.last_contact = kept.last_contact.map(|heard| heard.max(self.alive_until));
             self.put(Some(kept));
         }
         self.open = None;

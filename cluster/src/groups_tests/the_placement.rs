@@ -1,17 +1,17 @@
 //! Tests of the placement group on three nodes.
 
 use super::*;
-use rollcall_presence::{Applied, PlacementRefusal};
+use rollcall_presence::{Applied, PlacementRejection};
 
-fn newcomer(n: u64) -> Newcomer {
-    Newcomer {
+fn newcomer(n: u64) -> JoiningNode {
+    JoiningNode {
         name: name(n),
         raft_id: n,
         generation: 1,
         http: format!("n{n}:80"),
         peer: format!("n{n}:81"),
         version: "1".into(),
-        rules: RULES_VERSION,
+        protocol_version: PROTOCOL_VERSION,
     }
 }
 
@@ -21,9 +21,9 @@ async fn the_placement_is_committed_on_three_nodes_and_survives_restarts() {
     let first = three.nodes[&1].placement();
     // With this many partitions the placement takes more than one row.
     let found =
-        PlacementCommand::Found { cluster_id: "c".into(), partitions: 1_024, replication: 3, first: newcomer(1) };
+        PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 1_024, replication: 3, first: newcomer(1) };
     let admit = PlacementCommand::Admit(newcomer(2));
-    assert_eq!(first.propose(admit.clone()).await.unwrap(), Err(PlacementRefusal::NotFounded));
+    assert_eq!(first.propose(admit.clone()).await.unwrap(), Err(PlacementRejection::NotBootstrapped));
     assert_eq!(first.propose(found).await.unwrap(), Ok(Applied::Changed));
     assert_eq!(first.propose(admit.clone()).await.unwrap(), Ok(Applied::Changed));
     assert_eq!(first.propose(admit).await.unwrap(), Ok(Applied::Unchanged));
@@ -59,10 +59,11 @@ async fn the_placement_comes_with_a_snapshot() {
     three.nodes[&1].hosting.found(PLACEMENT).await.unwrap();
     let first = three.nodes[&1].placement();
     until("leads", || metrics(first.group()).current_leader == Some(1)).await;
-    let found = PlacementCommand::Found { cluster_id: "c".into(), partitions: 8, replication: 3, first: newcomer(1) };
+    let found =
+        PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 8, replication: 3, first: newcomer(1) };
     first.propose(found).await.unwrap().unwrap();
     for generation in 2..100 {
-        first.propose(PlacementCommand::Admit(Newcomer { generation, ..newcomer(1) })).await.unwrap().unwrap();
+        first.propose(PlacementCommand::Admit(JoiningNode { generation, ..newcomer(1) })).await.unwrap().unwrap();
     }
     first.group().trigger().snapshot().await.unwrap();
     until("the log was cut", || metrics(first.group()).purged.is_some()).await;
@@ -80,7 +81,7 @@ async fn the_placement_comes_with_a_snapshot() {
     three.nodes[&2].hosting.open(PLACEMENT).await.unwrap();
     assert_eq!(*followed.borrow(), wanted);
     three.nodes[&1].learner(PLACEMENT, 2).await;
-    first.propose(PlacementCommand::Admit(Newcomer { generation: 100, ..newcomer(1) })).await.unwrap().unwrap();
+    first.propose(PlacementCommand::Admit(JoiningNode { generation: 100, ..newcomer(1) })).await.unwrap().unwrap();
     let rebuilt = followed.wait_for(|placement| placement.epoch > wanted.epoch);
     tokio::time::timeout(DEADLINE, rebuilt).await.expect("hears of what comes next").unwrap();
     drop(first);

@@ -10,7 +10,7 @@ use crate::{
     limits::{ASK_LEADER_MS, SWEEP_MS},
 };
 use openraft::async_runtime::watch::WatchReceiver;
-use rollcall_presence::{NodeName, PartitionId, PlacementCommand, PlacementRefusal};
+use rollcall_presence::{NodeName, PartitionId, PlacementCommand, PlacementRejection};
 use std::time::Duration;
 use thiserror::Error;
 use tokio::time::{Instant, timeout_at};
@@ -48,8 +48,8 @@ impl Control {
         let question = MembershipQuestion::Propose(command);
         match self.ask_leader(&question, Duration::from_millis(ASK_LEADER_MS)).await {
             Ok(MembershipAnswer::Done(Ok(_))) => Ok(()),
-            Ok(MembershipAnswer::Done(Err(PlacementRefusal::UnknownMember(_)))) => Err(AdminError::Unknown),
-            Ok(MembershipAnswer::Done(Err(PlacementRefusal::LastReplica(_)))) => Err(AdminError::LastReplica),
+            Ok(MembershipAnswer::Done(Err(PlacementRejection::UnknownMember(_)))) => Err(AdminError::Unknown),
+            Ok(MembershipAnswer::Done(Err(PlacementRejection::LastReplica(_)))) => Err(AdminError::LastReplica),
             Ok(MembershipAnswer::Done(Err(refusal))) => Err(AdminError::Refused(refusal.to_string())),
             Ok(_) | Err(NoAnswer::Unsure) => Err(AdminError::Unsure),
             Err(NoAnswer::NoLeader) => Err(AdminError::NoLeader),
@@ -98,6 +98,6 @@ impl Control {
             _ => metrics.membership_config.nodes().map(|(id, _)| *id).collect(),
         };
         let takes = |name: &NodeName, raft_id: u64| name != self.me() && all.contains(&raft_id);
-        placement.members.iter().any(|(name, member)| member.takes() && takes(name, member.raft_id))
+        placement.members.iter().any(|(name, member)| member.accepts_replicas() && takes(name, member.raft_id))
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     links::{interface::Peer, stays_here},
     replicas::proposer::ProposeError,
 };
-use rollcall_presence::{Applied, Newcomer, Placement, PlacementCommand};
+use rollcall_presence::{Applied, JoiningNode, Placement, PlacementCommand};
 use std::time::Duration;
 
 impl Control {
@@ -87,7 +87,7 @@ impl Control {
     }
 
     /// Why `newcomer`, on another machine, and the members could not reach each other. If it were admitted, it could never serve.
-    fn unadvertised(&self, newcomer: &Newcomer) -> Option<JoinRefusal> {
+    fn unadvertised(&self, newcomer: &JoiningNode) -> Option<JoinRefusal> {
         // The placement may have an older address of this node, or none yet.
         let me = &self.base.about;
         let members = self.base.side.members(&self.placement_now());
@@ -104,8 +104,8 @@ impl Control {
     }
 
     /// Links with a member at the address that it announces, even without a placement leader. Returns whether the address is new.
-    fn has_moved(&self, cluster_id: &str, newcomer: &Newcomer) -> bool {
-        let Newcomer { name, raft_id, generation, peer, .. } = newcomer.clone();
+    fn has_moved(&self, cluster_id: &str, newcomer: &JoiningNode) -> bool {
+        let JoiningNode { name, raft_id, generation, peer, .. } = newcomer.clone();
         let member = Introduced { name, raft_id, generation, peer };
         let placement = self.placement_now();
         let moved = cluster_id == placement.cluster_id && self.base.side.has_moved(&placement, &member);
@@ -144,9 +144,9 @@ impl Control {
         }
     }
 
-    async fn let_in(&self, cluster_id: Option<String>, partitions: u16, newcomer: Newcomer) -> MembershipAnswer {
+    async fn let_in(&self, cluster_id: Option<String>, partitions: u16, newcomer: JoiningNode) -> MembershipAnswer {
         let placement = self.placement_now();
-        if !placement.is_founded() {
+        if !placement.is_bootstrapped() {
             return MembershipAnswer::NotLeader { leader: None };
         }
         if cluster_id.is_some_and(|theirs| theirs != placement.cluster_id) {
@@ -159,9 +159,9 @@ impl Control {
         self.admit(newcomer).await
     }
 
-    async fn let_back_in(&self, cluster_id: &str, newcomer: Newcomer) -> MembershipAnswer {
+    async fn let_back_in(&self, cluster_id: &str, newcomer: JoiningNode) -> MembershipAnswer {
         let placement = self.placement_now();
-        if !placement.is_founded() {
+        if !placement.is_bootstrapped() {
             return MembershipAnswer::NotLeader { leader: None };
         }
         if cluster_id != placement.cluster_id {
@@ -190,7 +190,7 @@ impl Control {
         tokio::time::timeout(Duration::from_millis(LEASE_ANSWER_MS), group.leads_still()).await.unwrap_or(false)
     }
 
-    async fn admit(&self, newcomer: Newcomer) -> MembershipAnswer {
+    async fn admit(&self, newcomer: JoiningNode) -> MembershipAnswer {
         let name = newcomer.name.clone();
         match self.commit(PlacementCommand::Admit(newcomer)).await {
             MembershipAnswer::Done(Ok(applied)) => {

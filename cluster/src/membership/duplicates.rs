@@ -16,7 +16,7 @@ use crate::{
     store::opening::{StartError, mark_duplicate},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
-use rollcall_presence::{Member, Newcomer, Placement};
+use rollcall_presence::{JoiningNode, Member, Placement};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -24,7 +24,7 @@ use tokio::time::{sleep, timeout};
 pub(crate) struct DuplicateSearch<'a> {
     pub(crate) link: &'a dyn PeerLink,
     pub(crate) cluster_id: &'a str,
-    pub(crate) me: &'a Newcomer,
+    pub(crate) me: &'a JoiningNode,
     /// The latest placement that this node knows.
     pub(crate) placement: &'a Placement,
     /// The addresses in `cluster.join`.

@@ -54,7 +54,7 @@ impl Control {
             Some(MembershipAnswer::HeartbeatAnswer(leased)) => {
                 // Alone, the median clock is this node's own.
                 let is_known = placement.members.len() > 1 || self.base.present.is_steady(own_clock);
-                if let Some(middle) = leased.middle_clock(placement.rules).filter(|_| is_known) {
+                if let Some(middle) = leased.middle_clock(placement.protocol_version).filter(|_| is_known) {
                     self.base.present.told(own_clock, asked_at, middle);
                 }
                 self.confirm(asked_at, leased);

@@ -15,7 +15,7 @@ use crate::{
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use rollcall_presence::{Newcomer, PlacementRefusal};
+use rollcall_presence::{JoiningNode, PlacementRejection};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -28,7 +28,7 @@ pub(crate) struct Asked<'a> {
     /// The number of partitions in its settings.
     pub(crate) partitions: u16,
     /// The node.
-    pub(crate) newcomer: &'a Newcomer,
+    pub(crate) newcomer: &'a JoiningNode,
 }
 
 /// How a node got a cluster.
@@ -182,8 +182,8 @@ fn refused(asked: &Asked<'_>, address: &str, refusal: JoinRefusal) -> StartError
             StartError::WrongCluster { address, theirs: ours, ours: asked.cluster_id.clone().unwrap_or_default() }
         }
         JoinRefusal::Partitions { ours } => StartError::Partitions { founded: ours, asked: asked.partitions },
-        JoinRefusal::Placement(PlacementRefusal::NameInUse { name }) => StartError::NameInUse { address, name },
-        JoinRefusal::Placement(why @ PlacementRefusal::IncompatibleRules { .. }) => {
+        JoinRefusal::Placement(PlacementRejection::NameInUse { name }) => StartError::NameInUse { address, name },
+        JoinRefusal::Placement(why @ PlacementRejection::IncompatibleProtocol { .. }) => {
             StartError::Incompatible { address, why: why.to_string() }
         }
         JoinRefusal::Removed => StartError::Refused { address, why: "this node was removed from the cluster".into() },

@@ -209,28 +209,28 @@ impl LeaseTable {
 mod tests {
     use super::*;
     use crate::limits::{CLOCK_OFF_LEASES, CLOCK_OFF_MAX_MS};
-    use rollcall_presence::{Newcomer, apply_placement};
+    use rollcall_presence::{JoiningNode, apply_placement};
 
     fn name(text: &str) -> NodeName {
         NodeName::new(text).unwrap()
     }
 
-    fn newcomer(n: u64) -> Newcomer {
-        Newcomer {
+    fn newcomer(n: u64) -> JoiningNode {
+        JoiningNode {
             name: name(&format!("n{n}")),
             raft_id: n,
             generation: 1,
             http: "h:1".into(),
             peer: "p:1".into(),
             version: "0".into(),
-            rules: 1,
+            protocol_version: 1,
         }
     }
 
     fn three() -> Placement {
         let mut placement = Placement::default();
         let found =
-            PlacementCommand::Found { cluster_id: "c".into(), partitions: 2, replication: 3, first: newcomer(1) };
+            PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 2, replication: 3, first: newcomer(1) };
         for command in [found, PlacementCommand::Admit(newcomer(2)), PlacementCommand::Admit(newcomer(3))] {
             apply_placement(&mut placement, &command).unwrap();
         }
@@ -313,7 +313,7 @@ mod tests {
             }
             assert!(table.knows_clocks(&placement, 9));
         }
-        let restarted = Newcomer { generation: 2, ..newcomer(1) };
+        let restarted = JoiningNode { generation: 2, ..newcomer(1) };
         let mut placement = placement;
         apply_placement(&mut placement, &PlacementCommand::Admit(restarted)).unwrap();
         table.look_at(&placement, 10);
@@ -355,7 +355,7 @@ mod tests {
         table.look_at(&placement, 1_000_000);
         assert_eq!(table.live(&placement, 1_000_000).len(), 3);
         table.hear(1, &lease(1, &[]), 1_000_000 + LEASE_MS, 1_000);
-        let restarted = Newcomer { generation: 2, ..newcomer(1) };
+        let restarted = JoiningNode { generation: 2, ..newcomer(1) };
         apply_placement(&mut placement, &PlacementCommand::Admit(restarted)).unwrap();
         let now = 1_000_000 + LEASE_MS + 10;
         table.look_at(&placement, now);

@@ -45,7 +45,7 @@ impl Control {
                 self.end_for_good().await;
                 return;
             }
-            if now.is_founded() {
+            if now.is_bootstrapped() {
                 kept.was_member |= self.is_settled(&now);
                 for gone in kept.members.iter().filter(|name| !now.members.contains_key(*name)) {
                     farewells.push((Instant::now() + Duration::from_millis(FAREWELL_MS), gone.clone()));
@@ -78,11 +78,11 @@ impl Control {
 
     /// Opens, closes and drops replicas. Returns whether all of them are as they should be.
     async fn keep_once(&self, now: &Placement, fresh: Option<Confirmed>, kept: &mut LastCheck) -> bool {
-        if !now.is_founded() {
+        if !now.is_bootstrapped() {
             return true;
         }
         let hosting = &self.base.hosting;
-        let runs: BTreeSet<PartitionId> = now.runs_on(self.me()).collect();
+        let runs: BTreeSet<PartitionId> = now.partitions_hosted_by(self.me()).collect();
         let held: BTreeSet<PartitionId> = hosting.held().into_iter().collect();
         let mut done = true;
         for id in runs.difference(&held) {
@@ -141,7 +141,7 @@ impl Control {
         let mut members: BTreeMap<NodeName, String> = self.base.side.guests();
         members.extend(self.base.side.members(&placement).into_iter().map(|member| (member.name, member.peer)));
         members.remove(self.me());
-        if members.is_empty() && !placement.is_founded() {
+        if members.is_empty() && !placement.is_bootstrapped() {
             return;
         }
         let members = members.into_iter().map(|(name, address)| PeerAt { name, address }).collect();

@@ -9,7 +9,7 @@ use crate::{
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{
-    Applied, Newcomer, NodeName, PlacementCommand, PlacementRefusal, RULES_WITH_CORRECTION, UnixMs, codec,
+    Applied, JoiningNode, NodeName, PROTOCOL_WITH_CORRECTION, PlacementCommand, PlacementRejection, UnixMs, codec,
 };
 
 /// A heartbeat, with what its sender is doing.
@@ -40,7 +40,7 @@ impl HeartbeatAnswer {
     /// What the median clock shows, if that is known. Under an older protocol version the leader may run an older release, which responds
     /// without a majority of the clocks, and uses measurements from before its own clock was set.
     pub(crate) fn middle_clock(self, rules: u16) -> Option<UnixMs> {
-        Some(self.median_unix_ms).filter(|shown| *shown > 0 && rules >= RULES_WITH_CORRECTION)
+        Some(self.median_unix_ms).filter(|shown| *shown > 0 && rules >= PROTOCOL_WITH_CORRECTION)
     }
 }
 
@@ -54,14 +54,14 @@ pub(crate) enum MembershipQuestion {
         /// The number of partitions in its settings.
         partitions: u16,
         /// The node.
-        newcomer: Newcomer,
+        newcomer: JoiningNode,
     },
     /// A member announces that it has started again.
     Announce {
         /// The cluster that it belongs to.
         cluster_id: String,
         /// The node.
-        newcomer: Newcomer,
+        newcomer: JoiningNode,
     },
     /// A heartbeat.
     Heartbeat(Heartbeat),
@@ -169,7 +169,7 @@ pub(crate) enum JoinRefusal {
     /// It is no longer a member.
     Removed,
     /// The placement rejects it.
-    Placement(PlacementRefusal),
+    Placement(PlacementRejection),
     /// It runs on another machine, and one of the addresses (a member's or its own) cannot be reached from other machines.
     Unadvertised {
         /// The node with that address.
@@ -184,10 +184,10 @@ const RULES_WITH_UNADVERTISED: u16 = 4;
 
 impl JoinRefusal {
     /// Says that `newcomer` and the node `name` at `peer` could not reach each other, in a form that the newcomer's version can read.
-    pub(crate) fn unadvertised(newcomer: &Newcomer, name: NodeName, peer: String) -> Self {
-        if newcomer.rules < RULES_WITH_UNADVERTISED {
+    pub(crate) fn unadvertised(newcomer: &JoiningNode, name: NodeName, peer: String) -> Self {
+        if newcomer.protocol_version < RULES_WITH_UNADVERTISED {
             let why = format!("{peer}, which no other machine can reach: set peer.advertise on {name}");
-            return Self::Placement(PlacementRefusal::BadAddress(why));
+            return Self::Placement(PlacementRejection::BadAddress(why));
         }
         Self::Unadvertised { name, peer }
     }
@@ -203,7 +203,7 @@ pub(crate) enum MembershipAnswer {
     /// To [`MembershipQuestion::Heartbeat`].
     HeartbeatAnswer(HeartbeatAnswer),
     /// To [`MembershipQuestion::Propose`]: committed and applied, or rejected.
-    Done(Result<Applied, PlacementRefusal>),
+    Done(Result<Applied, PlacementRejection>),
     /// This node does not lead the placement; nothing was changed.
     NotLeader {
         /// The leader, as far as this node knows.
@@ -256,20 +256,20 @@ mod tests {
     #[test]
     fn a_leader_that_may_be_older_is_not_asked_for_the_time() {
         let leased = |median_unix_ms| HeartbeatAnswer { term: 1, epoch: 1, median_unix_ms };
-        assert_eq!(leased(7).middle_clock(RULES_WITH_CORRECTION), Some(7));
-        assert_eq!(leased(7).middle_clock(RULES_WITH_CORRECTION - 1), None);
-        assert_eq!(leased(0).middle_clock(RULES_WITH_CORRECTION), None);
+        assert_eq!(leased(7).middle_clock(PROTOCOL_WITH_CORRECTION), Some(7));
+        assert_eq!(leased(7).middle_clock(PROTOCOL_WITH_CORRECTION - 1), None);
+        assert_eq!(leased(0).middle_clock(PROTOCOL_WITH_CORRECTION), None);
     }
 
-    fn newcomer() -> Newcomer {
-        Newcomer {
+    fn newcomer() -> JoiningNode {
+        JoiningNode {
             name: NodeName::new("n2").unwrap(),
             raft_id: 7,
             generation: 1,
             http: "h:1".into(),
             peer: "p:2".into(),
             version: "0".into(),
-            rules: 1,
+            protocol_version: 1,
         }
     }
 
@@ -303,7 +303,7 @@ mod tests {
                 replication: 3,
                 members: vec![introduced],
             }),
-            MembershipAnswer::NotWelcome(JoinRefusal::Placement(PlacementRefusal::NotFounded)),
+            MembershipAnswer::NotWelcome(JoinRefusal::Placement(PlacementRejection::NotBootstrapped)),
             MembershipAnswer::NotWelcome(JoinRefusal::Unadvertised {
                 name: NodeName::new("n1").unwrap(),
                 peer: "0.0.0.0:1".into(),
@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn an_older_newcomer_gets_a_refusal_that_it_knows() {
         let refusal = |rules| {
-            let newcomer = Newcomer { rules, ..newcomer() };
+            let newcomer = JoiningNode { protocol_version: rules, ..newcomer() };
             JoinRefusal::unadvertised(&newcomer, NodeName::new("n1").unwrap(), "0.0.0.0:1".into())
         };
         let JoinRefusal::Placement(why) = refusal(3) else { panic!("the last one that it knows") };

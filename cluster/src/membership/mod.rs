@@ -51,7 +51,7 @@ use parking_lot::Mutex;
 use placement_group::PlacementGroup;
 use quorum_contact::Confirmed;
 use reconciler::Reconciler;
-use rollcall_presence::{Newcomer, NodeName, PartitionId, Placement, UnixMs, ZoneName};
+use rollcall_presence::{JoiningNode, NodeName, PartitionId, Placement, UnixMs, ZoneName};
 use std::{
     collections::BTreeMap,
     path::PathBuf,
@@ -66,7 +66,7 @@ use tokio::{
 /// The parts and settings that the controller is built from.
 pub(crate) struct Foundation {
     /// This node, as it announces itself.
-    pub(crate) about: Newcomer,
+    pub(crate) about: JoiningNode,
     /// Where it keeps its data.
     pub(crate) data_dir: PathBuf,
     /// The id of the cluster.

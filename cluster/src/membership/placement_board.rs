@@ -45,7 +45,7 @@ impl PlacementBoard {
                 return false;
             }
             // Changes were skipped, as by a snapshot. This node may have been declared dead in one of them, so that counts as a death.
-            let has_missed = known.is_founded() && placement.epoch > known.epoch + 1;
+            let has_missed = known.is_bootstrapped() && placement.epoch > known.epoch + 1;
             if has_missed || (self.is_down(&placement) && !self.is_down(known)) {
                 *self.deaths.lock() += 1;
             }
@@ -58,19 +58,19 @@ impl PlacementBoard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::{Newcomer, PlacementCommand, apply_placement};
+    use rollcall_presence::{JoiningNode, PlacementCommand, apply_placement};
 
     #[test]
     fn a_death_is_counted_also_where_nobody_looked_while_it_lasted() {
         let name = |n: u64| NodeName::new(&format!("n{n}")).unwrap();
-        let newcomer = |n, generation| Newcomer {
+        let newcomer = |n, generation| JoiningNode {
             name: name(n),
             raft_id: n,
             generation,
             http: "h:1".into(),
             peer: "p:1".into(),
             version: "0".into(),
-            rules: 1,
+            protocol_version: 1,
         };
         let board = PlacementBoard::new(name(2), 3);
         let mut placement = Placement::default();
@@ -80,7 +80,7 @@ mod tests {
             board.deaths()
         };
         let first = newcomer(1, 1);
-        deaths_after(PlacementCommand::Found { cluster_id: "c".into(), partitions: 2, replication: 3, first });
+        deaths_after(PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 2, replication: 3, first });
         deaths_after(PlacementCommand::Admit(newcomer(2, 2)));
         deaths_after(PlacementCommand::DeclareUp { name: name(2), generation: 2 });
         let down = |n, generation| PlacementCommand::DeclareDown { name: name(n), generation };

@@ -13,7 +13,7 @@ use crate::{
     },
 };
 use openraft::errors::{ClientWriteError, RaftError};
-use rollcall_presence::{Applied, PlacementCommand, PlacementRefusal};
+use rollcall_presence::{Applied, PlacementCommand, PlacementRejection};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
@@ -51,7 +51,7 @@ impl PlacementGroup {
     pub(crate) async fn propose(
         &self,
         command: PlacementCommand,
-    ) -> Result<Result<Applied, PlacementRefusal>, ProposeError> {
+    ) -> Result<Result<Applied, PlacementRejection>, ProposeError> {
         let _admitted = self.admission.try_acquire().map_err(|_| ProposeError::Busy)?;
         let written = self.group().client_write(Proposal::Placement(Arc::new(command)));
         match tokio::time::timeout(Duration::from_millis(PROPOSE_DEADLINE_MS), written).await {

@@ -83,7 +83,7 @@ impl Control {
 
     /// Does one round of the leader's work. Returns when the next round is due if nothing happens before.
     async fn lead_once(&self, term: u64, mut placement: Arc<Placement>) -> Duration {
-        if !placement.is_founded() {
+        if !placement.is_bootstrapped() {
             return Duration::from_millis(SWEEP_MS);
         }
         for verdict in self.verdicts(&placement) {

@@ -20,7 +20,7 @@ fn is_majority(
     if !placement.members.contains_key(me) {
         return false;
     }
-    let counted = placement.members.iter().filter(|(_, member)| member.keeps());
+    let counted = placement.members.iter().filter(|(_, member)| member.keeps_replicas());
     let (mut all, mut reached) = (0, 0);
     for (name, member) in counted {
         all += 1;
@@ -65,7 +65,7 @@ impl Control {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::{MemberPhase, MemberState, Newcomer, PlacementCommand, apply_placement};
+    use rollcall_presence::{JoiningNode, MemberPhase, MemberState, PlacementCommand, apply_placement};
 
     fn name(n: u64) -> NodeName {
         NodeName::new(&format!("n{n}")).unwrap()
@@ -73,18 +73,18 @@ mod tests {
 
     /// A cluster of `count` nodes that are up.
     fn cluster(count: u64) -> Placement {
-        let newcomer = |n| Newcomer {
+        let newcomer = |n| JoiningNode {
             name: name(n),
             raft_id: n,
             generation: 1,
             http: "h:1".into(),
             peer: "p:1".into(),
             version: "0".into(),
-            rules: 1,
+            protocol_version: 1,
         };
         let mut placement = Placement::default();
         let found =
-            PlacementCommand::Found { cluster_id: "c".into(), partitions: 2, replication: 3, first: newcomer(1) };
+            PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 2, replication: 3, first: newcomer(1) };
         let others = (2..=count).flat_map(|n| {
             [PlacementCommand::Admit(newcomer(n)), PlacementCommand::DeclareUp { name: name(n), generation: 1 }]
         });

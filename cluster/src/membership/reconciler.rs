@@ -92,7 +92,7 @@ impl Control {
 
     /// Starts a task for each group that has something to do and no task yet.
     fn look_at_all(self: &Arc<Self>, placement: &Placement) {
-        if !placement.is_founded() {
+        if !placement.is_bootstrapped() {
             return;
         }
         let all = self.base.hosting.partitions().iter().map(|partition| partition.id()).chain([PLACEMENT]);
@@ -300,7 +300,8 @@ impl Control {
             |names: &[NodeName]| names.iter().map(|name| ids.get(name).copied()).collect::<Option<BTreeSet<u64>>>();
         let wanted = at.wanted();
         let known = at.voters.iter().chain(&at.learners);
-        let may_lead = |name: &&NodeName| placement.members.get(*name).is_some_and(rollcall_presence::Member::takes);
+        let may_lead =
+            |name: &&NodeName| placement.members.get(*name).is_some_and(rollcall_presence::Member::accepts_replicas);
         Some(DesiredGroup {
             me: self.base.about.raft_id,
             voters: all(wanted.voters)?,
@@ -334,7 +335,8 @@ impl Control {
         // If no member could vote, the group is left as it is.
         let changing =
             !voters.is_empty() && (configs.len() != 1 || configs.first() != Some(&voters) || nodes != wanted);
-        let takes = |name: &NodeName| placement.members.get(name).is_some_and(rollcall_presence::Member::takes);
+        let takes =
+            |name: &NodeName| placement.members.get(name).is_some_and(rollcall_presence::Member::accepts_replicas);
         let heirs = current.iter().filter(|name| takes(name)).filter_map(|name| ids.get(name).copied());
         let heirs = heirs.filter(|id| is_heard_lately(metrics, raft, *id));
         let leader = if takes(self.me()) { None } else { heirs.max_by_key(|id| matched(metrics, *id)) };

@@ -9,14 +9,14 @@ use super::{
 };
 use crate::limits::{ASK_LEADER_MS, JOIN_PAUSE_MS, LOST_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
-use rollcall_presence::{Newcomer, Placement, PlacementCommand, RULES_WITH_ZONES};
+use rollcall_presence::{JoiningNode, PROTOCOL_WITH_ZONES, Placement, PlacementCommand};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
 /// The protocol version that a node announces if it supports up to `newest`. A cluster of several members admits at most the version
 /// after its own, so a node that skipped a release takes one step with each restart.
 fn offered_rules(placement: &Placement, newest: u16) -> u16 {
-    if placement.members.len() > 1 { newest.min(placement.rules.saturating_add(1)) } else { newest }
+    if placement.members.len() > 1 { newest.min(placement.protocol_version.saturating_add(1)) } else { newest }
 }
 
 /// What came of announcing this start.
@@ -38,7 +38,7 @@ impl Control {
         let mut is_address_known = false;
         loop {
             let now = placement.borrow_and_update().clone();
-            if self.base.founder && !now.is_founded() {
+            if self.base.founder && !now.is_bootstrapped() {
                 self.found().await;
             } else if !self.is_settled(&now) || met.elapsed() > Duration::from_millis(LOST_MS) {
                 if !is_address_known && self.exit_if_previous_address_is_in_use(&now).await {
@@ -67,7 +67,7 @@ impl Control {
     /// Has the placement record the zone of this node, if it has another one. Older nodes know of no zones.
     async fn tell_zone(&self, placement: &Placement) {
         let zone = self.base.zone.clone();
-        if placement.rules < RULES_WITH_ZONES || placement.zones.get(self.me()) == zone.as_ref() {
+        if placement.protocol_version < PROTOCOL_WITH_ZONES || placement.zones.get(self.me()) == zone.as_ref() {
             return;
         }
         let question = MembershipQuestion::Propose(PlacementCommand::SetZone { name: self.me().clone(), zone });
@@ -92,7 +92,7 @@ impl Control {
         if !self.leads_placement() {
             return;
         }
-        let command = PlacementCommand::Found {
+        let command = PlacementCommand::Bootstrap {
             cluster_id: self.base.cluster_id.clone(),
             partitions: self.base.partitions,
             replication: self.base.replication,
@@ -108,10 +108,10 @@ impl Control {
 
     /// Announces this start.
     async fn announce(&self, by_address: bool) -> AnnounceOutcome {
-        let rules = offered_rules(&self.placement_now(), self.base.about.rules);
+        let rules = offered_rules(&self.placement_now(), self.base.about.protocol_version);
         let question = MembershipQuestion::Announce {
             cluster_id: self.base.cluster_id.clone(),
-            newcomer: Newcomer { rules, ..self.base.about.clone() },
+            newcomer: JoiningNode { protocol_version: rules, ..self.base.about.clone() },
         };
         let patience = Duration::from_millis(if by_address { ASK_LEADER_MS / 5 } else { ASK_LEADER_MS / 2 });
         let mut answer = self.ask_leader(&question, patience).await.ok();
@@ -120,7 +120,7 @@ impl Control {
         }
         match answer {
             Some(MembershipAnswer::Welcome(welcome)) => {
-                if rules < self.base.about.rules {
+                if rules < self.base.about.protocol_version {
                     tracing::warn!(
                         "the cluster advances one protocol version at a time, so this node runs version {rules} for now: once all \
                          nodes are upgraded, restart them again one by one"
@@ -189,18 +189,18 @@ mod tests {
 
     #[test]
     fn a_cluster_that_skipped_a_release_advances_one_version_per_round_of_restarts() {
-        let node = |raft_id: u64, generation, rules| Newcomer {
+        let node = |raft_id: u64, generation, rules| JoiningNode {
             name: NodeName::new(&format!("n{raft_id}")).unwrap(),
             raft_id,
             generation,
             http: format!("h:{raft_id}"),
             peer: format!("p:{raft_id}"),
             version: "0".into(),
-            rules,
+            protocol_version: rules,
         };
         let mut placement = Placement::default();
         let found =
-            PlacementCommand::Found { cluster_id: "c".into(), partitions: 1, replication: 3, first: node(1, 1, 3) };
+            PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 1, replication: 3, first: node(1, 1, 3) };
         for command in [found, PlacementCommand::Admit(node(2, 1, 3))] {
             apply_placement(&mut placement, &command).unwrap();
         }
@@ -209,7 +209,7 @@ mod tests {
                 let restarted = node(raft_id, generation, offered_rules(&placement, 5));
                 apply_placement(&mut placement, &PlacementCommand::Admit(restarted)).unwrap();
             }
-            assert_eq!(placement.rules, expected);
+            assert_eq!(placement.protocol_version, expected);
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     replicas::forced_restart::ForcedRestart,
 };
 use futures::future::join_all;
-use rollcall_presence::{NodeName, PartitionId, Placement, PlacementCommand, RULES_WITH_REPAIR};
+use rollcall_presence::{NodeName, PROTOCOL_WITH_REPAIR, PartitionId, Placement, PlacementCommand};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -105,7 +105,8 @@ impl Control {
         if let Some(silent) = survivors(&placement, lost).find(|node| !reports.contains_key(*node)) {
             // An older version ignores the request. The placement alone cannot tell: without a quorum it records no upgrade.
             let member = &placement.members[silent];
-            let is_outdated = member.rules < RULES_WITH_REPAIR && self.base.link.reaches(silent, member.raft_id);
+            let is_outdated =
+                member.protocol_version < PROTOCOL_WITH_REPAIR && self.base.link.reaches(silent, member.raft_id);
             let silent = silent.clone();
             return Err(if is_outdated { RepairError::Outdated(silent) } else { RepairError::Unreachable(silent) });
         }

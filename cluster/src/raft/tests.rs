@@ -28,8 +28,8 @@ use openraft::{
     storage::{IOFlushed, RaftLogStorage, RaftLogStorageExt, RaftStateMachine},
 };
 use rollcall_presence::{
-    Command, Correction, Entry, Intent, ListChanges, ListKind, ManualStatus, Meta, NodeName, PartitionId, Policy,
-    RULES_VERSION, RequestKey, UserId,
+    Command, Correction, Entry, Intent, ListChanges, ListKind, ManualStatus, Meta, NodeName, PROTOCOL_VERSION,
+    PartitionId, Policy, RequestKey, UserId,
 };
 use std::{path::Path, sync::Arc};
 
@@ -116,7 +116,8 @@ fn entry(index: u64, user: u64, intent: Intent) -> RaftEntry {
     let key = (user == 6).then(|| RequestKey { key: format!("{index}").into(), digest: [6; 32] });
     let user = UserId::new(&format!("user{user}")).unwrap();
     let commands = vec![Command { user, term: 1, at: index, key, intent }];
-    let entry = Entry { rules: RULES_VERSION, policy: Policy::default(), correction: Correction::None, commands };
+    let entry =
+        Entry { protocol_version: PROTOCOL_VERSION, policy: Policy::default(), correction: Correction::None, commands };
     RaftEntry::new(id(index), EntryPayload::Normal(Proposal::Presence(Arc::new(entry))))
 }
 

@@ -5,7 +5,7 @@
 
 use super::runtime::GridRuntime;
 use openraft::{impls::leader_id_std, type_config::alias};
-use rollcall_presence::{Applied, Entry, NodeName, Outcome, PlacementCommand, PlacementRefusal};
+use rollcall_presence::{Applied, Entry, NodeName, Outcome, PlacementCommand, PlacementRejection};
 use std::{fmt, sync::Arc};
 
 openraft::declare_raft_types!(
@@ -46,7 +46,7 @@ pub struct EntryResult {
     /// An outcome for each of the entry's commands, in their order.
     pub outcomes: Vec<Arc<Outcome>>,
     /// The result of the placement command, if the entry had one.
-    pub placement: Option<Result<Applied, PlacementRefusal>>,
+    pub placement: Option<Result<Applied, PlacementRejection>>,
 }
 
 /// A node as a member of a group.

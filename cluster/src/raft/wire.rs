@@ -174,8 +174,8 @@ mod tests {
         let command =
             Command { user: UserId::new("al").unwrap(), term: 2, at: 5, key: None, intent: Intent::ClearStatus };
         let entry = Entry {
-            rules: 1,
-            policy: Policy::default().under(1),
+            protocol_version: 1,
+            policy: Policy::default().for_protocol_version(1),
             correction: Correction::None,
             commands: vec![command],
         };

@@ -46,7 +46,7 @@ async fn leap_one(writer: &Writer, disk: &Arc<dyn Disk>, id: PartitionId, header
     writer.queue().log(LogWork::Probation(id, false, done));
     purged.await.map_err(failed)?;
     let mut raised = header.ledger;
-    raised.leap();
+    raised.skip_revisions();
     let state = StateCell::new(id, Arc::clone(disk), header, 0);
     let mut last = None;
     loop {

@@ -6,7 +6,7 @@
 pub(crate) mod plan;
 pub(crate) mod report;
 
-use rollcall_presence::{NodeName, PartitionId, RULES_WITH_REPAIR};
+use rollcall_presence::{NodeName, PROTOCOL_WITH_REPAIR, PartitionId};
 use thiserror::Error;
 
 /// What a repair still has to do.
@@ -68,7 +68,7 @@ pub enum RepairError {
     Unreachable(NodeName),
     /// A survivor runs an older version.
     #[error(
-        "{0} runs an older version; a repair requires protocol version {RULES_WITH_REPAIR} on every survivor, so upgrade it first"
+        "{0} runs an older version; a repair requires protocol version {PROTOCOL_WITH_REPAIR} on every survivor, so upgrade it first"
     )]
     Outdated(NodeName),
     /// The node that received the request is not a member.

@@ -13,8 +13,8 @@ use crate::{
 };
 use openraft::{errors::ClientWriteError, impls::ProgressResponder, raft::ClientWriteResult};
 use rollcall_presence::{
-    Command, Correction, Entry, Intent, NodeName, Outcome, Placement, Policy, RULES_VERSION, RULES_WITH_CORRECTION,
-    limits::ENTRY_MAX_COMMANDS,
+    Command, Correction, Entry, Intent, NodeName, Outcome, PROTOCOL_VERSION, PROTOCOL_WITH_CORRECTION, Placement,
+    Policy, limits::ENTRY_MAX_COMMANDS,
 };
 use std::sync::Arc;
 use thiserror::Error;
@@ -59,7 +59,7 @@ pub(crate) struct Terms {
 impl Terms {
     /// The protocol version that all members support, since some may run an older release.
     fn rules(&self) -> u16 {
-        RULES_VERSION.min(self.placement.borrow().rules.max(1))
+        PROTOCOL_VERSION.min(self.placement.borrow().protocol_version.max(1))
     }
 }
 
@@ -120,8 +120,8 @@ fn size_of_command(command: &Command) -> usize {
         + match &command.intent {
             Intent::ChangeList(changes) => changes.add.iter().chain(&changes.remove).map(|id| id.len() + 2).sum(),
             Intent::PutStatus { text, meta, .. } => text.as_ref().map_or(0, |t| t.len()) + meta.as_json().len(),
-            Intent::OpenCarrying { carried, .. } | Intent::SetCarried { carried, .. } => {
-                carried.text.as_ref().map_or(0, |t| t.len())
+            Intent::OpenSessionWithStatus { session_status, .. } | Intent::SetSessionStatus { session_status, .. } => {
+                session_status.text.as_ref().map_or(0, |t| t.len())
             }
             Intent::PutProfile(profile) => profile.name.as_ref().map_or(0, |n| n.len()) + profile.meta.as_json().len(),
             Intent::Restore(part) => rollcall_presence::codec::encode(part).len(),
@@ -178,7 +178,7 @@ fn readable(rules: u16, gathered: Vec<Pending>) -> (Vec<Command>, Vec<AnswerSend
     let mut commands = Vec::with_capacity(gathered.len());
     let mut answers = Vec::with_capacity(gathered.len());
     for Pending { command, answer, _admitted, .. } in gathered {
-        if command.intent.since_rules() <= rules {
+        if command.intent.min_protocol_version() <= rules {
             commands.push(command);
             answers.push((answer, _admitted));
         } else {
@@ -198,12 +198,12 @@ async fn submit(
 ) {
     let rules = terms.rules();
     let (mut commands, answers) = readable(rules, gathered);
-    let correction = if rules < RULES_WITH_CORRECTION { Correction::None } else { time.correction(&mut commands) };
+    let correction = if rules < PROTOCOL_WITH_CORRECTION { Correction::None } else { time.correction(&mut commands) };
     if commands.is_empty() && correction == Correction::None {
         return;
     }
-    let policy = terms.policy.borrow().under(rules);
-    let entry = Entry { rules, policy, correction, commands };
+    let policy = terms.policy.borrow().for_protocol_version(rules);
+    let entry = Entry { protocol_version: rules, policy, correction, commands };
     let (responder, written) = ProgressResponder::complete_only();
     let sent = group.client_write_ff(Proposal::Presence(Arc::new(entry)), Some(responder)).await;
     tokio::spawn(async move {
@@ -247,11 +247,12 @@ mod tests {
         let (placement, seen) = watch::channel(Arc::new(Placement::default()));
         let terms = Terms { policy: watch::channel(Policy::default()).1, placement: seen };
         assert_eq!(terms.rules(), 1, "there were never older ones");
-        let at = |rules| placement.send_replace(Arc::new(Placement { rules, ..Placement::default() }));
-        at(RULES_VERSION);
-        assert_eq!(terms.rules(), RULES_VERSION);
-        at(RULES_VERSION + 1);
-        assert_eq!(terms.rules(), RULES_VERSION, "never newer than this program's");
+        let at =
+            |rules| placement.send_replace(Arc::new(Placement { protocol_version: rules, ..Placement::default() }));
+        at(PROTOCOL_VERSION);
+        assert_eq!(terms.rules(), PROTOCOL_VERSION);
+        at(PROTOCOL_VERSION + 1);
+        assert_eq!(terms.rules(), PROTOCOL_VERSION, "never newer than this program's");
     }
 
     #[tokio::test]
@@ -270,6 +271,6 @@ mod tests {
         assert_eq!(commands[0].intent, Intent::ClearStatus);
         assert_eq!(refused.await.unwrap(), Err(ProposeError::Busy));
         let (newer, _waits) = pending(Intent::DropExpired);
-        assert_eq!(readable(rollcall_presence::RULES_WITH_HISTORY_AGE, vec![newer]).0.len(), 1);
+        assert_eq!(readable(rollcall_presence::PROTOCOL_WITH_HISTORY_AGE, vec![newer]).0.len(), 1);
     }
 }

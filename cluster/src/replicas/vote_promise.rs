@@ -41,10 +41,10 @@ pub(crate) fn promised_ms(config: &Config) -> u64 {
 /// Whether `leader` can decode a promise. A member may be rolled back until all are upgraded, so its version counts only for the
 /// generation that reported it.
 pub(crate) fn is_understood_by(leader: &Peer, placement: &Placement) -> bool {
-    placement.rules >= RULES_WITH_VOTE_PROMISES
+    placement.protocol_version >= RULES_WITH_VOTE_PROMISES
         || placement.members.get(&leader.name).is_some_and(|member| {
             (member.raft_id, member.generation) == (leader.raft_id, leader.generation)
-                && member.rules >= RULES_WITH_VOTE_PROMISES
+                && member.protocol_version >= RULES_WITH_VOTE_PROMISES
         })
 }
 
@@ -95,7 +95,7 @@ async fn store(writer: &Writer, withheld_ms: u64) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::store::envelope::HEADER_BYTES;
-    use rollcall_presence::{Newcomer, NodeName, PlacementCommand, apply_placement};
+    use rollcall_presence::{JoiningNode, NodeName, PlacementCommand, apply_placement};
 
     #[test]
     fn the_stored_row_is_pinned() {
@@ -107,19 +107,19 @@ mod tests {
     #[test]
     fn only_a_leader_that_is_known_to_decode_promises_gets_them() {
         let name = |n: u64| NodeName::new(&format!("n{n}")).unwrap();
-        let node = |n, generation, rules| Newcomer {
+        let node = |n, generation, rules| JoiningNode {
             name: name(n),
             raft_id: n,
             generation,
             http: "h:1".into(),
             peer: "p:1".into(),
             version: "0".into(),
-            rules,
+            protocol_version: rules,
         };
         let leader = |n, generation| Peer { name: name(n), raft_id: n, generation };
         let mut placement = Placement::default();
         let first = node(1, 1, 4);
-        let found = PlacementCommand::Found { cluster_id: "c".into(), partitions: 1, replication: 3, first };
+        let found = PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 1, replication: 3, first };
         apply_placement(&mut placement, &found).unwrap();
         apply_placement(&mut placement, &PlacementCommand::Admit(node(2, 1, 5))).unwrap();
         assert!(!is_understood_by(&leader(1, 1), &placement));

@@ -4,11 +4,11 @@
 
 use super::{cell::State, read_error::ReadError, rows::Rows};
 use crate::store::key;
-use rollcall_presence::{Applied, Placement, PlacementCommand, PlacementRefusal, apply_placement};
+use rollcall_presence::{Applied, Placement, PlacementCommand, PlacementRejection, apply_placement};
 use std::sync::Arc;
 
 /// The result of a placement command, and the new placement if it changed.
-pub(crate) type Placed = (Result<Applied, PlacementRefusal>, Option<Arc<Placement>>);
+pub(crate) type Placed = (Result<Applied, PlacementRejection>, Option<Arc<Placement>>);
 
 /// Applies `command`.
 ///

@@ -10,9 +10,9 @@ use crate::{
     store::key::{self, Cell},
 };
 use rollcall_presence::{
-    ChangedRow, Command, Entry, HistoryEntry, Intent, KeyTable, ListKind, Outcome, Policy, RULES_VERSION,
-    RULES_WITH_DELETIONS, Relations, RestoreMark, RestorePart, UnixMs, UserId, UserRecord, apply,
-    webhook::RULES_WITH_WEBHOOK_STATE,
+    ChangedRow, Command, Entry, HistoryEntry, Intent, KeyTable, ListKind, Outcome, PROTOCOL_VERSION,
+    PROTOCOL_WITH_DELETIONS, Policy, Relations, RestorePart, RestoreProgress, UnixMs, UserId, UserRecord, apply,
+    webhook::PROTOCOL_WITH_WEBHOOK_STATE,
 };
 use std::{cell::RefCell, io, sync::Arc};
 
@@ -29,9 +29,9 @@ pub(super) struct DeletedUser {
 /// # Errors
 /// When rows cannot be read, or the entry's protocol version is newer than this binary supports. The state must not be used anymore then.
 pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Result<Vec<Arc<Outcome>>> {
-    if entry.rules > RULES_VERSION {
+    if entry.protocol_version > PROTOCOL_VERSION {
         // If this node went on, it would silently miss changes that the other replicas have.
-        let (needed, known) = (entry.rules, RULES_VERSION);
+        let (needed, known) = (entry.protocol_version, PROTOCOL_VERSION);
         let why = format!(
             "the cluster uses protocol version {needed}, but this binary supports up to {known}; upgrade this node"
         );
@@ -41,12 +41,12 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
     let mut outcomes = Vec::with_capacity(entry.commands.len());
     for command in &entry.commands {
         let term = if planted::is(PlantedClusterFault::NoTermFence) { command.term } else { term };
-        let outcome = apply_command(state, term, &entry.policy.under(entry.rules), command)?;
-        if entry.rules >= RULES_WITH_DELETIONS {
+        let outcome = apply_command(state, term, &entry.policy.for_protocol_version(entry.protocol_version), command)?;
+        if entry.protocol_version >= PROTOCOL_WITH_DELETIONS {
             remember_deletion(state, command, &outcome)?;
             note_progress(state, command)?;
         }
-        if entry.rules >= RULES_WITH_WEBHOOK_STATE {
+        if entry.protocol_version >= PROTOCOL_WITH_WEBHOOK_STATE {
             webhooks::apply(state, command, &outcome)?;
         }
         outcomes.push(Arc::new(outcome));
@@ -93,7 +93,7 @@ impl Relations for Lists<'_> {
         self.unless_failed(self.state.rows.listed(self.user, list, usize::MAX))
     }
 
-    fn restoring(&self) -> Option<RestoreMark> {
+    fn restoring(&self) -> Option<RestoreProgress> {
         self.unless_failed(self.state.rows.get(&key::cell(self.user, Cell::Restoring)))
     }
 
@@ -164,7 +164,7 @@ fn remember_deletion(state: &mut State, command: &Command, outcome: &Outcome) ->
 
 /// Stores a webhook's delivery progress. It never falls: a home that was replaced may report late.
 fn note_progress(state: &mut State, command: &Command) -> Result<(), ReadError> {
-    let Intent::NoteProgress { webhook, revision } = &command.intent else { return Ok(()) };
+    let Intent::SaveWebhookProgress { webhook, revision } = &command.intent else { return Ok(()) };
     let key = key::progress(webhook);
     match state.rows.get::<u64>(&key)? {
         Some(known) if known >= *revision => Ok(()),
@@ -184,8 +184,8 @@ fn store_row(state: &mut State, user: &UserId, row: &ChangedRow) -> Result<(), R
             state.rows.set_new(&key::history(user, entry.seq), entry);
             Ok(())
         }
-        ChangedRow::HistoryDated(entry) => state.rows.set(&key::history(user, entry.seq), entry),
-        ChangedRow::ListedDated { list, other, added } => state.rows.set(&key::listed(user, *list, other), added),
+        ChangedRow::HistoryTimeCorrected(entry) => state.rows.set(&key::history(user, entry.seq), entry),
+        ChangedRow::ListTimeCorrected { list, other, added } => state.rows.set(&key::listed(user, *list, other), added),
         ChangedRow::HistoryDropped { from, first } => {
             (*from..*first).try_for_each(|seq| state.rows.remove(&key::history(user, seq)))
         }

@@ -195,7 +195,7 @@ impl<'a> View<'a> {
     fn is_ahead(&self, user: &UserId, now: UnixMs, listed: &mut usize) -> Result<bool, ReadError> {
         let is_ahead = |record: UserRecord| {
             let shown = record.shown.since.max(record.shown.last_seen);
-            shown > Some(now) || record.sessions.iter().any(|s| s.opened_at.max(s.heard_at) > now)
+            shown > Some(now) || record.sessions.iter().any(|s| s.opened_at.max(s.last_contact) > now)
         };
         if self.record(user)?.is_some_and(is_ahead) {
             return Ok(true);

@@ -3,15 +3,15 @@
 use super::{cell::State, read_error::ReadError};
 use crate::store::key;
 use rollcall_presence::{
-    Answer, Command, Intent, Outcome,
+    Command, CommandReply, Intent, Outcome,
     webhook::{WebhookState, WebhookUpdate},
 };
 
 /// Stores what `command` changes about webhooks. Every restored user requires a reset of every webhook.
 pub(super) fn apply(state: &mut State, command: &Command, outcome: &Outcome) -> Result<(), ReadError> {
-    match (&command.intent, &outcome.answer) {
+    match (&command.intent, &outcome.reply) {
         (Intent::UpdateWebhook { webhook, update }, Ok(_)) => store(state, webhook, update),
-        (_, Ok(Answer::Restored(_))) => {
+        (_, Ok(CommandReply::Restored(_))) => {
             let prefix = key::progress("");
             for row in state.rows.scan(&prefix, &key::after(&prefix)).collect::<Vec<_>>() {
                 let (key, _) = row?;

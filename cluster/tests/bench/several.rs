@@ -228,7 +228,7 @@ impl Several {
                 let at = self.clock.fetch_add(1, Ordering::Relaxed);
                 let command = Command { user: name.clone(), term, at, key: None, intent: intent.clone() };
                 if let Ok(outcome) = cluster.partition(id).propose(command).await
-                    && outcome.answer.is_ok()
+                    && outcome.reply.is_ok()
                 {
                     return;
                 }

@@ -260,7 +260,7 @@ impl Client {
             return Fate::Unknown;
         }
         match answered {
-            Ok(outcome) if outcome.answer.is_ok() => {
+            Ok(outcome) if outcome.reply.is_ok() => {
                 let now = self.world.now();
                 held(&self.world.seen).acknowledged(now, home.node, home.id, home.term);
                 Fate::Acknowledged(now)

@@ -16,7 +16,7 @@
 
 use super::history::{Read, Write, Wrong};
 use rollcall_cluster::Observer;
-use rollcall_presence::{Answer, Outcome, PartitionId, UserId, limits::RESTORED_VERSION_GAP};
+use rollcall_presence::{CommandReply, Outcome, PartitionId, UserId, limits::RESTORED_VERSION_GAP};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
@@ -124,7 +124,7 @@ impl Observer for Witness {
         let count = outcomes.len();
         seen.note(at, format_args!("n{} applies {count} commands to {id} in term {term}", self.node));
         for outcome in outcomes {
-            if let Ok(Answer::Status { setting, .. }) = &outcome.answer
+            if let Ok(CommandReply::Status { setting, .. }) = &outcome.reply
                 && let Some(made) = setting.text.as_deref().and_then(term_of).filter(|made| *made != term)
             {
                 let text = setting.text.as_deref().unwrap_or_default();

@@ -152,7 +152,11 @@ impl Scenario<'_> {
     /// The content of each running replica of `user` that the placement names.
     fn replicas(&self, user: &UserId) -> Vec<(u64, BTreeSet<(UserId, String)>)> {
         let (placement, id) = (placement(self.world), partition_of(user, self.world.partitions));
-        let hosts = self.world.running().into_iter().filter(|(n, ..)| placement.runs_on(&name(*n)).any(|of| of == id));
+        let hosts = self
+            .world
+            .running()
+            .into_iter()
+            .filter(|(n, ..)| placement.partitions_hosted_by(&name(*n)).any(|of| of == id));
         hosts.filter_map(|(_, _, cluster)| self.content(&cluster, user)).collect()
     }
 

@@ -143,7 +143,7 @@ pub(crate) fn placement(world: &World) -> Arc<Placement> {
 pub(crate) fn unrest(world: &World) -> Vec<String> {
     let placement = placement(world);
     let members: BTreeSet<NodeName> = placement.members.keys().cloned().collect();
-    if placement.is_founded() {
+    if placement.is_bootstrapped() {
         world.see_off(&members);
     }
     let mut wrong = Vec::new();

@@ -13,8 +13,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::Item;
 use rollcall_presence::{
-    Answer, HistoryEntry, Intent, RULES_WITH_RESTORE, RULES_WITH_SESSION_STATUS, Reason, RestorePart, RestoredAs,
-    UnixMs, UserId,
+    CommandReply, HistoryEntry, Intent, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS, Reason, RestoreOutcome,
+    RestorePart, UnixMs, UserId,
 };
 
 /// Restores the users in `body`, which contains items of a backup.
@@ -25,24 +25,25 @@ use rollcall_presence::{
 pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result<RestoreCounts, ServiceError> {
     let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
     let rules = node.homes.peers().rules();
-    if let Some(id) = users.iter().flat_map(ids).find(|id| id.since_rules() > rules) {
+    if let Some(id) = users.iter().flat_map(ids).find(|id| id.min_protocol_version() > rules) {
         let why = format!(
             "{id}: a node runs an older version that does not support this user id; upgrade all nodes, then restore"
         );
         return Err(ServiceError::Malformed(why));
     }
-    let is_newer = |entry: &HistoryEntry| entry.reason == Reason::SessionStatus && rules < RULES_WITH_SESSION_STATUS;
-    if rules < RULES_WITH_RESTORE || users.iter().flat_map(|user| &user.parts).flat_map(|p| &p.history).any(is_newer) {
+    let is_newer = |entry: &HistoryEntry| entry.reason == Reason::SessionStatus && rules < PROTOCOL_WITH_SESSION_STATUS;
+    if rules < PROTOCOL_WITH_RESTORE || users.iter().flat_map(|user| &user.parts).flat_map(|p| &p.history).any(is_newer)
+    {
         let why = "a node runs an older version that cannot restore this backup; upgrade all nodes, then restore";
         return Err(ServiceError::Conflict(why.into()));
     }
     let tasks = users.into_iter().map(|user| restore_user(&node.homes, user));
-    let done: Vec<RestoredAs> = stream::iter(tasks)
+    let done: Vec<RestoreOutcome> = stream::iter(tasks)
         .buffer_unordered(RESTORED_AT_ONCE)
         .try_collect::<Vec<_>>()
         .await
         .map(|done| done.into_iter().flatten().collect())?;
-    let restored = done.iter().filter(|done| **done == RestoredAs::Taken).count() as u64;
+    let restored = done.iter().filter(|done| **done == RestoreOutcome::Accepted).count() as u64;
     Ok(RestoreCounts { restored, left_alone: done.len() as u64 - restored })
 }
 
@@ -66,7 +67,7 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
             Item::split_off(body).map_err(|e| e.to_string())?.ok_or("the last backup item is truncated")?;
         body = &body[len..];
         let Item::User { user, part } = item else { return Err("only users can be restored".into()) };
-        if let Some(fault) = part.fault(now) {
+        if let Some(fault) = part.validation_error(now) {
             return Err(format!("{user}: {fault}"));
         }
         let metas = part.last.iter().flat_map(|kept| {
@@ -85,7 +86,7 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
 }
 
 /// Restores the parts of a user. Returns the result of the last part, if it is among them.
-async fn restore_user(homes: &Homes, restored: RestoredUser) -> Result<Option<RestoredAs>, ServiceError> {
+async fn restore_user(homes: &Homes, restored: RestoredUser) -> Result<Option<RestoreOutcome>, ServiceError> {
     let RestoredUser { user, parts } = restored;
     let mut done = None;
     for part in parts {
@@ -93,7 +94,7 @@ async fn restore_user(homes: &Homes, restored: RestoredUser) -> Result<Option<Re
         let intent = Intent::Restore(Box::new(part));
         let written = homes.ask(&user, HomeRequest::Write { user: user.clone(), intent, key: None }).await;
         match written {
-            Ok(HomeReply::Written(Answer::Restored(as_what))) => done = is_last.then_some(as_what),
+            Ok(HomeReply::Written(CommandReply::Restored(as_what))) => done = is_last.then_some(as_what),
             Ok(_) => return Err(ServiceError::Internal),
             Err(HomeError::Unknown) => {
                 let why =

@@ -63,8 +63,9 @@ impl ReportTable {
         self.acknowledged.retain(|raft_id, _| member(*raft_id).is_some());
         self.others.retain(|raft_id, report| {
             // A member that was downgraded could never replace its report.
-            let reports =
-                |m: &Member| m.rules >= RULES_WITH_SETTINGS_REPORTS || m.generation <= report.version.generation;
+            let reports = |m: &Member| {
+                m.protocol_version >= RULES_WITH_SETTINGS_REPORTS || m.generation <= report.version.generation
+            };
             member(*raft_id).is_some_and(reports)
         });
         let live: Vec<&Member> = self.peers(placement).map(|(_, member)| member).filter(|m| is_live(m)).collect();
@@ -82,7 +83,10 @@ impl ReportTable {
         placement: &'a Placement,
     ) -> impl Iterator<Item = (&'a NodeName, &'a Member)> + use<'a> {
         let own = self.own.raft_id;
-        placement.members.iter().filter(move |(_, m)| m.raft_id != own && m.rules >= RULES_WITH_SETTINGS_REPORTS)
+        placement
+            .members
+            .iter()
+            .filter(move |(_, m)| m.raft_id != own && m.protocol_version >= RULES_WITH_SETTINGS_REPORTS)
     }
 
     pub(super) fn is_caught_up(&self) -> bool {
@@ -143,10 +147,13 @@ mod tests {
 
     /// Members `n1`, `n2`, … with these generations and protocol versions. Generation 0 stands for a member that is down.
     fn placement(members: &[(u64, u16)]) -> Placement {
-        let members = (1..).zip(members).map(|(raft_id, &(generation, rules))| {
+        let members = (1..).zip(members).map(|(raft_id, &(generation, protocol_version))| {
             let state = if generation == 0 { MemberState::Down(MemberPhase::Staying) } else { MemberState::Up };
             let (http, peer, version) = Default::default();
-            (report(raft_id, Everyone).node, Member { raft_id, generation, http, peer, version, rules, state })
+            (
+                report(raft_id, Everyone).node,
+                Member { raft_id, generation, http, peer, version, protocol_version, state },
+            )
         });
         Placement { members: members.collect(), ..Placement::default() }
     }

@@ -14,7 +14,7 @@ use crate::messages::{
 };
 use rollcall_cluster::{ReadError, Role, View};
 use rollcall_presence::{
-    ConnectionAt, ListKind, NodeInstance, Session, SessionKind, UserRecord, Viewer, limits::CONTACTS_MAX,
+    ConnectionRef, ListKind, NodeInstance, Session, SessionKind, UserRecord, Viewer, limits::CONTACTS_MAX,
 };
 use std::sync::Arc;
 
@@ -119,7 +119,7 @@ impl HomePartition {
         entry: &ConnectionEntry,
         stale: bool,
     ) -> Result<Option<Vec<ConnectionFix>>, ReadError> {
-        let at = ConnectionAt { instance: instance.clone(), number: entry.number };
+        let at = ConnectionRef { instance: instance.clone(), number: entry.number };
         // Remember it before the read, so that it gets every change that is applied after the read.
         self.connections.hold(&entry.user, &at, |c| {
             if entry.session.is_some() {
@@ -140,7 +140,7 @@ impl HomePartition {
     /// Finds the corrections for an announced connection in the store.
     fn connection_read(
         &self,
-        at: &ConnectionAt,
+        at: &ConnectionRef,
         entry: &ConnectionEntry,
         stale: bool,
     ) -> Result<Option<Vec<ConnectionFix>>, ReadError> {

@@ -2,14 +2,14 @@
 
 use crate::messages::announcement::HeldSession;
 use parking_lot::Mutex;
-use rollcall_presence::{ConnectionAt, NodeInstance, UserId};
+use rollcall_presence::{ConnectionRef, NodeInstance, UserId};
 use std::collections::HashMap;
 
 /// A connection of a user, on any node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UserConnection {
     /// Its node, and its number there.
-    pub at: ConnectionAt,
+    pub at: ConnectionRef,
     /// Its session, if it has one.
     pub session: Option<HeldSession>,
     /// Whether it is notified when the user's contacts change.
@@ -31,7 +31,7 @@ impl UserConnections {
 
     /// The connections that are notified when the manual status of `user` changes.
     #[must_use]
-    pub fn told_setting(&self, user: &UserId) -> Vec<ConnectionAt> {
+    pub fn told_setting(&self, user: &UserId) -> Vec<ConnectionRef> {
         let table = self.0.lock();
         let all = table.get(user).into_iter().flatten();
         all.filter(|c| c.setting).map(|c| c.at.clone()).collect()
@@ -39,12 +39,12 @@ impl UserConnections {
 
     /// Whether `at` is a connection of `user`.
     #[must_use]
-    pub fn has(&self, user: &UserId, at: &ConnectionAt) -> bool {
+    pub fn has(&self, user: &UserId, at: &ConnectionRef) -> bool {
         self.0.lock().get(user).is_some_and(|all| all.iter().any(|c| c.at == *at))
     }
 
     /// Remembers `at` as a connection of `user`, and applies `change` to the entry.
-    pub fn hold(&self, user: &UserId, at: &ConnectionAt, change: impl FnOnce(&mut UserConnection)) {
+    pub fn hold(&self, user: &UserId, at: &ConnectionRef, change: impl FnOnce(&mut UserConnection)) {
         let mut table = self.0.lock();
         // Most users have one connection, and an empty list would grow to four places.
         let all = table.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
@@ -56,7 +56,7 @@ impl UserConnections {
     }
 
     /// Forgets a connection.
-    pub fn remove(&self, user: &UserId, at: &ConnectionAt) {
+    pub fn remove(&self, user: &UserId, at: &ConnectionRef) {
         self.take(user, |c| c.at == *at);
     }
 

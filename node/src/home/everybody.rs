@@ -12,7 +12,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use rollcall_cluster::{ReadError, View};
-use rollcall_presence::{Answer, Outcome, PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
+use rollcall_presence::{CommandReply, Outcome, PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
 use std::{
     collections::{HashSet, VecDeque},
     sync::Arc,
@@ -107,7 +107,7 @@ impl HomePartition {
 
     /// Remembers which public presences the outcomes have changed.
     pub(super) fn remember_changes(&self, outcomes: &[Arc<Outcome>]) {
-        if outcomes.iter().any(|outcome| matches!(outcome.answer, Ok(Answer::Restored(_)))) {
+        if outcomes.iter().any(|outcome| matches!(outcome.reply, Ok(CommandReply::Restored(_)))) {
             self.webhooks.notify();
         }
         let changed = outcomes.iter().filter(|outcome| outcome.presence.is_some());

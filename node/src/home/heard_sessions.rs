@@ -15,7 +15,7 @@ impl HomePartition {
     /// A liveness signal that was given `at`, or now. It is never later than now, even if the clock of the node that reports it is ahead.
     pub(super) fn sign(&self, at: Option<UnixMs>) -> SignOfLife {
         let now = self.clock.unix_ms();
-        let own_ms = self.deadlines.lock().own_time(self.clock.monotonic_ms());
+        let own_ms = self.deadlines.lock().unpaused_time(self.clock.monotonic_ms());
         SignOfLife { own_ms, unix_ms: at.unwrap_or(now).min(now), now }
     }
 
@@ -24,7 +24,7 @@ impl HomePartition {
     #[must_use]
     pub fn alive_until(&self) -> UnixMs {
         let is_home = self.tenure().is_some();
-        let own_now = self.deadlines.lock().own_time(self.clock.monotonic_ms());
+        let own_now = self.deadlines.lock().unpaused_time(self.clock.monotonic_ms());
         let mut table = self.last_heard.lock();
         let is_awaited = |heard: &SessionHeard| heard.awaited && own_now.saturating_sub(heard.own_ms) < AWAITED_MS;
         if is_home && !table.here.is_empty() && !table.here.values().any(is_awaited) {
@@ -69,7 +69,7 @@ impl HomePartition {
     /// now. For a session that no node remembers, the last liveness signal is the time until which the partition was alive.
     pub(super) fn recall(&self, user: &UserId, session: &SessionId) -> Option<u64> {
         let now = self.clock.monotonic_ms();
-        let own_now = self.deadlines.lock().own_time(now);
+        let own_now = self.deadlines.lock().unpaused_time(now);
         let mut table = self.last_heard.lock();
         let said =
             table.elsewhere.remove(session).unwrap_or(HeardElsewhere { unix_ms: table.alive_until, handed: None });
@@ -94,7 +94,7 @@ impl HomePartition {
     /// again to carry that time.
     #[must_use]
     pub fn last_heard(self: &Arc<Self>, all: bool) -> Vec<Vec<LastHeard>> {
-        let own_now = self.deadlines.lock().own_time(self.clock.monotonic_ms());
+        let own_now = self.deadlines.lock().unpaused_time(self.clock.monotonic_ms());
         let alive_until = self.alive_until();
         let mut parts: Vec<Vec<LastHeard>> = Vec::new();
         let mut table = self.last_heard.lock();

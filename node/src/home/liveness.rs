@@ -34,7 +34,7 @@ impl UserState {
     fn silent(&mut self, id: &SessionId) -> Option<Intent> {
         let session = self.record.session(id)?.clone();
         let heard = self.partition.last_heard.lock().get(id).cloned();
-        let heard_at = heard.as_ref().map_or(session.heard_at, |h| h.unix_ms.max(session.heard_at));
+        let heard_at = heard.as_ref().map_or(session.last_contact, |h| h.unix_ms.max(session.last_contact));
         let mut cause = EndCause::Expired;
         if session.kind == SessionKind::WebSocket {
             // A WebSocket's session is timed here only if no node will end it. If it was resumed in the meantime, its new node decides.
@@ -45,7 +45,7 @@ impl UserState {
         } else if let Some(heard) = heard {
             let now = self.partition.clock.monotonic_ms();
             let silent_at = heard.own_ms + self.partition.rules.session_ttl_ms;
-            let own_now = self.partition.deadlines.lock().own_time(now);
+            let own_now = self.partition.deadlines.lock().unpaused_time(now);
             if own_now < silent_at {
                 let key = (self.user.clone(), UserTimer::Session(id.clone()));
                 self.partition.deadlines.lock().set(key, now + (silent_at - own_now));
@@ -53,7 +53,7 @@ impl UserState {
             }
         }
         let attachment = (session.kind == SessionKind::WebSocket).then_some(session.attachment);
-        Some(Intent::EndSession { session: session.id, attachment, cause, heard_at })
+        Some(Intent::EndSession { session: session.id, attachment, cause, last_contact: heard_at })
     }
 
     /// Records a liveness signal of `session`, given `at` or now.
@@ -75,7 +75,7 @@ impl UserState {
         let last = |s: &Session| {
             let table = self.partition.last_heard.lock();
             // A clock that was ahead may have left a time in the future.
-            table.get(&s.id).map_or(s.heard_at, |h| h.unix_ms.max(s.heard_at)).min(now)
+            table.get(&s.id).map_or(s.last_contact, |h| h.unix_ms.max(s.last_contact)).min(now)
         };
         self.record.sessions.iter().map(|s| ListedSession { session: s.clone(), last_heard: last(s) }).collect()
     }
@@ -89,7 +89,7 @@ impl UserState {
         for session in &Arc::clone(&self.record).sessions {
             let heard = self.partition.last_heard.lock().get(&session.id).is_some();
             if !heard {
-                self.hear(&session.id, Some(session.heard_at));
+                self.hear(&session.id, Some(session.last_contact));
                 self.time_session(session);
             }
         }

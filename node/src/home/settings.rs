@@ -3,22 +3,22 @@
 use super::partition::HomePartition;
 use crate::messages::request::{ConnectedUser, HomeError, HomeReply, Update};
 use rollcall_cluster::{ReadError, View};
-use rollcall_presence::{Answer, ChangedRow, ConnectionAt, NodeInstance, Outcome, Setting, UserId};
+use rollcall_presence::{ChangedRow, CommandReply, ConnectionRef, NodeInstance, Outcome, StatusSetting, UserId};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Whether an outcome may have changed the user's manual status. Each change has an entry in the history, and so has each correction of its
 /// time.
 fn may_change_setting(outcome: &Outcome) -> bool {
     let is_of_setting = |row: &ChangedRow| match row {
-        ChangedRow::History(entry) => entry.reason.is_of_setting(),
-        ChangedRow::HistoryDated(_) => true,
+        ChangedRow::History(entry) => entry.reason.is_manual_status_change(),
+        ChangedRow::HistoryTimeCorrected(_) => true,
         _ => false,
     };
-    outcome.rows.iter().any(is_of_setting) || matches!(outcome.answer, Ok(Answer::Restored(_)))
+    outcome.rows.iter().any(is_of_setting) || matches!(outcome.reply, Ok(CommandReply::Restored(_)))
 }
 
-fn setting(view: &View<'_>, user: &UserId) -> Result<Setting, ReadError> {
-    Ok(view.record(user)?.map_or_else(Setting::automatic, |record| record.setting))
+fn setting(view: &View<'_>, user: &UserId) -> Result<StatusSetting, ReadError> {
+    Ok(view.record(user)?.map_or_else(StatusSetting::automatic, |record| record.setting))
 }
 
 impl HomePartition {
@@ -30,13 +30,14 @@ impl HomePartition {
     ) -> Result<HomeReply, HomeError> {
         for ConnectedUser { user, number } in connections {
             // Before the read, so that the connection gets every change that is applied after it.
-            let at = ConnectionAt { instance: instance.clone(), number: *number };
+            let at = ConnectionRef { instance: instance.clone(), number: *number };
             self.connections.hold(user, &at, |c| c.setting = true);
         }
         // Also before the lease is confirmed: a later home learns of these connections from their node.
         self.confirm_lease().await?;
         let (settings, revision) = self.group.read(|view| {
-            let settings: Result<Vec<Setting>, _> = connections.iter().map(|of| setting(view, &of.user)).collect();
+            let settings: Result<Vec<StatusSetting>, _> =
+                connections.iter().map(|of| setting(view, &of.user)).collect();
             (settings, view.ledger().revision)
         })?;
         Ok(HomeReply::Settings { settings: settings?, revision })
@@ -53,7 +54,7 @@ impl HomePartition {
 
     fn setting_update(&self, user: &UserId, revision: u64) -> Vec<(NodeInstance, Update)> {
         let mut told: Vec<(NodeInstance, Vec<u64>)> = Vec::new();
-        for ConnectionAt { instance, number } in self.connections.told_setting(user) {
+        for ConnectionRef { instance, number } in self.connections.told_setting(user) {
             match told.iter_mut().find(|(of, _)| *of == instance) {
                 Some((_, numbers)) => numbers.push(number),
                 None => told.push((instance, vec![number])),

@@ -3,7 +3,7 @@
 //! This is soft state. Each node announces its watches to a new home, and watches that the announcement does not name are forgotten.
 
 use parking_lot::Mutex;
-use rollcall_presence::{ConnectionAt, NodeInstance, UserId};
+use rollcall_presence::{ConnectionRef, NodeInstance, UserId};
 use std::{
     collections::{HashMap, HashSet},
     sync::{
@@ -164,7 +164,7 @@ impl WatchTable {
 
     /// Whether the node of `at` has announced all its connections up to that one.
     #[must_use]
-    pub fn has_announced(&self, at: &ConnectionAt) -> bool {
+    pub fn has_announced(&self, at: &ConnectionRef) -> bool {
         let table = self.0.lock();
         table.index(&at.instance).is_some_and(|i| table.nodes[i].announced.is_some_and(|below| at.number < below))
     }

@@ -42,7 +42,7 @@ impl WebhookTable {
 impl HomePartition {
     /// Stores up to which revision everything was posted to a webhook's receiver. Returns whether that worked.
     pub(crate) async fn save_posted(&self, webhook: &str, revision: u64) -> bool {
-        self.propose_for_webhook(Intent::NoteProgress { webhook: webhook.into(), revision }).await
+        self.propose_for_webhook(Intent::SaveWebhookProgress { webhook: webhook.into(), revision }).await
     }
 
     /// Stores an update of a webhook. Returns whether that worked.
@@ -54,7 +54,7 @@ impl HomePartition {
         let (Some(term), Ok(user)) = (self.term(), UserId::new(NOBODY)) else { return false };
         let proposal = self.group.clone().propose(Command { user, term, at: self.clock.unix_ms(), key: None, intent });
         let outcome = tokio::time::timeout(Duration::from_millis(HOME_DEADLINE_MS), proposal).await;
-        matches!(outcome, Ok(Ok(outcome)) if outcome.answer.is_ok())
+        matches!(outcome, Ok(Ok(outcome)) if outcome.reply.is_ok())
     }
 
     /// The stored progress of a webhook; `None` if the webhook is unknown.

@@ -26,7 +26,7 @@ use futures::FutureExt as _;
 use parking_lot::Mutex;
 use rollcall_api::service::GoodbyeReason;
 use rollcall_cluster::{Role, panic_text};
-use rollcall_presence::{ConnectionAt, NodeName, PartitionId, UserId, visibility::viewer_allows};
+use rollcall_presence::{ConnectionRef, NodeName, PartitionId, UserId, visibility::viewer_allows};
 use std::{
     collections::HashSet,
     panic::AssertUnwindSafe,
@@ -325,7 +325,7 @@ impl HomeSync {
                 ConnectionFix::Vet => self.vet(&outbox).await?,
                 ConnectionFix::Follow => {
                     let user = outbox.viewer().user.clone();
-                    let at = ConnectionAt { instance: self.sockets.instance().clone(), number };
+                    let at = ConnectionRef { instance: self.sockets.instance().clone(), number };
                     let request = HomeRequest::Follow { user: user.clone(), at };
                     let Ok(HomeReply::Contacts { contacts, revision }) = self.homes.ask(&user, request).await else {
                         return Err(HomeLost);

@@ -11,12 +11,12 @@ use crate::{
     },
     planted::{self, PlantedFault},
 };
-use rollcall_presence::{PartitionId, RULES_WITH_ROOMS};
+use rollcall_presence::{PROTOCOL_WITH_ROOMS, PartitionId};
 
 impl HomeSync {
     /// Reports to the home of a partition which members of its rooms are on this node, even if there are none: the home waits for that.
     pub(super) async fn announce_rooms(&self, partition: PartitionId, tenure: &Tenure) -> Result<(), HomeLost> {
-        if self.homes.peers().rules() < RULES_WITH_ROOMS {
+        if self.homes.peers().rules() < PROTOCOL_WITH_ROOMS {
             return Ok(()); // an older node could not read it, and no one can be in a room yet
         }
         let (rooms, instance) = (self.sockets.rooms(), self.sockets.instance());

@@ -1,5 +1,5 @@
 //! The messages between homes and the nodes that stream the change feed to backends. Available since
-//! [`RULES_WITH_DELETIONS`](rollcall_presence::RULES_WITH_DELETIONS).
+//! [`PROTOCOL_WITH_DELETIONS`](rollcall_presence::PROTOCOL_WITH_DELETIONS).
 
 use bincode::{Decode, Encode};
 use rollcall_presence::{NodeName, PublicPresence, UserId, webhook::WebhookUpdate};

@@ -2,7 +2,9 @@
 
 use super::room::{RoomReply, RoomRequest};
 use bincode::{Decode, Encode};
-use rollcall_presence::{Audience, Device, ManualStatus, NodeInstance, Privacy, Session, SessionId, Setting, UserId};
+use rollcall_presence::{
+    Audience, Device, ManualStatus, NodeInstance, Privacy, Session, SessionId, StatusSetting, UserId,
+};
 
 /// The first protocol version with [`GraceRequest`], [`RoomRequest::Stopping`] and
 /// [`PeerMessage::SessionMoved`](super::peer::PeerMessage::SessionMoved).
@@ -31,7 +33,7 @@ pub struct UserSnapshot {
 
 impl UserSnapshot {
     /// The snapshot of a user with this manual status, privacy and sessions.
-    pub fn new<'a>(setting: &Setting, privacy: Privacy, sessions: impl Iterator<Item = &'a Session>) -> Self {
+    pub fn new<'a>(setting: &StatusSetting, privacy: Privacy, sessions: impl Iterator<Item = &'a Session>) -> Self {
         let shown = sessions.filter_map(|session| {
             let device = match privacy.devices {
                 Audience::Contacts => session.device.clone(),

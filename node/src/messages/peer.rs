@@ -89,7 +89,7 @@ pub enum PeerQuestion {
     /// The node's recent statistics. Older nodes do not respond.
     Recent,
     /// Remove all connections of a user on this node from a room. Available since
-    /// [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
+    /// [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
     RemoveFromRoom {
         /// The room.
         room: RoomId,
@@ -97,7 +97,7 @@ pub enum PeerQuestion {
         user: UserId,
     },
     /// Show or hide the devices of this user's members on this node, as the privacy setting is now. Available since
-    /// [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
+    /// [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
     RefreshRoomDevices(UserId),
     /// The node's current warnings. Available since [`RULES_WITH_WARNINGS`].
     Warnings,
@@ -300,7 +300,7 @@ pub enum PeerMessage {
         heard: Vec<LastHeard>,
     },
     /// To the home of a partition, for its log: a request that it did not serve. Available since
-    /// [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
+    /// [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
     Failed {
         /// The partition.
         partition: PartitionId,

@@ -13,7 +13,9 @@ use crate::messages::{
         RoomMember, RoomNews, RoomReply, RoomReport, RoomRequest, RoomSize, RoomUpdate, RoomVersion, Stay, WholeRoom,
     },
 };
-use rollcall_presence::{Activity, Carried, Device, MemberId, Meta, PublicPresence, Setting, Status, Viewer};
+use rollcall_presence::{
+    Activity, Device, MemberId, Meta, PublicPresence, SessionStatus, Status, StatusSetting, Viewer,
+};
 
 fn user(name: &str) -> UserId {
     UserId::new(name).unwrap()
@@ -165,7 +167,7 @@ fn replies() -> Vec<PeerReply> {
         PeerReply::Report(NodeReport::default()),
         PeerReply::Done,
         PeerReply::Section(Err(SectionFault::Busy)),
-        PeerReply::Home(Ok(HomeReply::Settings { settings: vec![Setting::automatic()], revision: 2 })),
+        PeerReply::Home(Ok(HomeReply::Settings { settings: vec![StatusSetting::automatic()], revision: 2 })),
         PeerReply::Home(Ok(HomeReply::UsersByStatus { presences: Vec::new(), last: Some(user("a")) })),
         PeerReply::Recent(vec![RecentPoint { at: 17, commit_p50_us: Some(18), ..RecentPoint::default() }]),
     ]
@@ -176,7 +178,7 @@ fn messages() -> Vec<PeerMessage> {
     let viewer = Viewer { user: user("a"), service: false };
     let request = HomeRequest::Presences { viewer, subjects: vec![user("b")] };
     let session = SessionId::new("s").unwrap();
-    let (user_id, activity, carried) = (user("a"), Some(Activity::Idle), Carried::default());
+    let (user_id, activity, carried) = (user("a"), Some(Activity::Idle), SessionStatus::default());
     let heartbeat = HomeRequest::HeartbeatCarrying { user: user_id, session, activity, carried, key: None };
     let batch = |update| {
         PeerMessage::UpdateBatch(UpdateBatch { partition, tenure: tenure(), number: 2, updates: vec![update] })
@@ -185,7 +187,7 @@ fn messages() -> Vec<PeerMessage> {
         PeerMessage::Request { partition, request },
         batch(Update::Revoked { number: 1 }),
         batch(Update::Lost { number: 1 }),
-        batch(Update::Setting { numbers: vec![1], setting: Setting::automatic(), revision: 2 }),
+        batch(Update::Setting { numbers: vec![1], setting: StatusSetting::automatic(), revision: 2 }),
         batch(Update::Room(Box::new(room_update()))),
         PeerMessage::Request {
             partition,

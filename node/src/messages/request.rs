@@ -9,8 +9,9 @@ use super::{
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{
-    Activity, Answer, Carried, ConnectionAt, Device, HistoryEntry, Intent, ListKind, NodeInstance, Privacy, Profile,
-    PublicPresence, Refusal, RequestKey, Session, SessionId, Setting, Status, UnixMs, UserId, Viewer,
+    Activity, CommandReply, ConnectionRef, Device, HistoryEntry, Intent, ListKind, NodeInstance, Privacy, Profile,
+    PublicPresence, Rejection, RequestKey, Session, SessionId, SessionStatus, Status, StatusSetting, UnixMs, UserId,
+    Viewer,
 };
 
 /// The first protocol version whose nodes know [`Update::Lost`].
@@ -102,7 +103,7 @@ pub enum HomeRequest {
         /// The user.
         user: UserId,
         /// The connection.
-        at: ConnectionAt,
+        at: ConnectionRef,
         /// The session; `None` for a connection that only observes.
         wanted: Option<SessionWanted>,
     },
@@ -111,14 +112,14 @@ pub enum HomeRequest {
         /// The user.
         user: UserId,
         /// The connection.
-        at: ConnectionAt,
+        at: ConnectionRef,
     },
     /// Return the user's contacts, and send later changes of them to this connection.
     Follow {
         /// The user.
         user: UserId,
         /// The connection.
-        at: ConnectionAt,
+        at: ConnectionRef,
     },
     /// The viewer's half of the visibility decision.
     Vet {
@@ -188,7 +189,7 @@ pub enum HomeRequest {
         limit: u32,
     },
     /// Return the manual statuses of these users, all of this partition, and send later changes to their connections. Available since
-    /// [`RULES_WITH_TOLD_SETTING`](rollcall_presence::RULES_WITH_TOLD_SETTING).
+    /// [`PROTOCOL_WITH_SETTING_FRAME`](rollcall_presence::PROTOCOL_WITH_SETTING_FRAME).
     FollowSettings {
         /// The node that holds the sockets.
         instance: NodeInstance,
@@ -196,7 +197,7 @@ pub enum HomeRequest {
         connections: Vec<ConnectedUser>,
     },
     /// Return the presences of the partition's users that are shown with one of these statuses, in byte order. Available since
-    /// [`RULES_WITH_USERS_BY_STATUS`](rollcall_presence::RULES_WITH_USERS_BY_STATUS).
+    /// [`PROTOCOL_WITH_USERS_BY_STATUS`](rollcall_presence::PROTOCOL_WITH_USERS_BY_STATUS).
     UsersByStatus {
         /// The statuses; offline users are never listed.
         statuses: Vec<Status>,
@@ -206,7 +207,7 @@ pub enum HomeRequest {
         limit: u32,
     },
     /// A heartbeat of an HTTP session that sets the session status. Available since
-    /// [`RULES_WITH_SESSION_STATUS`](rollcall_presence::RULES_WITH_SESSION_STATUS).
+    /// [`PROTOCOL_WITH_SESSION_STATUS`](rollcall_presence::PROTOCOL_WITH_SESSION_STATUS).
     HeartbeatCarrying {
         /// The user.
         user: UserId,
@@ -215,13 +216,13 @@ pub enum HomeRequest {
         /// Its activity, if the client sent one.
         activity: Option<Activity>,
         /// The new session status.
-        carried: Carried,
+        carried: SessionStatus,
         /// The client's idempotency key.
         key: Option<RequestKey>,
     },
-    /// About rooms whose home this is. Available since [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
+    /// About rooms whose home this is. Available since [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
     Room(Box<RoomRequest>),
-    /// Who has changed. Available since [`RULES_WITH_DELETIONS`](rollcall_presence::RULES_WITH_DELETIONS).
+    /// Who has changed. Available since [`PROTOCOL_WITH_DELETIONS`](rollcall_presence::PROTOCOL_WITH_DELETIONS).
     Changes(ChangesRequest),
     /// About sessions in their grace period. Available since [`RULES_WITH_GRACE_CHECKS`](super::grace::RULES_WITH_GRACE_CHECKS).
     Grace(Box<GraceRequest>),
@@ -240,7 +241,7 @@ pub struct Grant {
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum HomeReply {
     /// To `Write`.
-    Written(Answer),
+    Written(CommandReply),
     /// To `Heartbeat`, `Disconnect`, `Unsubscribe`.
     Done,
     /// To `Connect`.
@@ -287,7 +288,7 @@ pub enum HomeReply {
     /// To `Status`.
     Status {
         /// The manual status.
-        setting: Setting,
+        setting: StatusSetting,
         /// The presence.
         presence: PublicPresence,
         /// Whether the home could not confirm its lease.
@@ -304,7 +305,7 @@ pub enum HomeReply {
     /// To `FollowSettings`, in request order.
     Settings {
         /// One for each connection.
-        settings: Vec<Setting>,
+        settings: Vec<StatusSetting>,
         /// The revision of the users' partition.
         revision: u64,
     },
@@ -328,7 +329,7 @@ pub enum HomeReply {
 pub enum HomeError {
     /// The state machine rejects the request. Nothing has changed.
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Refused(#[from] Rejection),
     /// Too many requests are in flight. Nothing has changed.
     #[error("too many requests in flight")]
     Busy,
@@ -412,7 +413,7 @@ pub enum Update {
         /// The numbers of the user's connections. The status is large, so it is sent once for all of them.
         numbers: Vec<u64>,
         /// The new manual status.
-        setting: Setting,
+        setting: StatusSetting,
         /// The revision of the user's partition.
         revision: u64,
     },

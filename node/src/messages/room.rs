@@ -1,5 +1,5 @@
 //! The messages about rooms between the nodes that hold the sockets and the home of each room. Available since
-//! [`RULES_WITH_ROOMS`](rollcall_presence::RULES_WITH_ROOMS).
+//! [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
 
 use super::{announcement::HeldSession, tenure::Tenure};
 use bincode::{Decode, Encode};

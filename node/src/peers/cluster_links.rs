@@ -99,8 +99,8 @@ fn no_way_out(placement: &Placement, node: &NodeName) -> Option<&'static str> {
     if placement.members.len() == 1 {
         return Some("cannot drain the only node of a cluster: add another node first");
     }
-    let has_other = placement.members.iter().any(|(name, other)| name != node && other.takes());
-    (member.takes() && !has_other).then_some(
+    let has_other = placement.members.iter().any(|(name, other)| name != node && other.accepts_replicas());
+    (member.accepts_replicas() && !has_other).then_some(
         "cannot drain the last node that accepts clients: start another node, or restart one that was drained",
     )
 }
@@ -153,7 +153,7 @@ mod tests {
             http: "127.0.0.1:1".into(),
             peer: "127.0.0.1:2".into(),
             version: "1".into(),
-            rules: 1,
+            protocol_version: 1,
             state,
         };
         let refused = |states: &[MemberState]| {

@@ -11,7 +11,7 @@ use crate::{
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rollcall_cluster::LinkError;
-use rollcall_presence::{NodeInstance, NodeName, Placement, RULES_VERSION};
+use rollcall_presence::{NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, watch};
 
@@ -113,7 +113,7 @@ impl PeerNodes {
         let links = self.links.placement();
         let placement = links.borrow();
         // Without a cluster there are no older nodes.
-        if placement.members.is_empty() { RULES_VERSION } else { placement.rules.min(RULES_VERSION) }
+        if placement.members.is_empty() { PROTOCOL_VERSION } else { placement.protocol_version.min(PROTOCOL_VERSION) }
     }
 
     /// Sends `node` a request, and waits for the response.

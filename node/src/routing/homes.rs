@@ -19,7 +19,7 @@ use crate::{
 };
 use rollcall_api::{FailedRequest, TellHome, note_failed_home};
 use rollcall_cluster::Role;
-use rollcall_presence::{NodeName, PartitionId, RULES_WITH_ROOMS, RoomId, UserId, partition_of, partition_of_room};
+use rollcall_presence::{NodeName, PROTOCOL_WITH_ROOMS, PartitionId, RoomId, UserId, partition_of, partition_of_room};
 use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
@@ -204,7 +204,8 @@ impl Homes {
     fn tell_failed(&self, partition: PartitionId, home: Option<NodeName>) -> TellHome {
         let peers = Arc::clone(&self.peers);
         Box::new(move |failed: FailedRequest| {
-            let Some(home) = home.filter(|home| *home != peers.this().node && peers.rules() >= RULES_WITH_ROOMS) else {
+            let Some(home) = home.filter(|home| *home != peers.this().node && peers.rules() >= PROTOCOL_WITH_ROOMS)
+            else {
                 return;
             };
             peers.tell(&home, &PeerMessage::Failed { partition, request_id: failed.id, code: failed.code.into() });

@@ -9,7 +9,7 @@ use crate::{
 };
 use futures::future::try_join_all;
 use rollcall_api::service::{ByStatus, Page, ServiceError, UserPlace};
-use rollcall_presence::{PartitionId, PublicPresence, RULES_WITH_USERS_BY_STATUS, Status, UserId};
+use rollcall_presence::{PROTOCOL_WITH_USERS_BY_STATUS, PartitionId, PublicPresence, Status, UserId};
 
 /// The response of a home.
 struct FoundUsers {
@@ -24,7 +24,7 @@ impl Homes {
     /// # Errors
     /// `Unavailable` if a home does not respond, and while a node runs a version that cannot list users.
     pub async fn users_by_status(&self, wanted: ByStatus) -> Result<Page<PublicPresence, UserPlace>, ServiceError> {
-        if self.peers().rules() < RULES_WITH_USERS_BY_STATUS {
+        if self.peers().rules() < PROTOCOL_WITH_USERS_BY_STATUS {
             let why = "a node runs an older version that cannot list users by status; upgrade all nodes";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }

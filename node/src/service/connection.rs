@@ -26,7 +26,7 @@ use rollcall_api::{
     wire::EncodedPresence,
 };
 use rollcall_presence::{
-    Activity, Carried, ConnectionAt, Device, EndCause, Intent, Meta, Refusal, RoomId, UnixMs, UserId,
+    Activity, ConnectionRef, Device, EndCause, Intent, Meta, Rejection, RoomId, SessionStatus, UnixMs, UserId,
     limits::TICK_LATE_MAX_MS,
 };
 use std::{
@@ -43,7 +43,7 @@ const HEARD_EVERY_MS: u64 = 10_000;
 /// A connection that this node serves.
 pub struct LiveConnection {
     pub(super) node: Arc<Node>,
-    pub(super) at: ConnectionAt,
+    pub(super) at: ConnectionRef,
     pub(super) outbox: Arc<Outbox>,
     session: Option<HeldSession>,
     /// The device of the session.
@@ -59,7 +59,7 @@ impl LiveConnection {
     /// The connection at `at`, which the home has accepted.
     pub(crate) fn new(
         node: Arc<Node>,
-        at: ConnectionAt,
+        at: ConnectionRef,
         outbox: Arc<Outbox>,
         session: Option<HeldSession>,
         device: Option<Device>,
@@ -124,7 +124,7 @@ pub(crate) enum LostSession {
     /// This session.
     Known(HeldSession),
     /// The home's response was lost: end the session that this connection holds there, if there is one.
-    HeldBy(ConnectionAt),
+    HeldBy(ConnectionRef),
 }
 
 /// Ends a session, immediately or after its grace period. Repeats the request until the home responds.
@@ -140,14 +140,14 @@ pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession
         let intent = match &lost {
             LostSession::Known(HeldSession { id, attachment }) => {
                 let attachment = (!planted::is(PlantedFault::AttachmentNumberIgnored)).then_some(*attachment);
-                Intent::EndSession { session: id.clone(), attachment, cause, heard_at }
+                Intent::EndSession { session: id.clone(), attachment, cause, last_contact: heard_at }
             }
-            LostSession::HeldBy(at) => Intent::EndHeld { held_by: at.clone(), heard_at },
+            LostSession::HeldBy(at) => Intent::EndByConnection { held_by: at.clone(), last_contact: heard_at },
         };
         let request = HomeRequest::Write { user: user.clone(), intent, key: None };
         match node.homes.ask(&user, request).await {
             // The home was in another term by then, and did nothing.
-            Err(HomeError::Refused(Refusal::Fenced { .. })) => {}
+            Err(HomeError::Refused(Rejection::Fenced { .. })) => {}
             Ok(_) | Err(HomeError::Refused(_)) => return,
             Err(HomeError::Busy | HomeError::NoHome | HomeError::Unknown | HomeError::Storage) => {}
         }
@@ -261,10 +261,14 @@ impl Connection for LiveConnection {
         Ok(())
     }
 
-    async fn activity(&mut self, activity: Option<Activity>, carried: Option<Carried>) -> Result<(), ServiceError> {
+    async fn activity(
+        &mut self,
+        activity: Option<Activity>,
+        carried: Option<SessionStatus>,
+    ) -> Result<(), ServiceError> {
         let Some(held) = &self.session else { return Err(ServiceError::UnknownSession) };
         let user = self.user().clone();
-        let Some(intent) = Intent::of_session(held.id.clone(), activity, carried) else { return Ok(()) };
+        let Some(intent) = Intent::for_session_update(held.id.clone(), activity, carried) else { return Ok(()) };
         self.node.homes.ask(&user, HomeRequest::Write { user: user.clone(), intent, key: None }).await?;
         Ok(())
     }

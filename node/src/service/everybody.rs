@@ -18,7 +18,7 @@ use rollcall_api::{
     service::ServiceError,
     wire::EncodedPresence,
 };
-use rollcall_presence::{PartitionId, RULES_WITH_DELETIONS};
+use rollcall_presence::{PROTOCOL_WITH_DELETIONS, PartitionId};
 use std::sync::Arc;
 use tokio::{sync::mpsc, task::JoinSet};
 
@@ -90,7 +90,7 @@ impl Node {
         from: FollowFrom,
         cluster: u64,
     ) -> Result<BoxStream<'static, EverybodyNews>, ServiceError> {
-        if self.homes.peers().rules() < RULES_WITH_DELETIONS {
+        if self.homes.peers().rules() < PROTOCOL_WITH_DELETIONS {
             let why = "a node runs an older version that does not support the change feed; upgrade all nodes";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }

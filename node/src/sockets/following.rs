@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{bounds::FOLLOWS_MAX, messages::request::VettedUser};
 use rollcall_api::service::GoodbyeReason;
-use rollcall_presence::{Setting, UserId};
+use rollcall_presence::{StatusSetting, UserId};
 use std::collections::{BTreeSet, HashSet};
 
 impl Outbox {
@@ -162,7 +162,7 @@ impl Outbox {
 
     /// Applies the user's manual status as it was at `revision` of the user's partition. Returns whether the user has turned invisible or
     /// visible.
-    pub fn set_setting(&self, setting: Setting, revision: u64) -> bool {
+    pub fn set_setting(&self, setting: StatusSetting, revision: u64) -> bool {
         let mut inner = self.inner.lock();
         let Some(own) = &mut inner.setting else { return false };
         let was_invisible = own.is_invisible();

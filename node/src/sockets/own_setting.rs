@@ -1,13 +1,13 @@
 //! The user's own manual status, as a connection is sent it. Only the latest one waits for a slow client.
 
-use rollcall_presence::{ManualStatus, Setting};
+use rollcall_presence::{ManualStatus, StatusSetting};
 use std::sync::Arc;
 
 /// What a connection knows of its user's manual status.
 #[derive(Debug, Default)]
 pub(super) struct OwnSetting {
     /// The latest status, and the revision at which it was read; `None` until the home has responded.
-    latest: Option<(u64, Arc<Setting>)>,
+    latest: Option<(u64, Arc<StatusSetting>)>,
     /// Whether the client is sent it at all. Otherwise only the node needs it.
     pub(super) is_sent: bool,
     /// Whether the client has not been sent it yet.
@@ -26,12 +26,12 @@ impl OwnSetting {
     }
 
     /// Takes out the status that the client has not been sent yet.
-    pub(super) fn take(&mut self) -> Option<Arc<Setting>> {
+    pub(super) fn take(&mut self) -> Option<Arc<StatusSetting>> {
         std::mem::take(&mut self.is_new).then(|| self.latest.as_ref().map(|(_, setting)| setting.clone())).flatten()
     }
 
     /// Applies the status as it was at `revision`, unless a newer one is known.
-    pub(super) fn set(&mut self, setting: Setting, revision: u64) {
+    pub(super) fn set(&mut self, setting: StatusSetting, revision: u64) {
         let is_news = match &self.latest {
             Some((known, _)) if revision < *known => return, // a late message
             Some((_, latest)) => **latest != setting,
@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn a_slow_reader_gets_the_latest_setting_once_and_a_late_message_changes_nothing() {
         let outbox = Outbox::new(Viewer { user: user("alice"), service: false });
-        let setting = |text: &str| Setting { text: Some(text.into()), ..Setting::automatic() };
+        let setting = |text: &str| StatusSetting { text: Some(text.into()), ..StatusSetting::automatic() };
         let sent = || match outbox.poll(&Context::from_waker(Waker::noop()), true) {
             Poll::Ready(OutboxItem::Delivery(Delivery::Setting(sent))) => sent.text.clone(),
             _ => None,

@@ -13,7 +13,7 @@ use crate::{
 };
 use parking_lot::Mutex;
 use rollcall_api::service::{GoodbyeReason, ServiceError};
-use rollcall_presence::{ConnectionAt, NodeInstance, PartitionId, Setting, UnixMs, UserId, partition_of};
+use rollcall_presence::{ConnectionRef, NodeInstance, PartitionId, StatusSetting, UnixMs, UserId, partition_of};
 use std::{
     collections::{HashMap, HashSet},
     sync::{
@@ -148,7 +148,7 @@ impl Sockets {
     ///
     /// # Errors
     /// `LimitExceeded` when the user has too many connections, `Unavailable` when the node has. Nothing has changed then.
-    pub fn admit(&self, outbox: &Arc<Outbox>, now: UnixMs) -> Result<ConnectionAt, ServiceError> {
+    pub fn admit(&self, outbox: &Arc<Outbox>, now: UnixMs) -> Result<ConnectionRef, ServiceError> {
         let mut table = self.table.lock();
         if table.by_number.len() >= self.limits.node as usize {
             let why = "this node has reached its connection limit (limits.connections)";
@@ -165,7 +165,7 @@ impl Sockets {
         let admitted =
             RegisteredConnection { number, outbox: outbox.clone(), session: None, follows: false, heard_at: now };
         table.by_number.insert(number, admitted);
-        Ok(ConnectionAt { instance: self.instance.clone(), number })
+        Ok(ConnectionRef { instance: self.instance.clone(), number })
     }
 
     /// Checks that a connection may watch `users` in addition to all that its user's connections watch. There is no limit for services.
@@ -385,7 +385,7 @@ impl Sockets {
     }
 
     /// Applies the manual status of a connection's user as it was at `revision` of the user's partition.
-    pub(crate) fn set_setting(&self, number: u64, setting: Setting, revision: u64) {
+    pub(crate) fn set_setting(&self, number: u64, setting: StatusSetting, revision: u64) {
         if self.outbox(number).is_some_and(|outbox| outbox.set_setting(setting, revision)) {
             self.rooms.visibility_changed(number);
         }

@@ -29,7 +29,7 @@ use rollcall_cluster::spawn_restarted;
 use rollcall_config::Webhook;
 use rollcall_presence::{
     PartitionId,
-    webhook::{RULES_WITH_WEBHOOK_STATE, WebhookUpdate},
+    webhook::{PROTOCOL_WITH_WEBHOOK_STATE, WebhookUpdate},
 };
 use sender::PartitionSender;
 pub(crate) use signature::SecretError;
@@ -99,7 +99,7 @@ pub(crate) fn check(webhooks: &[Webhook]) -> Result<(), WebhookError> {
 
 /// Whether every member can store the state of webhooks.
 fn stores_state(node: &Node) -> bool {
-    node.homes.peers().rules() >= RULES_WITH_WEBHOOK_STATE
+    node.homes.peers().rules() >= PROTOCOL_WITH_WEBHOOK_STATE
 }
 
 /// Stores an update in a partition, wherever its home is. Returns the number of its pending reset or 0, and `None` on failure.

@@ -12,7 +12,7 @@ use rollcall_node::{
     messages::{peer::LastHeard, request::HomeRequest},
 };
 use rollcall_presence::{
-    Device, EndCause, Intent, ListKind, MemberPhase, MemberState, RULES_VERSION, Reason, SessionId, SessionKind,
+    Device, EndCause, Intent, ListKind, MemberPhase, MemberState, PROTOCOL_VERSION, Reason, SessionId, SessionKind,
     UserId, partition_of,
 };
 use std::sync::{Arc, atomic::Ordering};
@@ -108,7 +108,7 @@ async fn a_session_that_ended_while_its_node_was_out_of_reach_is_not_revived() {
     stage.net.cut(&names[1], &names[0]);
     let session = online.welcome.session.clone().unwrap();
     let cause = EndCause::Closed;
-    stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, heard_at: 0 }).await.unwrap();
+    stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, last_contact: 0 }).await.unwrap();
     stage.net.heal();
     online.until("revoked", |c| c.goodbye == Some(GoodbyeReason::Revoked)).await;
     assert_eq!(stage.reasons(0, &alice).await, [Reason::Connected, Reason::Disconnected]);
@@ -126,7 +126,7 @@ async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_th
     stage.net.cut(&names[1], &names[0]);
     let session = online.welcome.session.clone().unwrap();
     let cause = EndCause::NodeLost;
-    stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, heard_at: 0 }).await.unwrap();
+    stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, last_contact: 0 }).await.unwrap();
     // The death is committed, but the node has not learned of it when its links are back. By its own clocks it was never away.
     stage.nodes[2].links.deaths[0].store(1, Ordering::SeqCst);
     stage.net.heal();
@@ -145,13 +145,13 @@ async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_i
         stage.nodes[2].clock.missed_ms.fetch_add(2 * TAKEN_FOR_DEAD_MS, Ordering::Relaxed);
         stage.nodes[2].assembled.home_sync.tick();
         let session = online.welcome.session.clone().unwrap();
-        stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, heard_at: 0 }).await.unwrap();
+        stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, last_contact: 0 }).await.unwrap();
         online.until("a goodbye", |c| c.goodbye.is_some()).await;
         online.goodbye.unwrap()
     };
     assert_eq!(told(0, EndCause::Closed).await, GoodbyeReason::Revoked);
     assert_eq!(told(1, EndCause::NodeLost).await, GoodbyeReason::Revoked, "some node may not know more");
-    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).rules = RULES_VERSION);
+    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     assert_eq!(told(2, EndCause::Closed).await, GoodbyeReason::Revoked);
     assert_eq!(told(3, EndCause::NodeLost).await, GoodbyeReason::Isolated);
     stage.end().await;
@@ -178,7 +178,7 @@ async fn a_session_whose_live_node_does_not_know_it_ends_after_its_grace() {
     let stage = Stage::new().await;
     let (alice, mut friend) = watched(&stage, 0).await;
     // This is what a node leaves behind that forgot a connection without ending its session.
-    let at = rollcall_presence::ConnectionAt { instance: stage.nodes[2].instance.clone(), number: 0 };
+    let at = rollcall_presence::ConnectionRef { instance: stage.nodes[2].instance.clone(), number: 0 };
     let open = Intent::OpenSession {
         session: SessionId::new("ghost").unwrap(),
         device: Device::new("web").unwrap(),
@@ -321,7 +321,7 @@ async fn a_replica_forgets_when_a_session_was_heard_once_it_has_ended() {
     let heard = LastHeard { user: alice.clone(), session: session.clone(), at, ago_ms: 0 };
     stage.group_home(1, partition).was_heard(vec![heard], false);
     let cause = EndCause::Closed;
-    let end = Intent::EndSession { session: session.clone(), attachment: None, cause, heard_at: 0 };
+    let end = Intent::EndSession { session: session.clone(), attachment: None, cause, last_contact: 0 };
     stage.write(0, &alice, end).await.unwrap();
     stage.write(0, &alice, http(&session)).await.unwrap();
     stage.make_home(partition, 1);

@@ -204,7 +204,7 @@ impl Stage {
             epoch: 1,
             cluster_id: "stage".into(),
             replication: 3,
-            rules: 1,
+            protocol_version: 1,
             members,
             partitions: vec![everywhere; usize::from(PARTITIONS)],
             ..Placement::default()
@@ -297,7 +297,7 @@ impl Stage {
 
 fn member() -> Member {
     let (http, peer, version) = ("-".to_owned(), "-".to_owned(), "-".to_owned());
-    Member { raft_id: 0, generation: 1, http, peer, version, rules: 1, state: MemberState::Up }
+    Member { raft_id: 0, generation: 1, http, peer, version, protocol_version: 1, state: MemberState::Up }
 }
 
 async fn node(index: usize, fanout: Arc<Fanout>, cluster: &Cluster, net: &Arc<Net>, settings: &Settings) -> StagedNode {

@@ -5,7 +5,7 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use rollcall_api::service::{ByStatus, Page, PresenceService, ServiceError};
-use rollcall_presence::{PartitionId, RULES_VERSION, Status, UserId};
+use rollcall_presence::{PROTOCOL_VERSION, PartitionId, Status, UserId};
 use std::{collections::BTreeSet, sync::Arc};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -22,7 +22,7 @@ async fn users_are_not_listed_while_the_home_of_some_cannot_answer() {
     };
     let refused = |page: Result<Page<_, _>, ServiceError>| matches!(page, Err(ServiceError::Unavailable { .. }));
     assert!(refused(page(100).await), "some node does not know this request");
-    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).rules = RULES_VERSION);
+    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     let all = page(100).await.unwrap();
     assert_eq!((all.items.into_iter().map(|p| p.user).collect::<BTreeSet<_>>(), all.next), (users, None));
     let last = PartitionId(PARTITIONS - 1);

@@ -259,7 +259,7 @@ async fn contacts_that_cannot_be_followed_leave_the_connection_as_it_was() {
         "asked again, it follows them"
     );
     let session = friend.welcome.session.clone().unwrap();
-    let end = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, heard_at: 0 };
+    let end = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: 0 };
     stage.write(0, &bob, end).await.unwrap();
     friend.until("the end", |c| c.goodbye == Some(GoodbyeReason::Revoked)).await;
     drop(friend);

@@ -20,7 +20,7 @@ use core::ops::Range;
 
 impl<R: Relations> Transaction<'_, R> {
     /// Writes a history entry if the manual status or the aggregate session state changed.
-    pub(super) fn note(&mut self, was: &UserRecord, intent: &Intent) {
+    pub(super) fn record_change(&mut self, was: &UserRecord, intent: &Intent) {
         if matches!(intent, Intent::Restore(_)) {
             return; // a restore writes its own entries
         }
@@ -34,12 +34,12 @@ impl<R: Relations> Transaction<'_, R> {
             })
         };
         if let Some(reason) = reason {
-            self.enter(reason);
+            self.append_history(reason);
         }
     }
 
     /// Writes a history entry with the record's current status.
-    pub(super) fn enter(&mut self, reason: Reason) {
+    pub(super) fn append_history(&mut self, reason: Reason) {
         let status = public::true_status(&self.record);
         let text: Option<Box<str>> =
             if status == TrueStatus::Offline { None } else { public::text(&self.record).map(Into::into) };
@@ -47,9 +47,9 @@ impl<R: Relations> Transaction<'_, R> {
         self.record.history_next += 1;
         let first = self.record.history_next.saturating_sub(u64::from(self.policy.history_max));
         let first = first.max(self.record.history_first);
-        self.keep_from(self.first_kept(first..seq, HISTORY_DROP_WITH_ENTRY));
+        self.drop_history_before(self.first_kept(first..seq, HISTORY_DROP_WITH_ENTRY));
         // `settle` sets the version once it knows whether the presence changed.
-        self.entered.get_or_insert(seq);
+        self.first_new_seq.get_or_insert(seq);
         self.rows.push(ChangedRow::History(HistoryEntry { seq, version: 0, at: self.now, status, text, reason }));
     }
 
@@ -59,7 +59,7 @@ impl<R: Relations> Transaction<'_, R> {
     }
 
     /// Drops the history entries before `first`.
-    pub(super) fn keep_from(&mut self, first: u64) {
+    pub(super) fn drop_history_before(&mut self, first: u64) {
         let from = self.record.history_first;
         if first > from {
             self.rows.push(ChangedRow::HistoryDropped { from, first });
@@ -71,7 +71,8 @@ impl<R: Relations> Transaction<'_, R> {
 /// How the aggregate session state changed. In order of precedence: connect or disconnect, session status, activity, devices.
 fn aggregate_change(was: &UserRecord, is: &UserRecord, intent: &Intent) -> Option<Reason> {
     let devices = |r: &UserRecord| -> Vec<Device> { public::devices(r) };
-    let carried = public::dnd_session(was).map(|s| &s.carried) != public::dnd_session(is).map(|s| &s.carried);
+    let session_status_changed =
+        public::dnd_session(was).map(|s| &s.session_status) != public::dnd_session(is).map(|s| &s.session_status);
     match (was.sessions.is_empty(), is.sessions.is_empty()) {
         (true, true) => None,
         (true, false) => Some(Reason::Connected),
@@ -80,7 +81,7 @@ fn aggregate_change(was: &UserRecord, is: &UserRecord, intent: &Intent) -> Optio
             EndCause::Expired => Reason::Expired,
             EndCause::NodeLost => Reason::NodeLost,
         }),
-        (false, false) if carried => Some(Reason::SessionStatus),
+        (false, false) if session_status_changed => Some(Reason::SessionStatus),
         (false, false) => match (public::any_active(was), public::any_active(is)) {
             (true, false) => Some(Reason::Idle),
             (false, true) => Some(Reason::Active),

@@ -4,12 +4,12 @@ use super::{Relations, Transaction};
 use crate::{
     command::{ListChanges, ListKind},
     id::UserId,
-    outcome::{Answer, Capacity, ChangedRow, Refusal},
+    outcome::{Capacity, ChangedRow, CommandReply, Rejection},
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 
 impl<R: Relations> Transaction<'_, R> {
-    pub(super) fn change_list(&mut self, changes: &ListChanges) -> Result<Answer, Refusal> {
+    pub(super) fn change_list(&mut self, changes: &ListChanges) -> Result<CommandReply, Rejection> {
         let list = changes.list;
         let add: BTreeSet<&UserId> = changes.add.iter().collect();
         let remove: BTreeSet<&UserId> = changes.remove.iter().filter(|r| !add.contains(r)).collect();
@@ -22,7 +22,7 @@ impl<R: Relations> Transaction<'_, R> {
         };
         let after = u64::from(*total) + added.len() as u64 - (removed.len() as u64).min(u64::from(*total));
         if !added.is_empty() && after > u64::from(max) {
-            return Err(Refusal::LimitExceeded { what, max });
+            return Err(Rejection::LimitExceeded { what, max });
         }
         *total = u32::try_from(after).unwrap_or(u32::MAX);
         let total = *total;
@@ -30,6 +30,6 @@ impl<R: Relations> Transaction<'_, R> {
         let row = |other: &UserId, added| ChangedRow::Listed { list, other: other.clone(), added };
         self.rows.extend(removed.into_iter().map(|o| row(o, None)));
         self.rows.extend(added.into_iter().map(|o| row(o, Some(now))));
-        Ok(Answer::Total(total))
+        Ok(CommandReply::Total(total))
     }
 }

@@ -15,38 +15,41 @@ use alloc::vec::Vec;
 
 impl<R: Relations> Transaction<'_, R> {
     /// Clamps future timestamps to now. Lists are long, so they are checked only if the command changes them or cleans up the whole user.
-    pub(super) fn date_back(&mut self, intent: &Intent) {
+    pub(super) fn clamp_future_times(&mut self, intent: &Intent) {
         let now = self.now;
         if !self.is_known || self.relations.ahead_until() <= now {
             return;
         }
         let record = &mut self.record;
-        let back = |at: &mut UnixMs| *at = now.min(*at);
-        record.shown.since.iter_mut().chain(&mut record.shown.last_seen).for_each(back);
+        let clamp = |at: &mut UnixMs| *at = now.min(*at);
+        record.shown.since.iter_mut().chain(&mut record.shown.last_seen).for_each(clamp);
         for session in &mut record.sessions {
-            back(&mut session.opened_at);
-            back(&mut session.heard_at);
+            clamp(&mut session.opened_at);
+            clamp(&mut session.last_contact);
         }
         let ahead = self.entries_ahead();
         // Finds when the manual status was set. Its history entry may have been dropped since. If all retained entries are in the future,
         // the oldest one is used instead: otherwise the status would last until real time catches up.
         let oldest = ahead.last().filter(|entry| entry.seq == self.record.history_first);
-        let set = ahead.iter().find(|entry| entry.reason.is_of_setting()).or(oldest);
+        let set = ahead.iter().find(|entry| entry.reason.is_manual_status_change()).or(oldest);
         if let (Some(set), Some(expires_at)) = (set, &mut self.record.setting.expires_at) {
             *expires_at = expires_at.saturating_sub(set.at - now);
         }
-        self.rows.extend(ahead.into_iter().map(|entry| ChangedRow::HistoryDated(HistoryEntry { at: now, ..entry })));
+        self.rows
+            .extend(ahead.into_iter().map(|entry| ChangedRow::HistoryTimeCorrected(HistoryEntry { at: now, ..entry })));
         match intent {
-            Intent::DropExpired => [ListKind::Contacts, ListKind::Blocks].into_iter().for_each(|l| self.date_list(l)),
-            Intent::ChangeList(changes) => self.date_list(changes.list),
+            Intent::DropExpired => {
+                [ListKind::Contacts, ListKind::Blocks].into_iter().for_each(|l| self.clamp_list_times(l))
+            }
+            Intent::ChangeList(changes) => self.clamp_list_times(changes.list),
             _ => {}
         }
-        self.dated = Some(self.record.clone());
+        self.corrected = Some(self.record.clone());
     }
 
     /// Undoes the correction, because a rejected command must not change anything.
-    pub(super) fn undate(&mut self, before: Option<&UserRecord>) {
-        if self.dated.take().is_some() {
+    pub(super) fn undo_time_correction(&mut self, before: Option<&UserRecord>) {
+        if self.corrected.take().is_some() {
             self.record = before.cloned().unwrap_or_else(UserRecord::unknown);
             self.rows.clear();
         }
@@ -59,10 +62,10 @@ impl<R: Relations> Transaction<'_, R> {
         kept.map_while(|seq| self.relations.history(seq).filter(|entry| entry.at > self.now)).collect()
     }
 
-    fn date_list(&mut self, list: ListKind) {
+    fn clamp_list_times(&mut self, list: ListKind) {
         for other in self.relations.listed(list) {
             if self.relations.added_at(list, &other).is_some_and(|added| added > self.now) {
-                self.rows.push(ChangedRow::ListedDated { list, other, added: self.now });
+                self.rows.push(ChangedRow::ListTimeCorrected { list, other, added: self.now });
             }
         }
     }

@@ -5,13 +5,13 @@
 
 use super::{
     assignment::{Assignment, TargetReplicas, WantedReplicas},
-    command::{Newcomer, PlacementCommand, PlacementRefusal as Refusal},
+    command::{JoiningNode, PlacementCommand, PlacementRejection as Rejection},
     member::{Member, MemberPhase, MemberState},
     quorum_repair::{fence, repair},
     state::{Placement, majority},
 };
 use crate::{
-    RULES_WITH_ZONES,
+    PROTOCOL_WITH_ZONES,
     id::{NodeName, ZoneName},
     limits::{ADDRESS_MAX_BYTES, CLUSTER_ID_MAX_BYTES, MEMBERS_MAX, PARTITIONS_MAX, VERSION_MAX_BYTES},
     ring::PartitionId,
@@ -28,22 +28,22 @@ pub enum Applied {
     Unchanged = 1,
 }
 
-type ApplyResult = Result<Applied, Refusal>;
+type ApplyResult = Result<Applied, Rejection>;
 
 /// Applies `command` to `placement`.
 ///
 /// # Errors
-/// [`PlacementRefusal`](Refusal) if the command is invalid for the current placement. Nothing has changed then.
+/// [`PlacementRejection`](Rejection) if the command is invalid for the current placement. Nothing has changed then.
 pub fn apply_placement(placement: &mut Placement, command: &PlacementCommand) -> ApplyResult {
     use PlacementCommand as C;
-    if !placement.is_founded() && !matches!(command, C::Found { .. }) {
-        return Err(Refusal::NotFounded);
+    if !placement.is_bootstrapped() && !matches!(command, C::Bootstrap { .. }) {
+        return Err(Rejection::NotBootstrapped);
     }
     let applied = match command {
-        C::Found { cluster_id, partitions, replication, first } => {
-            found(placement, cluster_id, *partitions, *replication, first)
+        C::Bootstrap { cluster_id, partitions, replication, first } => {
+            bootstrap(placement, cluster_id, *partitions, *replication, first)
         }
-        C::Admit(newcomer) => admit(placement, newcomer),
+        C::Admit(joining_node) => admit(placement, joining_node),
         C::DeclareDown { name, generation } => declare_down(placement, name, *generation),
         C::DeclareUp { name, generation } => declare_up(placement, name, *generation),
         C::Drain { name } => drain(placement, name),
@@ -62,29 +62,34 @@ pub fn apply_placement(placement: &mut Placement, command: &PlacementCommand) ->
     }?;
     if applied == Applied::Changed {
         placement.epoch += 1;
-        let known_to_all = placement.members.values().map(|member| member.rules).min();
-        placement.rules = placement.rules.max(known_to_all.unwrap_or(0));
+        let lowest_version = placement.members.values().map(|member| member.protocol_version).min();
+        placement.protocol_version = placement.protocol_version.max(lowest_version.unwrap_or(0));
     }
     Ok(applied)
 }
 
-fn found(
+fn bootstrap(
     placement: &mut Placement,
     cluster_id: &str,
     partitions: u16,
     replication: u8,
-    first: &Newcomer,
+    first: &JoiningNode,
 ) -> ApplyResult {
-    if placement.is_founded() {
+    if placement.is_bootstrapped() {
         let same = placement.cluster_id == cluster_id
             && placement.members.get(&first.name).is_some_and(|member| member.raft_id == first.raft_id);
-        return if same { Ok(Applied::Unchanged) } else { Err(Refusal::AlreadyFounded(placement.cluster_id.clone())) };
+        return if same {
+            Ok(Applied::Unchanged)
+        } else {
+            Err(Rejection::AlreadyBootstrapped(placement.cluster_id.clone()))
+        };
     }
-    let bounded = (1..=CLUSTER_ID_MAX_BYTES).contains(&cluster_id.len()) && (1..=PARTITIONS_MAX).contains(&partitions);
-    if !bounded || !matches!(replication, 1 | 3) {
-        return Err(Refusal::BadCluster);
+    let is_in_range =
+        (1..=CLUSTER_ID_MAX_BYTES).contains(&cluster_id.len()) && (1..=PARTITIONS_MAX).contains(&partitions);
+    if !is_in_range || !matches!(replication, 1 | 3) {
+        return Err(Rejection::BadCluster);
     }
-    check_form(first)?;
+    validate_node(first)?;
     let kept =
         Assignment { voters: vec![first.name.clone()], leader: Some(first.name.clone()), ..Assignment::default() };
     cluster_id.clone_into(&mut placement.cluster_id);
@@ -96,7 +101,7 @@ fn found(
 
 fn salvage(placement: &mut Placement, cluster_id: &str, name: &NodeName) -> ApplyResult {
     if !(1..=CLUSTER_ID_MAX_BYTES).contains(&cluster_id.len()) {
-        return Err(Refusal::BadCluster);
+        return Err(Rejection::BadCluster);
     }
     let mut left = member(placement, name)?.clone();
     if placement.cluster_id == cluster_id {
@@ -115,8 +120,8 @@ fn salvage(placement: &mut Placement, cluster_id: &str, name: &NodeName) -> Appl
 
 fn set_zone(placement: &mut Placement, name: &NodeName, zone: Option<&ZoneName>) -> ApplyResult {
     member(placement, name)?;
-    if placement.rules < RULES_WITH_ZONES {
-        return Err(Refusal::IncompatibleRules { ours: placement.rules, offered: RULES_WITH_ZONES });
+    if placement.protocol_version < PROTOCOL_WITH_ZONES {
+        return Err(Rejection::IncompatibleProtocol { ours: placement.protocol_version, offered: PROTOCOL_WITH_ZONES });
     }
     if placement.zones.get(name) == zone {
         return Ok(Applied::Unchanged);
@@ -135,47 +140,47 @@ fn is_address(text: &str) -> bool {
         && text.rsplit_once(':').is_some_and(|(host, end)| !host.is_empty() && port(end))
 }
 
-fn check_form(newcomer: &Newcomer) -> Result<(), Refusal> {
-    for address in [&newcomer.http, &newcomer.peer] {
+fn validate_node(joining_node: &JoiningNode) -> Result<(), Rejection> {
+    for address in [&joining_node.http, &joining_node.peer] {
         if !is_address(address) {
             // Truncate the text: it is untrusted and may be very long.
-            return Err(Refusal::BadAddress(address.chars().take(ADDRESS_MAX_BYTES).collect()));
+            return Err(Rejection::BadAddress(address.chars().take(ADDRESS_MAX_BYTES).collect()));
         }
     }
-    if (1..=VERSION_MAX_BYTES).contains(&newcomer.version.len()) { Ok(()) } else { Err(Refusal::BadVersion) }
+    if (1..=VERSION_MAX_BYTES).contains(&joining_node.version.len()) { Ok(()) } else { Err(Rejection::BadVersion) }
 }
 
-fn member_of(newcomer: &Newcomer, state: MemberState) -> Member {
+fn member_of(joining_node: &JoiningNode, state: MemberState) -> Member {
     Member {
-        raft_id: newcomer.raft_id,
-        generation: newcomer.generation,
-        http: newcomer.http.clone(),
-        peer: newcomer.peer.clone(),
-        version: newcomer.version.clone(),
-        rules: newcomer.rules,
+        raft_id: joining_node.raft_id,
+        generation: joining_node.generation,
+        http: joining_node.http.clone(),
+        peer: joining_node.peer.clone(),
+        version: joining_node.version.clone(),
+        protocol_version: joining_node.protocol_version,
         state,
     }
 }
 
-fn admit(placement: &mut Placement, newcomer: &Newcomer) -> ApplyResult {
-    check_form(newcomer)?;
-    let known = placement.members.get(&newcomer.name);
+fn admit(placement: &mut Placement, joining_node: &JoiningNode) -> ApplyResult {
+    validate_node(joining_node)?;
+    let known = placement.members.get(&joining_node.name);
     let state = match known {
-        Some(member) if member.raft_id != newcomer.raft_id => {
-            return Err(Refusal::NameInUse { name: newcomer.name.clone() });
+        Some(member) if member.raft_id != joining_node.raft_id => {
+            return Err(Rejection::NameInUse { name: joining_node.name.clone() });
         }
-        Some(member) if *member == member_of(newcomer, member.state) => return Ok(Applied::Unchanged),
-        Some(member) if newcomer.generation <= member.generation => {
-            return Err(Refusal::OldGeneration { known: member.generation, offered: newcomer.generation });
+        Some(member) if *member == member_of(joining_node, member.state) => return Ok(Applied::Unchanged),
+        Some(member) if joining_node.generation <= member.generation => {
+            return Err(Rejection::OldGeneration { known: member.generation, offered: joining_node.generation });
         }
-        Some(member) => member.restarted(),
+        Some(member) => member.state_after_restart(),
         None => {
-            let twin = placement.members.iter().find(|(_, member)| member.raft_id == newcomer.raft_id);
+            let twin = placement.members.iter().find(|(_, member)| member.raft_id == joining_node.raft_id);
             if let Some((name, _)) = twin {
-                return Err(Refusal::IdentityInUse { name: name.clone() });
+                return Err(Rejection::IdentityInUse { name: name.clone() });
             }
             if placement.members.len() >= MEMBERS_MAX {
-                return Err(Refusal::TooManyMembers);
+                return Err(Rejection::TooManyMembers);
             }
             MemberState::Joining
         }
@@ -183,25 +188,30 @@ fn admit(placement: &mut Placement, newcomer: &Newcomer) -> ApplyResult {
     // Stored and sent data is encoded in the cluster's protocol version, which an older binary cannot read. Members are at most one
     // version apart, so only a node without other members may skip versions.
     let is_alone = known.is_some() && placement.members.len() == 1;
-    if newcomer.rules < placement.rules || (newcomer.rules > placement.rules.saturating_add(1) && !is_alone) {
-        return Err(Refusal::IncompatibleRules { ours: placement.rules, offered: newcomer.rules });
+    if joining_node.protocol_version < placement.protocol_version
+        || (joining_node.protocol_version > placement.protocol_version.saturating_add(1) && !is_alone)
+    {
+        return Err(Rejection::IncompatibleProtocol {
+            ours: placement.protocol_version,
+            offered: joining_node.protocol_version,
+        });
     }
-    placement.members.insert(newcomer.name.clone(), member_of(newcomer, state));
+    placement.members.insert(joining_node.name.clone(), member_of(joining_node, state));
     Ok(Applied::Changed)
 }
 
-fn member<'a>(placement: &'a Placement, name: &NodeName) -> Result<&'a Member, Refusal> {
-    placement.members.get(name).ok_or_else(|| Refusal::UnknownMember(name.clone()))
+fn member<'a>(placement: &'a Placement, name: &NodeName) -> Result<&'a Member, Rejection> {
+    placement.members.get(name).ok_or_else(|| Rejection::UnknownMember(name.clone()))
 }
 
-fn member_in<'a>(placement: &'a Placement, name: &NodeName, generation: u64) -> Result<&'a Member, Refusal> {
+fn member_in<'a>(placement: &'a Placement, name: &NodeName, generation: u64) -> Result<&'a Member, Rejection> {
     let member = member(placement, name)?;
     let known = member.generation;
-    if known == generation { Ok(member) } else { Err(Refusal::OtherGeneration { known, named: generation }) }
+    if known == generation { Ok(member) } else { Err(Rejection::OtherGeneration { known, named: generation }) }
 }
 
 fn set_state(placement: &mut Placement, name: &NodeName, state: MemberState) -> ApplyResult {
-    let member = placement.members.get_mut(name).ok_or_else(|| Refusal::UnknownMember(name.clone()))?;
+    let member = placement.members.get_mut(name).ok_or_else(|| Rejection::UnknownMember(name.clone()))?;
     if member.state == state {
         return Ok(Applied::Unchanged);
     }
@@ -210,12 +220,12 @@ fn set_state(placement: &mut Placement, name: &NodeName, state: MemberState) -> 
 }
 
 fn declare_down(placement: &mut Placement, name: &NodeName, generation: u64) -> ApplyResult {
-    let standing = member_in(placement, name, generation)?.standing();
-    set_state(placement, name, MemberState::Down(standing))
+    let phase = member_in(placement, name, generation)?.phase();
+    set_state(placement, name, MemberState::Down(phase))
 }
 
 fn declare_up(placement: &mut Placement, name: &NodeName, generation: u64) -> ApplyResult {
-    let state = member_in(placement, name, generation)?.heard();
+    let state = member_in(placement, name, generation)?.state_after_heartbeat();
     set_state(placement, name, state)
 }
 
@@ -233,10 +243,10 @@ fn finish_drain(placement: &mut Placement, name: &NodeName) -> ApplyResult {
     match member(placement, name)?.state {
         MemberState::Drained => Ok(Applied::Unchanged),
         MemberState::Draining if placement.partitions.iter().any(|at| at.leader.as_ref() == Some(name)) => {
-            Err(Refusal::StillNeeded(name.clone()))
+            Err(Rejection::StillNeeded(name.clone()))
         }
         MemberState::Draining => set_state(placement, name, MemberState::Drained),
-        _ => Err(Refusal::OtherState(name.clone())),
+        _ => Err(Rejection::InvalidState(name.clone())),
     }
 }
 
@@ -245,18 +255,18 @@ fn remove(placement: &mut Placement, name: &NodeName) -> ApplyResult {
     if leaving.is_removing() {
         return Ok(Applied::Unchanged);
     }
-    let others_take = placement.members.iter().any(|(other, member)| other != name && member.takes());
+    let others_accept = placement.members.iter().any(|(other, member)| other != name && member.accepts_replicas());
     let is_last = |at: &Assignment| {
         let hosts_it = at.is_hosted_by(name);
         // A sole voter can transfer its data only while it is up. With several voters, another host must be up.
-        let can_hand_over = match &at.voters[..] {
+        let can_transfer = match &at.voters[..] {
             [only] if only == name => !leaving.is_down(),
             _ => at.hosts().any(|host| host != name && placement.is_up(host)),
         };
-        hosts_it && !(others_take && can_hand_over)
+        hosts_it && !(others_accept && can_transfer)
     };
     if placement.partitions.iter().any(is_last) {
-        return Err(Refusal::LastReplica(name.clone()));
+        return Err(Rejection::LastReplica(name.clone()));
     }
     let state = if leaving.is_down() { MemberState::Down(MemberPhase::Removing) } else { MemberState::Removing };
     set_state(placement, name, state)
@@ -264,10 +274,10 @@ fn remove(placement: &mut Placement, name: &NodeName) -> ApplyResult {
 
 fn forget(placement: &mut Placement, name: &NodeName) -> ApplyResult {
     if !member(placement, name)?.is_removing() {
-        return Err(Refusal::OtherState(name.clone()));
+        return Err(Rejection::InvalidState(name.clone()));
     }
     if placement.partitions.iter().any(|at| at.is_hosted_by(name)) {
-        return Err(Refusal::StillNeeded(name.clone()));
+        return Err(Rejection::StillNeeded(name.clone()));
     }
     placement.members.remove(name);
     placement.zones.remove(name);
@@ -279,18 +289,19 @@ fn replace_gone(placement: &mut Placement, name: &NodeName, generation: u64) -> 
     match gone.state {
         MemberState::Down(MemberPhase::Gone | MemberPhase::Removing) => return Ok(Applied::Unchanged),
         MemberState::Down(_) => {}
-        _ => return Err(Refusal::OtherState(name.clone())),
+        _ => return Err(Rejection::InvalidState(name.clone())),
     }
     // Two of three replicas are safer than one of one. Without a substitute, the absent node keeps its place.
-    let remaining = placement.members.iter().filter(|(other, member)| *other != name && member.keeps()).count();
-    if gone.keeps() && remaining < usize::from(placement.replication) {
-        return Err(Refusal::TooFewRemain(name.clone()));
+    let remaining =
+        placement.members.iter().filter(|(other, member)| *other != name && member.keeps_replicas()).count();
+    if gone.keeps_replicas() && remaining < usize::from(placement.replication) {
+        return Err(Rejection::TooFewRemain(name.clone()));
     }
     set_state(placement, name, MemberState::Down(MemberPhase::Gone))
 }
 
-fn assignment(placement: &mut Placement, partition: PartitionId) -> Result<&mut Assignment, Refusal> {
-    placement.partitions.get_mut(usize::from(partition.0)).ok_or(Refusal::UnknownPartition(partition))
+fn assignment(placement: &mut Placement, partition: PartitionId) -> Result<&mut Assignment, Rejection> {
+    placement.partitions.get_mut(usize::from(partition.0)).ok_or(Rejection::UnknownPartition(partition))
 }
 
 fn sorted(nodes: &[NodeName]) -> Vec<NodeName> {
@@ -301,12 +312,12 @@ fn sorted(nodes: &[NodeName]) -> Vec<NodeName> {
 
 fn begin(placement: &mut Placement, partition: PartitionId, voters: &[NodeName], learners: &[NodeName]) -> ApplyResult {
     let (voters, learners) = (sorted(voters), sorted(learners));
-    let at = placement.assignment(partition).ok_or(Refusal::UnknownPartition(partition))?;
+    let at = placement.assignment(partition).ok_or(Rejection::UnknownPartition(partition))?;
     if at.wanted() == (WantedReplicas { voters: &voters, learners: &learners }) {
         return Ok(Applied::Unchanged);
     }
     if at.target.is_some() {
-        return Err(Refusal::ChangeUnderWay(partition));
+        return Err(Rejection::ChangeInProgress(partition));
     }
     let is_repeated = |nodes: &[NodeName]| nodes.windows(2).any(|pair| pair[0] == pair[1]);
     let is_both = voters.iter().any(|voter| learners.contains(voter));
@@ -314,17 +325,17 @@ fn begin(placement: &mut Placement, partition: PartitionId, voters: &[NodeName],
     // Two of three voters must stay, so that every old majority overlaps every new one.
     let is_too_far = at.voters.len() == 3 && voters.len() == 3 && kept < 2;
     if !matches!(voters.len(), 1 | 3) || learners.len() > 1 || is_both || is_repeated(&voters) || is_too_far {
-        return Err(Refusal::BadTarget(partition));
+        return Err(Rejection::BadTarget(partition));
     }
     for node in voters.iter().chain(&learners) {
         let is_there = at.voters.contains(node) || at.learners.contains(node);
-        if !member(placement, node)?.takes() && !is_there {
-            return Err(Refusal::OtherState(node.clone()));
+        if !member(placement, node)?.accepts_replicas() && !is_there {
+            return Err(Rejection::InvalidState(node.clone()));
         }
     }
     for voters in [&at.voters, &voters] {
         if voters.iter().filter(|voter| placement.is_up(voter)).count() < majority(voters.len()) {
-            return Err(Refusal::NoMajority(partition));
+            return Err(Rejection::NoMajority(partition));
         }
     }
     let change = placement.epoch + 1;
@@ -336,14 +347,14 @@ fn cancel(placement: &mut Placement, partition: PartitionId, change: u64) -> App
     let next = placement.epoch + 1;
     let at = assignment(placement, partition)?;
     let departing: Vec<NodeName> = at.incoming().cloned().collect();
-    let is_given_up = at.wanted() == WantedReplicas { voters: &at.voters, learners: &at.learners };
+    let is_canceled = at.wanted() == WantedReplicas { voters: &at.voters, learners: &at.learners };
     match &mut at.target {
-        Some(target) if target.change == change && !is_given_up => {
+        Some(target) if target.change == change && !is_canceled => {
             at.departing = departing;
             *target = TargetReplicas { change: next, voters: at.voters.clone(), learners: at.learners.clone() };
             Ok(Applied::Changed)
         }
-        _ => Err(Refusal::NotAsked(partition)),
+        _ => Err(Rejection::NoSuchChange(partition)),
     }
 }
 
@@ -355,17 +366,17 @@ fn reached(
     learners: &[NodeName],
 ) -> ApplyResult {
     let (voters, learners) = (sorted(voters), sorted(learners));
-    let at = placement.assignment(partition).ok_or(Refusal::UnknownPartition(partition))?;
-    let is_asked = at.target.as_ref().is_some_and(|target| target.change == change);
+    let at = placement.assignment(partition).ok_or(Rejection::UnknownPartition(partition))?;
+    let is_requested = at.target.as_ref().is_some_and(|target| target.change == change);
     let as_wanted = at.wanted() == WantedReplicas { voters: &voters, learners: &learners };
-    if !as_wanted || (at.target.is_some() && !is_asked) {
-        return Err(Refusal::NotAsked(partition));
+    if !as_wanted || (at.target.is_some() && !is_requested) {
+        return Err(Rejection::NoSuchChange(partition));
     }
     if at.target.is_none() {
         return Ok(Applied::Unchanged);
     }
     let sole = if let [only] = &voters[..] { Some(only) } else { None };
-    let sole = sole.filter(|only| placement.members.get(*only).is_some_and(Member::takes)).cloned();
+    let sole = sole.filter(|only| placement.members.get(*only).is_some_and(Member::accepts_replicas)).cloned();
     let at = assignment(placement, partition)?;
     if at.leader.as_ref().is_none_or(|leader| !voters.contains(leader)) {
         at.leader = sole;
@@ -378,10 +389,10 @@ fn reached(
 }
 
 fn prefer_leader(placement: &mut Placement, partition: PartitionId, node: &NodeName) -> ApplyResult {
-    let may_lead = member(placement, node)?.takes();
+    let may_lead = member(placement, node)?.accepts_replicas();
     let at = assignment(placement, partition)?;
     if !may_lead || !at.voters.contains(node) {
-        return Err(Refusal::CannotLead(node.clone()));
+        return Err(Rejection::CannotLead(node.clone()));
     }
     if at.leader.as_ref() == Some(node) {
         return Ok(Applied::Unchanged);

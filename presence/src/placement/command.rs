@@ -14,7 +14,7 @@ use bincode::{Decode, Encode};
 
 /// A node that requests to join, as it describes itself.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct Newcomer {
+pub struct JoiningNode {
     /// Its name.
     pub name: NodeName,
     /// Its id in Raft. A node whose data was wiped gets a new one.
@@ -28,14 +28,14 @@ pub struct Newcomer {
     /// The version of its binary.
     pub version: String,
     /// The newest protocol version that it supports.
-    pub rules: u16,
+    pub protocol_version: u16,
 }
 
 /// One change of the placement.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum PlacementCommand {
     /// Bootstraps the cluster. The first member hosts all partitions.
-    Found {
+    Bootstrap {
         /// An unguessable id. Nodes reject connections from nodes of another cluster.
         cluster_id: String,
         /// The number of partitions. It never changes.
@@ -43,10 +43,10 @@ pub enum PlacementCommand {
         /// Replicas wanted: 1 or 3.
         replication: u8,
         /// The first member.
-        first: Newcomer,
+        first: JoiningNode,
     },
     /// Adds a node, or records its restart.
-    Admit(Newcomer),
+    Admit(JoiningNode),
     /// Marks a node as down, because its lease expired.
     DeclareDown {
         /// The node.
@@ -131,19 +131,19 @@ pub enum PlacementCommand {
         /// The remaining node, a member.
         name: NodeName,
     },
-    /// Records the zone of a node. Since [`RULES_WITH_ZONES`](crate::RULES_WITH_ZONES).
+    /// Records the zone of a node. Since [`PROTOCOL_WITH_ZONES`](crate::PROTOCOL_WITH_ZONES).
     SetZone {
         /// The node.
         name: NodeName,
         /// Its zone, if it has one.
         zone: Option<ZoneName>,
     },
-    /// Declares members permanently lost and starts their removal. Since [`RULES_WITH_REPAIR`](crate::RULES_WITH_REPAIR).
+    /// Declares members permanently lost and starts their removal. Since [`PROTOCOL_WITH_REPAIR`](crate::PROTOCOL_WITH_REPAIR).
     Fence {
         /// Their Raft ids.
         raft_ids: Vec<u64>,
     },
-    /// Gives partitions that depended on fenced nodes a single surviving voter. Since [`RULES_WITH_REPAIR`](crate::RULES_WITH_REPAIR).
+    /// Gives partitions that depended on fenced nodes a single surviving voter. Since [`PROTOCOL_WITH_REPAIR`](crate::PROTOCOL_WITH_REPAIR).
     Repair {
         /// The restart point of the latest repair that the proposer knew. The command has no effect after a later one.
         previous: RestartPoint,
@@ -156,13 +156,13 @@ pub enum PlacementCommand {
 
 /// Why a command was rejected. A rejected command changes nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
-pub enum PlacementRefusal {
+pub enum PlacementRejection {
     /// No cluster has been created yet.
     #[error("the cluster has not been bootstrapped")]
-    NotFounded,
+    NotBootstrapped,
     /// A cluster exists already.
     #[error("the cluster is already bootstrapped with id {0}")]
-    AlreadyFounded(String),
+    AlreadyBootstrapped(String),
     /// A field of the new cluster is out of range.
     #[error(
         "the cluster id must be 1 to {CLUSTER_ID_MAX_BYTES} bytes, partitions 1 to {PARTITIONS_MAX}, and \
@@ -201,7 +201,7 @@ pub enum PlacementRefusal {
     #[error(
         "protocol version {offered} is incompatible with the cluster's version {ours}; it must be the same or one newer"
     )]
-    IncompatibleRules {
+    IncompatibleProtocol {
         /// The cluster's protocol version.
         ours: u16,
         /// The node's protocol version.
@@ -230,16 +230,16 @@ pub enum PlacementRefusal {
     TooFewRemain(NodeName),
     /// The command does not fit the member's state.
     #[error("the state of {0} does not allow this operation")]
-    OtherState(NodeName),
+    InvalidState(NodeName),
     /// A partition still names the member as a host or leader.
     #[error("{0} still hosts or leads a partition")]
     StillNeeded(NodeName),
     /// The partition is changing already.
     #[error("a replica change is already in progress for partition {0}")]
-    ChangeUnderWay(PartitionId),
+    ChangeInProgress(PartitionId),
     /// The reported change is not the one in progress, or the replicas are not its target.
     #[error("no such replica change is in progress for partition {0}")]
-    NotAsked(PartitionId),
+    NoSuchChange(PartitionId),
     /// The wanted replicas break a rule for changes.
     #[error("partition {0} cannot move to these replicas in one step")]
     BadTarget(PartitionId),

@@ -39,7 +39,7 @@ pub(super) fn choose(nodes: usize, candidates: &[Vec<usize>], current: &[Option<
 
 /// One leadership transfer.
 #[derive(Debug, Clone, Copy)]
-struct HandOver {
+struct LeaderTransfer {
     partition: usize,
     from: usize,
     to: usize,
@@ -47,7 +47,7 @@ struct HandOver {
 
 /// The shortest chain of transfers to a node that leads at least two fewer partitions. Starts from the most loaded
 /// node that has such a chain.
-fn shortest_chain(load: &[usize], candidates: &[Vec<usize>], chosen: &[Option<usize>]) -> Option<Vec<HandOver>> {
+fn shortest_chain(load: &[usize], candidates: &[Vec<usize>], chosen: &[Option<usize>]) -> Option<Vec<LeaderTransfer>> {
     let mut led: Vec<Vec<usize>> = vec![Vec::new(); load.len()];
     for (partition, leader) in chosen.iter().enumerate() {
         if let Some(node) = leader {
@@ -59,18 +59,23 @@ fn shortest_chain(load: &[usize], candidates: &[Vec<usize>], chosen: &[Option<us
     sources.into_iter().find_map(|source| chain_from(source, load, candidates, &led))
 }
 
-fn chain_from(source: usize, load: &[usize], candidates: &[Vec<usize>], led: &[Vec<usize>]) -> Option<Vec<HandOver>> {
-    let mut came_by: Vec<Option<HandOver>> = vec![None; load.len()];
+fn chain_from(
+    source: usize,
+    load: &[usize],
+    candidates: &[Vec<usize>],
+    led: &[Vec<usize>],
+) -> Option<Vec<LeaderTransfer>> {
+    let mut predecessor: Vec<Option<LeaderTransfer>> = vec![None; load.len()];
     let mut queue = VecDeque::from([source]);
     while let Some(from) = queue.pop_front() {
         for &partition in &led[from] {
             for &to in &candidates[partition] {
-                if to == source || came_by[to].is_some() {
+                if to == source || predecessor[to].is_some() {
                     continue;
                 }
-                came_by[to] = Some(HandOver { partition, from, to });
+                predecessor[to] = Some(LeaderTransfer { partition, from, to });
                 if load[to] + 2 <= load[source] {
-                    return Some(trace(to, &came_by));
+                    return Some(trace(to, &predecessor));
                 }
                 queue.push_back(to);
             }
@@ -80,10 +85,10 @@ fn chain_from(source: usize, load: &[usize], candidates: &[Vec<usize>], led: &[V
 }
 
 /// The chain that ends at `to`, in order.
-fn trace(to: usize, came_by: &[Option<HandOver>]) -> Vec<HandOver> {
+fn trace(to: usize, predecessor: &[Option<LeaderTransfer>]) -> Vec<LeaderTransfer> {
     let mut chain = Vec::new();
     let mut at = to;
-    while let Some(step) = came_by[at] {
+    while let Some(step) = predecessor[at] {
         chain.push(step);
         at = step.from;
     }

@@ -1,7 +1,7 @@
 //! A member of the cluster, as the placement group knows it.
 //!
-//! Its state determines two things: whether it keeps its replicas ([`Member::keeps`]), and whether it may be given more
-//! ([`Member::takes`]). Only a command marks a member as down; the state of network links plays no part here.
+//! Its state determines two things: whether it keeps its replicas ([`Member::keeps_replicas`]), and whether it may be given more
+//! ([`Member::accepts_replicas`]). Only a command marks a member as down; the state of network links plays no part here.
 
 use alloc::string::String;
 use bincode::{Decode, Encode};
@@ -52,7 +52,7 @@ pub struct Member {
     /// The version of its binary, for display.
     pub version: String,
     /// The newest protocol version that it supports. It also supports the older ones.
-    pub rules: u16,
+    pub protocol_version: u16,
     /// Its state.
     pub state: MemberState,
 }
@@ -66,14 +66,14 @@ impl Member {
 
     /// Whether it may be given replicas and leaderships.
     #[must_use]
-    pub const fn takes(&self) -> bool {
+    pub const fn accepts_replicas(&self) -> bool {
         matches!(self.state, MemberState::Up)
     }
 
     /// Whether it keeps the replicas it has. It does so while it drains, and while it is down for less than the
     /// replacement time.
     #[must_use]
-    pub const fn keeps(&self) -> bool {
+    pub const fn keeps_replicas(&self) -> bool {
         matches!(
             self.state,
             MemberState::Up
@@ -90,18 +90,18 @@ impl Member {
     }
 
     /// What it is doing, whether it is down or not.
-    pub(super) const fn standing(&self) -> MemberPhase {
+    pub(super) const fn phase(&self) -> MemberPhase {
         match self.state {
             MemberState::Joining => MemberPhase::Joining,
             MemberState::Up => MemberPhase::Staying,
             MemberState::Draining | MemberState::Drained => MemberPhase::Draining,
             MemberState::Removing => MemberPhase::Removing,
-            MemberState::Down(standing) => standing,
+            MemberState::Down(phase) => phase,
         }
     }
 
     /// The state it gets when its heartbeats resume in the same generation.
-    pub(super) const fn heard(&self) -> MemberState {
+    pub(super) const fn state_after_heartbeat(&self) -> MemberState {
         match self.state {
             MemberState::Joining
             | MemberState::Down(MemberPhase::Joining | MemberPhase::Staying | MemberPhase::Gone) => MemberState::Up,
@@ -112,8 +112,8 @@ impl Member {
     }
 
     /// The state it gets when it starts again. A restart ends a drain, but not a removal.
-    pub(super) const fn restarted(&self) -> MemberState {
-        match self.standing() {
+    pub(super) const fn state_after_restart(&self) -> MemberState {
+        match self.phase() {
             MemberPhase::Joining => MemberState::Joining,
             MemberPhase::Staying | MemberPhase::Draining | MemberPhase::Gone => MemberState::Up,
             MemberPhase::Removing => MemberState::Removing,

@@ -14,7 +14,7 @@ use alloc::{collections::BTreeMap, vec, vec::Vec};
 use bincode::{Decode, Encode};
 
 /// The first protocol version that supports repairs.
-pub const RULES_WITH_REPAIR: u16 = 5;
+pub const PROTOCOL_WITH_REPAIR: u16 = 5;
 /// How many fenced nodes are remembered; the oldest is forgotten first. Four clusters of the maximum size fit, in about 20 KiB.
 const FENCED_MAX: usize = 256;
 /// How far a repair advances the epoch. Survivors may have seen epochs that only lost nodes stored. On a gap, every node also makes
@@ -84,7 +84,7 @@ pub(super) fn fence(placement: &mut Placement, raft_ids: &[u64]) -> Applied {
     }
     if applied == Applied::Changed {
         fenced.drain(..fenced.len().saturating_sub(FENCED_MAX));
-        placement.rules = placement.rules.max(RULES_WITH_REPAIR);
+        placement.protocol_version = placement.protocol_version.max(PROTOCOL_WITH_REPAIR);
         placement.epoch += EPOCH_GAP;
     }
     applied
@@ -97,7 +97,7 @@ pub(super) fn repair(
     restart: RestartPoint,
     partitions: &[PartitionRepair],
 ) -> Applied {
-    if placement.rules < RULES_WITH_REPAIR || placement.repairs.restart != previous {
+    if placement.protocol_version < PROTOCOL_WITH_REPAIR || placement.repairs.restart != previous {
         return Applied::Unchanged;
     }
     placement.repairs.restart = restart;
@@ -125,7 +125,7 @@ pub(super) fn repair(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Newcomer, PlacementCommand, apply_placement, codec};
+    use crate::{JoiningNode, PlacementCommand, apply_placement, codec};
 
     const ID: PartitionId = PartitionId(0);
     const RESTART: RestartPoint = RestartPoint { term: 7, revision: 9 };
@@ -136,14 +136,18 @@ mod tests {
 
     /// Three nodes of protocol version 4 that all vote on one partition.
     fn three() -> Placement {
-        let newcomer = |n| {
+        let joining_node = |n| {
             let (http, peer, version) = ("h:1".into(), "p:1".into(), "0".into());
-            Newcomer { name: name(n), raft_id: n, generation: 1, http, peer, version, rules: 4 }
+            JoiningNode { name: name(n), raft_id: n, generation: 1, http, peer, version, protocol_version: 4 }
         };
-        let found =
-            PlacementCommand::Found { cluster_id: "c".into(), partitions: 1, replication: 3, first: newcomer(1) };
+        let found = PlacementCommand::Bootstrap {
+            cluster_id: "c".into(),
+            partitions: 1,
+            replication: 3,
+            first: joining_node(1),
+        };
         let mut placement = Placement::default();
-        for command in [found, PlacementCommand::Admit(newcomer(2)), PlacementCommand::Admit(newcomer(3))] {
+        for command in [found, PlacementCommand::Admit(joining_node(2)), PlacementCommand::Admit(joining_node(3))] {
             apply_placement(&mut placement, &command).unwrap();
         }
         placement.partitions[0].voters = (1..=3).map(name).collect();
@@ -160,7 +164,7 @@ mod tests {
         let (mut placement, fence) = (three(), PlacementCommand::Fence { raft_ids: vec![3] });
         assert_eq!(apply_placement(&mut placement, &fence), Ok(Applied::Changed));
         assert_eq!(apply_placement(&mut placement, &fence), Ok(Applied::Unchanged));
-        assert!(placement.is_fenced(3) && placement.rules == RULES_WITH_REPAIR);
+        assert!(placement.is_fenced(3) && placement.protocol_version == PROTOCOL_WITH_REPAIR);
         assert_eq!(apply_placement(&mut placement, &repair_on(2)), Ok(Applied::Changed));
         assert_eq!(apply_placement(&mut placement, &repair_on(1)), Ok(Applied::Unchanged), "a concurrent plan");
         assert_eq!(placement.partitions[0].hosts().cloned().collect::<Vec<_>>(), [name(1), name(2)]);

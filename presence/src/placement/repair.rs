@@ -12,14 +12,14 @@ impl ReplicaPlan<'_> {
     pub(super) fn repair(&mut self) -> bool {
         let mut all_begun = true;
         for partition in 0..self.partitions.len() {
-            if self.room == 0 {
+            if self.free_slots == 0 {
                 return false;
             }
             if self.partitions[partition].changing {
                 continue;
             }
             if let Some(wanted) = self.repaired(partition) {
-                all_begun &= self.begin(partition, &wanted) != ChangeStart::Paced;
+                all_begun &= self.begin(partition, &wanted) != ChangeStart::Throttled;
             }
         }
         all_begun
@@ -29,19 +29,20 @@ impl ReplicaPlan<'_> {
     /// improved.
     fn repaired(&self, partition: usize) -> Option<Replicas> {
         let has = &self.partitions[partition].wanted;
-        let three = if self.placement.voters_wanted() == 3 { self.three(partition) } else { None };
-        let wanted = three.or_else(|| self.one(partition))?;
+        let choose_three_voters =
+            if self.placement.voters_wanted() == 3 { self.choose_three_voters(partition) } else { None };
+        let wanted = choose_three_voters.or_else(|| self.choose_single_voter(partition))?;
         let wanted = wanted.sorted();
         (wanted != *has).then_some(wanted)
     }
 
     /// Chooses three voters. If there are three already, at most one is replaced. `None` when there are fewer and too
     /// few nodes to add.
-    fn three(&self, partition: usize) -> Option<Replicas> {
+    fn choose_three_voters(&self, partition: usize) -> Option<Replicas> {
         let has = &self.partitions[partition].wanted;
         let mut voters = has.voters.clone();
         if voters.len() == 3 {
-            let leaving = voters.iter().copied().filter(|voter| !self.nodes[*voter].keeps);
+            let leaving = voters.iter().copied().filter(|voter| !self.nodes[*voter].keeps_replicas);
             if let Some(leaving) = leaving.min_by_key(|voter| (self.nodes[*voter].present, *voter))
                 && let Some(new) = self.pick(partition, &voters)
             {
@@ -49,7 +50,7 @@ impl ReplicaPlan<'_> {
                 voters.push(new);
             }
         } else {
-            voters.retain(|voter| self.nodes[*voter].keeps);
+            voters.retain(|voter| self.nodes[*voter].keeps_replicas);
             while voters.len() < 3 {
                 voters.push(self.pick(partition, &voters)?);
             }
@@ -58,24 +59,24 @@ impl ReplicaPlan<'_> {
     }
 
     /// Chooses one voter, and one learner if three replicas are wanted. `None` when no node can be the voter.
-    fn one(&self, partition: usize) -> Option<Replicas> {
+    fn choose_single_voter(&self, partition: usize) -> Option<Replicas> {
         let has = &self.partitions[partition].wanted;
         let held = || has.voters.iter().copied();
         let voter = held()
-            .filter(|voter| self.nodes[*voter].able)
+            .filter(|voter| self.nodes[*voter].eligible)
             .min_by_key(|voter| (self.nodes[*voter].load, *voter))
             .or_else(|| self.pick(partition, &[]))
-            .or_else(|| held().find(|voter| self.nodes[*voter].present && self.nodes[*voter].keeps))?;
+            .or_else(|| held().find(|voter| self.nodes[*voter].present && self.nodes[*voter].keeps_replicas))?;
         if self.placement.replication < 3 {
             return Some(Replicas { voters: vec![voter], learners: Vec::new() });
         }
         // Prefer an eligible node that has a copy, then any eligible node, and last a node that may come back.
         let holders = || {
             let all = has.learners.iter().chain(&has.voters).copied();
-            all.filter(|instance| *instance != voter && self.nodes[*instance].keeps)
+            all.filter(|instance| *instance != voter && self.nodes[*instance].keeps_replicas)
         };
         let learner = holders()
-            .find(|instance| self.nodes[*instance].able)
+            .find(|instance| self.nodes[*instance].eligible)
             .or_else(|| self.pick(partition, &[voter]))
             .or_else(|| holders().next());
         Some(Replicas { voters: vec![voter], learners: learner.into_iter().collect() })
@@ -83,27 +84,28 @@ impl ReplicaPlan<'_> {
 
     /// Chooses a node for a new replica, other than the nodes in `taken`.
     fn pick(&self, partition: usize, taken: &[usize]) -> Option<usize> {
-        self.pick_beside(partition, taken, taken)
+        self.pick_by_zone(partition, taken, taken)
     }
 
     /// Chooses a node for a new replica that is not in `taken`: in the zone with the fewest of `others`, and there first one that has a
     /// copy and less than its share, then any with less than its share, then the first on the ring.
-    pub(super) fn pick_beside(&self, partition: usize, others: &[usize], taken: &[usize]) -> Option<usize> {
-        let able = self.nodes.iter().filter(|node| node.able).count();
-        let ring = self.ring.replicas(PartitionId(partition as u16), able);
-        let low = self.even_share(able).saturating_sub(1);
+    pub(super) fn pick_by_zone(&self, partition: usize, others: &[usize], taken: &[usize]) -> Option<usize> {
+        let eligible = self.nodes.iter().filter(|node| node.eligible).count();
+        let ring = self.ring.replicas(PartitionId(partition as u16), eligible);
+        let low = self.even_share(eligible).saturating_sub(1);
         let holds = |node: usize| self.partitions[partition].wanted.has(node) && self.nodes[node].load <= low;
         // `min_by_key` takes the first of equals, which is the first on the ring.
         ring.iter()
             .filter_map(|name| self.index(name))
             .filter(|node| !taken.contains(node))
-            .min_by_key(|node| (self.crowd(others, *node), !holds(*node), self.nodes[*node].load.max(low)))
+            .min_by_key(|node| (self.count_in_zone(others, *node), !holds(*node), self.nodes[*node].load.max(low)))
     }
 
     /// The minimum number of votes of each eligible node once the cluster is balanced.
-    fn even_share(&self, able: usize) -> usize {
+    fn even_share(&self, eligible: usize) -> usize {
         let all = self.partitions.len() * self.placement.voters_wanted();
-        let kept: usize = self.nodes.iter().filter(|node| node.keeps && !node.able).map(|node| node.load).sum();
-        all.saturating_sub(kept) / able.max(1)
+        let kept: usize =
+            self.nodes.iter().filter(|node| node.keeps_replicas && !node.eligible).map(|node| node.load).sum();
+        all.saturating_sub(kept) / eligible.max(1)
     }
 }

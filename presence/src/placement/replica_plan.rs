@@ -43,13 +43,13 @@ pub(super) struct PlannedNode<'a> {
     /// Its zone, if it has one.
     pub(super) zone: Option<&'a ZoneName>,
     /// It is up and alive, so it may get replicas.
-    pub(super) able: bool,
+    pub(super) eligible: bool,
     /// It may get replicas and its clock is correct, so it may get leaderships.
     pub(super) may_lead: bool,
     /// It is alive and not marked as down, so it counts for a majority.
     pub(super) present: bool,
     /// It keeps the replicas it has.
-    pub(super) keeps: bool,
+    pub(super) keeps_replicas: bool,
     /// How many partitions it is a voter of, counting changes as done.
     pub(super) load: usize,
     /// How many partitions it should lead, counting planned transfers.
@@ -97,7 +97,7 @@ impl PlannedPartition {
 pub(super) enum ChangeStart {
     Yes,
     /// Not now: too many changes are in progress.
-    Paced,
+    Throttled,
     /// Not with the nodes that are alive.
     Stalled,
 }
@@ -110,7 +110,7 @@ pub(super) struct ReplicaPlan<'a> {
     pub(super) indices: BTreeMap<&'a NodeName, usize>,
     pub(super) partitions: Vec<PlannedPartition>,
     pub(super) ring: Ring,
-    pub(super) room: usize,
+    pub(super) free_slots: usize,
     pub(super) changes: Vec<ReplicaChange>,
 }
 
@@ -122,15 +122,15 @@ impl<'a> ReplicaPlan<'a> {
             .iter()
             .map(|name| {
                 let member = placement.members.get(*name);
-                let heard = view.live.contains(*name);
-                let able = heard && member.is_some_and(|member| member.takes());
+                let is_live = view.live.contains(*name);
+                let eligible = is_live && member.is_some_and(|member| member.accepts_replicas());
                 PlannedNode {
                     name,
                     zone: placement.zones.get(*name),
-                    able,
-                    may_lead: able && view.trusted.contains(*name),
-                    present: heard && member.is_some_and(|member| !member.is_down()),
-                    keeps: member.is_some_and(|member| member.keeps()),
+                    eligible,
+                    may_lead: eligible && view.trusted.contains(*name),
+                    present: is_live && member.is_some_and(|member| !member.is_down()),
+                    keeps_replicas: member.is_some_and(|member| member.keeps_replicas()),
                     load: 0,
                     leads: 0,
                     busy: 0,
@@ -138,10 +138,11 @@ impl<'a> ReplicaPlan<'a> {
             })
             .collect();
         let indices: BTreeMap<&NodeName, usize> = names.into_iter().enumerate().map(|(at, name)| (name, at)).collect();
-        let able: Vec<NodeName> = nodes.iter().filter(|node| node.able).map(|node| node.name.clone()).collect();
+        let eligible: Vec<NodeName> = nodes.iter().filter(|node| node.eligible).map(|node| node.name.clone()).collect();
         let partitions = Vec::new();
-        let ring = Ring::new(&able);
-        let mut this = Self { placement, nodes, indices, partitions, ring, room: CHANGES_MAX, changes: Vec::new() };
+        let ring = Ring::new(&eligible);
+        let mut this =
+            Self { placement, nodes, indices, partitions, ring, free_slots: CHANGES_MAX, changes: Vec::new() };
         this.partitions = placement.partitions.iter().map(|at| this.planned(at)).collect();
         for planned in &this.partitions {
             for voter in &planned.wanted.voters {
@@ -185,24 +186,25 @@ impl<'a> ReplicaPlan<'a> {
             // The partition has no leader without a majority, so there is nothing to transfer.
             return Vec::new();
         }
-        let able: Vec<usize> =
+        let eligible: Vec<usize> =
             planned.reached.voters.iter().copied().filter(|voter| self.nodes[*voter].may_lead).collect();
         if !planned.changing {
-            return able;
+            return eligible;
         }
-        let staying: Vec<usize> = able.iter().copied().filter(|voter| planned.wanted.voters.contains(voter)).collect();
+        let staying: Vec<usize> =
+            eligible.iter().copied().filter(|voter| planned.wanted.voters.contains(voter)).collect();
         match leader.filter(|leader| staying.contains(leader)) {
             Some(leader) => vec![leader],
-            None if staying.is_empty() => able,
+            None if staying.is_empty() => eligible,
             None => staying,
         }
     }
 
     /// The changes to begin or to cancel now.
     pub(super) fn changes(&mut self) -> Vec<ReplicaChange> {
-        self.take_stock();
-        if self.repair() && self.spread_out() {
-            self.even_out();
+        self.review_pending_changes();
+        if self.repair() && self.spread_over_zones() {
+            self.rebalance();
         }
         core::mem::take(&mut self.changes)
     }
@@ -212,7 +214,7 @@ impl<'a> ReplicaPlan<'a> {
     }
 
     /// Counts the changes in progress, and cancels those that wait for a node that is not alive.
-    fn take_stock(&mut self) {
+    fn review_pending_changes(&mut self) {
         for (partition, at) in self.placement.assignments() {
             let planned = &self.partitions[usize::from(partition.0)];
             let Some(target) = &at.target else { continue };
@@ -221,16 +223,16 @@ impl<'a> ReplicaPlan<'a> {
                 continue;
             }
             let incoming = incoming(&planned.reached, &planned.wanted);
-            let may_come = |node: &usize| self.nodes[*node].present && self.nodes[*node].keeps;
+            let may_come = |node: &usize| self.nodes[*node].present && self.nodes[*node].keeps_replicas;
             let mut voters = planned.wanted.voters.iter().filter(|voter| !planned.reached.voters.contains(voter));
             let is_lost =
                 !incoming.iter().all(may_come) || !voters.all(may_come) || !self.has_majority(&planned.wanted.voters);
             // A canceled change waits for no node, and does not count.
-            let is_given_up = planned.wanted == planned.reached;
-            if is_lost && !is_given_up {
+            let is_canceled = planned.wanted == planned.reached;
+            if is_lost && !is_canceled {
                 self.changes.push(ReplicaChange::Cancel { partition, change: target.change });
             }
-            if !is_given_up {
+            if !is_canceled {
                 let leader = planned.leader;
                 self.occupy(leader, &incoming);
             }
@@ -238,7 +240,7 @@ impl<'a> ReplicaPlan<'a> {
     }
 
     fn occupy(&mut self, leader: Option<usize>, incoming: &[usize]) {
-        self.room = self.room.saturating_sub(1);
+        self.free_slots = self.free_slots.saturating_sub(1);
         for node in incoming.iter().copied().chain(leader.filter(|_| !incoming.is_empty())) {
             self.nodes[node].busy += 1;
         }
@@ -255,8 +257,8 @@ impl<'a> ReplicaPlan<'a> {
         let leader = planned.leader;
         let is_busy = |node: usize| self.nodes[node].busy >= CHANGES_PER_NODE_MAX;
         let sends = leader.filter(|_| !incoming.is_empty());
-        if self.room == 0 || incoming.iter().copied().chain(sends).any(is_busy) {
-            return ChangeStart::Paced;
+        if self.free_slots == 0 || incoming.iter().copied().chain(sends).any(is_busy) {
+            return ChangeStart::Throttled;
         }
         self.occupy(leader, &incoming);
         for voter in core::mem::take(&mut self.partitions[partition].wanted.voters) {

@@ -6,10 +6,10 @@
 use super::{
     assignment::{Assignment, WantedReplicas},
     member::Member,
-    quorum_repair::{RULES_WITH_REPAIR, Repairs},
+    quorum_repair::{PROTOCOL_WITH_REPAIR, Repairs},
 };
 use crate::{
-    RULES_WITH_ZONES,
+    PROTOCOL_WITH_ZONES,
     id::{NodeName, ZoneName},
     ring::PartitionId,
 };
@@ -33,36 +33,37 @@ pub struct Placement {
     /// Replicas wanted: 1 or 3.
     pub replication: u8,
     /// The newest protocol version that every member supports. Proposals use it. It never decreases.
-    pub rules: u16,
+    pub protocol_version: u16,
     /// The members by name.
     pub members: BTreeMap<NodeName, Member>,
     /// The replicas, by partition number.
     pub partitions: Vec<Assignment>,
-    /// The zones of the members that have one. Since [`RULES_WITH_ZONES`].
+    /// The zones of the members that have one. Since [`PROTOCOL_WITH_ZONES`].
     pub zones: BTreeMap<NodeName, ZoneName>,
-    /// Fenced nodes and unfinished repairs. Since [`RULES_WITH_REPAIR`].
+    /// Fenced nodes and unfinished repairs. Since [`PROTOCOL_WITH_REPAIR`].
     pub repairs: Repairs,
 }
 
 impl Encode for Placement {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
-        let Self { epoch, cluster_id, replication, rules, members, partitions, zones, repairs } = self;
-        (epoch, cluster_id, replication, rules).encode(encoder)?;
+        let Self { epoch, cluster_id, replication, protocol_version, members, partitions, zones, repairs } = self;
+        (epoch, cluster_id, replication, protocol_version).encode(encoder)?;
         (members, partitions).encode(encoder)?;
-        if *rules >= RULES_WITH_ZONES {
+        if *protocol_version >= PROTOCOL_WITH_ZONES {
             zones.encode(encoder)?;
         }
-        if *rules >= RULES_WITH_REPAIR { repairs.encode(encoder) } else { Ok(()) }
+        if *protocol_version >= PROTOCOL_WITH_REPAIR { repairs.encode(encoder) } else { Ok(()) }
     }
 }
 
 impl<C> Decode<C> for Placement {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
-        let (epoch, cluster_id, replication, rules) = Decode::decode(decoder)?;
+        let (epoch, cluster_id, replication, protocol_version) = Decode::decode(decoder)?;
         let (members, partitions) = Decode::decode(decoder)?;
-        let zones = if rules < RULES_WITH_ZONES { BTreeMap::new() } else { Decode::decode(decoder)? };
-        let repairs = if rules < RULES_WITH_REPAIR { Repairs::default() } else { Decode::decode(decoder)? };
-        Ok(Self { epoch, cluster_id, replication, rules, members, partitions, zones, repairs })
+        let zones = if protocol_version < PROTOCOL_WITH_ZONES { BTreeMap::new() } else { Decode::decode(decoder)? };
+        let repairs =
+            if protocol_version < PROTOCOL_WITH_REPAIR { Repairs::default() } else { Decode::decode(decoder)? };
+        Ok(Self { epoch, cluster_id, replication, protocol_version, members, partitions, zones, repairs })
     }
 }
 
@@ -82,7 +83,7 @@ pub struct IncomingReplica {
 impl Placement {
     /// Whether the cluster has been created.
     #[must_use]
-    pub fn is_founded(&self) -> bool {
+    pub fn is_bootstrapped(&self) -> bool {
         self.epoch > 0
     }
 
@@ -103,7 +104,7 @@ impl Placement {
     }
 
     /// The partitions of which `node` must run a replica. The node drops all others.
-    pub fn runs_on<'a>(&'a self, node: &'a NodeName) -> impl Iterator<Item = PartitionId> + 'a {
+    pub fn partitions_hosted_by<'a>(&'a self, node: &'a NodeName) -> impl Iterator<Item = PartitionId> + 'a {
         self.assignments().filter(|(_, at)| at.is_hosted_by(node)).map(|(partition, _)| partition)
     }
 
@@ -124,7 +125,7 @@ impl Placement {
     /// How many voters each partition should have: three once three members keep replicas, one before that.
     #[must_use]
     pub fn voters_wanted(&self) -> usize {
-        let keeping = self.members.values().filter(|member| member.keeps()).count();
+        let keeping = self.members.values().filter(|member| member.keeps_replicas()).count();
         if self.replication >= 3 && keeping >= 3 { 3 } else { 1 }
     }
 

@@ -18,7 +18,7 @@ pub fn placement_voters(
     current: &[NodeName],
 ) -> Vec<NodeName> {
     let rank = |(name, member): &(&NodeName, &Member)| match (current.contains(name), member.state) {
-        (true, _) if !member.keeps() => None,
+        (true, _) if !member.keeps_replicas() => None,
         (true, _) if !member.is_down() => Some(0),
         (true, _) => Some(2),
         (false, MemberState::Up) => Some(1),

@@ -9,32 +9,32 @@ use core::cmp::Reverse;
 
 impl ReplicaPlan<'_> {
     /// How many of `others` that keep their replicas are in the zone of `node`.
-    pub(super) fn crowd(&self, others: &[usize], node: usize) -> usize {
+    pub(super) fn count_in_zone(&self, others: &[usize], node: usize) -> usize {
         let zone = self.nodes[node].zone;
         others
             .iter()
-            .filter(|other| **other != node && self.nodes[**other].keeps && self.nodes[**other].zone == zone)
+            .filter(|other| **other != node && self.nodes[**other].keeps_replicas && self.nodes[**other].zone == zone)
             .count()
     }
 
     /// Whether a vote of `partition` may go from `from` to `to` without more votes in one zone.
     pub(super) fn stays_spread(&self, partition: usize, from: usize, to: usize) -> bool {
         let others = without(&self.partitions[partition].wanted, from);
-        self.crowd(&others, to) <= self.crowd(&others, from)
+        self.count_in_zone(&others, to) <= self.count_in_zone(&others, from)
     }
 
     /// Begins to move votes to zones with fewer of them. Returns `false` if some moves have to wait for a later plan.
-    pub(super) fn spread_out(&mut self) -> bool {
+    pub(super) fn spread_over_zones(&mut self) -> bool {
         let mut all_begun = true;
         for partition in 0..self.partitions.len() {
-            if self.room == 0 {
+            if self.free_slots == 0 {
                 return false;
             }
             if self.partitions[partition].changing {
                 continue;
             }
             if let Some(wanted) = self.spread(partition) {
-                all_begun &= self.begin(partition, &wanted) != ChangeStart::Paced;
+                all_begun &= self.begin(partition, &wanted) != ChangeStart::Throttled;
             }
         }
         all_begun
@@ -45,13 +45,13 @@ impl ReplicaPlan<'_> {
         let wanted = &self.partitions[partition].wanted;
         let leader = self.partitions[partition].leader;
         let mut crowded: Vec<usize> =
-            wanted.voters.iter().copied().filter(|voter| self.crowd(&wanted.voters, *voter) > 0).collect();
+            wanted.voters.iter().copied().filter(|voter| self.count_in_zone(&wanted.voters, *voter) > 0).collect();
         // The leader stays if another voter can go. Of equals, the one with the most votes goes.
         crowded.sort_unstable_by_key(|voter| (Some(*voter) == leader, Reverse(self.nodes[*voter].load), *voter));
         crowded.into_iter().find_map(|from| {
             let others = without(wanted, from);
-            let to = self.pick_beside(partition, &others, &wanted.voters)?;
-            let is_better = self.crowd(&others, to) < self.crowd(&others, from);
+            let to = self.pick_by_zone(partition, &others, &wanted.voters)?;
+            let is_better = self.count_in_zone(&others, to) < self.count_in_zone(&others, from);
             let mut moved = Replicas { voters: others, learners: wanted.learners.clone() };
             moved.learners.retain(|learner| *learner != to);
             moved.voters.push(to);

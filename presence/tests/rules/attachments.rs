@@ -2,7 +2,7 @@
 
 use crate::{step::any_history, world::World};
 use proptest::prelude::*;
-use rollcall_presence::{Answer, Intent, Refusal, SessionKind};
+use rollcall_presence::{CommandReply, Intent, Rejection, SessionKind};
 
 proptest! {
     #[test]
@@ -10,14 +10,14 @@ proptest! {
         let mut world = World::new();
         for step in &history {
             let done = world.act(step);
-            let (Intent::OpenSession { session, .. }, Ok(_)) = (&done.command.intent, &done.outcome.answer) else { continue };
+            let (Intent::OpenSession { session, .. }, Ok(_)) = (&done.command.intent, &done.outcome.reply) else { continue };
             let Some(open) = done.after.known().session(session).cloned() else { continue };
             let revision = world.ledger.revision;
             let mut command = done.command.clone();
             command.key = None;
             command.at += 5_000;
             let again = world.take(step.user, command);
-            prop_assert_eq!(again.outcome.answer, Ok(Answer::Session(open)));
+            prop_assert_eq!(again.outcome.reply, Ok(CommandReply::Session(open)));
             prop_assert_eq!(&again.after, &done.after);
             prop_assert_eq!(world.ledger.revision, revision);
         }
@@ -32,15 +32,15 @@ proptest! {
                 continue;
             };
             let Some(before) = done.before.known().session(session).cloned() else {
-                prop_assert_eq!(done.outcome.answer, Ok(Answer::Done), "ended before is ended");
+                prop_assert_eq!(done.outcome.reply, Ok(CommandReply::Done), "ended before is ended");
                 continue;
             };
             if attachment.is_none_or(|a| a == before.attachment) {
-                prop_assert_eq!(done.outcome.answer, Ok(Answer::Done));
+                prop_assert_eq!(done.outcome.reply, Ok(CommandReply::Done));
                 prop_assert_eq!(&done.outcome.ended, std::slice::from_ref(session));
                 prop_assert!(done.after.known().session(session).is_none());
             } else {
-                prop_assert_eq!(done.outcome.answer, Err(Refusal::OldAttachment));
+                prop_assert_eq!(done.outcome.reply, Err(Rejection::OldAttachment));
                 prop_assert_eq!(&done.after.record, &done.before.record);
             }
         }
@@ -51,10 +51,10 @@ proptest! {
         let mut world = World::new();
         for step in &history {
             let done = world.act(step);
-            let (Intent::EndHeld { held_by, .. }, None) = (&done.command.intent, &done.command.key) else { continue };
+            let (Intent::EndByConnection { held_by, .. }, None) = (&done.command.intent, &done.command.key) else { continue };
             let (before, after) = (&done.before.known().sessions, &done.after.known().sessions);
             let held = before.iter().find(|s| s.held_by.as_ref() == Some(held_by)).map(|s| s.id.clone());
-            prop_assert_eq!(done.outcome.answer, Ok(Answer::Done));
+            prop_assert_eq!(done.outcome.reply, Ok(CommandReply::Done));
             prop_assert_eq!(&done.outcome.ended, &held.iter().cloned().collect::<Vec<_>>());
             let others: Vec<_> = before.iter().filter(|s| Some(&s.id) != held.as_ref()).cloned().collect();
             prop_assert_eq!(after, &others);
@@ -72,14 +72,14 @@ proptest! {
             };
             let before = done.before.known().session(session).cloned();
             match before.filter(|s| s.kind == SessionKind::WebSocket && s.resume_hash == Some(*resume_hash)) {
-                None => prop_assert_eq!(done.outcome.answer, Err(Refusal::UnknownSession)),
+                None => prop_assert_eq!(done.outcome.reply, Err(Rejection::UnknownSession)),
                 Some(before) => {
                     let after = done.after.known().session(session).cloned().unwrap();
                     prop_assert_eq!(after.attachment, before.attachment + 1);
                     prop_assert_eq!(after.held_by.as_ref(), Some(held_by));
                     prop_assert_eq!((&after.device, after.activity), (&before.device, before.activity));
                     prop_assert_eq!(&done.outcome.presence, &None, "taking over makes no event");
-                    prop_assert_eq!(done.outcome.answer, Ok(Answer::Session(after)));
+                    prop_assert_eq!(done.outcome.reply, Ok(CommandReply::Session(after)));
                 }
             }
         }

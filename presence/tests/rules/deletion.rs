@@ -5,7 +5,7 @@ use crate::{
     world::{Stored, World},
 };
 use proptest::prelude::*;
-use rollcall_presence::{Answer, Intent, PublicPresence, limits::KEY_LIFETIME_MS};
+use rollcall_presence::{CommandReply, Intent, PublicPresence, limits::KEY_LIFETIME_MS};
 
 #[test]
 fn the_key_of_a_deletion_goes_once_it_has_expired() {
@@ -36,7 +36,7 @@ proptest! {
         }
         let stored = world.users[who].clone();
         let done = world.act(&Step { user: who, after_ms: 1, key: None, wish: Wish::Plain(Intent::DeleteUser) });
-        prop_assert_eq!(done.outcome.answer, Ok(Answer::Done));
+        prop_assert_eq!(done.outcome.reply, Ok(CommandReply::Done));
         prop_assert_eq!(done.outcome.deleted, stored.record.is_some());
         let sessions: Vec<_> = stored.known().sessions.into_iter().map(|s| s.id).collect();
         prop_assert_eq!(done.outcome.ended, sessions);

@@ -5,7 +5,7 @@ use crate::{
     world::World,
 };
 use proptest::prelude::*;
-use rollcall_presence::{Intent, Setting};
+use rollcall_presence::{Intent, StatusSetting};
 
 proptest! {
     #[test]
@@ -23,7 +23,7 @@ proptest! {
             };
             prop_assert_eq!(expire(&world, false).after, done.after.clone(), "replaced meanwhile");
             let expired = expire(&world, true).after.known().setting;
-            prop_assert_eq!(expired, if set.expires_at.is_some() { Setting::automatic() } else { set });
+            prop_assert_eq!(expired, if set.expires_at.is_some() { StatusSetting::automatic() } else { set });
         }
     }
 }

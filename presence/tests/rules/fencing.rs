@@ -5,7 +5,7 @@ use crate::{
     world::{TERM, World},
 };
 use proptest::prelude::*;
-use rollcall_presence::{Command, Refusal};
+use rollcall_presence::{Command, Rejection};
 
 proptest! {
     #[test]
@@ -17,7 +17,7 @@ proptest! {
             let as_it_was = world.clone();
             let command = Command { term: made, at: world.clock + 1_000, ..world.command(step, world.clock) };
             let done = world.take(step.user, command);
-            prop_assert_eq!(done.outcome.answer, Err(Refusal::Fenced { made, applied: TERM }));
+            prop_assert_eq!(done.outcome.reply, Err(Rejection::Fenced { made, applied: TERM }));
             prop_assert_eq!(&world, &as_it_was, "time included");
         }
     }

@@ -4,10 +4,10 @@
 
 use crate::step::{connection, device, key, meta, session, user};
 use rollcall_presence::{
-    Activity, Answer, Audience, Carried, CarriedStatus, Command, Correction, EndCause, Entry, HistoryEntry, Intent,
-    KeyTable, Ledger, ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason,
-    Refusal, Session, SessionKind, Setting, Status, TrueStatus, UserRecord, codec, command::HISTORY_AGE_NEVER,
-    outcome::Capacity, record::Shown,
+    Activity, Audience, Command, CommandReply, Correction, EndCause, Entry, HistoryEntry, Intent, KeyTable, Ledger,
+    ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason, Rejection, Session,
+    SessionKind, SessionStatus, SessionStatusKind, Status, StatusSetting, TrueStatus, UserRecord, codec,
+    command::HISTORY_AGE_NEVER, outcome::Capacity, record::Shown,
 };
 use std::fmt::{Debug, Write as _};
 
@@ -31,18 +31,18 @@ fn a_session() -> Session {
         id: session(1),
         device: device(0),
         activity: Activity::Idle,
-        carried: Carried::default(),
+        session_status: SessionStatus::default(),
         kind: SessionKind::WebSocket,
         opened_at: 1_000,
-        heard_at: 2_000,
+        last_contact: 2_000,
         attachment: 3,
         held_by: Some(connection(2)),
         resume_hash: Some([0xab; 32]),
     }
 }
 
-fn a_setting() -> Setting {
-    Setting {
+fn a_setting() -> StatusSetting {
+    StatusSetting {
         status: ManualStatus::Dnd,
         text: Some("lunch".into()),
         meta: meta(r#"{"a":1}"#),
@@ -67,7 +67,7 @@ fn entry(intent: Intent) -> Entry {
     let policy =
         Policy { contacts_max: 1, blocks_max: 2, sessions_max: 3, history_max: 4, history_age_ms: HISTORY_AGE_NEVER };
     let command = Command { user: user(1), term: 6, at: 7, key: None, intent };
-    Entry { rules: 1, policy, correction: Correction::None, commands: vec![command] }
+    Entry { protocol_version: 1, policy, correction: Correction::None, commands: vec![command] }
 }
 
 fn a_profile() -> Profile {
@@ -77,7 +77,7 @@ fn a_profile() -> Profile {
 #[test]
 fn an_entry_under_the_second_rules_carries_the_age_of_history() {
     let mut second = entry(Intent::DropExpired);
-    (second.rules, second.policy.history_age_ms) = (2, 300);
+    (second.protocol_version, second.policy.history_age_ms) = (2, 300);
     golden(&second, "0201020304 fb2c01 0103626f620607000d");
     second.policy.history_age_ms = HISTORY_AGE_NEVER;
     golden(&second, "0201020304 fdffffffffffffffff 0103626f620607000d");
@@ -86,7 +86,7 @@ fn an_entry_under_the_second_rules_carries_the_age_of_history() {
 #[test]
 fn an_entry_under_the_fourth_rules_may_put_time_right() {
     let mut fourth = entry(Intent::ClearStatus);
-    (fourth.rules, fourth.policy.history_age_ms) = (4, 300);
+    (fourth.protocol_version, fourth.policy.history_age_ms) = (4, 300);
     golden(&fourth, "0401020304 fb2c01 00 0103626f6206070005");
     fourth.correction = Correction::Present(9);
     golden(&fourth, "0401020304 fb2c01 0109 0103626f6206070005");
@@ -94,7 +94,7 @@ fn an_entry_under_the_fourth_rules_may_put_time_right() {
         &Entry { correction: Correction::Done(9), commands: Vec::new(), ..fourth.clone() },
         "0401020304 fb2c01 0209 00",
     );
-    fourth.rules = 3;
+    fourth.protocol_version = 3;
     let third = codec::decode::<Entry>(&codec::encode(&fourth)).unwrap();
     assert_eq!(third.correction, Correction::None, "older nodes never see it");
 }
@@ -105,8 +105,8 @@ fn an_age_is_not_carried_nor_counted_under_the_first_rules() {
     let mut aged = first.clone();
     aged.policy.history_age_ms = 300;
     assert_eq!(codec::encode(&aged), codec::encode(&first));
-    assert_eq!(aged.policy.under(1), first.policy);
-    assert_eq!(aged.policy.under(2), aged.policy);
+    assert_eq!(aged.policy.for_protocol_version(1), first.policy);
+    assert_eq!(aged.policy.for_protocol_version(2), aged.policy);
 }
 
 #[test]
@@ -130,15 +130,15 @@ fn a_record() {
     );
 }
 
-fn in_a_call() -> Carried {
-    Carried { status: CarriedStatus::Dnd, text: Some("call".into()) }
+fn in_a_call() -> SessionStatus {
+    SessionStatus { status: SessionStatusKind::Dnd, text: Some("call".into()) }
 }
 
 #[test]
 fn a_session_that_carries_a_status() {
     let plain = "02733103776562 01 01fbe803fbd0070301026e32020201abababababababababababababababababababababababababababababababab";
     golden(&a_session(), plain);
-    let carrying = Session { carried: in_a_call(), ..a_session() };
+    let carrying = Session { session_status: in_a_call(), ..a_session() };
     golden(&carrying, &plain.replace(" 01 ", "03 010104 63616c6c"));
     golden(&Session { activity: Activity::Active, ..carrying }, &plain.replace(" 01 ", "02 010104 63616c6c"));
 }
@@ -147,15 +147,24 @@ fn a_session_that_carries_a_status() {
 fn an_entry_that_sets_what_a_session_carries() {
     let (session, device, activity) = (session(1), device(0), Activity::Idle);
     golden(
-        &entry(Intent::OpenCarrying { session: session.clone(), device, activity, carried: in_a_call() }),
+        &entry(Intent::OpenSessionWithStatus {
+            session: session.clone(),
+            device,
+            activity,
+            session_status: in_a_call(),
+        }),
         "01010203040103626f620607000f02733103776562 01 01010463616c6c",
     );
     golden(
-        &entry(Intent::SetCarried { session: session.clone(), activity: Some(activity), carried: in_a_call() }),
+        &entry(Intent::SetSessionStatus {
+            session: session.clone(),
+            activity: Some(activity),
+            session_status: in_a_call(),
+        }),
         "01010203040103626f6206070010027331 0101 01010463616c6c",
     );
     golden(
-        &entry(Intent::SetCarried { session, activity: None, carried: Carried::default() }),
+        &entry(Intent::SetSessionStatus { session, activity: None, session_status: SessionStatus::default() }),
         "01010203040103626f6206070010027331 00 0000",
     );
 }
@@ -194,11 +203,14 @@ fn an_entry_that_opens_attaches_or_ends_a_session() {
         &entry(Intent::SetActivity { session: session(1), activity: Activity::Idle }),
         "01010203040103626f620607000202733101",
     );
-    let end = |attachment, cause| Intent::EndSession { session: session(1), attachment, cause, heard_at: 9 };
+    let end = |attachment, cause| Intent::EndSession { session: session(1), attachment, cause, last_contact: 9 };
     golden(&entry(end(None, EndCause::Closed)), "01010203040103626f6206070003027331000009");
     golden(&entry(end(Some(3), EndCause::Expired)), "01010203040103626f620607000302733101030109");
     golden(&entry(end(Some(3), EndCause::NodeLost)), "01010203040103626f620607000302733101030209");
-    golden(&entry(Intent::EndHeld { held_by: connection(1), heard_at: 9 }), "01010203040103626f620607000c026e31010109");
+    golden(
+        &entry(Intent::EndByConnection { held_by: connection(1), last_contact: 9 }),
+        "01010203040103626f620607000c026e31010109",
+    );
 }
 
 #[test]
@@ -234,7 +246,10 @@ fn an_entry_that_changes_lists_privacy_profile_or_all() {
     golden(&entry(Intent::PutProfile(a_profile())), "01010203040103626f62060700090108416c69636520412e077b2262223a327d");
     golden(&entry(Intent::DeleteProfile), "01010203040103626f620607000a");
     golden(&entry(Intent::DeleteUser), "01010203040103626f620607000b");
-    golden(&entry(Intent::NoteProgress { webhook: "w".into(), revision: 5 }), "01010203040103626f6206070011017705");
+    golden(
+        &entry(Intent::SaveWebhookProgress { webhook: "w".into(), revision: 5 }),
+        "01010203040103626f6206070011017705",
+    );
 }
 
 #[test]
@@ -249,32 +264,32 @@ fn a_command_with_a_key() {
 
 #[test]
 fn an_answer() {
-    golden(&Answer::Done, "00");
+    golden(&CommandReply::Done, "00");
     golden(
-        &Answer::Session(a_session()),
+        &CommandReply::Session(a_session()),
         "01027331037765620101fbe803fbd0070301026e32020201ababababababababababababababababab \
             ababababababababababababababab",
     );
     golden(
-        &Answer::Status { setting: a_setting(), presence: a_presence() },
+        &CommandReply::Status { setting: a_setting(), presence: a_presence() },
         "020201056c756e6368077b2261223a317d01fd002c165b9301000005616c6963650100027b7d0105 \
             000203626f74066d6f62696c65fb1204",
     );
-    golden(&Answer::Total(300), "03fb2c01");
-    golden(&Answer::Privacy(Privacy::default()), "040000");
-    golden(&Answer::Profile(a_profile()), "050108416c69636520412e077b2262223a327d");
+    golden(&CommandReply::Total(300), "03fb2c01");
+    golden(&CommandReply::Privacy(Privacy::default()), "040000");
+    golden(&CommandReply::Profile(a_profile()), "050108416c69636520412e077b2262223a327d");
 }
 
 #[test]
 fn a_refusal() {
-    golden(&Refusal::UnknownSession, "00");
-    golden(&Refusal::OldAttachment, "01");
-    golden(&Refusal::KeyReused, "02");
-    golden(&Refusal::LimitExceeded { what: Capacity::Contacts, max: 1 }, "030001");
-    golden(&Refusal::LimitExceeded { what: Capacity::Blocks, max: 1 }, "030101");
-    golden(&Refusal::LimitExceeded { what: Capacity::Sessions, max: 1 }, "030201");
-    golden(&Refusal::Fenced { made: 1, applied: 2 }, "040102");
-    golden(&Refusal::UnknownRules(9), "0509");
+    golden(&Rejection::UnknownSession, "00");
+    golden(&Rejection::OldAttachment, "01");
+    golden(&Rejection::KeyReused, "02");
+    golden(&Rejection::LimitExceeded { what: Capacity::Contacts, max: 1 }, "030001");
+    golden(&Rejection::LimitExceeded { what: Capacity::Blocks, max: 1 }, "030101");
+    golden(&Rejection::LimitExceeded { what: Capacity::Sessions, max: 1 }, "030201");
+    golden(&Rejection::Fenced { made: 1, applied: 2 }, "040102");
+    golden(&Rejection::UnsupportedProtocol(9), "0509");
 }
 
 #[test]
@@ -294,8 +309,8 @@ fn a_history_entry() {
 fn a_key_table() {
     let mut keys = KeyTable::default();
     golden(&keys, "00");
-    keys.remember(&key((1, 0xaa)), 5, Ok(Answer::Total(2)));
-    keys.remember(&key((2, 0xbb)), 6, Err(Refusal::UnknownSession));
+    keys.remember(&key((1, 0xaa)), 5, Ok(CommandReply::Total(2)));
+    keys.remember(&key((2, 0xbb)), 6, Err(Rejection::UnknownSession));
     golden(
         &keys,
         "02046b657931aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa0500 \
@@ -317,7 +332,7 @@ fn a_word_of_each_enumeration() {
     golden(&[ManualStatus::Online, ManualStatus::Away, ManualStatus::Dnd, ManualStatus::Invisible], "00010203");
     golden(&[Activity::Active, Activity::Idle], "0001");
     golden(&[SessionKind::Http, SessionKind::WebSocket], "0001");
-    golden(&[CarriedStatus::Online, CarriedStatus::Dnd], "0001");
+    golden(&[SessionStatusKind::Online, SessionStatusKind::Dnd], "0001");
     golden(&[Audience::Contacts, Audience::Nobody], "0001");
     golden(&[Status::Online, Status::Away, Status::Dnd, Status::Offline], "00010203");
     golden(

@@ -6,7 +6,7 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Answer, Command, Intent, KeyTable, Refusal,
+    Command, CommandReply, Intent, KeyTable, Rejection,
     idempotency::KeyLookup,
     limits::{KEY_LIFETIME_MS, KEYS_MAX},
 };
@@ -48,11 +48,11 @@ proptest! {
         }
         let as_it_was = timeless(&world);
         let again = world.take(user, Command { at: world.clock, ..first.command.clone() });
-        prop_assert_eq!(&again.outcome.answer, &first.outcome.answer);
+        prop_assert_eq!(&again.outcome.reply, &first.outcome.reply);
         prop_assert_eq!(&timeless(&world), &as_it_was);
         prop_assert!(again.outcome.rows.is_empty() && again.outcome.presence.is_none());
         let other = world.act(&keyed(user, &request, 2));
-        prop_assert_eq!(other.outcome.answer, Err(Refusal::KeyReused));
+        prop_assert_eq!(other.outcome.reply, Err(Rejection::KeyReused));
         prop_assert_eq!(&timeless(&world), &as_it_was);
     }
 
@@ -63,7 +63,7 @@ proptest! {
         let reused = |world: &mut World, at| {
             let intent = Intent::ClearStatus;
             let command = Command { at, key: Some(key((KEY, 2))), intent, ..first.command.clone() };
-            world.take(user, command).outcome.answer == Err(Refusal::KeyReused)
+            world.take(user, command).outcome.reply == Err(Rejection::KeyReused)
         };
         let end = first.outcome.at + KEY_LIFETIME_MS;
         prop_assert!(reused(&mut world.clone(), end - early_ms));
@@ -75,12 +75,12 @@ proptest! {
 fn the_latest_sixteen_keys_are_remembered() {
     let mut keys = KeyTable::default();
     for name in 0..=u8::try_from(KEYS_MAX).unwrap() {
-        keys.remember(&key((name, 1)), u64::from(name), Ok(Answer::Total(u32::from(name))));
+        keys.remember(&key((name, 1)), u64::from(name), Ok(CommandReply::Total(u32::from(name))));
     }
     assert_eq!(keys.look_up(&key((0, 1)), 20), KeyLookup::New);
     for name in 1..=u8::try_from(KEYS_MAX).unwrap() {
         let KeyLookup::Repeated(answer) = keys.look_up(&key((name, 1)), 20) else { panic!("{name} is forgotten") };
-        assert_eq!(*answer, Ok(Answer::Total(u32::from(name))));
+        assert_eq!(*answer, Ok(CommandReply::Total(u32::from(name))));
         assert_eq!(keys.look_up(&key((name, 2)), 20), KeyLookup::Reused);
     }
 }
@@ -102,6 +102,6 @@ fn a_deletion_repeated_under_its_key_spares_the_user_who_returned() {
     assert!(deletion.outcome.deleted);
     world.act(&plain(&open));
     let again = world.take_in_term(TERM, 0, deletion.command);
-    assert_eq!(again.outcome.answer, Ok(Answer::Done));
+    assert_eq!(again.outcome.reply, Ok(CommandReply::Done));
     assert!(!again.outcome.deleted && world.users[0].record.is_some());
 }

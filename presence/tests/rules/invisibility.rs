@@ -29,7 +29,7 @@ fn sign_off(world: &mut World) {
     let revision = world.ledger.revision;
     for session in sessions {
         world.ledger.revision = revision;
-        let intent = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, heard_at: 0 };
+        let intent = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: 0 };
         world.act(&step(Wish::Plain(intent)));
     }
 }

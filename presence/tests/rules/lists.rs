@@ -5,7 +5,7 @@ use crate::{
     world::{POLICY, World},
 };
 use proptest::prelude::*;
-use rollcall_presence::{Answer, Intent, ListKind, Refusal, UserId, outcome::Capacity};
+use rollcall_presence::{CommandReply, Intent, ListKind, Rejection, UserId, outcome::Capacity};
 use std::collections::BTreeSet;
 
 proptest! {
@@ -48,10 +48,10 @@ proptest! {
             let mut wanted: BTreeSet<UserId> = was.iter().filter(|o| !changes.remove.contains(o)).cloned().collect();
             wanted.extend(changes.add.iter().filter(|o| **o != done.command.user).cloned());
             if wanted.len() > max as usize {
-                prop_assert_eq!(done.outcome.answer, Err(Refusal::LimitExceeded { what, max }));
+                prop_assert_eq!(done.outcome.reply, Err(Rejection::LimitExceeded { what, max }));
                 prop_assert_eq!(on(&done.after), was);
             } else {
-                prop_assert_eq!(done.outcome.answer, Ok(Answer::Total(wanted.len() as u32)));
+                prop_assert_eq!(done.outcome.reply, Ok(CommandReply::Total(wanted.len() as u32)));
                 prop_assert_eq!(on(&done.after), wanted);
             }
             let kept = done.after.lists.iter().filter(|(k, _)| done.before.lists.contains_key(k));

@@ -7,7 +7,7 @@ use crate::{
 use proptest::{collection::vec, prelude::*};
 use rollcall_presence::{
     Applied, Assignment, MemberPhase, MemberState, ObservedNodes, PartitionId, Placement, PlacementCommand as Command,
-    PlacementRefusal as Refusal, TargetReplicas, apply_placement, codec, plan_moves,
+    PlacementRejection as Rejection, TargetReplicas, apply_placement, codec, plan_moves,
 };
 use std::collections::BTreeSet;
 
@@ -48,7 +48,7 @@ fn commands() -> [Command; 14] {
     let (name, generation, partition) = (node(1), 300, PartitionId(5));
     let (voters, learners) = (vec![node(1)], vec![node(2)]);
     [
-        Command::Found { cluster_id: "c1".into(), partitions: 32, replication: 3, first: newcomer(0, 1) },
+        Command::Bootstrap { cluster_id: "c1".into(), partitions: 32, replication: 3, first: newcomer(0, 1) },
         Command::Admit(newcomer(1, 2)),
         Command::DeclareDown { name: name.clone(), generation },
         Command::DeclareUp { name: name.clone(), generation },
@@ -92,28 +92,28 @@ fn a_command() {
 #[test]
 fn a_refusal_of_a_command() {
     let refusals = [
-        Refusal::NotFounded,
-        Refusal::AlreadyFounded("c".into()),
-        Refusal::BadCluster,
-        Refusal::NameInUse { name: node(1) },
-        Refusal::IdentityInUse { name: node(1) },
-        Refusal::OldGeneration { known: 1, offered: 2 },
-        Refusal::OtherGeneration { known: 1, named: 2 },
-        Refusal::IncompatibleRules { ours: 1, offered: 2 },
-        Refusal::BadAddress("a".into()),
-        Refusal::BadVersion,
-        Refusal::TooManyMembers,
-        Refusal::UnknownMember(node(1)),
-        Refusal::UnknownPartition(PartitionId(1)),
-        Refusal::LastReplica(node(1)),
-        Refusal::TooFewRemain(node(1)),
-        Refusal::OtherState(node(1)),
-        Refusal::StillNeeded(node(1)),
-        Refusal::ChangeUnderWay(PartitionId(1)),
-        Refusal::NotAsked(PartitionId(1)),
-        Refusal::BadTarget(PartitionId(1)),
-        Refusal::NoMajority(PartitionId(1)),
-        Refusal::CannotLead(node(1)),
+        Rejection::NotBootstrapped,
+        Rejection::AlreadyBootstrapped("c".into()),
+        Rejection::BadCluster,
+        Rejection::NameInUse { name: node(1) },
+        Rejection::IdentityInUse { name: node(1) },
+        Rejection::OldGeneration { known: 1, offered: 2 },
+        Rejection::OtherGeneration { known: 1, named: 2 },
+        Rejection::IncompatibleProtocol { ours: 1, offered: 2 },
+        Rejection::BadAddress("a".into()),
+        Rejection::BadVersion,
+        Rejection::TooManyMembers,
+        Rejection::UnknownMember(node(1)),
+        Rejection::UnknownPartition(PartitionId(1)),
+        Rejection::LastReplica(node(1)),
+        Rejection::TooFewRemain(node(1)),
+        Rejection::InvalidState(node(1)),
+        Rejection::StillNeeded(node(1)),
+        Rejection::ChangeInProgress(PartitionId(1)),
+        Rejection::NoSuchChange(PartitionId(1)),
+        Rejection::BadTarget(PartitionId(1)),
+        Rejection::NoMajority(PartitionId(1)),
+        Rejection::CannotLead(node(1)),
     ];
     golden(
         &refusals,

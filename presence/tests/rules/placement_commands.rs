@@ -3,8 +3,8 @@
 use crate::placement_world::{Cluster, newcomer, node, spread};
 use proptest::{collection::btree_set, prelude::*};
 use rollcall_presence::{
-    Applied, Member, MemberPhase, MemberState, Move, Newcomer, NodeName, PartitionId, Placement,
-    PlacementCommand as Command, PlacementRefusal as Refusal, apply_placement, limits, placement_voters,
+    Applied, JoiningNode, Member, MemberPhase, MemberState, Move, NodeName, PartitionId, Placement,
+    PlacementCommand as Command, PlacementRejection as Rejection, apply_placement, limits, placement_voters,
 };
 use std::collections::BTreeMap;
 
@@ -39,8 +39,8 @@ fn begin(voters: &[usize], learners: &[usize]) -> Command {
 fn nothing_can_be_done_before_a_cluster_is_founded_and_it_is_founded_once() {
     let mut placement = Placement::default();
     let mut apply = |command| rollcall_presence::apply_placement(&mut placement, &command);
-    assert_eq!(apply(Command::Admit(newcomer(1, 1))), Err(Refusal::NotFounded));
-    let found = |id: &str, partitions, replication| Command::Found {
+    assert_eq!(apply(Command::Admit(newcomer(1, 1))), Err(Rejection::NotBootstrapped));
+    let found = |id: &str, partitions, replication| Command::Bootstrap {
         cluster_id: id.into(),
         partitions,
         replication,
@@ -50,22 +50,22 @@ fn nothing_can_be_done_before_a_cluster_is_founded_and_it_is_founded_once() {
     for bad in
         [found("", 8, 3), found(&"x".repeat(65), 8, 3), found("c", 0, 3), found("c", too_many, 3), found("c", 8, 2)]
     {
-        assert_eq!(apply(bad.clone()), Err(Refusal::BadCluster), "{bad:?}");
+        assert_eq!(apply(bad.clone()), Err(Rejection::BadCluster), "{bad:?}");
     }
     assert_eq!(apply(found("c", 8, 3)), Ok(Applied::Changed));
     assert_eq!(apply(found("c", 8, 3)), Ok(Applied::Unchanged));
-    assert_eq!(apply(found("d", 8, 3)), Err(Refusal::AlreadyFounded("c".into())));
+    assert_eq!(apply(found("d", 8, 3)), Err(Rejection::AlreadyBootstrapped("c".into())));
 }
 
 #[test]
 fn a_name_belongs_to_one_identity_until_it_is_forgotten() {
     let mut cluster = of(4);
-    let wiped = Command::Admit(Newcomer { raft_id: 77, ..newcomer(3, 1) });
-    assert_eq!(cluster.commit(&wiped), Err(Refusal::NameInUse { name: node(3) }));
-    let renamed = Command::Admit(Newcomer { name: node(9), ..newcomer(3, 2) });
-    assert_eq!(cluster.commit(&renamed), Err(Refusal::IdentityInUse { name: node(3) }));
+    let wiped = Command::Admit(JoiningNode { raft_id: 77, ..newcomer(3, 1) });
+    assert_eq!(cluster.commit(&wiped), Err(Rejection::NameInUse { name: node(3) }));
+    let renamed = Command::Admit(JoiningNode { name: node(9), ..newcomer(3, 2) });
+    assert_eq!(cluster.commit(&renamed), Err(Rejection::IdentityInUse { name: node(3) }));
     cluster.commit(&Command::Remove { name: node(3) }).unwrap();
-    assert_eq!(cluster.commit(&Command::Forget { name: node(3) }), Err(Refusal::StillNeeded(node(3))));
+    assert_eq!(cluster.commit(&Command::Forget { name: node(3) }), Err(Rejection::StillNeeded(node(3))));
     cluster.settle();
     assert_eq!(cluster.commit(&wiped), Ok(Applied::Changed));
 }
@@ -74,43 +74,45 @@ fn a_name_belongs_to_one_identity_until_it_is_forgotten() {
 fn a_newcomer_with_an_address_or_version_that_is_none_is_refused() {
     let mut cluster = of(1);
     for bad in ["", "host", ":7700", "host:", "host:0", "host:65536", "ho st:1", "host:port", &"h".repeat(400)] {
-        let http = Command::Admit(Newcomer { http: bad.into(), ..newcomer(1, 1) });
-        let peer = Command::Admit(Newcomer { peer: bad.into(), ..newcomer(1, 1) });
+        let http = Command::Admit(JoiningNode { http: bad.into(), ..newcomer(1, 1) });
+        let peer = Command::Admit(JoiningNode { peer: bad.into(), ..newcomer(1, 1) });
         for command in [http, peer] {
-            let Err(Refusal::BadAddress(told)) = cluster.commit(&command) else { panic!("{bad} was taken") };
+            let Err(Rejection::BadAddress(told)) = cluster.commit(&command) else { panic!("{bad} was taken") };
             assert!(told.len() <= limits::ADDRESS_MAX_BYTES && bad.starts_with(&told));
         }
     }
     for bad in ["", &"1".repeat(65)] {
-        let command = Command::Admit(Newcomer { version: bad.into(), ..newcomer(1, 1) });
-        assert_eq!(cluster.commit(&command), Err(Refusal::BadVersion));
+        let command = Command::Admit(JoiningNode { version: bad.into(), ..newcomer(1, 1) });
+        assert_eq!(cluster.commit(&command), Err(Rejection::BadVersion));
     }
-    let six = Command::Admit(Newcomer { http: "[::1]:7700".into(), ..newcomer(1, 1) });
+    let six = Command::Admit(JoiningNode { http: "[::1]:7700".into(), ..newcomer(1, 1) });
     assert_eq!(cluster.commit(&six), Ok(Applied::Changed));
 }
 
 #[test]
 fn programs_one_version_apart_run_together_and_older_ones_stay_out_once_all_are_new() {
     let mut cluster = of(2);
-    let at = |index, generation, rules| Command::Admit(Newcomer { rules, ..newcomer(index, generation) });
-    assert_eq!(cluster.commit(&at(0, 2, 3)), Err(Refusal::IncompatibleRules { ours: 1, offered: 3 }));
+    let at = |index, generation, protocol_version| {
+        Command::Admit(JoiningNode { protocol_version, ..newcomer(index, generation) })
+    };
+    assert_eq!(cluster.commit(&at(0, 2, 3)), Err(Rejection::IncompatibleProtocol { ours: 1, offered: 3 }));
     cluster.commit(&at(0, 2, 2)).unwrap();
-    assert_eq!(cluster.placement.rules, 1, "one still knows only the older rules");
+    assert_eq!(cluster.placement.protocol_version, 1, "one still knows only the older rules");
     cluster.commit(&at(0, 3, 1)).unwrap();
     cluster.commit(&at(0, 4, 2)).unwrap();
     cluster.commit(&at(1, 2, 2)).unwrap();
-    assert_eq!(cluster.placement.rules, 2);
-    assert_eq!(cluster.commit(&at(2, 1, 1)), Err(Refusal::IncompatibleRules { ours: 2, offered: 1 }));
-    assert_eq!(cluster.commit(&at(1, 3, 1)), Err(Refusal::IncompatibleRules { ours: 2, offered: 1 }));
+    assert_eq!(cluster.placement.protocol_version, 2);
+    assert_eq!(cluster.commit(&at(2, 1, 1)), Err(Rejection::IncompatibleProtocol { ours: 2, offered: 1 }));
+    assert_eq!(cluster.commit(&at(1, 3, 1)), Err(Rejection::IncompatibleProtocol { ours: 2, offered: 1 }));
 }
 
 #[test]
 fn only_the_sole_member_of_a_cluster_may_skip_protocol_versions() {
     let mut cluster = of(1);
-    let at = |index, generation| Command::Admit(Newcomer { rules: 3, ..newcomer(index, generation) });
-    assert_eq!(cluster.commit(&at(1, 1)), Err(Refusal::IncompatibleRules { ours: 1, offered: 3 }));
+    let at = |index, generation| Command::Admit(JoiningNode { protocol_version: 3, ..newcomer(index, generation) });
+    assert_eq!(cluster.commit(&at(1, 1)), Err(Rejection::IncompatibleProtocol { ours: 1, offered: 3 }));
     cluster.commit(&at(0, 2)).unwrap();
-    assert_eq!(cluster.placement.rules, 3);
+    assert_eq!(cluster.placement.protocol_version, 3);
 }
 
 #[test]
@@ -120,7 +122,7 @@ fn a_cluster_has_a_greatest_size() {
         cluster.commit(&Command::Admit(newcomer(at, 1))).unwrap();
     }
     let more = Command::Admit(newcomer(limits::MEMBERS_MAX, 1));
-    assert_eq!(cluster.commit(&more), Err(Refusal::TooManyMembers));
+    assert_eq!(cluster.commit(&more), Err(Rejection::TooManyMembers));
 }
 
 #[test]
@@ -133,11 +135,11 @@ fn a_restart_ends_a_drain_but_no_removal_and_an_old_start_says_nothing() {
     assert_eq!(state(&cluster, 1), MemberState::Down(MemberPhase::Draining));
     cluster.commit(&Command::Admit(newcomer(1, 2))).unwrap();
     assert_eq!(state(&cluster, 1), MemberState::Up);
-    assert_eq!(cluster.commit(&down(1)), Err(Refusal::OtherGeneration { known: 2, named: 1 }));
+    assert_eq!(cluster.commit(&down(1)), Err(Rejection::OtherGeneration { known: 2, named: 1 }));
     let old = Command::Admit(newcomer(1, 1));
-    assert_eq!(cluster.commit(&old), Err(Refusal::OldGeneration { known: 2, offered: 1 }));
-    let elsewhere = Command::Admit(Newcomer { peer: "elsewhere:1".into(), ..newcomer(1, 2) });
-    assert_eq!(cluster.commit(&elsewhere), Err(Refusal::OldGeneration { known: 2, offered: 2 }));
+    assert_eq!(cluster.commit(&old), Err(Rejection::OldGeneration { known: 2, offered: 1 }));
+    let elsewhere = Command::Admit(JoiningNode { peer: "elsewhere:1".into(), ..newcomer(1, 2) });
+    assert_eq!(cluster.commit(&elsewhere), Err(Rejection::OldGeneration { known: 2, offered: 2 }));
     cluster.commit(&Command::Remove { name: node(1) }).unwrap();
     cluster.commit(&Command::Admit(newcomer(1, 3))).unwrap();
     assert_eq!(state(&cluster, 1), MemberState::Removing);
@@ -163,10 +165,10 @@ fn a_member_goes_on_with_what_it_did_when_it_is_heard_again() {
 fn a_node_that_is_gone_is_replaced_only_if_enough_remain() {
     let gone = |at| Command::ReplaceGone { name: node(at), generation: 1 };
     let mut three = of(3);
-    assert_eq!(three.commit(&gone(2)), Err(Refusal::OtherState(node(2))));
+    assert_eq!(three.commit(&gone(2)), Err(Rejection::InvalidState(node(2))));
     three.live.remove(&node(2));
     three.declare_all();
-    assert_eq!(three.commit(&gone(2)), Err(Refusal::TooFewRemain(node(2))));
+    assert_eq!(three.commit(&gone(2)), Err(Rejection::TooFewRemain(node(2))));
     assert_eq!(three.settle(), 1, "leaderships move, then there is nothing to do");
     assert!(three.placement.partitions.iter().all(|at| at.voters.len() == 3));
 
@@ -175,7 +177,7 @@ fn a_node_that_is_gone_is_replaced_only_if_enough_remain() {
     four.declare_all();
     four.commit(&gone(2)).unwrap();
     four.settle();
-    assert_eq!(four.placement.runs_on(&node(2)).count(), 0);
+    assert_eq!(four.placement.partitions_hosted_by(&node(2)).count(), 0);
     assert!(four.placement.partitions.iter().all(|at| at.voters.len() == 3));
     assert_eq!(state(&four, 2), MemberState::Down(MemberPhase::Gone), "it is welcome to return");
     four.start(2);
@@ -186,18 +188,18 @@ fn a_node_that_is_gone_is_replaced_only_if_enough_remain() {
 #[test]
 fn the_last_replica_of_anything_is_not_removed() {
     let remove = |at| Command::Remove { name: node(at) };
-    assert_eq!(of(1).commit(&remove(0)), Err(Refusal::LastReplica(node(0))));
-    assert_eq!(of(1).commit(&remove(1)), Err(Refusal::UnknownMember(node(1))));
+    assert_eq!(of(1).commit(&remove(0)), Err(Rejection::LastReplica(node(0))));
+    assert_eq!(of(1).commit(&remove(1)), Err(Rejection::UnknownMember(node(1))));
 
     let mut two = of(2);
     two.commit(&down(1)).unwrap();
-    assert_eq!(two.commit(&remove(0)), Err(Refusal::LastReplica(node(0))), "the other is down");
-    assert_eq!(two.commit(&remove(1)), Err(Refusal::LastReplica(node(1))), "it has votes that it cannot hand over");
+    assert_eq!(two.commit(&remove(0)), Err(Rejection::LastReplica(node(0))), "the other is down");
+    assert_eq!(two.commit(&remove(1)), Err(Rejection::LastReplica(node(1))), "it has votes that it cannot hand over");
 
     let mut three = of(3);
     three.commit(&down(1)).unwrap();
     three.commit(&down(2)).unwrap();
-    assert_eq!(three.commit(&remove(0)), Err(Refusal::LastReplica(node(0))));
+    assert_eq!(three.commit(&remove(0)), Err(Rejection::LastReplica(node(0))));
 }
 
 #[test]
@@ -243,7 +245,7 @@ fn a_drain_moves_leaderships_at_once_and_is_finished_when_the_groups_have_follow
     cluster.elect();
     assert_eq!(cluster.plan(), [Move::FinishDrain { name: node(1) }]);
     let back = Command::PreferLeader { partition: ALL, node: node(1) };
-    assert_eq!(cluster.commit(&back), Err(Refusal::CannotLead(node(1))));
+    assert_eq!(cluster.commit(&back), Err(Rejection::CannotLead(node(1))));
 }
 
 #[test]
@@ -261,15 +263,15 @@ fn a_change_that_breaks_a_rule_is_refused() {
         begin(&[a, d, e], &[]),
     ];
     for bad in bad {
-        assert_eq!(cluster.commit(&bad), Err(Refusal::BadTarget(ALL)), "{bad:?}");
+        assert_eq!(cluster.commit(&bad), Err(Rejection::BadTarget(ALL)), "{bad:?}");
     }
-    assert_eq!(cluster.commit(&begin(&[a, b, 9], &[])), Err(Refusal::UnknownMember(node(9))));
+    assert_eq!(cluster.commit(&begin(&[a, b, 9], &[])), Err(Rejection::UnknownMember(node(9))));
     let nowhere = Command::Begin { partition: PartitionId(8), voters: names(&[a, b, c]), learners: vec![] };
-    assert_eq!(cluster.commit(&nowhere), Err(Refusal::UnknownPartition(PartitionId(8))));
+    assert_eq!(cluster.commit(&nowhere), Err(Rejection::UnknownPartition(PartitionId(8))));
     cluster.commit(&Command::Drain { name: node(d) }).unwrap();
-    assert_eq!(cluster.commit(&begin(&[a, b, d], &[])), Err(Refusal::OtherState(node(d))));
+    assert_eq!(cluster.commit(&begin(&[a, b, d], &[])), Err(Rejection::InvalidState(node(d))));
     cluster.commit(&begin(&[a, b, e], &[])).unwrap();
-    assert_eq!(cluster.commit(&begin(&[a, b, f], &[])), Err(Refusal::ChangeUnderWay(ALL)));
+    assert_eq!(cluster.commit(&begin(&[a, b, f], &[])), Err(Rejection::ChangeInProgress(ALL)));
     cluster.commit(&down(a)).unwrap();
     cluster.commit(&down(b)).unwrap();
     let change = cluster.placement.partitions[0].target.as_ref().unwrap().change;
@@ -277,7 +279,7 @@ fn a_change_that_breaks_a_rule_is_refused() {
     let back = cluster.placement.partitions[0].target.clone().unwrap();
     let reached = |change| Command::Reached { partition: ALL, change, voters: names(&[a, b, c]), learners: vec![] };
     cluster.commit(&reached(back.change)).unwrap();
-    assert_eq!(cluster.commit(&begin(&[a, b, e], &[])), Err(Refusal::NoMajority(ALL)));
+    assert_eq!(cluster.commit(&begin(&[a, b, e], &[])), Err(Rejection::NoMajority(ALL)));
 }
 
 #[test]
@@ -295,7 +297,7 @@ fn a_report_from_before_a_cancellation_drops_no_replica() {
     cluster.commit(&Command::Cancel { partition: ALL, change }).unwrap();
     assert!(cluster.placement.partitions[0].is_hosted_by(&new), "the group may have let it in");
     let report = |change| Command::Reached { partition: ALL, change, voters: old.clone(), learners: vec![] };
-    assert_eq!(cluster.commit(&report(change)), Err(Refusal::NotAsked(ALL)));
+    assert_eq!(cluster.commit(&report(change)), Err(Rejection::NoSuchChange(ALL)));
     let again = cluster.placement.partitions[0].target.as_ref().unwrap().change;
     cluster.commit(&report(again)).unwrap();
     assert!(!cluster.placement.partitions[0].is_hosted_by(&new));
@@ -348,7 +350,15 @@ fn changes_whose_voters_are_lost_hold_no_other_up() {
 }
 
 fn member(state: MemberState) -> Member {
-    Member { raft_id: 1, generation: 1, http: "a:1".into(), peer: "a:2".into(), version: "1".into(), rules: 1, state }
+    Member {
+        raft_id: 1,
+        generation: 1,
+        http: "a:1".into(),
+        peer: "a:2".into(),
+        version: "1".into(),
+        protocol_version: 1,
+        state,
+    }
 }
 
 fn any_state() -> impl Strategy<Value = MemberState> {
@@ -372,16 +382,16 @@ proptest! {
             states.iter().enumerate().map(|(at, state)| (node(at), member(*state))).collect();
         let current: Vec<NodeName> = current.into_iter().map(node).collect();
         let voters = placement_voters(&members, &BTreeMap::new(), &current);
-        let stays = |name: &&NodeName| members.get(*name).is_some_and(Member::keeps);
-        let may: usize = members.iter().filter(|(name, member)| member.takes() || (member.keeps() && current.contains(name))).count();
+        let stays = |name: &&NodeName| members.get(*name).is_some_and(Member::keeps_replicas);
+        let may: usize = members.iter().filter(|(name, member)| member.accepts_replicas() || (member.keeps_replicas() && current.contains(name))).count();
         prop_assert_eq!(voters.len(), [0, 1, 1, 3, 3, 5][may.min(5)]);
-        prop_assert!(voters.iter().all(|name| members[name].takes() || (members[name].keeps() && current.contains(name))));
+        prop_assert!(voters.iter().all(|name| members[name].accepts_replicas() || (members[name].keeps_replicas() && current.contains(name))));
         let is_up = |name: &NodeName| stays(&name) && !members[name].is_down();
         let lost = current.iter().filter(|name| is_up(name) && !voters.contains(name)).count();
         let all_from_current = voters.iter().all(|name| current.contains(name) && is_up(name));
         prop_assert!(lost == 0 || all_from_current, "a vote went to a newcomer: {current:?} to {voters:?}");
         let down_votes = voters.iter().any(|name| members[name].is_down());
-        let up_waits = members.iter().any(|(name, member)| member.takes() && !voters.contains(name));
+        let up_waits = members.iter().any(|(name, member)| member.accepts_replicas() && !voters.contains(name));
         prop_assert!(!(down_votes && up_waits), "a node that is down votes while another could");
         prop_assert_eq!(placement_voters(&members, &BTreeMap::new(), &voters), voters);
     }
@@ -390,13 +400,13 @@ proptest! {
 #[test]
 fn what_one_node_has_left_becomes_a_cluster_of_its_own() {
     let mut placement = Placement::default();
-    let found = Command::Found { cluster_id: "c".into(), partitions: 2, replication: 3, first: newcomer(0, 1) };
+    let found = Command::Bootstrap { cluster_id: "c".into(), partitions: 2, replication: 3, first: newcomer(0, 1) };
     for command in [found, Command::Admit(newcomer(1, 1)), Command::Drain { name: node(1) }] {
         apply_placement(&mut placement, &command).unwrap();
     }
     let salvage = |name, id: &str| Command::Salvage { cluster_id: id.into(), name };
-    assert_eq!(apply_placement(&mut placement, &salvage(node(7), "d")), Err(Refusal::UnknownMember(node(7))));
-    assert_eq!(apply_placement(&mut placement, &salvage(node(1), "")), Err(Refusal::BadCluster));
+    assert_eq!(apply_placement(&mut placement, &salvage(node(7), "d")), Err(Rejection::UnknownMember(node(7))));
+    assert_eq!(apply_placement(&mut placement, &salvage(node(1), "")), Err(Rejection::BadCluster));
     assert_eq!(apply_placement(&mut placement, &salvage(node(1), "d")), Ok(Applied::Changed));
     assert_eq!(placement.cluster_id, "d");
     assert_eq!(placement.members.keys().collect::<Vec<_>>(), [&node(1)]);

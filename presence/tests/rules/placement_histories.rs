@@ -85,7 +85,7 @@ fn check_plan(cluster: &Cluster) {
 /// When no moves are left, the state must be the best that the live nodes allow.
 fn check_rest(cluster: &Cluster) {
     let (placement, able) = (&cluster.placement, cluster.able());
-    let keeps = |name: &NodeName| placement.members.get(name).is_some_and(Member::keeps);
+    let keeps = |name: &NodeName| placement.members.get(name).is_some_and(Member::keeps_replicas);
     let mut all_move = true;
     for (group, at) in cluster.groups.iter().zip(&placement.partitions) {
         if !group.has_quorum(&cluster.live) || !has_majority(&at.voters, &cluster.live) {
@@ -129,7 +129,10 @@ fn check_rest(cluster: &Cluster) {
         let leads = cluster.groups.iter().any(|group| group.leader.as_ref() == Some(name));
         let named = placement.partitions.iter().any(|at| at.leader.as_ref() == Some(name));
         assert!(member.state != MemberState::Draining || leads || named, "{name} has drained");
-        assert!(!member.is_removing() || placement.runs_on(name).next().is_some(), "{name} can be forgotten");
+        assert!(
+            !member.is_removing() || placement.partitions_hosted_by(name).next().is_some(),
+            "{name} can be forgotten"
+        );
     }
 }
 
@@ -162,7 +165,7 @@ proptest! {
         cluster.settle();
         for event in &history {
             let members = &cluster.placement.members;
-            let staying = members.values().filter(|member| member.keeps()).count();
+            let staying = members.values().filter(|member| member.keeps_replicas()).count();
             match event {
                 Event::Die(_) if members.keys().any(|name| !cluster.live.contains(name)) => continue,
                 // With two nodes, a partition has a single voter. This test does not cover that.

@@ -4,8 +4,8 @@
 
 use proptest::prelude::*;
 use rollcall_presence::{
-    Applied, Member, MemberState, Move, Newcomer, NodeName, ObservedNodes, PartitionId, Placement, PlacementCommand,
-    PlacementRefusal, apply_placement, plan_moves,
+    Applied, JoiningNode, Member, MemberState, Move, NodeName, ObservedNodes, PartitionId, Placement, PlacementCommand,
+    PlacementRejection, apply_placement, plan_moves,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,15 +15,15 @@ pub(crate) fn node(index: usize) -> NodeName {
     NodeName::new(&format!("n{index:02}")).unwrap()
 }
 
-pub(crate) fn newcomer(index: usize, generation: u64) -> Newcomer {
-    Newcomer {
+pub(crate) fn newcomer(index: usize, generation: u64) -> JoiningNode {
+    JoiningNode {
         name: node(index),
         raft_id: index as u64 + 1,
         generation,
         http: format!("10.0.0.{index}:7700"),
         peer: format!("10.0.0.{index}:7701"),
         version: "0.1.0".into(),
-        rules: 1,
+        protocol_version: 1,
     }
 }
 
@@ -114,7 +114,8 @@ pub(crate) struct Cluster {
 impl Cluster {
     pub(crate) fn new(partitions: u16, replication: u8) -> Self {
         let mut placement = Placement::default();
-        let found = PlacementCommand::Found { cluster_id: "c".into(), partitions, replication, first: newcomer(0, 1) };
+        let found =
+            PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions, replication, first: newcomer(0, 1) };
         apply_placement(&mut placement, &found).unwrap();
         let group = Group { voters: [node(0)].into(), joint: None, learners: Names::new(), leader: Some(node(0)) };
         Self {
@@ -128,7 +129,7 @@ impl Cluster {
     }
 
     /// Commits `command`, and checks everything that `apply_placement` promises of a command.
-    pub(crate) fn commit(&mut self, command: &PlacementCommand) -> Result<Applied, PlacementRefusal> {
+    pub(crate) fn commit(&mut self, command: &PlacementCommand) -> Result<Applied, PlacementRejection> {
         let before = self.placement.clone();
         let answer = apply_placement(&mut self.placement, command);
         if answer == Ok(Applied::Changed) {
@@ -197,10 +198,10 @@ impl Cluster {
     }
 
     /// Starts a process that knows these rules.
-    pub(crate) fn start_with_rules(&mut self, at: usize, rules: u16) {
+    pub(crate) fn start_with_rules(&mut self, at: usize, protocol_version: u16) {
         let generation = self.generations.entry(node(at)).or_insert(0);
         *generation += 1;
-        let admit = PlacementCommand::Admit(Newcomer { rules, ..newcomer(at, *generation) });
+        let admit = PlacementCommand::Admit(JoiningNode { protocol_version, ..newcomer(at, *generation) });
         if self.commit(&admit).is_ok() {
             self.live.insert(node(at));
         }

@@ -6,15 +6,15 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Activity, Audience, CarriedStatus, EndCause, Intent, ManualStatus, PublicPresence, Refusal, Status, UnixMs,
+    Activity, Audience, EndCause, Intent, ManualStatus, PublicPresence, Rejection, SessionStatusKind, Status, UnixMs,
     UserRecord, codec,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The text of the session that was opened last of those that carry `dnd`; `None` if none does.
 pub(crate) fn carried(record: &UserRecord) -> Option<Option<Box<str>>> {
-    let mut carrying = record.sessions.iter().filter(|s| s.carried.status == CarriedStatus::Dnd);
-    carrying.next_back().map(|session| session.carried.text.clone())
+    let mut carrying = record.sessions.iter().filter(|s| s.session_status.status == SessionStatusKind::Dnd);
+    carrying.next_back().map(|session| session.session_status.text.clone())
 }
 
 /// The statuses that the contract demands, computed independently of the rules.
@@ -47,15 +47,15 @@ impl Times {
         let (was, is, now) = (done.before.known(), done.after.known(), done.outcome.at);
         let mut evidence = Vec::new();
         let report = match &done.command.intent {
-            Intent::EndSession { cause, heard_at, .. } => Some((*cause, *heard_at)),
-            Intent::EndHeld { heard_at, .. } => Some((EndCause::Expired, *heard_at)),
+            Intent::EndSession { cause, last_contact, .. } => Some((*cause, *last_contact)),
+            Intent::EndByConnection { last_contact, .. } => Some((EndCause::Expired, *last_contact)),
             _ => None,
         };
         if let Some((cause, heard_at)) = report
             && let Some(ended) = was.sessions.iter().find(|s| is.session(&s.id).is_none())
             && was.setting.status != ManualStatus::Invisible
         {
-            evidence.push(if cause == EndCause::Closed { now } else { now.min(ended.heard_at.max(heard_at)) });
+            evidence.push(if cause == EndCause::Closed { now } else { now.min(ended.last_contact.max(heard_at)) });
         }
         let (before, after) = (status_of(&was), status_of(&is));
         if before != after {
@@ -151,7 +151,7 @@ proptest! {
         for step in &history {
             let revision = world.ledger.revision;
             let done = world.act(step);
-            if done.outcome.answer.is_ok() {
+            if done.outcome.reply.is_ok() {
                 continue;
             }
             prop_assert_eq!(&done.after.record, &done.before.record);
@@ -170,7 +170,7 @@ proptest! {
             prop_assert!(is <= POLICY.sessions_max as usize);
             if let (Intent::OpenSession { session, .. }, None) = (&done.command.intent, &done.command.key) {
                 let full = was == POLICY.sessions_max as usize && done.before.known().session(session).is_none();
-                let refused = matches!(done.outcome.answer, Err(Refusal::LimitExceeded { max: 3, .. }));
+                let refused = matches!(done.outcome.reply, Err(Rejection::LimitExceeded { max: 3, .. }));
                 prop_assert_eq!(refused, full);
             }
         }

@@ -3,7 +3,7 @@
 use crate::{step::any_history, world::World};
 use proptest::{collection::vec, prelude::*};
 use rollcall_presence::{
-    Answer, Entry, HistoryEntry, KeyTable, Ledger, Profile, PublicPresence, UserRecord,
+    CommandReply, Entry, HistoryEntry, KeyTable, Ledger, Profile, PublicPresence, UserRecord,
     codec::{self, CodecError},
 };
 
@@ -19,7 +19,7 @@ fn decode_all(bytes: &[u8]) {
     decode::<KeyTable>(bytes);
     decode::<Ledger>(bytes);
     decode::<HistoryEntry>(bytes);
-    decode::<Answer>(bytes);
+    decode::<CommandReply>(bytes);
     decode::<Profile>(bytes);
     decode::<PublicPresence>(bytes);
 }

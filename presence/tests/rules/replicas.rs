@@ -5,7 +5,7 @@ use crate::{
     world::{POLICY, TERM, World},
 };
 use proptest::prelude::*;
-use rollcall_presence::{Correction, Entry, RULES_VERSION, UserRecord, codec};
+use rollcall_presence::{Correction, Entry, PROTOCOL_VERSION, UserRecord, codec};
 
 proptest! {
     #[test]
@@ -13,7 +13,7 @@ proptest! {
         let (mut leader, mut follower) = (World::new(), World::new());
         for step in &history {
             let done = leader.act(step);
-            let entry = Entry { rules: RULES_VERSION, policy: POLICY, correction: Correction::None, commands: vec![done.command] };
+            let entry = Entry { protocol_version: PROTOCOL_VERSION, policy: POLICY, correction: Correction::None, commands: vec![done.command] };
             let read: Entry = codec::decode(&codec::encode(&entry)).unwrap();
             prop_assert_eq!(&read, &entry);
             for stored in &mut follower.users {

@@ -3,8 +3,8 @@
 use crate::golden_bytes::golden;
 use crate::step::{meta, user};
 use rollcall_presence::{
-    Answer, Audience, BackupRecord, HistoryEntry, Intent, ManualStatus, Privacy, Profile, Reason, RestoreMark,
-    RestorePart, RestoredAs, Setting, Status, TrueStatus, record::Shown,
+    Audience, BackupRecord, CommandReply, HistoryEntry, Intent, ManualStatus, Privacy, Profile, Reason, RestoreOutcome,
+    RestorePart, RestoreProgress, Status, StatusSetting, TrueStatus, record::Shown,
 };
 
 fn a_part() -> RestorePart {
@@ -17,10 +17,10 @@ fn a_part() -> RestorePart {
         reason: Reason::StatusExpired,
     };
     let kept = BackupRecord {
-        setting: Setting { status: ManualStatus::Dnd, text: None, meta: meta("{}"), expires_at: Some(4) },
+        setting: StatusSetting { status: ManualStatus::Dnd, text: None, meta: meta("{}"), expires_at: Some(4) },
         privacy: Privacy { last_seen: Audience::Nobody, devices: Audience::Contacts },
         shown: Shown { status: Status::Dnd, since: Some(10), last_seen: Some(11), version: 12 },
-        heard_at: Some(13),
+        last_contact: Some(13),
         profile: Some(Profile { name: Some("A".into()), meta: meta("{}") }),
     };
     RestorePart {
@@ -51,32 +51,32 @@ fn a_restored_part() {
 
 #[test]
 fn what_became_of_it() {
-    golden(&Answer::Restored(RestoredAs::Taken), "0600");
-    golden(&Answer::Restored(RestoredAs::LeftAlone), "0601");
-    golden(&RestoreMark { backup: 1, next: 2 }, "0102");
+    golden(&CommandReply::Restored(RestoreOutcome::Accepted), "0600");
+    golden(&CommandReply::Restored(RestoreOutcome::Skipped), "0601");
+    golden(&RestoreProgress { backup: 1, next: 2 }, "0102");
 }
 
 #[test]
 fn what_would_move_time_or_versions_too_far_or_is_too_long_is_refused() {
     use rollcall_presence::limits::{RESTORED_AHEAD_MAX_MS, RESTORED_VERSION_MAX, TEXT_MAX_BYTES};
     let now = 1_000;
-    assert_eq!(a_part().fault(now), None);
+    assert_eq!(a_part().validation_error(now), None);
     let mut late = a_part();
     late.contacts[0].1 = now + RESTORED_AHEAD_MAX_MS;
-    assert_eq!(late.fault(now), None);
+    assert_eq!(late.validation_error(now), None);
     late.contacts[0].1 += 1;
-    assert!(late.fault(now).is_some());
+    assert!(late.validation_error(now).is_some());
     let mut high = a_part();
     high.history[0].version = RESTORED_VERSION_MAX + 1;
-    assert!(high.fault(now).is_some());
+    assert!(high.validation_error(now).is_some());
     let mut long = a_part();
     long.history[0].text = Some("x".repeat(TEXT_MAX_BYTES + 1).into());
-    assert!(long.fault(now).is_some());
+    assert!(long.validation_error(now).is_some());
     let mut long = a_part();
     long.last.as_mut().unwrap().setting.text = Some("x".repeat(TEXT_MAX_BYTES + 1).into());
-    assert!(long.fault(now).is_some());
+    assert!(long.validation_error(now).is_some());
     let with_history = |first, next| RestorePart { history_first: first, history_next: next, ..a_part() };
-    assert!(with_history(2, 3).fault(now).is_some(), "an entry that is not counted");
-    assert!(with_history(1, 1 << 50).fault(now).is_some(), "room for that many would take days");
-    assert!(with_history(3, 2).fault(now).is_some());
+    assert!(with_history(2, 3).validation_error(now).is_some(), "an entry that is not counted");
+    assert!(with_history(1, 1 << 50).validation_error(now).is_some(), "room for that many would take days");
+    assert!(with_history(3, 2).validation_error(now).is_some());
 }

@@ -6,8 +6,8 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Answer, BackupRecord, Command, HistoryEntry, Intent, ListChanges, ListKind, ManualStatus, Meta, Profile,
-    PublicPresence, Reason, RestorePart, RestoredAs, Setting, Status, TrueStatus, UnixMs, UserId, UserRecord,
+    BackupRecord, Command, CommandReply, HistoryEntry, Intent, ListChanges, ListKind, ManualStatus, Meta, Profile,
+    PublicPresence, Reason, RestoreOutcome, RestorePart, Status, StatusSetting, TrueStatus, UnixMs, UserId, UserRecord,
 };
 use std::collections::BTreeMap;
 
@@ -55,16 +55,16 @@ fn take(world: &mut World, who: usize, part: &RestorePart) -> Done {
 }
 
 fn taken(done: &Done) -> bool {
-    match done.outcome.answer {
-        Ok(Answer::Restored(as_what)) => as_what == RestoredAs::Taken,
+    match done.outcome.reply {
+        Ok(CommandReply::Restored(as_what)) => as_what == RestoreOutcome::Accepted,
         ref other => panic!("{other:?}"),
     }
 }
 
 /// What must be read of the user after a restore at `now`: offline, otherwise the same.
-fn expected(stored: &Stored, now: UnixMs) -> (Setting, PublicPresence) {
+fn expected(stored: &Stored, now: UnixMs) -> (StatusSetting, PublicPresence) {
     let mut record: UserRecord = stored.known();
-    let heard = record.sessions.iter().map(|s| s.heard_at).max();
+    let heard = record.sessions.iter().map(|s| s.last_contact).max();
     if record.setting.status != ManualStatus::Invisible {
         record.shown.last_seen = record.shown.last_seen.max(heard);
     }
@@ -74,7 +74,7 @@ fn expected(stored: &Stored, now: UnixMs) -> (Setting, PublicPresence) {
     }
     record.sessions.clear();
     if record.setting.expires_at.is_some_and(|at| at <= now) {
-        record.setting = Setting::automatic();
+        record.setting = StatusSetting::automatic();
     }
     let presence = PublicPresence::of(&user(0), &record);
     (record.setting, presence)

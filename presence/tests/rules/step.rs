@@ -2,8 +2,9 @@
 
 use proptest::{collection::vec, option, prelude::*};
 use rollcall_presence::{
-    Activity, Audience, Carried, CarriedStatus, ConnectionAt, Device, EndCause, Intent, ListChanges, ListKind,
-    ManualStatus, Meta, NodeInstance, NodeName, Privacy, Profile, RequestKey, SessionId, SessionKind, UserId,
+    Activity, Audience, ConnectionRef, Device, EndCause, Intent, ListChanges, ListKind, ManualStatus, Meta,
+    NodeInstance, NodeName, Privacy, Profile, RequestKey, SessionId, SessionKind, SessionStatus, SessionStatusKind,
+    UserId,
 };
 
 /// One step of a history. Its times are relative to the moment when it happens.
@@ -56,9 +57,9 @@ pub(crate) fn device(index: u8) -> Device {
     Device::new(["web", "mobile", "bot"][usize::from(index)]).unwrap()
 }
 
-pub(crate) fn connection(index: u8) -> ConnectionAt {
+pub(crate) fn connection(index: u8) -> ConnectionRef {
     let instance = NodeInstance { node: NodeName::new(&format!("n{index}")).unwrap(), generation: u64::from(index) };
-    ConnectionAt { instance, number: u64::from(index) }
+    ConnectionRef { instance, number: u64::from(index) }
 }
 
 /// The resume hash of a session. Each session has its own, because each has its own token.
@@ -98,33 +99,31 @@ fn attach_session() -> impl Strategy<Value = Intent> {
 }
 
 fn end_held() -> impl Strategy<Value = Intent> {
-    (0..3u8, 0..40_000u64).prop_map(|(by, heard_at)| Intent::EndHeld { held_by: connection(by), heard_at })
+    (0..3u8, 0..40_000u64)
+        .prop_map(|(by, last_contact)| Intent::EndByConnection { held_by: connection(by), last_contact })
 }
 
 fn set_activity() -> impl Strategy<Value = Intent> {
     (0..5u8, activity()).prop_map(|(id, activity)| Intent::SetActivity { session: session(id), activity })
 }
 
-fn carried() -> impl Strategy<Value = Carried> {
-    let status = prop_oneof![Just(CarriedStatus::Online), Just(CarriedStatus::Dnd)];
+fn carried() -> impl Strategy<Value = SessionStatus> {
+    let status = prop_oneof![Just(SessionStatusKind::Online), Just(SessionStatusKind::Dnd)];
     let text = option::of(prop_oneof![Just("in a call"), Just("presenting")]);
-    (status, text).prop_map(|(status, text)| Carried { status, text: text.map(Into::into) })
+    (status, text).prop_map(|(status, text)| SessionStatus { status, text: text.map(Into::into) })
 }
 
 fn open_carrying() -> impl Strategy<Value = Intent> {
-    (0..5u8, 0..3u8, activity(), carried()).prop_map(|(id, on, activity, carried)| Intent::OpenCarrying {
-        session: session(id),
-        device: device(on),
-        activity,
-        carried,
+    (0..5u8, 0..3u8, activity(), carried()).prop_map(|(id, on, activity, session_status)| {
+        Intent::OpenSessionWithStatus { session: session(id), device: device(on), activity, session_status }
     })
 }
 
 fn set_carried() -> impl Strategy<Value = Intent> {
-    (0..5u8, option::of(activity()), carried()).prop_map(|(id, activity, carried)| Intent::SetCarried {
+    (0..5u8, option::of(activity()), carried()).prop_map(|(id, activity, session_status)| Intent::SetSessionStatus {
         session: session(id),
         activity,
-        carried,
+        session_status,
     })
 }
 

@@ -7,7 +7,7 @@ use crate::{
 };
 use proptest::prelude::*;
 use rollcall_presence::{
-    Activity, EndCause, Intent, ManualStatus, Meta, Reason, Refusal, SessionKind, UnixMs, limits::AHEAD_MAX_MS,
+    Activity, EndCause, Intent, ManualStatus, Meta, Reason, Rejection, SessionKind, UnixMs, limits::AHEAD_MAX_MS,
 };
 
 const HOUR_MS: UnixMs = 3_600_000;
@@ -18,7 +18,7 @@ const LASTS_MAX_MS: UnixMs = 60_000;
 fn latest(done: &Done) -> UnixMs {
     let record = done.after.known();
     let shown = [record.shown.since, record.shown.last_seen].into_iter().flatten();
-    let sessions = record.sessions.iter().flat_map(|s| [s.opened_at, s.heard_at]);
+    let sessions = record.sessions.iter().flat_map(|s| [s.opened_at, s.last_contact]);
     let entries = done.after.history.values().map(|entry| entry.at);
     shown.chain(sessions).chain(entries).chain(done.after.lists.values().copied()).max().unwrap_or_default()
 }
@@ -90,7 +90,7 @@ fn what_was_set_for_a_while_lasts_as_long_from_now_on_and_time_goes_on_from_ther
     assert!(record.shown.version > version, "watchers hear of it");
     let reasons: Vec<Reason> = touched.after.history.values().map(|entry| entry.reason).collect();
     assert_eq!(reasons, [Reason::Connected, Reason::StatusSet, Reason::Idle], "no entry for the times alone");
-    let end = Intent::EndSession { session: session(1), attachment: None, cause: EndCause::Closed, heard_at: 0 };
+    let end = Intent::EndSession { session: session(1), attachment: None, cause: EndCause::Closed, last_contact: 0 };
     assert_eq!(world.put(0, end).after.known().shown.last_seen, Some(right + 10));
 }
 
@@ -116,6 +116,6 @@ fn a_refused_command_puts_no_times_right() {
     world.clock -= HOUR_MS;
     world.correct(world.clock);
     let refused = world.put(0, Intent::SetActivity { session: session(4), activity: Activity::Idle });
-    assert_eq!(refused.outcome.answer, Err(Refusal::UnknownSession));
+    assert_eq!(refused.outcome.reply, Err(Rejection::UnknownSession));
     assert_eq!((refused.after, refused.outcome.rows.len()), (refused.before, 0));
 }

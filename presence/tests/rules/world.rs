@@ -3,7 +3,7 @@
 use crate::step::{Attachment, Step, USERS, Wish, key, user};
 use rollcall_presence::{
     ChangedRow, Command, HistoryEntry, Intent, KeyTable, Ledger, ListKind, Outcome, Policy, Profile, PublicPresence,
-    Relations, RestoreMark, RestorePart, UnixMs, UserId, UserRecord, apply, command::HISTORY_AGE_NEVER,
+    Relations, RestorePart, RestoreProgress, UnixMs, UserId, UserRecord, apply, command::HISTORY_AGE_NEVER,
 };
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(crate) struct Stored {
     pub(crate) lists: BTreeMap<(ListKind, UserId), UnixMs>,
     pub(crate) history: BTreeMap<u64, HistoryEntry>,
     pub(crate) profile: Option<Profile>,
-    pub(crate) restoring: Option<RestoreMark>,
+    pub(crate) restoring: Option<RestoreProgress>,
     pub(crate) parts: BTreeMap<u32, RestorePart>,
 }
 
@@ -62,7 +62,7 @@ impl Relations for Lists<'_> {
         self.0.lists.keys().filter(|(l, _)| *l == list).map(|(_, other)| other.clone()).collect()
     }
 
-    fn restoring(&self) -> Option<RestoreMark> {
+    fn restoring(&self) -> Option<RestoreProgress> {
         self.0.restoring
     }
 
@@ -131,7 +131,7 @@ impl World {
                         Attachment::Older => Some(current.wrapping_sub(1)),
                     },
                     cause: *cause,
-                    heard_at: at.saturating_add_signed(-heard_ago_ms),
+                    last_contact: at.saturating_add_signed(-heard_ago_ms),
                 }
             }
             Wish::Expire { due } => {
@@ -207,11 +207,11 @@ fn store(stored: &mut Stored, row: &ChangedRow) {
         ChangedRow::History(entry) => {
             assert_eq!(stored.history.insert(entry.seq, entry.clone()), None, "a sequence was reused");
         }
-        ChangedRow::HistoryDated(entry) => {
+        ChangedRow::HistoryTimeCorrected(entry) => {
             let was = stored.history.insert(entry.seq, entry.clone()).unwrap();
             assert_eq!(HistoryEntry { at: entry.at, ..was }, *entry, "more than its time changed");
         }
-        ChangedRow::ListedDated { list, other, added } => {
+        ChangedRow::ListTimeCorrected { list, other, added } => {
             assert!(stored.lists.insert((*list, other.clone()), *added).is_some(), "it was there");
         }
         ChangedRow::HistoryDropped { from, first } => {

@@ -2,8 +2,8 @@
 
 use crate::placement_world::{Cluster, has_majority, node};
 use rollcall_presence::{
-    Applied, NodeName, Placement, PlacementCommand as Command, PlacementRefusal as Refusal, RULES_WITH_ZONES, ZoneName,
-    codec, placement_voters,
+    Applied, NodeName, PROTOCOL_WITH_ZONES, Placement, PlacementCommand as Command, PlacementRejection as Rejection,
+    ZoneName, codec, placement_voters,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,9 +14,9 @@ fn zone(name: &str) -> ZoneName {
 /// A cluster of `nodes` that all know of zones.
 fn cluster(nodes: usize) -> Cluster {
     let mut cluster = Cluster::new(32, 3);
-    cluster.placement.rules = RULES_WITH_ZONES;
-    cluster.placement.members.values_mut().for_each(|member| member.rules = RULES_WITH_ZONES);
-    (1..nodes).for_each(|at| cluster.start_with_rules(at, RULES_WITH_ZONES));
+    cluster.placement.protocol_version = PROTOCOL_WITH_ZONES;
+    cluster.placement.members.values_mut().for_each(|member| member.protocol_version = PROTOCOL_WITH_ZONES);
+    (1..nodes).for_each(|at| cluster.start_with_rules(at, PROTOCOL_WITH_ZONES));
     cluster.declare_all();
     cluster.settle();
     cluster
@@ -70,7 +70,7 @@ fn zones_of_different_size_are_used_as_evenly_as_they_allow() {
 fn zones_change_nothing_before_all_nodes_know_them() {
     let mut old = Cluster::new(4, 3);
     let set = Command::SetZone { name: node(0), zone: Some(zone("a")) };
-    assert!(matches!(old.commit(&set), Err(Refusal::IncompatibleRules { .. })));
+    assert!(matches!(old.commit(&set), Err(Rejection::IncompatibleProtocol { .. })));
     let bytes = codec::encode(&old.placement);
     assert_eq!(codec::decode::<Placement>(&bytes).as_ref(), Ok(&old.placement));
 

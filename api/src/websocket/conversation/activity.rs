@@ -3,7 +3,7 @@
 
 use super::Conversation;
 use crate::websocket::ending::End;
-use rollcall_presence::{Activity, Carried};
+use rollcall_presence::{Activity, SessionStatus};
 use std::{
     future::poll_fn,
     task::{Context, Poll},
@@ -14,7 +14,7 @@ type Received = Option<Result<Message, Error>>;
 
 /// The last committed activity, kept only until the socket has no more frames to read.
 pub(super) struct Backlog {
-    committed: (Option<Activity>, Option<Carried>),
+    committed: (Option<Activity>, Option<SessionStatus>),
     /// A frame that was read ahead to detect the backlog.
     peeked: Option<Received>,
 }
@@ -24,7 +24,7 @@ impl Conversation {
         &mut self,
         id: Option<i64>,
         activity: Option<Activity>,
-        carried: Option<Carried>,
+        carried: Option<SessionStatus>,
     ) -> Result<(), End> {
         let Some(connection) = &mut self.connection else { return Err(End::Gone) };
         let wanted = (activity, carried);

@@ -8,7 +8,7 @@ use rollcall_api::{
     service::{Connection, Delivery, Ending, FollowedContacts, GoodbyeReason, ServiceError},
     wire::EncodedPresence,
 };
-use rollcall_presence::{Activity, Carried, Intent, Meta, RoomId, SessionId, UnixMs, UserId};
+use rollcall_presence::{Activity, Intent, Meta, RoomId, SessionId, SessionStatus, UnixMs, UserId};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -130,10 +130,14 @@ impl Connection for FakeConnection {
         Ok(())
     }
 
-    async fn activity(&mut self, activity: Option<Activity>, carried: Option<Carried>) -> Result<(), ServiceError> {
+    async fn activity(
+        &mut self,
+        activity: Option<Activity>,
+        carried: Option<SessionStatus>,
+    ) -> Result<(), ServiceError> {
         drop(self.fake.gate.lock().await);
         let (user, session) = self.with(|outbox| (outbox.user.clone(), outbox.session.clone()));
-        let intent = Intent::of_session(session.ok_or(ServiceError::UnknownSession)?, activity, carried);
+        let intent = Intent::for_session_update(session.ok_or(ServiceError::UnknownSession)?, activity, carried);
         intent.map_or(Ok(()), |intent| self.fake.write_now(&user, intent, None).map(drop))
     }
 

@@ -19,9 +19,9 @@ use rollcall_api::{
     wire::{ClusterFigures, ClusterStatus, Located},
 };
 use rollcall_presence::{
-    Activity, Answer, Carried, Device, HistoryEntry, Intent, ListKind, ManualStatus, MemberId, Meta, NodeName,
-    PartitionId, Privacy, Profile, PublicPresence, RULES_VERSION, RequestKey, RoomId, SessionId, SessionKind, Setting,
-    UnixMs, UserId, Viewer,
+    Activity, CommandReply, Device, HistoryEntry, Intent, ListKind, ManualStatus, MemberId, Meta, NodeName,
+    PROTOCOL_VERSION, PartitionId, Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind,
+    SessionStatus, StatusSetting, UnixMs, UserId, Viewer,
 };
 use std::{
     collections::BTreeMap,
@@ -76,7 +76,7 @@ impl Fake {
             refusal: Mutex::default(),
             contacts_refusal: Mutex::default(),
             stale: Mutex::default(),
-            rules: Mutex::new(RULES_VERSION),
+            rules: Mutex::new(PROTOCOL_VERSION),
             calls: AtomicU64::new(0),
             room_log: Mutex::default(),
             gate: Arc::default(),
@@ -136,7 +136,7 @@ impl Fake {
         self.refusal.lock().clone().map_or(Ok(()), Err)
     }
 
-    fn write_now(&self, user: &UserId, intent: Intent, key: Option<RequestKey>) -> Result<Answer, ServiceError> {
+    fn write_now(&self, user: &UserId, intent: Intent, key: Option<RequestKey>) -> Result<CommandReply, ServiceError> {
         self.allowed()?;
         let mut users = self.users.lock();
         let answer = users.write(user, intent, key, now())?;
@@ -169,7 +169,12 @@ fn name() -> NodeName {
 
 #[async_trait]
 impl PresenceService for Fake {
-    async fn write(&self, user: &UserId, intent: Intent, key: Option<RequestKey>) -> Result<Answer, ServiceError> {
+    async fn write(
+        &self,
+        user: &UserId,
+        intent: Intent,
+        key: Option<RequestKey>,
+    ) -> Result<CommandReply, ServiceError> {
         let _open = self.gate.lock().await;
         self.write_now(user, intent, key)
     }
@@ -179,10 +184,10 @@ impl PresenceService for Fake {
         user: &UserId,
         session: &SessionId,
         activity: Option<Activity>,
-        carried: Option<Carried>,
+        carried: Option<SessionStatus>,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
-        match Intent::of_session(session.clone(), activity, carried) {
+        match Intent::for_session_update(session.clone(), activity, carried) {
             Some(intent) => self.write_now(user, intent, key).map(drop),
             None => self.allowed(),
         }
@@ -192,7 +197,7 @@ impl PresenceService for Fake {
         unreachable!("{NOT_ASKED}")
     }
 
-    async fn status(&self, user: &UserId) -> Result<(Setting, Seen), ServiceError> {
+    async fn status(&self, user: &UserId) -> Result<(StatusSetting, Seen), ServiceError> {
         self.allowed()?;
         let setting = self.users.lock().record(user).setting;
         Ok((setting, self.seen(user)))

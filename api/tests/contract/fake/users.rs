@@ -2,8 +2,8 @@
 
 use rollcall_api::service::ServiceError;
 use rollcall_presence::{
-    Answer, Command, HistoryEntry, Intent, KeyTable, Ledger, ListKind, Policy, PublicPresence, Refusal, Relations,
-    RequestKey, RestoreMark, RestorePart, UnixMs, UserId, UserRecord, apply,
+    Command, CommandReply, HistoryEntry, Intent, KeyTable, Ledger, ListKind, Policy, PublicPresence, Rejection,
+    Relations, RequestKey, RestorePart, RestoreProgress, UnixMs, UserId, UserRecord, apply,
 };
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ impl Relations for Nothing {
         Vec::new()
     }
 
-    fn restoring(&self) -> Option<RestoreMark> {
+    fn restoring(&self) -> Option<RestoreProgress> {
         None
     }
 
@@ -62,12 +62,12 @@ impl Users {
         intent: Intent,
         key: Option<RequestKey>,
         at: UnixMs,
-    ) -> Result<Answer, ServiceError> {
+    ) -> Result<CommandReply, ServiceError> {
         let (record, keys) = self.users.entry(user.clone()).or_default();
         let command = Command { user: user.clone(), term: 1, at, key, intent };
         let outcome = apply(&mut self.ledger, 1, &Policy::default(), record, keys, &Nothing, &command);
-        outcome.answer.map_err(|refusal| match refusal {
-            Refusal::UnknownSession => ServiceError::UnknownSession,
+        outcome.reply.map_err(|refusal| match refusal {
+            Rejection::UnknownSession => ServiceError::UnknownSession,
             _ => ServiceError::Internal,
         })
     }

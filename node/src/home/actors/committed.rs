@@ -16,7 +16,8 @@ use crate::messages::{
 use ractor::{ActorProcessingErr, ActorRef};
 use rollcall_cluster::{ProposeError, ReadError};
 use rollcall_presence::{
-    Answer, ChangedRow, EndCause, ListKind, Outcome, Refusal, SessionId, UserId, Viewer, visibility::viewer_allows,
+    ChangedRow, CommandReply, EndCause, ListKind, Outcome, Rejection, SessionId, UserId, Viewer,
+    visibility::viewer_allows,
 };
 use std::sync::Arc;
 
@@ -52,7 +53,7 @@ impl UserState {
                 }
             }
             AfterCommit::Connected { at, wanted, resumes, reply } => match answer {
-                Ok(Answer::Session(session)) => {
+                Ok(CommandReply::Session(session)) => {
                     let held = HeldSession { id: session.id.clone(), attachment: session.attachment };
                     self.partition.connections.hold(&self.user, &at, |c| c.session = Some(held));
                     self.part_older(&session.id);
@@ -66,7 +67,7 @@ impl UserState {
                     }
                 }
                 // Only if the request still waits: otherwise the new session would have no node to end it.
-                Err(HomeError::Refused(Refusal::UnknownSession)) if resumes && !reply.is_closed() => {
+                Err(HomeError::Refused(Rejection::UnknownSession)) if resumes && !reply.is_closed() => {
                     return self.open_instead(myself, at, wanted, reply); // the session ended in the meantime
                 }
                 other => {

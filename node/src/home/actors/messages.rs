@@ -4,7 +4,7 @@ use super::responder::Responder;
 use crate::messages::request::SessionWanted;
 use rollcall_cluster::{ProposeError, Role};
 use rollcall_presence::{
-    Activity, Carried, ConnectionAt, Intent, Outcome, PartitionId, RequestKey, SessionId, UnixMs, UserId,
+    Activity, ConnectionRef, Intent, Outcome, PartitionId, RequestKey, SessionId, SessionStatus, UnixMs, UserId,
 };
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub enum UserMsg {
         /// Its activity, if the client sent one.
         activity: Option<Activity>,
         /// The new session status, if the client sent one.
-        carried: Option<Carried>,
+        carried: Option<SessionStatus>,
         /// The client's idempotency key.
         key: Option<RequestKey>,
         /// Where the response goes.
@@ -43,7 +43,7 @@ pub enum UserMsg {
     /// A connection begins.
     Connect {
         /// The connection.
-        at: ConnectionAt,
+        at: ConnectionRef,
         /// The session that it wants; `None` if it only observes.
         wanted: Option<SessionWanted>,
         /// Where the response goes.
@@ -52,7 +52,7 @@ pub enum UserMsg {
     /// A connection subscribes to the user's contacts and their later changes.
     Follow {
         /// The connection.
-        at: ConnectionAt,
+        at: ConnectionRef,
         /// Where the response goes.
         reply: Responder,
     },
@@ -90,7 +90,7 @@ pub enum AfterCommit {
     /// Remember the connection, and respond to the request.
     Connected {
         /// The connection.
-        at: ConnectionAt,
+        at: ConnectionRef,
         /// The session that it wanted.
         wanted: SessionWanted,
         /// Whether it resumes a session.

@@ -96,7 +96,7 @@ impl HomePartition {
         let mut due = {
             let mut deadlines = self.deadlines.lock();
             if self.lacks_quorum.load(Ordering::Relaxed) {
-                deadlines.stand_still(now);
+                deadlines.pause_until(now);
                 Vec::new()
             } else {
                 deadlines.tick(now, DUE_PER_TICK)
@@ -180,7 +180,7 @@ impl HomePartition {
     fn recover_user(&self, user: &UserId, record: &UserRecord) {
         for session in &record.sessions {
             let ago_ms = if planted::is(PlantedFault::TtlNotRestartedAtTakeover) {
-                self.clock.unix_ms().saturating_sub(session.heard_at)
+                self.clock.unix_ms().saturating_sub(session.last_contact)
             } else {
                 self.recall(user, &session.id).unwrap_or(0)
             };

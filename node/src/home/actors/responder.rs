@@ -59,9 +59,11 @@ impl Drop for Responder {
 }
 
 /// The caller's response for the result of a proposal.
-pub(crate) fn answer(result: &Result<Arc<Outcome>, ProposeError>) -> Result<rollcall_presence::Answer, HomeError> {
+pub(crate) fn answer(
+    result: &Result<Arc<Outcome>, ProposeError>,
+) -> Result<rollcall_presence::CommandReply, HomeError> {
     match result {
-        Ok(outcome) => outcome.answer.clone().map_err(HomeError::Refused),
+        Ok(outcome) => outcome.reply.clone().map_err(HomeError::Refused),
         Err(error) => Err(error.clone().into()),
     }
 }
@@ -87,7 +89,7 @@ mod tests {
         assert!(matches!(left(|reply| reply.learn(&moved)), Err(HomeError::NoHome)));
         let user = UserId::new("alice").unwrap();
         let command = Command { user, term: 1, at: 1, key: None, intent: Intent::ClearStatus };
-        let outcome = Outcome::unchanged(&Ledger::default(), &command, Ok(rollcall_presence::Answer::Done));
+        let outcome = Outcome::unchanged(&Ledger::default(), &command, Ok(rollcall_presence::CommandReply::Done));
         let committed = Ok(Arc::new(outcome));
         assert!(matches!(left(|reply| reply.learn(&committed)), Ok(HomeReply::Written(_))));
     }

@@ -17,7 +17,7 @@ use crate::{
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use rollcall_cluster::ProposeError;
 use rollcall_presence::{
-    Activity, Command, ConnectionAt, Intent, RequestKey, Session, SessionId, SessionKind, UserId, UserRecord,
+    Activity, Command, ConnectionRef, Intent, RequestKey, Session, SessionId, SessionKind, UserId, UserRecord,
 };
 use std::{
     sync::{
@@ -92,7 +92,7 @@ impl Actor for UserActor {
         match message {
             UserMsg::Write { intent, key, reply } => state.propose(&myself, intent, key, AfterCommit::Reply(reply))?,
             UserMsg::Heartbeat { session, activity, carried, key, reply } => {
-                let change = Intent::of_session(session.clone(), activity, carried);
+                let change = Intent::for_session_update(session.clone(), activity, carried);
                 state.heartbeat(&myself, &session, change, key, reply)?;
             }
             UserMsg::Heard { session, at } => state.hear(&session, Some(at)),
@@ -137,7 +137,7 @@ impl UserState {
             return self.committed(myself, Err(ProposeError::NotLeader { leader: None }), then);
         };
         tracing::trace!(target: "rollcall::path", hop = "UserState::propose");
-        if let Intent::SetActivity { session, .. } | Intent::SetCarried { session, .. } = &intent
+        if let Intent::SetActivity { session, .. } | Intent::SetSessionStatus { session, .. } = &intent
             && !self.changing.contains(session)
         {
             self.changing.push(session.clone());
@@ -193,7 +193,7 @@ impl UserState {
             // With a key, the response must be remembered, a rejection too, and only committed responses are remembered.
             Some(change) if is_new || key.is_some() => self.propose(myself, change, key, AfterCommit::Reply(reply)),
             _ => {
-                let refused = HomeError::Refused(rollcall_presence::Refusal::UnknownSession);
+                let refused = HomeError::Refused(rollcall_presence::Rejection::UnknownSession);
                 let _ = reply.send(if is_live { Ok(HomeReply::Done) } else { Err(refused) });
                 Ok(())
             }
@@ -203,7 +203,7 @@ impl UserState {
     fn connect(
         &mut self,
         myself: &ActorRef<UserMsg>,
-        at: ConnectionAt,
+        at: ConnectionRef,
         wanted: Option<SessionWanted>,
         reply: Responder,
     ) -> Result<(), ActorProcessingErr> {
@@ -234,7 +234,7 @@ impl UserState {
     pub(crate) fn open_instead(
         &mut self,
         myself: &ActorRef<UserMsg>,
-        at: ConnectionAt,
+        at: ConnectionRef,
         wanted: SessionWanted,
         reply: Responder,
     ) -> Result<(), ActorProcessingErr> {
@@ -246,8 +246,8 @@ impl UserState {
 fn changes(live: &Session, intent: &Intent) -> bool {
     match intent {
         Intent::SetActivity { activity, .. } => *activity != live.activity,
-        Intent::SetCarried { activity, carried, .. } => {
-            *carried != live.carried || activity.is_some_and(|activity| activity != live.activity)
+        Intent::SetSessionStatus { activity, session_status, .. } => {
+            *session_status != live.session_status || activity.is_some_and(|activity| activity != live.activity)
         }
         _ => true,
     }

@@ -29,7 +29,7 @@ use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     service::ServiceError,
 };
-use rollcall_presence::{Audience, Device, MemberState, Meta, NodeName, RULES_WITH_ROOMS, RoomId, UserId};
+use rollcall_presence::{Audience, Device, MemberState, Meta, NodeName, PROTOCOL_WITH_ROOMS, RoomId, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::RwLockReadGuard, time::Instant};
 
@@ -62,7 +62,7 @@ fn unexpected(reply: &RoomReply) -> ServiceError {
 impl Node {
     /// Whether every node of the cluster knows rooms.
     fn knows_rooms(&self) -> Result<(), ServiceError> {
-        let is_known = self.homes.peers().rules() >= RULES_WITH_ROOMS;
+        let is_known = self.homes.peers().rules() >= PROTOCOL_WITH_ROOMS;
         is_known
             .then_some(())
             .ok_or(unavailable("a node runs an older version that does not support rooms; upgrade all nodes"))

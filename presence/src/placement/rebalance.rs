@@ -11,17 +11,17 @@ use core::cmp::Reverse;
 
 impl ReplicaPlan<'_> {
     /// Moves votes one by one, from nodes with many to nodes that have at least two fewer.
-    pub(super) fn even_out(&mut self) {
-        while self.room > 0 {
-            let mut able: Vec<usize> = (0..self.nodes.len()).filter(|node| self.nodes[*node].able).collect();
-            able.sort_by_key(|node| (self.nodes[*node].load, *node));
+    pub(super) fn rebalance(&mut self) {
+        while self.free_slots > 0 {
+            let mut eligible: Vec<usize> = (0..self.nodes.len()).filter(|node| self.nodes[*node].eligible).collect();
+            eligible.sort_by_key(|node| (self.nodes[*node].load, *node));
             let load = |node: usize| self.nodes[node].load;
-            let pairs: Vec<(usize, usize)> = able
+            let pairs: Vec<(usize, usize)> = eligible
                 .iter()
-                .flat_map(|to| able.iter().rev().map(move |from| (*from, *to)))
+                .flat_map(|to| eligible.iter().rev().map(move |from| (*from, *to)))
                 .filter(|(from, to)| load(*from) >= load(*to) + 2)
                 .collect();
-            if !pairs.into_iter().any(|(from, to)| self.even(from, to)) {
+            if !pairs.into_iter().any(|(from, to)| self.move_vote(from, to)) {
                 return;
             }
         }
@@ -29,7 +29,7 @@ impl ReplicaPlan<'_> {
 
     /// Moves one vote from `from` to `to`. Prefers, in this order, a partition that `to` has a copy of, one that `from`
     /// does not lead, one whose leader leads the most, and one for which the ring proposes `to`.
-    fn even(&mut self, from: usize, to: usize) -> bool {
+    fn move_vote(&mut self, from: usize, to: usize) -> bool {
         if self.nodes[to].busy >= CHANGES_PER_NODE_MAX {
             return false;
         }

@@ -3,15 +3,15 @@
 //! Parts are stored until the last one arrives, and then take effect atomically. Duplicate parts are ignored. An existing user stays
 //! unchanged unless `overwrite` is set. Afterwards the partition's time and versions are above the restored ones.
 
-use super::{Lift, Relations, Transaction};
+use super::{Relations, RestoreFloor, Transaction};
 use crate::{
     UnixMs,
     command::ListKind,
     history::{HistoryEntry, Reason},
     id::UserId,
-    outcome::{Answer, ChangedRow, Refusal},
-    record::Setting,
-    restored::{BackupRecord, RestoreMark, RestorePart, RestoredAs},
+    outcome::{ChangedRow, CommandReply, Rejection},
+    record::StatusSetting,
+    restored::{BackupRecord, RestoreOutcome, RestorePart, RestoreProgress},
     status::Status,
 };
 use alloc::{
@@ -22,45 +22,45 @@ use alloc::{
 
 impl<R: Relations> Transaction<'_, R> {
     /// Accepts the next part. Earlier parts are only stored; the last one applies them all.
-    pub(super) fn restore(&mut self, part: &RestorePart) -> Result<Answer, Refusal> {
+    pub(super) fn restore(&mut self, part: &RestorePart) -> Result<CommandReply, Rejection> {
         let begun = self.relations.restoring();
         let mark = begun.filter(|mark| mark.backup == part.backup);
         if mark.is_some_and(|mark| part.part < mark.next) {
-            return Ok(Answer::Restored(RestoredAs::Taken));
+            return Ok(CommandReply::Restored(RestoreOutcome::Accepted));
         }
         if part.part != mark.map_or(0, |mark| mark.next) {
-            return Ok(Answer::Restored(RestoredAs::LeftAlone));
+            return Ok(CommandReply::Restored(RestoreOutcome::Skipped));
         }
         if self.is_known && !part.overwrite {
             // The user may also have been created while the parts arrived.
-            self.forget_parts(begun);
-            return Ok(Answer::Restored(RestoredAs::LeftAlone));
+            self.discard_parts(begun);
+            return Ok(CommandReply::Restored(RestoreOutcome::Skipped));
         }
         let Some(kept) = &part.last else {
-            self.forget_parts(begun.filter(|_| mark.is_none()));
-            let next = RestoreMark { backup: part.backup, next: part.part.saturating_add(1) };
+            self.discard_parts(begun.filter(|_| mark.is_none()));
+            let next = RestoreProgress { backup: part.backup, next: part.part.saturating_add(1) };
             self.rows.push(ChangedRow::Part { part: part.part, kept: Some(Box::new(part.clone())) });
             self.rows.push(ChangedRow::Restoring(Some(next)));
-            return Ok(Answer::Restored(RestoredAs::Taken));
+            return Ok(CommandReply::Restored(RestoreOutcome::Accepted));
         };
         let before: Vec<RestorePart> = (0..part.part).filter_map(|part| self.relations.part(part)).collect();
         let parts: Vec<&RestorePart> = before.iter().chain([part]).collect();
-        self.forget_parts(begun);
+        self.discard_parts(begun);
         let latest = parts.iter().map(|part| part.latest()).max().unwrap_or_default();
         let version = parts.iter().map(|part| part.version()).max().unwrap_or_default();
-        self.lift = Some(Lift { version, latest });
+        self.restore_floor = Some(RestoreFloor { version, latest });
         self.now = self.now.max(latest);
-        self.keep_from(self.record.history_next);
+        self.drop_history_before(self.record.history_next);
         (self.record.history_first, self.record.history_next) = (part.history_first, part.history_next);
         self.restore_list(ListKind::Contacts, parts.iter().flat_map(|part| &part.contacts));
         self.restore_list(ListKind::Blocks, parts.iter().flat_map(|part| &part.blocks));
         self.restore_history(parts.iter().flat_map(|part| &part.history));
-        self.restore_kept(kept);
-        Ok(Answer::Restored(RestoredAs::Taken))
+        self.restore_record(kept);
+        Ok(CommandReply::Restored(RestoreOutcome::Accepted))
     }
 
     /// Removes the stored parts.
-    fn forget_parts(&mut self, mark: Option<RestoreMark>) {
+    fn discard_parts(&mut self, mark: Option<RestoreProgress>) {
         if let Some(mark) = mark {
             self.rows.extend((0..mark.next).map(|part| ChangedRow::Part { part, kept: None }));
             self.rows.push(ChangedRow::Restoring(None));
@@ -87,9 +87,9 @@ impl<R: Relations> Transaction<'_, R> {
 
     /// Adds the history entries whose sequence is in the restored range, each once.
     fn restore_history<'a>(&mut self, entries: impl Iterator<Item = &'a HistoryEntry>) {
-        let room = self.record.history_first..self.record.history_next;
+        let range = self.record.history_first..self.record.history_next;
         let mut taken = BTreeSet::new();
-        for entry in entries.filter(|entry| room.contains(&entry.seq)) {
+        for entry in entries.filter(|entry| range.contains(&entry.seq)) {
             if taken.insert(entry.seq) {
                 self.rows.push(ChangedRow::History(entry.clone()));
             }
@@ -97,10 +97,10 @@ impl<R: Relations> Transaction<'_, R> {
     }
 
     /// Restores everything but lists and history, and writes history entries for what the restore itself changes.
-    fn restore_kept(&mut self, kept: &BackupRecord) {
+    fn restore_record(&mut self, kept: &BackupRecord) {
         let shown = &mut self.record.shown;
         let seen = kept.last_seen();
-        self.returns = kept.shown.version > 0 && shown.version == 0;
+        self.needs_new_version = kept.shown.version > 0 && shown.version == 0;
         if shown.since.is_none() {
             // The sessions ended with their cluster. The user went offline at their last known contact.
             shown.since = if kept.shown.status == Status::Offline { kept.shown.since } else { seen };
@@ -111,18 +111,18 @@ impl<R: Relations> Transaction<'_, R> {
             self.record.has_profile = kept.profile.is_some();
             self.rows.push(ChangedRow::Profile(kept.profile.clone()));
         }
-        let is_over = kept.setting.expires_at.is_some_and(|at| at <= self.now);
-        self.record.setting = if is_over { Setting::automatic() } else { kept.setting.clone() };
+        let is_expired = kept.setting.expires_at.is_some_and(|at| at <= self.now);
+        self.record.setting = if is_expired { StatusSetting::automatic() } else { kept.setting.clone() };
         if !self.record.sessions.is_empty() {
             // Live sessions continue under the restored manual status.
-            self.enter(Reason::StatusSet);
+            self.append_history(Reason::StatusSet);
             return;
         }
-        if kept.heard_at.is_some() {
-            self.enter(Reason::NodeLost);
+        if kept.last_contact.is_some() {
+            self.append_history(Reason::NodeLost);
         }
-        if is_over {
-            self.enter(Reason::StatusExpired);
+        if is_expired {
+            self.append_history(Reason::StatusExpired);
         }
     }
 }
