@@ -65,7 +65,7 @@ fn normalized(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::table::{Bound, row};
+    use crate::table::{Constraint, row};
 
     #[test]
     fn every_setting_is_compared_or_listed_and_no_path_is_compared() {
@@ -74,7 +74,7 @@ mod tests {
         assert_eq!(compared.len() + LOCAL.len() + WITH_SECRETS.len(), table().count());
         for key in compared.keys() {
             let bound = row(key).unwrap().bound;
-            assert!(!matches!(bound, Bound::Path | Bound::OptionalPath { .. }), "{key} is a path: list it");
+            assert!(!matches!(bound, Constraint::Path | Constraint::OptionalPath { .. }), "{key} is a path: list it");
         }
     }
 

@@ -5,30 +5,30 @@
 //! settings. Neither a setting nor a misspelled setting is ever mistaken for one of these variables.
 
 /// What can follow the port number in such a variable, as in `7700_TCP_ADDR`.
-const OF_A_PORT: [&str; 8] = ["", "PROTO", "PORT", "ADDR", "START", "END", "PORT_START", "PORT_END"];
+const PORT_SUFFIXES: [&str; 8] = ["", "PROTO", "PORT", "ADDR", "START", "END", "PORT_START", "PORT_END"];
 
 /// Whether a variable describes a service whose name starts with `rollcall`. `name` starts with `ROLLCALL_`.
 pub(crate) fn is_injected(name: &str, value: &str) -> bool {
     // The service's name ends before one of the underscores. It never ends with an underscore itself: a double one is
     // part of a setting's name.
-    name.match_indices('_').any(|(at, _)| !name[..at].ends_with('_') && tells(&name[at + 1..], value))
+    name.match_indices('_').any(|(at, _)| !name[..at].ends_with('_') && is_service_suffix(&name[at + 1..], value))
 }
 
-/// Whether `what`, the part after the service's name, is something that describes a service.
-fn tells(what: &str, value: &str) -> bool {
-    match what {
+/// Whether `suffix`, the part after the service's name, is something that describes a service.
+fn is_service_suffix(suffix: &str, value: &str) -> bool {
+    match suffix {
         "SERVICE_HOST" | "SERVICE_PORT" => true,
         // A user may have meant these two as settings. The values that describe a service look different.
         "PORT" => value.contains("://"),
         "NAME" => value.starts_with('/'),
-        _ => what.starts_with("SERVICE_PORT_") || what.starts_with("ENV_") || is_of_a_port(what),
+        _ => suffix.starts_with("SERVICE_PORT_") || suffix.starts_with("ENV_") || is_port_suffix(suffix),
     }
 }
 
-fn is_of_a_port(what: &str) -> bool {
-    let Some((port, rest)) = what.strip_prefix("PORT_").and_then(|rest| rest.split_once('_')) else { return false };
-    let (protocol, what) = rest.split_once('_').unwrap_or((rest, ""));
-    port.parse::<u16>().is_ok() && matches!(protocol, "TCP" | "UDP" | "SCTP") && OF_A_PORT.contains(&what)
+fn is_port_suffix(suffix: &str) -> bool {
+    let Some((port, rest)) = suffix.strip_prefix("PORT_").and_then(|rest| rest.split_once('_')) else { return false };
+    let (protocol, suffix) = rest.split_once('_').unwrap_or((rest, ""));
+    port.parse::<u16>().is_ok() && matches!(protocol, "TCP" | "UDP" | "SCTP") && PORT_SUFFIXES.contains(&suffix)
 }
 
 #[cfg(test)]
@@ -40,7 +40,7 @@ mod tests {
         for service in
             ["ROLLCALL", "ROLLCALL_PEERS", "ROLLCALL_HTTP", "ROLLCALL__TWO", "ROLLCALL_SERVICE", "ROLLCALL_7"]
         {
-            for (what, value) in [
+            for (suffix, value) in [
                 ("SERVICE_HOST", "10.96.0.12"),
                 ("SERVICE_PORT", "7700"),
                 ("SERVICE_PORT_HTTP_OPS", "7700"),
@@ -54,7 +54,7 @@ mod tests {
                 ("NAME", "/web/rollcall"),
                 ("ENV_ROLLCALL_PRESENCE__GRACE_MS", "5"),
             ] {
-                assert!(is_injected(&format!("{service}_{what}"), value), "{service}_{what}={value}");
+                assert!(is_injected(&format!("{service}_{suffix}"), value), "{service}_{suffix}={value}");
             }
         }
     }

@@ -1,12 +1,12 @@
 //! Normalizes human-friendly values: `"20s"`, `"64MB"`, `"Everyone"`, numbers in quotes.
 
-use crate::table::Bound;
+use crate::table::Constraint;
 use figment::value::Value;
 
 /// Milliseconds per time unit.
-const TIMES: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
+const TIME_UNITS: [(&str, u64); 5] = [("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 /// Bytes per size unit.
-const SIZES: [(&str, u64); 7] = [
+const SIZE_UNITS: [(&str, u64); 7] = [
     ("b", 1),
     ("kb", 1_000),
     ("mb", 1_000_000),
@@ -17,28 +17,30 @@ const SIZES: [(&str, u64); 7] = [
 ];
 
 /// Normalizes `given` for a setting with this constraint. A value that is not recognized is returned unchanged.
-pub(crate) fn meant(bound: &Bound, given: Value) -> Value {
-    if let (Bound::Keys, Value::Array(tag, keys)) = (bound, &given) {
-        return Value::Array(*tag, keys.iter().cloned().map(key).collect());
+pub(crate) fn normalize(bound: &Constraint, given: Value) -> Value {
+    if let (Constraint::Keys, Value::Array(tag, keys)) = (bound, &given) {
+        return Value::Array(*tag, keys.iter().cloned().map(normalize_key).collect());
     }
-    if matches!((bound, &given), (Bound::Origins, Value::Array(..))) {
+    if matches!((bound, &given), (Constraint::Origins, Value::Array(..))) {
         return origins(given);
     }
     let Some(text) = given.as_str().map(str::trim) else { return given };
     let normalized = match bound {
-        Bound::Integer { unit, .. } => quantity(text, unit).map(Value::from),
-        Bound::OneOfIntegers(_) => quantity(text, "").map(Value::from),
-        Bound::Flag { .. } => flag(text).map(Value::from),
-        Bound::OneOf(words) => words.iter().find(|word| word.eq_ignore_ascii_case(text)).map(|word| Value::from(*word)),
-        Bound::NodeName
-        | Bound::OptionalName { .. }
-        | Bound::Listen
-        | Bound::OptionalListen { .. }
-        | Bound::Address { .. } => Some(Value::from(text)),
-        Bound::Addresses | Bound::Origins | Bound::Networks if !text.starts_with('[') => {
+        Constraint::Integer { unit, .. } => parse_quantity(text, unit).map(Value::from),
+        Constraint::OneOfIntegers(_) => parse_quantity(text, "").map(Value::from),
+        Constraint::Flag { .. } => parse_flag(text).map(Value::from),
+        Constraint::OneOf(words) => {
+            words.iter().find(|word| word.eq_ignore_ascii_case(text)).map(|word| Value::from(*word))
+        }
+        Constraint::NodeName
+        | Constraint::OptionalName { .. }
+        | Constraint::Listen
+        | Constraint::OptionalListen { .. }
+        | Constraint::Address { .. } => Some(Value::from(text)),
+        Constraint::Addresses | Constraint::Origins | Constraint::Networks if !text.starts_with('[') => {
             let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
             let items = Value::from(items.map(Value::from).collect::<Vec<_>>());
-            Some(if matches!(bound, Bound::Origins) { origins(items) } else { items })
+            Some(if matches!(bound, Constraint::Origins) { origins(items) } else { items })
         }
         _ => None,
     };
@@ -56,17 +58,17 @@ fn origins(given: Value) -> Value {
 }
 
 /// Normalizes an entry of `auth.keys`.
-fn key(given: Value) -> Value {
-    const ALGORITHMS: Bound = Bound::OneOf(&["HS256", "ES256", "EdDSA", "RS256"]);
-    const SCOPES: Bound = Bound::OneOf(&["user", "service", "admin"]);
+fn normalize_key(given: Value) -> Value {
+    const ALGORITHMS: Constraint = Constraint::OneOf(&["HS256", "ES256", "EdDSA", "RS256"]);
+    const SCOPES: Constraint = Constraint::OneOf(&["user", "service", "admin"]);
     let Value::Dict(tag, mut entry) = given else { return given };
     for (name, value) in &mut entry {
         let given = std::mem::replace(value, Value::from(""));
         *value = match (name.as_str(), given) {
-            ("algorithm", given) => meant(&ALGORITHMS, given),
-            ("default", given) => meant(&Bound::Flag { recommended: None }, given),
+            ("algorithm", given) => normalize(&ALGORITHMS, given),
+            ("default", given) => normalize(&Constraint::Flag { recommended: None }, given),
             ("scopes", Value::Array(tag, scopes)) => {
-                Value::Array(tag, scopes.into_iter().map(|scope| meant(&SCOPES, scope)).collect())
+                Value::Array(tag, scopes.into_iter().map(|scope| normalize(&SCOPES, scope)).collect())
             }
             (_, given) => given,
         };
@@ -75,7 +77,7 @@ fn key(given: Value) -> Value {
 }
 
 /// A number with or without a unit, in the unit of the setting.
-fn quantity(text: &str, unit: &str) -> Option<u64> {
+fn parse_quantity(text: &str, unit: &str) -> Option<u64> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let (whole, fraction) = digits.trim_end().split_once('.').unwrap_or((digits.trim_end(), ""));
     let count: u64 = (whole.replace('_', "") + fraction).parse().ok()?;
@@ -86,14 +88,14 @@ fn quantity(text: &str, unit: &str) -> Option<u64> {
         |units: &[(&str, u64)], unit: &str| units.iter().find(|(name, _)| *name == unit).map(|(_, factor)| *factor);
     let (all, own) = match unit {
         _ if written.is_empty() => (count, parts),
-        "bytes" => (count.checked_mul(of(&SIZES, &written)?)?, parts),
+        "bytes" => (count.checked_mul(of(&SIZE_UNITS, &written)?)?, parts),
         "" => return None,
-        unit => (count.checked_mul(of(&TIMES, &written)?)?, of(&TIMES, unit)?.checked_mul(parts)?),
+        unit => (count.checked_mul(of(&TIME_UNITS, &written)?)?, of(&TIME_UNITS, unit)?.checked_mul(parts)?),
     };
     all.is_multiple_of(own).then_some(all / own)
 }
 
-fn flag(text: &str) -> Option<bool> {
+fn parse_flag(text: &str) -> Option<bool> {
     let is = |words: &[&str]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
     if is(&["true", "yes", "on", "1"]) {
         return Some(true);
@@ -102,11 +104,11 @@ fn flag(text: &str) -> Option<bool> {
 }
 
 /// An example value to append to the rule in an error message, or an empty string.
-pub(crate) fn example(bound: &Bound) -> &'static str {
+pub(crate) fn example(bound: &Constraint) -> &'static str {
     match bound {
-        Bound::Integer { unit: "ms", max, .. } if *max < 20_000 => ", such as \"500ms\"",
-        Bound::Integer { unit: "ms" | "s", .. } => ", such as \"20s\"",
-        Bound::Integer { unit: "bytes", .. } => ", such as \"64MB\"",
+        Constraint::Integer { unit: "ms", max, .. } if *max < 20_000 => ", such as \"500ms\"",
+        Constraint::Integer { unit: "ms" | "s", .. } => ", such as \"20s\"",
+        Constraint::Integer { unit: "bytes", .. } => ", such as \"64MB\"",
         _ => "",
     }
 }
@@ -115,13 +117,13 @@ pub(crate) fn example(bound: &Bound) -> &'static str {
 mod tests {
     use super::*;
 
-    fn taken(bound: Bound, text: &str) -> Option<u64> {
-        meant(&bound, Value::from(text)).to_u128().and_then(|number| u64::try_from(number).ok())
+    fn taken(bound: Constraint, text: &str) -> Option<u64> {
+        normalize(&bound, Value::from(text)).to_u128().and_then(|number| u64::try_from(number).ok())
     }
 
     #[test]
     fn quantities_have_the_unit_that_is_written() {
-        let of = |unit| Bound::Integer { min: 0, max: u64::MAX, unit };
+        let of = |unit| Constraint::Integer { min: 0, max: u64::MAX, unit };
         for (text, unit, wanted) in [
             ("20s", "ms", Some(20_000)),
             ("20 s", "ms", Some(20_000)),
@@ -156,19 +158,19 @@ mod tests {
         let meaning =
             r#"keys = [{ kid = "A", algorithm = "HS256", file = "F", default = true, scopes = ["user", "x"] }]"#;
         let keys = |text: &str| Value::serialize(toml::from_str::<toml::Table>(text).unwrap()["keys"].clone()).unwrap();
-        assert_eq!(meant(&Bound::Keys, keys(written)), keys(meaning));
+        assert_eq!(normalize(&Constraint::Keys, keys(written)), keys(meaning));
     }
 
     #[test]
     fn words_may_have_any_case_and_lists_may_be_text() {
-        let visibility = Bound::OneOf(&["contacts", "everyone"]);
-        assert_eq!(meant(&visibility, Value::from("Everyone ")).as_str(), Some("everyone"));
-        assert_eq!(meant(&visibility, Value::from("nobody")).as_str(), Some("nobody"));
-        let both = meant(&Bound::Addresses, Value::from("a:1, b:2"));
+        let visibility = Constraint::OneOf(&["contacts", "everyone"]);
+        assert_eq!(normalize(&visibility, Value::from("Everyone ")).as_str(), Some("everyone"));
+        assert_eq!(normalize(&visibility, Value::from("nobody")).as_str(), Some("nobody"));
+        let both = normalize(&Constraint::Addresses, Value::from("a:1, b:2"));
         assert_eq!(both.as_array().map(<[Value]>::len), Some(2));
-        let origin = meant(&Bound::Origins, Value::from(vec!["https://a.example/"]));
+        let origin = normalize(&Constraint::Origins, Value::from(vec!["https://a.example/"]));
         assert_eq!(origin, Value::from(vec!["https://a.example"]));
-        assert_eq!(meant(&Bound::Flag { recommended: None }, Value::from("Yes")).to_bool(), Some(true));
-        assert_eq!(meant(&Bound::Text, Value::from(" as it is ")).as_str(), Some(" as it is "));
+        assert_eq!(normalize(&Constraint::Flag { recommended: None }, Value::from("Yes")).to_bool(), Some(true));
+        assert_eq!(normalize(&Constraint::Text, Value::from(" as it is ")).as_str(), Some(" as it is "));
     }
 }

@@ -9,9 +9,9 @@ mod lenient_values;
 pub mod load;
 mod nearest;
 pub mod reference;
-pub mod saved_text;
 pub mod settings;
 pub mod table;
+pub mod text_file;
 pub mod validate;
 
 pub use load::{CLIENT_VARIABLES, Effective, LoadError, Loaded, Origin, Override, load, load_auth, log_format};

@@ -5,11 +5,11 @@
 
 use crate::{
     injected::is_injected,
-    lenient_values::{example, meant},
+    lenient_values::{example, normalize},
     nearest::nearest,
-    saved_text,
     settings::{Auth, Limits, LogFormat, Settings},
-    table::{Bound, SettingRow, as_toml, row, table},
+    table::{Constraint, SettingRow, as_toml, row, table},
+    text_file,
     validate::InvalidSettings,
 };
 use figment::{
@@ -127,7 +127,7 @@ pub enum LoadError {
     },
     /// A value of the wrong type.
     #[error("{key} ({origin}): {why}")]
-    Mistyped {
+    InvalidType {
         /// The setting.
         key: String,
         /// Where the value was given.
@@ -172,18 +172,18 @@ pub fn load(
     environment: impl IntoIterator<Item = (OsString, OsString)>,
     overrides: impl IntoIterator<Item = Override>,
 ) -> Result<Loaded, LoadError> {
-    let mut wrong = Vec::new();
-    let mut layers = given(file, environment, &mut wrong);
+    let mut errors = Vec::new();
+    let mut layers = given(file, environment, &mut errors);
     for given in overrides {
-        keep(&mut layers, &mut wrong, Layer::of_text(given.key, &given.value, Origin::Option(given.option)));
+        keep(&mut layers, &mut errors, Layer::from_text(given.key, &given.value, Origin::Option(given.option)));
     }
-    let figment = merged(&mut layers, &mut wrong);
+    let figment = merged(&mut layers, &mut errors);
     let origin_at = |key: &str| origin_of(&layers, figment.find_metadata(key));
     let mut settings: Settings = figment.extract().unwrap_or_else(|error| {
-        wrong.push(mistyped(&layers, error));
+        errors.push(mistyped(&layers, error));
         Settings::default()
     });
-    let follows = follow(&mut settings, &origin_at);
+    let follows = derive_defaults(&mut settings, &origin_at);
     let values = settings.as_value();
     let effective: Vec<Effective> = table()
         .map(|row| Effective {
@@ -196,9 +196,9 @@ pub fn load(
         })
         .collect();
     if let Err(invalid) = settings.validate() {
-        wrong.extend(refused(invalid, &effective, &wrong));
+        errors.extend(unexplained_violations(invalid, &effective, &errors));
     }
-    LoadError::all(wrong).map_or(Ok(Loaded { settings, effective }), Err)
+    LoadError::all(errors).map_or(Ok(Loaded { settings, effective }), Err)
 }
 
 /// Loads only what local CLI commands need to authenticate: the `auth` settings and the data directory. Other settings are not checked,
@@ -211,11 +211,11 @@ pub fn load_auth(
     environment: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<(Auth, PathBuf), LoadError> {
     let concerns = |name: &str| name.starts_with("ROLLCALL_AUTH__") || name == "ROLLCALL_NODE__DATA_DIR";
-    let mut wrong = Vec::new();
+    let mut errors = Vec::new();
     let concerned = environment.into_iter().filter(|(name, _)| name.to_str().is_some_and(concerns));
-    let mut layers = given(file, concerned, &mut wrong);
-    let figment = merged(&mut layers, &mut wrong);
-    LoadError::all(wrong).map_or(Ok(()), Err)?;
+    let mut layers = given(file, concerned, &mut errors);
+    let figment = merged(&mut layers, &mut errors);
+    LoadError::all(errors).map_or(Ok(()), Err)?;
     let settings: Settings = figment.extract().map_err(|e| mistyped(&layers, e))?;
     let (auth, data_dir) = (settings.auth, settings.node.data_dir);
     let alone = Settings { auth: auth.clone(), ..Settings::default() };
@@ -226,38 +226,38 @@ pub fn load_auth(
 /// The log format, even if other settings are invalid.
 #[must_use]
 pub fn log_format(file: Option<&Path>, environment: impl IntoIterator<Item = (OsString, OsString)>) -> LogFormat {
-    let mut wrong = Vec::new();
-    let mut layers = given(file, environment, &mut wrong);
-    merged(&mut layers, &mut wrong).extract_inner("log.format").unwrap_or(LogFormat::Text)
+    let mut errors = Vec::new();
+    let mut layers = given(file, environment, &mut errors);
+    merged(&mut layers, &mut errors).extract_inner("log.format").unwrap_or(LogFormat::Text)
 }
 
-/// The layers from the file and the environment. Later layers win. What cannot be used is left out and added to `wrong`.
+/// The layers from the file and the environment. Later layers win. What cannot be used is left out and added to `errors`.
 fn given(
     file: Option<&Path>,
     environment: impl IntoIterator<Item = (OsString, OsString)>,
-    wrong: &mut Vec<LoadError>,
+    errors: &mut Vec<LoadError>,
 ) -> Vec<Layer> {
     let mut layers = Vec::new();
-    file.into_iter().for_each(|file| keep(&mut layers, wrong, Layer::of_file(file)));
+    file.into_iter().for_each(|file| keep(&mut layers, errors, Layer::from_file(file)));
     let mut environment: Vec<_> = environment.into_iter().collect();
     environment.sort();
-    let variables = environment.into_iter().filter_map(|(name, value)| Layer::of_variable(name, value));
-    variables.for_each(|layer| keep(&mut layers, wrong, layer));
+    let variables = environment.into_iter().filter_map(|(name, value)| Layer::from_variable(name, value));
+    variables.for_each(|layer| keep(&mut layers, errors, layer));
     layers
 }
 
-fn keep(layers: &mut Vec<Layer>, wrong: &mut Vec<LoadError>, layer: Result<Layer, LoadError>) {
+fn keep(layers: &mut Vec<Layer>, errors: &mut Vec<LoadError>, layer: Result<Layer, LoadError>) {
     match layer {
         Ok(layer) => layers.push(layer),
-        Err(error) => wrong.push(error),
+        Err(error) => errors.push(error),
     }
 }
 
-/// All layers on top of the defaults. What is unknown or mistyped is left out and added to `wrong`.
-fn merged(layers: &mut [Layer], wrong: &mut Vec<LoadError>) -> Figment {
+/// All layers on top of the defaults. What is unknown or mistyped is left out and added to `errors`.
+fn merged(layers: &mut [Layer], errors: &mut Vec<LoadError>) -> Figment {
     let mut figment = Figment::from(Serialized::defaults(Settings::default()));
     for layer in layers {
-        layer.clean(wrong);
+        layer.clean(errors);
         figment = figment.merge(&*layer);
     }
     figment
@@ -265,8 +265,8 @@ fn merged(layers: &mut [Layer], wrong: &mut Vec<LoadError>) -> Figment {
 
 /// Adjusts defaults to the settings that were given. If only the session TTL is lowered, the heartbeat becomes shorter too. If a limit is
 /// raised, newer limits that were split off from it rise with it.
-fn follow(settings: &mut Settings, origin_at: &impl Fn(&str) -> Origin) -> Vec<(&'static str, Origin)> {
-    let (presence, limits, usual) = (&mut settings.presence, &mut settings.limits, Limits::default());
+fn derive_defaults(settings: &mut Settings, origin_at: &impl Fn(&str) -> Origin) -> Vec<(&'static str, Origin)> {
+    let (presence, limits, defaults) = (&mut settings.presence, &mut settings.limits, Limits::default());
     let mut all = Vec::new();
     let mut follows = |key, followed, differs: bool| {
         let follows = differs && origin_at(key) == Origin::Default;
@@ -277,28 +277,32 @@ fn follow(settings: &mut Settings, origin_at: &impl Fn(&str) -> Origin) -> Vec<(
     if follows("presence.heartbeat_ms", "presence.session_ttl_ms", presence.heartbeat_ms > third) {
         presence.heartbeat_ms = third;
     }
-    let raised = limits.user_requests_per_s > usual.user_requests_per_s;
+    let raised = limits.user_requests_per_s > defaults.user_requests_per_s;
     if follows("limits.user_writes_per_s", "limits.user_requests_per_s", raised) {
         limits.user_writes_per_s = limits.user_requests_per_s;
     }
-    let raised = limits.user_requests_burst > usual.user_requests_burst;
+    let raised = limits.user_requests_burst > defaults.user_requests_burst;
     if follows("limits.user_writes_burst", "limits.user_requests_burst", raised) {
         limits.user_writes_burst = limits.user_requests_burst;
     }
-    let most = limits.watches.max(limits.contacts);
-    let followed = if most == limits.watches { "limits.watches" } else { "limits.contacts" };
-    if follows("limits.watches_per_user", followed, most > usual.watches) {
-        limits.watches_per_user = most.saturating_mul(usual.watches_per_user / usual.watches);
+    let largest = limits.watches.max(limits.contacts);
+    let followed = if largest == limits.watches { "limits.watches" } else { "limits.contacts" };
+    if follows("limits.watches_per_user", followed, largest > defaults.watches) {
+        limits.watches_per_user = largest.saturating_mul(defaults.watches_per_user / defaults.watches);
     }
     all
 }
 
-/// The violations that no error in `wrong` explains. A default that replaces an unusable value can cause a violation of its own.
-fn refused(mut invalid: InvalidSettings, effective: &[Effective], wrong: &[LoadError]) -> Option<LoadError> {
+/// The violations that no error in `errors` explains. A default that replaces an unusable value can cause a violation of its own.
+fn unexplained_violations(
+    mut invalid: InvalidSettings,
+    effective: &[Effective],
+    errors: &[LoadError],
+) -> Option<LoadError> {
     let is_explained =
-        |key: &&str| wrong.iter().any(|error| matches!(error, LoadError::Mistyped { key: of, .. } if of == key));
+        |key: &&str| errors.iter().any(|error| matches!(error, LoadError::InvalidType { key: of, .. } if of == key));
     // The file's values are unknown in this case.
-    if wrong.iter().any(|error| matches!(error, LoadError::Syntax { .. } | LoadError::Unreadable { .. })) {
+    if errors.iter().any(|error| matches!(error, LoadError::Syntax { .. } | LoadError::Unreadable { .. })) {
         return None;
     }
     invalid.violations.retain(|violation| !violation.keys.iter().any(is_explained));
@@ -322,11 +326,11 @@ fn origin_of(layers: &[Layer], metadata: Option<&Metadata>) -> Origin {
 
 fn mistyped(layers: &[Layer], error: Error) -> LoadError {
     let origin = origin_of(layers, error.metadata.as_ref());
-    LoadError::Mistyped { key: error.path.join("."), origin, why: in_words(&error.kind) }
+    LoadError::InvalidType { key: error.path.join("."), origin, why: describe_error(&error.kind) }
 }
 
 /// Describes an error in a list entry.
-fn in_words(kind: &Kind) -> String {
+fn describe_error(kind: &Kind) -> String {
     match kind {
         Kind::UnknownVariant(found, known) => format!("found {found:?}, expected one of {}", known.join(", ")),
         Kind::UnknownField(found, known) => format!("unknown field {found:?}, expected one of {}", known.join(", ")),
@@ -341,10 +345,10 @@ struct Layer {
 }
 
 impl Layer {
-    fn of_file(path: &Path) -> Result<Self, LoadError> {
+    fn from_file(path: &Path) -> Result<Self, LoadError> {
         let bytes = fs::read(path).map_err(|source| LoadError::Unreadable { path: path.to_path_buf(), source })?;
         let syntax = |why: String| LoadError::Syntax { path: path.to_path_buf(), why };
-        let text = saved_text::decode(&bytes).map_err(|why| syntax(why.to_string()))?;
+        let text = text_file::decode(&bytes).map_err(|why| syntax(why.to_string()))?;
         let table = read_table(&text).map_err(syntax)?;
         let values = Value::serialize(table).map_err(|e| syntax(e.to_string()))?;
         let values = values.into_dict().ok_or_else(|| syntax("the document is not a table".into()))?;
@@ -352,7 +356,7 @@ impl Layer {
     }
 
     /// `None` for a variable that is not a Rollcall setting.
-    fn of_variable(name: OsString, value: OsString) -> Option<Result<Self, LoadError>> {
+    fn from_variable(name: OsString, value: OsString) -> Option<Result<Self, LoadError>> {
         let name = name.into_string().ok()?;
         let rest = name.strip_prefix(PREFIX)?;
         if CLIENT_VARIABLES.contains(&name.as_str()) {
@@ -364,55 +368,55 @@ impl Layer {
         }
         let origin = Origin::Environment(name.clone());
         Some(match value.into_string() {
-            Ok(value) => Self::of_text(&key, &value, origin),
-            Err(_) => Err(LoadError::Mistyped { key, origin, why: "the value is not valid UTF-8".into() }),
+            Ok(value) => Self::from_text(&key, &value, origin),
+            Err(_) => Err(LoadError::InvalidType { key, origin, why: "the value is not valid UTF-8".into() }),
         })
     }
 
     /// One setting, from the text of a variable or an option.
-    fn of_text(key: &str, text: &str, origin: Origin) -> Result<Self, LoadError> {
+    fn from_text(key: &str, text: &str, origin: Origin) -> Result<Self, LoadError> {
         let Some(row) = row(key) else {
             return Err(unknown(key, origin));
         };
         let value =
-            read(row, text).map_err(|why| LoadError::Mistyped { key: key.into(), origin: origin.clone(), why })?;
+            read(row, text).map_err(|why| LoadError::InvalidType { key: key.into(), origin: origin.clone(), why })?;
         Ok(Self { origin, values: figment::util::nest(key, value).into_dict().unwrap_or_default() })
     }
 
-    /// Normalizes the values. Removes unknown and mistyped ones, and adds an error for each to `wrong`.
-    fn clean(&mut self, wrong: &mut Vec<LoadError>) {
+    /// Normalizes the values. Removes unknown and mistyped ones, and adds an error for each to `errors`.
+    fn clean(&mut self, errors: &mut Vec<LoadError>) {
         let origin = &self.origin;
         self.values.retain(|section, value| {
             if row(section).is_some() && value.as_array().is_some() {
                 return true; // a top-level list, such as the webhooks
             }
             let Value::Dict(_, values) = value else {
-                wrong.push(unknown(section, origin.clone()));
+                errors.push(unknown(section, origin.clone()));
                 return false;
             };
             if !table().any(|row| row.section == section) {
-                wrong.push(unknown(section, origin.clone()));
+                errors.push(unknown(section, origin.clone()));
                 return false;
             }
             values.retain(|name, value| {
                 let key = format!("{section}.{name}");
                 let Some(row) = row(&key) else {
-                    wrong.push(unknown(&key, origin.clone()));
+                    errors.push(unknown(&key, origin.clone()));
                     return false;
                 };
-                *value = meant(&row.bound, value.clone());
+                *value = normalize(&row.bound, value.clone());
                 let fits = match row.bound {
-                    Bound::Integer { .. } | Bound::OneOfIntegers(_) => {
+                    Constraint::Integer { .. } | Constraint::OneOfIntegers(_) => {
                         value.to_u128().is_some() || value.to_i128().is_some_and(|number| number >= 0)
                     }
-                    Bound::OneOf(words) => value.as_str().is_some_and(|value| words.contains(&value)),
-                    Bound::Flag { .. } => value.to_bool().is_some(),
+                    Constraint::OneOf(words) => value.as_str().is_some_and(|value| words.contains(&value)),
+                    Constraint::Flag { .. } => value.to_bool().is_some(),
                     _ if row.bound.is_list() => value.as_array().is_some(),
                     _ => value.as_str().is_some() || matches!(value, Value::Empty(..)),
                 };
                 if !fits {
                     let why = expected(row, &as_toml(value));
-                    wrong.push(LoadError::Mistyped { key, origin: origin.clone(), why });
+                    errors.push(LoadError::InvalidType { key, origin: origin.clone(), why });
                 }
                 fits
             });
@@ -456,7 +460,7 @@ fn expected(row: &SettingRow, found: &str) -> String {
 /// Parses a file. Tolerates the unusual line endings and spaces that some editors write.
 fn read_table(text: &str) -> Result<toml::Table, String> {
     toml::from_str(text).or_else(|error| {
-        let plain = saved_text::with_plain_spaces(text);
+        let plain = text_file::with_plain_spaces(text);
         toml::from_str(&plain).map_err(|_| match unquoted(text, &error) {
             Some(quoted) => format!("{error}strings must be quoted: {quoted}"),
             None => error.to_string(),
@@ -481,13 +485,13 @@ fn read(row: &SettingRow, text: &str) -> Result<Value, String> {
     if optional && text.is_empty() {
         return Value::serialize(None::<String>).map_err(|e| e.to_string());
     }
-    let taken = meant(&row.bound, Value::from(text));
-    if row.bound.is_text() || taken.as_str().is_none() {
-        return Ok(taken);
+    let normalized = normalize(&row.bound, Value::from(text));
+    if row.bound.is_text() || normalized.as_str().is_none() {
+        return Ok(normalized);
     }
     let document = format!("value = {}", text.trim());
     let expected = || expected(row, &format!("{text:?}"));
     let mut table: toml::Table = toml::from_str(&document).map_err(|_| expected())?;
     let value = table.remove("value").filter(|_| table.is_empty()).ok_or_else(expected)?;
-    Ok(meant(&row.bound, Value::serialize(value).map_err(|_| expected())?))
+    Ok(normalize(&row.bound, Value::serialize(value).map_err(|_| expected())?))
 }

@@ -6,7 +6,7 @@ use crate::{
 };
 
 /// The minimum similarity for a suggestion. Below half, two names have too little in common.
-const LIKE_MIN: f64 = 0.5;
+const SIMILARITY_MIN: f64 = 0.5;
 
 /// The settings that correspond to the flags of `rollcall serve`.
 const OPTIONS: [(&str, &str); 8] = [
@@ -31,13 +31,13 @@ pub(crate) fn nearest(key: &str, origin: &Origin) -> Option<String> {
     // A name without its section may also mean the setting, but counts slightly less.
     let settings = table().map(|row| {
         let alone = row.key.strip_prefix(row.section).filter(|name| !name.is_empty()).unwrap_or(row.key);
-        (likeness(key, row.key).max(likeness(key, alone) * 0.99), spelled(row.key))
+        (similarity(key, row.key).max(similarity(key, alone) * 0.99), spelled(row.key))
     });
     let variables = CLIENT_VARIABLES.iter().filter(|_| in_environment);
-    let variables = variables.map(|name| (likeness(key, name.trim_start_matches(PREFIX)), (*name).to_owned()));
+    let variables = variables.map(|name| (similarity(key, name.trim_start_matches(PREFIX)), (*name).to_owned()));
     let sections = table().map(|row| row.section).filter(|_| !in_environment && !key.contains('.'));
-    let sections = sections.map(|section| (likeness(key, section), format!("[{section}]")));
-    let all = settings.chain(variables).chain(sections).filter(|(like, _)| *like > LIKE_MIN);
+    let sections = sections.map(|section| (similarity(key, section), format!("[{section}]")));
+    let all = settings.chain(variables).chain(sections).filter(|(score, _)| *score > SIMILARITY_MIN);
     all.max_by(|(a, _), (b, _)| a.total_cmp(b)).map(|(_, name)| name)
 }
 
@@ -47,7 +47,7 @@ fn variable(key: &str) -> String {
 }
 
 /// How similar two names are, from 0 to 1. Only letters and digits count.
-fn likeness(one: &str, other: &str) -> f64 {
+fn similarity(one: &str, other: &str) -> f64 {
     let letters = |text: &str| text.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_lowercase();
     strsim::normalized_damerau_levenshtein(&letters(one), &letters(other))
 }

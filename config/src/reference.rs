@@ -5,7 +5,7 @@
 
 use crate::{
     settings::Settings,
-    table::{Bound, SettingRow, as_toml, table},
+    table::{Constraint, SettingRow, as_toml, table},
 };
 use std::fmt::Write as _;
 
@@ -92,7 +92,7 @@ pub fn example() -> String {
     let mut section = "";
     let mut keys = false;
     for row in table() {
-        if row.bound == Bound::Webhooks {
+        if row.bound == Constraint::Webhooks {
             let _ = write!(file, "\n{WEBHOOKS}");
             continue;
         }
@@ -104,14 +104,16 @@ pub fn example() -> String {
             section = row.section;
             let _ = write!(file, "\n[{section}]\n");
         }
-        if row.bound == Bound::Keys {
+        if row.bound == Constraint::Keys {
             keys = true; // in TOML, an array of tables must follow the section's plain keys
             continue;
         }
         let name = row.key.trim_start_matches(section).trim_start_matches('.');
         let _ = writeln!(file, "# {}\n# {}.\n# Must be {}.", row.what.trim(), row.reason, row.bound.rule());
         let _ = match (row.bound, row.bound.example()) {
-            (Bound::Flag { recommended: Some(choice) }, _) => writeln!(file, "# Recommended:\n# {name} = {choice}"),
+            (Constraint::Flag { recommended: Some(choice) }, _) => {
+                writeln!(file, "# Recommended:\n# {name} = {choice}")
+            }
             (_, Some(example)) => writeln!(file, "# {name} = {example:?}"),
             (_, None) => writeln!(file, "{name} = {}", default_of(row)),
         };

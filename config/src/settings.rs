@@ -3,7 +3,7 @@
 //! A section's declaration creates its struct, its defaults and its rows in the [table](crate::table::table). The reference page and the
 //! example file are generated from these rows, so the `///` texts of fields in a `section!` appear there.
 
-use crate::table::{Bound, SettingRow};
+use crate::table::{Constraint, SettingRow};
 use rollcall_presence::{Visibility, limits};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -67,13 +67,13 @@ section! {
     /// Node identity and storage.
     Node as "node" {
         /// Node name. Must be unique in the cluster.
-        name: String = "n1".into(), Bound::NodeName,
+        name: String = "n1".into(), Constraint::NodeName,
             "It appears in every session record and in the cluster status";
         /// The node's failure domain, such as an availability zone. The replicas of each partition are spread across zones.
-        zone: Option<String> = None, Bound::OptionalName { example: "eu-west-1a" },
+        zone: Option<String> = None, Constraint::OptionalName { example: "eu-west-1a" },
             "With nodes in three zones, the cluster survives the loss of any one zone";
         /// Directory for all persistent state.
-        data_dir: PathBuf = "rollcall-data".into(), Bound::Path,
+        data_dir: PathBuf = "rollcall-data".into(), Constraint::Path,
             "Only one process can use it at a time";
     }
 }
@@ -82,39 +82,39 @@ section! {
     /// The client listener.
     Http as "http" {
         /// Address to listen on for clients.
-        listen: String = "127.0.0.1:7700".into(), Bound::Listen,
+        listen: String = "127.0.0.1:7700".into(), Constraint::Listen,
             "The default accepts local connections only. Port 0 selects a free port";
         /// Client address advertised to other nodes and to clients. Defaults to `http.listen`.
-        advertise: Option<String> = None, Bound::Address { example: "presence-1.example.net:7700" },
+        advertise: Option<String> = None, Constraint::Address { example: "presence-1.example.net:7700" },
             "Set it when clients reach the node at an address other than the listen address";
         /// Separate address for health checks and metrics. Defaults to `http.listen`.
-        ops_listen: Option<String> = None, Bound::OptionalListen { example: "127.0.0.1:7790" },
+        ops_listen: Option<String> = None, Constraint::OptionalListen { example: "127.0.0.1:7790" },
             "These endpoints need no token, so you may want to keep them on an internal network";
         /// TLS certificate for clients: a PEM file with the full certificate chain.
-        certificate: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/http.pem" },
+        certificate: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/http.pem" },
             "When set, clients must use TLS; `http.ops_listen` stays plain HTTP. A changed file is reloaded \
              without a restart";
         /// Private key for `http.certificate`, in PEM format.
-        private_key: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/http.key" },
+        private_key: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/http.key" },
             "Set both the certificate and the private key, or neither";
         /// Origins allowed to call the API (CORS) and open WebSockets. `*` allows any origin.
-        allowed_origins: Vec<String> = Vec::new(), Bound::Origins,
+        allowed_origins: Vec<String> = Vec::new(), Constraint::Origins,
             "The default allows no cross-origin requests";
         /// Timeout for receiving the request headers, in milliseconds.
-        header_timeout_ms: u64 = 10_000, Bound::Integer { min: 10, max: 600_000, unit: "ms" },
+        header_timeout_ms: u64 = 10_000, Constraint::Integer { min: 10, max: 600_000, unit: "ms" },
             "Prevents slow clients from holding connections indefinitely";
         /// Idle timeout between requests on a connection, in milliseconds. Raised to `http.header_timeout_ms` if it is lower.
-        keep_alive_timeout_ms: u64 = 75_000, Bound::Integer { min: 10, max: 3_600_000, unit: "ms" },
+        keep_alive_timeout_ms: u64 = 75_000, Constraint::Integer { min: 10, max: 3_600_000, unit: "ms" },
             "Keep it above the load balancer's idle timeout (typically 60 s), or the load balancer may reuse a \
              connection as it closes";
         /// Timeout for receiving the request body, in milliseconds.
-        body_timeout_ms: u64 = 10_000, Bound::Integer { min: 10, max: 600_000, unit: "ms" },
+        body_timeout_ms: u64 = 10_000, Constraint::Integer { min: 10, max: 600_000, unit: "ms" },
             "Prevents slow clients from holding connections indefinitely";
         /// How long a stopping node keeps serving after `/readyz` turns 503, in milliseconds. Skipped if `/readyz` was never requested.
-        shutdown_delay_ms: u64 = 4_000, Bound::Integer { min: 0, max: 600_000, unit: "ms" },
+        shutdown_delay_ms: u64 = 4_000, Constraint::Integer { min: 0, max: 600_000, unit: "ms" },
             "Gives load balancers time to notice. HAProxy needs three failed checks, one second apart";
         /// Proxies whose `X-Forwarded-For` header is trusted. The client address is the last one in the header that is not a trusted proxy.
-        trusted_proxies: Vec<String> = Vec::new(), Bound::Networks,
+        trusted_proxies: Vec<String> = Vec::new(), Constraint::Networks,
             "Any client can send this header, so list only proxies that you control";
     }
 }
@@ -123,19 +123,19 @@ section! {
     /// The listener for other nodes.
     Peer as "peer" {
         /// Address to listen on for other nodes.
-        listen: String = "127.0.0.1:7701".into(), Bound::Listen,
+        listen: String = "127.0.0.1:7701".into(), Constraint::Listen,
             "The default accepts local connections only. Port 0 selects a free port";
         /// Peer address advertised to other nodes. Defaults to `peer.listen`.
-        advertise: Option<String> = None, Bound::Address { example: "presence-1.example.net:7701" },
+        advertise: Option<String> = None, Constraint::Address { example: "presence-1.example.net:7701" },
             "Set it when other nodes reach this node at an address other than the listen address";
         /// This node's TLS certificate for both inbound and outbound peer connections, in PEM format.
-        certificate: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/peer.pem" },
+        certificate: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/peer.pem" },
             "Enables encryption between nodes. The cluster key is required with or without TLS";
         /// Private key for `peer.certificate`, in PEM format.
-        private_key: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/peer.key" },
+        private_key: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/peer.key" },
             "Set all of `peer.certificate`, `peer.private_key` and `peer.authorities`, or none";
         /// CA certificates used to verify other nodes, in PEM format.
-        authorities: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/peer-ca.pem" },
+        authorities: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/peer-ca.pem" },
             "Use a CA dedicated to the cluster, so that no other certificates are accepted";
     }
 }
@@ -144,20 +144,20 @@ section! {
     /// Token verification.
     Auth as "auth" {
         /// Required `iss` claim. Not checked if unset.
-        issuer: Option<String> = None, Bound::OptionalText { example: "https://login.example.net" },
+        issuer: Option<String> = None, Constraint::OptionalText { example: "https://login.example.net" },
             "Rejects tokens that another issuer signed with the same key";
         /// Required `aud` claim. Not checked if unset.
-        audience: Option<String> = None, Bound::OptionalText { example: "rollcall" },
+        audience: Option<String> = None, Constraint::OptionalText { example: "rollcall" },
             "Rejects tokens intended for another service";
         /// Whether to reject tokens that have an `aud` claim while `auth.audience` is unset.
-        refuse_unconfigured_audience: bool = false, Bound::Flag { recommended: Some(true) },
+        refuse_unconfigured_audience: bool = false, Constraint::Flag { recommended: Some(true) },
             "Such a token may be intended for another service. Off by default because configurations without \
              `auth.audience` rely on accepting it";
         /// Keys that verify tokens. Without any key, the node generates `auth.key` in the data directory (`kid` `local`, all scopes).
-        keys: Vec<AuthKey> = Vec::new(), Bound::Keys,
+        keys: Vec<AuthKey> = Vec::new(), Constraint::Keys,
             "Each `kid` must be unique. At most one key is the default for tokens without a `kid`";
         /// File with an HMAC secret (`kid` `local`, all scopes) to use instead of the generated key. Flag: `--auth-key`.
-        key_file: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/auth.key" },
+        key_file: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/auth.key" },
             "All nodes of a cluster must use the same key";
     }
 }
@@ -204,7 +204,7 @@ pub(crate) const WEBHOOKS: &[SettingRow] = &[SettingRow {
     section: "webhooks",
     key: "webhooks",
     what: "Endpoints that receive every change to a public presence, signed according to Standard Webhooks 1.0.",
-    bound: Bound::Webhooks,
+    bound: Constraint::Webhooks,
     reason: "Lets a backend react to changes without holding a connection. Configure the same webhooks on every node",
 }];
 
@@ -234,22 +234,22 @@ section! {
     /// Session timing and visibility.
     Presence as "presence" {
         /// Grace period: how long a WebSocket session outlives its connection, in milliseconds.
-        grace_ms: u64 = 15_000, Bound::Integer { min: 0, max: 3_600_000, unit: "ms" },
+        grace_ms: u64 = 15_000, Constraint::Integer { min: 0, max: 3_600_000, unit: "ms" },
             "Long enough to hide a tunnel or a network switch, short enough that a closed laptop goes offline";
         /// How long an HTTP session lives without a heartbeat, in milliseconds.
-        session_ttl_ms: u64 = 90_000, Bound::Integer { min: 100, max: 86_400_000, unit: "ms" },
+        session_ttl_ms: u64 = 90_000, Constraint::Integer { min: 100, max: 86_400_000, unit: "ms" },
             "The default tolerates two lost heartbeats. Must be at least twice `presence.heartbeat_ms`";
         /// Heartbeat interval sent to clients, in milliseconds. If unset and `presence.session_ttl_ms` is below 90000, a third of that.
-        heartbeat_ms: u64 = 30_000, Bound::Integer { min: 20, max: 43_200_000, unit: "ms" },
+        heartbeat_ms: u64 = 30_000, Constraint::Integer { min: 20, max: 43_200_000, unit: "ms" },
             "Each heartbeat wakes a mobile client's radio";
         /// WebSocket ping interval, in milliseconds. A connection that is silent for two intervals plus 5 s is considered dead.
-        ping_interval_ms: u64 = 20_000, Bound::Integer { min: 50, max: 3_600_000, unit: "ms" },
+        ping_interval_ms: u64 = 20_000, Constraint::Integer { min: 50, max: 3_600_000, unit: "ms" },
             "Shorter than the idle timeout of common proxies (60 s) and mobile networks (30 s)";
         /// Minimum interval between writes to a busy connection, in milliseconds.
-        flush_ms: u64 = 20, Bound::Integer { min: 0, max: 10_000, unit: "ms" },
+        flush_ms: u64 = 20, Constraint::Integer { min: 0, max: 10_000, unit: "ms" },
             "Batches socket writes during bursts. Users do not notice a 20 ms delay";
         /// Who can see a user's presence.
-        visibility: Visibility = Visibility::Contacts, Bound::OneOf(&["contacts", "everyone"]),
+        visibility: Visibility = Visibility::Contacts, Constraint::OneOf(&["contacts", "everyone"]),
             "The default keeps a presence private until the user has contacts";
     }
 }
@@ -258,33 +258,33 @@ section! {
     /// Cluster membership and replication.
     Cluster as "cluster" {
         /// Number of partitions. Fixed when the cluster is created.
-        partitions: u16 = 32, Bound::Integer { min: 1, max: limits::PARTITIONS_MAX as u64, unit: "" },
+        partitions: u16 = 32, Constraint::Integer { min: 1, max: limits::PARTITIONS_MAX as u64, unit: "" },
             "Each partition adds idle cost, but the count limits how many nodes can lead one. 32 is enough for \
              ten nodes";
         /// Replicas per partition, one or three.
-        replication: u8 = 3, Bound::OneOfIntegers(&[1, 3]),
+        replication: u8 = 3, Constraint::OneOfIntegers(&[1, 3]),
             "Three replicas survive the loss of one node. Two would survive none";
         /// Raft heartbeat interval, in milliseconds. An idle partition sends heartbeats at 1.5 times this interval.
-        heartbeat_ms: u64 = 200, Bound::Integer { min: 10, max: 10_000, unit: "ms" },
+        heartbeat_ms: u64 = 200, Constraint::Integer { min: 10, max: 10_000, unit: "ms" },
             "A longer interval lowers idle cost and slows failover";
         /// Minimum Raft election timeout, in milliseconds. The maximum is twice this value.
-        election_ms: u64 = 600, Bound::Integer { min: 30, max: 60_000, unit: "ms" },
+        election_ms: u64 = 600, Constraint::Integer { min: 30, max: 60_000, unit: "ms" },
             "Tolerates one lost heartbeat. Must be at least three times `cluster.heartbeat_ms`";
         /// Peer addresses to join. If empty, the node bootstraps a single-node cluster. If no listed node has a cluster yet, the first one
         /// in the list bootstraps it.
-        join: Vec<String> = Vec::new(), Bound::Addresses,
+        join: Vec<String> = Vec::new(), Constraint::Addresses,
             "All nodes can use the same list, and a node that lost its disk does not bootstrap a second cluster";
         /// File with the key that authenticates nodes to each other. Defaults to `cluster.key` in the data directory.
-        key_file: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/cluster.key" },
+        key_file: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/cluster.key" },
             "All nodes of a cluster must use the same key";
         /// File with the previous cluster key, which is also accepted during a rolling key rotation.
-        old_key_file: Option<PathBuf> = None, Bound::OptionalPath { example: "/etc/rollcall/cluster.key.old" },
+        old_key_file: Option<PathBuf> = None, Constraint::OptionalPath { example: "/etc/rollcall/cluster.key.old" },
             "Allows rotation without downtime. Remove it once every node has the new key";
         /// How long a node can be down before its replicas are rebuilt on other nodes, in milliseconds.
-        replace_after_ms: u64 = 300_000, Bound::Integer { min: 1_000, max: 604_800_000, unit: "ms" },
+        replace_after_ms: u64 = 300_000, Constraint::Integer { min: 1_000, max: 604_800_000, unit: "ms" },
             "Longer than a reboot, but short enough to restore redundancy before a second failure";
         /// Deadline for removing a user's data from all Raft logs after `DELETE /v1/users/{user}`, in seconds.
-        erase_within_s: u64 = 3_600, Bound::Integer { min: 1, max: 86_400, unit: "s" },
+        erase_within_s: u64 = 3_600, Constraint::Integer { min: 1, max: 86_400, unit: "s" },
             "After half this time the partition takes a snapshot and truncates its log. A follower that is \
              further behind receives the snapshot";
     }
@@ -294,91 +294,91 @@ section! {
     /// Resource and rate limits.
     Limits as "limits" {
         /// Maximum contacts per user.
-        contacts: u32 = limits::CONTACTS_MAX, Bound::Integer { min: 1, max: 100_000, unit: "" },
+        contacts: u32 = limits::CONTACTS_MAX, Constraint::Integer { min: 1, max: 100_000, unit: "" },
             "Each of the user's connections watches all of them";
         /// Maximum blocked users per user.
-        blocks: u32 = limits::BLOCKS_MAX, Bound::Integer { min: 1, max: 100_000, unit: "" },
+        blocks: u32 = limits::BLOCKS_MAX, Constraint::Integer { min: 1, max: 100_000, unit: "" },
             "The block list is read whenever a watch is authorized";
         /// Maximum live sessions per user.
-        sessions: u32 = limits::SESSIONS_MAX, Bound::Integer { min: 1, max: 256, unit: "" },
+        sessions: u32 = limits::SESSIONS_MAX, Constraint::Integer { min: 1, max: 256, unit: "" },
             "All sessions are stored in the user's record, which every change rewrites";
         /// Maximum connections per user on one node.
-        connections_per_user: u32 = 64, Bound::Integer { min: 1, max: 100_000, unit: "" },
+        connections_per_user: u32 = 64, Constraint::Integer { min: 1, max: 100_000, unit: "" },
             "Prevents one user's tabs from exhausting the node";
         /// Maximum WebSockets and event streams per node, capped by the open file limit. Further connections get 503.
-        connections: u32 = 1_000_000, Bound::Integer { min: 1, max: 10_000_000, unit: "" },
+        connections: u32 = 1_000_000, Constraint::Integer { min: 1, max: 10_000_000, unit: "" },
             "Each connection uses up to 20 KiB of memory when it watches 44 users";
         /// Maximum explicit watches per connection.
-        watches: u32 = limits::WATCHES_MAX, Bound::Integer { min: 1, max: 100_000, unit: "" },
+        watches: u32 = limits::WATCHES_MAX, Constraint::Integer { min: 1, max: 100_000, unit: "" },
             "A connection holds one pending update per watch";
         /// Maximum watches across all of a user's connections on one node, including contacts. If unset and `limits.watches` or
         /// `limits.contacts` is above 5000, ten times the larger one. Two connections can always use their full limits, because one may
         /// be dead but not yet detected. Does not apply to `service` and `admin` tokens.
-        watches_per_user: u32 = 50_000, Bound::Integer { min: 1, max: 100_000_000, unit: "" },
+        watches_per_user: u32 = 50_000, Constraint::Integer { min: 1, max: 100_000_000, unit: "" },
             "Allows ten connections with 5,000 watches each. Every watch costs memory on this node and work at \
              the watched user's home";
         /// Maximum listed members per room. A room can also have up to one million counted members.
-        room_members: u32 = limits::ROOM_MEMBERS_MAX, Bound::Integer { min: 1, max: 10_000, unit: "" },
+        room_members: u32 = limits::ROOM_MEMBERS_MAX, Constraint::Integer { min: 1, max: 10_000, unit: "" },
             "Every listed member receives all the others, so the cost of a room grows quadratically";
         /// Maximum rooms per connection.
-        rooms: u32 = limits::ROOMS_MAX, Bound::Integer { min: 1, max: 10_000, unit: "" },
+        rooms: u32 = limits::ROOMS_MAX, Constraint::Integer { min: 1, max: 10_000, unit: "" },
             "After a reconnect, the client rejoins each room";
         /// Maximum history entries per user.
-        history_entries: u32 = limits::HISTORY_MAX_ENTRIES, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
+        history_entries: u32 = limits::HISTORY_MAX_ENTRIES, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "Limits the disk space that one flapping user can consume";
         /// History retention, in seconds.
-        history_age_s: u64 = limits::HISTORY_AGE_S, Bound::Integer { min: 1, max: 315_360_000, unit: "s" },
+        history_age_s: u64 = limits::HISTORY_AGE_S, Constraint::Integer { min: 1, max: 315_360_000, unit: "s" },
             "Thirty days covers recent activity. For privacy, longer retention is opt-in";
         /// Maximum writes in flight per partition. Further writes get 503.
-        writes_in_flight: u32 = 4_096, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
+        writes_in_flight: u32 = 4_096, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "About one second of disk throughput. A longer queue would only add latency";
         /// Size of the store's page cache, in bytes. The user cache can use up to the same amount again.
-        store_cache_bytes: u64 = 16 * 1_024 * 1_024, Bound::Integer { min: 1_048_576, max: 68_719_476_736, unit: "bytes" },
+        store_cache_bytes: u64 = 16 * 1_024 * 1_024, Constraint::Integer { min: 1_048_576, max: 68_719_476_736, unit: "bytes" },
             "Keeps an empty node below 100 MiB. Raise it if you read many offline users";
         /// Time limit for compaction at startup, in seconds. Compaction runs if less than half of the store file is in use. 0 disables it.
-        compaction_s: u64 = 60, Bound::Integer { min: 0, max: 86_400, unit: "s" },
+        compaction_s: u64 = 60, Constraint::Integer { min: 0, max: 86_400, unit: "s" },
             "Only compaction reclaims disk space, and the node serves nothing meanwhile. Capped at half of \
              `cluster.replace_after_ms`, so that the node keeps its replicas";
         /// Requests and frames per second per user, on one node. 0 disables the limit. Does not apply to `service` and `admin` tokens.
-        user_requests_per_s: u32 = 1_000, Bound::Integer { min: 0, max: 1_000_000, unit: "" },
+        user_requests_per_s: u32 = 1_000, Constraint::Integer { min: 0, max: 1_000_000, unit: "" },
             "An interactive client needs less than a tenth of this. A backend that needs more should use a \
              `service` token";
         /// Burst size for `limits.user_requests_per_s`.
-        user_requests_burst: u32 = 5_000, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
+        user_requests_burst: u32 = 5_000, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "A reconnecting client sends its status and one watch frame per 500 users";
         /// Durable writes per second per user, on one node. Opening a WebSocket or an event stream counts as one. If unset and
         /// `limits.user_requests_per_s` is above 1000, the same as that. 0 in either setting disables the limit.
-        user_writes_per_s: u32 = 200, Bound::Integer { min: 0, max: 1_000_000, unit: "" },
+        user_writes_per_s: u32 = 200, Constraint::Integer { min: 0, max: 1_000_000, unit: "" },
             "Each write is synced to the disks of three nodes, which all users share";
         /// Burst size for `limits.user_writes_per_s`. If unset and `limits.user_requests_burst` is above 5000, the same as that.
-        user_writes_burst: u32 = 2_000, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
+        user_writes_burst: u32 = 2_000, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "About half of `limits.writes_in_flight`, which leaves room for other users of the partition";
         /// User ids that a user can look up per second, on one node. Watching contacts counts each contact. 0 disables the limit.
-        user_ids_per_s: u32 = 10_000, Bound::Integer { min: 0, max: 10_000_000, unit: "" },
+        user_ids_per_s: u32 = 10_000, Constraint::Integer { min: 0, max: 10_000_000, unit: "" },
             "Slows user enumeration through large batch requests";
         /// Burst size for `limits.user_ids_per_s`. A request for more ids consumes the whole burst.
-        user_ids_burst: u32 = 50_000, Bound::Integer { min: 1, max: 10_000_000, unit: "" },
+        user_ids_burst: u32 = 50_000, Constraint::Integer { min: 1, max: 10_000_000, unit: "" },
             "Lets ten connections with 5,000 watches each reconnect at once";
         /// Rejected tokens and malformed requests per second per client address. 0 disables the limit.
-        address_refusals_per_s: u32 = 200, Bound::Integer { min: 0, max: 1_000_000, unit: "" },
+        address_refusals_per_s: u32 = 200, Constraint::Integer { min: 0, max: 1_000_000, unit: "" },
             "Slows token guessing without affecting an office behind one address whose tokens expire together";
         /// Burst size for `limits.address_refusals_per_s`.
-        address_refusals_burst: u32 = 4_000, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
+        address_refusals_burst: u32 = 4_000, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "The tokens of many clients behind one address can expire at the same time";
         /// Requests per second per client address. 0 disables the limit.
-        address_requests_per_s: u32 = 0, Bound::Integer { min: 0, max: 10_000_000, unit: "" },
+        address_requests_per_s: u32 = 0, Constraint::Integer { min: 0, max: 10_000_000, unit: "" },
             "Disabled by default because all clients behind a load balancer share its address. See \
              `http.trusted_proxies`";
         /// Burst size for `limits.address_requests_per_s`.
-        address_requests_burst: u32 = 10_000, Bound::Integer { min: 1, max: 10_000_000, unit: "" },
+        address_requests_burst: u32 = 10_000, Constraint::Integer { min: 1, max: 10_000_000, unit: "" },
             "Covers a whole office connecting at the start of the day";
         /// Maximum WebSockets and event streams being opened concurrently on a node. Further clients are rejected with a retry delay.
-        connects_in_flight: u32 = 2_048, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
+        connects_in_flight: u32 = 2_048, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "Each one is a quorum write. The default is about half a second of work, so clients do not time out \
              in the queue";
         /// Maximum connections per node that have not yet sent complete headers for their first request. At the limit, a new connection
         /// waits until the oldest has been open for 1 s, then replaces it.
-        heads_in_flight: u32 = 2_048, Bound::Integer { min: 1, max: 1_000_000, unit: "" },
+        heads_in_flight: u32 = 2_048, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "Sending headers takes milliseconds. Silent connections must not crowd out active ones";
     }
 }
@@ -387,10 +387,10 @@ section! {
     /// Logging.
     Log as "log" {
         /// Log format: human-readable text, or JSON.
-        format: LogFormat = LogFormat::Text, Bound::OneOf(&["text", "json"]),
+        format: LogFormat = LogFormat::Text, Constraint::OneOf(&["text", "json"]),
             "Text is easier to read when getting started";
         /// Log filter, in `tracing` filter syntax.
-        filter: String = "warn,openraft=error,rollcall=info".into(), Bound::Filter,
+        filter: String = "warn,openraft=error,rollcall=info".into(), Constraint::Filter,
             "Shows Rollcall's main events and warnings from libraries. `openraft` is limited to errors because it \
              warns about every election";
     }

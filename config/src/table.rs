@@ -19,14 +19,14 @@ pub struct SettingRow {
     /// What the setting means.
     pub what: &'static str,
     /// Which values are allowed.
-    pub bound: Bound,
+    pub bound: Constraint,
     /// The rationale for the default or the constraint: one or more sentences, without the final period.
     pub reason: &'static str,
 }
 
 /// Which values a setting may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Bound {
+pub enum Constraint {
     /// An integer from `min` to `max`.
     Integer {
         /// The lowest value.
@@ -92,7 +92,7 @@ pub enum Bound {
     Webhooks,
 }
 
-impl Bound {
+impl Constraint {
     /// Whether the value is plain text, even if it looks like a number or a list.
     pub(crate) fn is_text(&self) -> bool {
         !matches!(self, Self::Integer { .. } | Self::OneOfIntegers(_) | Self::Flag { .. }) && !self.is_list()
@@ -139,7 +139,7 @@ impl Bound {
     }
 
     /// Whether `value` is allowed. It has the right type already.
-    pub(crate) fn holds(&self, value: &Value) -> bool {
+    pub(crate) fn allows(&self, value: &Value) -> bool {
         let integer = || value.to_u128().and_then(|i| u64::try_from(i).ok());
         let text = |valid: fn(&str) -> bool| value.as_str().is_some_and(valid);
         let absent = matches!(value, Value::Empty(..));

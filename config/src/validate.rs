@@ -43,7 +43,7 @@ impl Settings {
     /// # Errors
     /// [`InvalidSettings`] with all broken rules.
     pub fn validate(&self) -> Result<(), InvalidSettings> {
-        let mut violations = self.out_of_bounds();
+        let mut violations = self.constraint_violations();
         violations.extend(self.bad_pairs());
         let peer = &self.peer;
         let files = [
@@ -60,12 +60,12 @@ impl Settings {
         if violations.is_empty() { Ok(()) } else { Err(InvalidSettings { violations }) }
     }
 
-    fn out_of_bounds(&self) -> Vec<InvalidSetting> {
+    fn constraint_violations(&self) -> Vec<InvalidSetting> {
         let values = self.as_value();
         let mut violations = Vec::new();
         for row in table() {
             let value = values.find_ref(row.key);
-            if value.is_some_and(|v| row.bound.holds(v)) {
+            if value.is_some_and(|v| row.bound.allows(v)) {
                 continue;
             }
             let found = value.map_or_else(|| "unreadable".into(), as_toml);
@@ -79,31 +79,31 @@ impl Settings {
 
     fn bad_pairs(&self) -> Vec<InvalidSetting> {
         let mut violations = Vec::new();
-        let mut demand = |holds: bool, keys: [&'static str; 2], rule: String| {
+        let mut require = |holds: bool, keys: [&'static str; 2], rule: String| {
             if !holds {
                 violations.push(InvalidSetting { keys: keys.to_vec(), rule });
             }
         };
         let (election, heartbeat) = (self.cluster.election_ms, self.cluster.heartbeat_ms);
-        demand(
+        require(
             election >= heartbeat.saturating_mul(3),
             ["cluster.election_ms", "cluster.heartbeat_ms"],
             format!("cluster.election_ms ({election}) must be at least 3 × cluster.heartbeat_ms ({heartbeat})"),
         );
         let (ttl, heartbeat) = (self.presence.session_ttl_ms, self.presence.heartbeat_ms);
-        demand(
+        require(
             ttl >= heartbeat.saturating_mul(2),
             ["presence.session_ttl_ms", "presence.heartbeat_ms"],
             format!("presence.session_ttl_ms ({ttl}) must be at least 2 × presence.heartbeat_ms ({heartbeat})"),
         );
         let (http, peer) = (&self.http.listen, &self.peer.listen);
-        demand(
+        require(
             http != peer || http.ends_with(":0"),
             ["http.listen", "peer.listen"],
             format!("http.listen ({http:?}) must differ from peer.listen ({peer:?})"),
         );
         let ops = self.http.ops_listen.as_ref();
-        demand(
+        require(
             ops != Some(peer) || peer.ends_with(":0"),
             ["http.ops_listen", "peer.listen"],
             format!("http.ops_listen ({peer:?}) must differ from peer.listen ({peer:?})"),
@@ -115,8 +115,8 @@ impl Settings {
     /// addresses.
     fn unreachable_peer(&self) -> Option<InvalidSetting> {
         let (listen, join) = (&self.peer.listen, &self.cluster.join);
-        let everywhere = ["0.0.0.0:", "[::]:"].iter().any(|any| listen.starts_with(any));
-        if !everywhere || join.is_empty() || self.peer.advertise.is_some() {
+        let is_wildcard = ["0.0.0.0:", "[::]:"].iter().any(|any| listen.starts_with(any));
+        if !is_wildcard || join.is_empty() || self.peer.advertise.is_some() {
             return None;
         }
         let rule = format!(
@@ -128,30 +128,30 @@ impl Settings {
 
     fn bad_webhooks(&self) -> Vec<InvalidSetting> {
         let mut violations = Vec::new();
-        let mut refuse = |rule: String| violations.push(InvalidSetting { keys: vec!["webhooks"], rule });
+        let mut reject = |rule: String| violations.push(InvalidSetting { keys: vec!["webhooks"], rule });
         let mut seen = BTreeSet::new();
         if self.webhooks.len() > WEBHOOKS_MAX {
-            refuse(format!("webhooks ({}) must be at most {WEBHOOKS_MAX}", self.webhooks.len()));
+            reject(format!("webhooks ({}) must be at most {WEBHOOKS_MAX}", self.webhooks.len()));
         }
         for (i, webhook) in self.webhooks.iter().enumerate() {
             let (name, url) = (&webhook.name, &webhook.url);
             if NodeName::new(name).is_err() {
-                refuse(format!("webhooks[{i}].name ({name:?}) must be 1 to 64 bytes of A-Z a-z 0-9 . _ -"));
+                reject(format!("webhooks[{i}].name ({name:?}) must be 1 to 64 bytes of A-Z a-z 0-9 . _ -"));
             }
             if !seen.insert(name) {
-                refuse(format!("webhooks[{i}].name ({name:?}) must be unique; an earlier webhook uses it"));
+                reject(format!("webhooks[{i}].name ({name:?}) must be unique; an earlier webhook uses it"));
             }
             let host = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
             let is_host =
-                |host: &str| host.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '[') && has_good_port(host);
+                |host: &str| host.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '[') && has_valid_port(host);
             if !host.is_some_and(is_host) {
-                refuse(format!("webhooks[{i}].url ({url:?}) must be a URL, such as https://crm.example.net/presence"));
+                reject(format!("webhooks[{i}].url ({url:?}) must be a URL, such as https://crm.example.net/presence"));
             }
             if let Some(users) = webhook.users.as_ref().filter(|users| UserId::new(users).is_err()) {
-                refuse(format!("webhooks[{i}].users ({users:?}) must be a user id prefix, such as \"eu-\""));
+                reject(format!("webhooks[{i}].users ({users:?}) must be a user id prefix, such as \"eu-\""));
             }
             if webhook.secret_file.as_os_str().is_empty() {
-                refuse(format!("webhooks[{i}].secret_file (\"\") must be a path"));
+                reject(format!("webhooks[{i}].secret_file (\"\") must be a path"));
             }
         }
         violations
@@ -159,29 +159,29 @@ impl Settings {
 
     fn bad_keys(&self) -> Vec<InvalidSetting> {
         let mut violations = Vec::new();
-        let mut refuse = |rule: String| violations.push(InvalidSetting { keys: vec!["auth.keys"], rule });
+        let mut reject = |rule: String| violations.push(InvalidSetting { keys: vec!["auth.keys"], rule });
         let mut seen = BTreeSet::new();
         for (i, key) in self.auth.keys.iter().enumerate() {
             let kid = &key.kid;
             if kid.is_empty() || kid.len() > KID_MAX_BYTES || !kid.bytes().all(|b| b.is_ascii_graphic()) {
-                refuse(format!("auth.keys[{i}].kid ({kid:?}) must be 1 to {KID_MAX_BYTES} visible ASCII characters"));
+                reject(format!("auth.keys[{i}].kid ({kid:?}) must be 1 to {KID_MAX_BYTES} visible ASCII characters"));
             }
             if !seen.insert(kid) {
-                refuse(format!("auth.keys[{i}].kid ({kid:?}) must be unique; an earlier key uses it"));
+                reject(format!("auth.keys[{i}].kid ({kid:?}) must be unique; an earlier key uses it"));
             }
             if key.file.as_os_str().is_empty() {
-                refuse(format!("auth.keys[{i}].file (\"\") must be a path"));
+                reject(format!("auth.keys[{i}].file (\"\") must be a path"));
             }
             if key.scopes.is_empty() {
-                refuse(format!("auth.keys[{i}].scopes ([]) must name at least one scope"));
+                reject(format!("auth.keys[{i}].scopes ([]) must name at least one scope"));
             }
             if kid == "local" && self.auth.key_file.is_some() {
-                refuse(format!("auth.keys[{i}].kid (\"local\") must not be \"local\" when auth.key_file is set"));
+                reject(format!("auth.keys[{i}].kid (\"local\") must not be \"local\" when auth.key_file is set"));
             }
         }
         let default: Vec<&str> = self.auth.keys.iter().filter(|k| k.default).map(|k| k.kid.as_str()).collect();
         if let [first, second, ..] = default[..] {
-            refuse(format!(
+            reject(format!(
                 "auth.keys: at most one key may be the default; {first:?} and {second:?} both have default = true"
             ));
         }
@@ -207,7 +207,7 @@ const KID_MAX_BYTES: usize = 128;
 const WEBHOOKS_MAX: usize = 16;
 
 /// Whether an address without its scheme has no port, or one that exists.
-fn has_good_port(address: &str) -> bool {
+fn has_valid_port(address: &str) -> bool {
     let host = address.split(['/', '?', '#']).next().unwrap_or_default();
     let port = host.rsplit_once(':').map(|(_, port)| port).filter(|port| !port.contains(']'));
     port.is_none_or(|port| port.parse::<u16>().is_ok())

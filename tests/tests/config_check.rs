@@ -2,7 +2,7 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_config::table::{Bound, table};
+use rollcall_config::table::{Constraint, table};
 use rollcall_tests::Piped;
 use std::fs;
 
@@ -25,7 +25,8 @@ webhooks = [{ name = "crm", url = "http://127.0.0.1:1/", secret_file = "webhooks
 fn a_mistyped_path_fails_the_check_in_every_setting() {
     let folder = tempfile::tempdir().expect("a directory");
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).expect("a certificate");
-    let names_a_file = |bound| matches!(bound, Bound::OptionalPath { .. } | Bound::Keys | Bound::Webhooks);
+    let names_a_file =
+        |bound| matches!(bound, Constraint::OptionalPath { .. } | Constraint::Keys | Constraint::Webhooks);
     let names: Vec<&str> = table().filter(|row| names_a_file(row.bound)).map(|row| row.key).collect();
     for name in &names {
         let content = match name.rsplit('.').next() {

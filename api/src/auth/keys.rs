@@ -15,7 +15,7 @@ use super::{
 use crate::clock::TokenClock;
 use jsonwebtoken::DecodingKey;
 use parking_lot::RwLock;
-use rollcall_config::{Algorithm, Auth, Limits, Scope, saved_text};
+use rollcall_config::{Algorithm, Auth, Limits, Scope, text_file};
 use sha2::{Digest, Sha256};
 use std::{
     collections::HashMap,
@@ -241,7 +241,7 @@ pub fn secret_of(content: &[u8]) -> &[u8] {
 
 fn hmac(kid: &str, file: Option<&Path>, content: &[u8]) -> Result<DecodingKey, KeysError> {
     let secret = secret_of(content);
-    let text = saved_text::decode(content).unwrap_or_default();
+    let text = text_file::decode(content).unwrap_or_default();
     if text.contains("-----BEGIN") && (text.contains("PUBLIC KEY-----") || text.contains("CERTIFICATE-----")) {
         return Err(KeysError::Public { kid: kid.to_owned(), file: file.map(Path::to_owned) });
     }
@@ -255,7 +255,7 @@ fn hmac(kid: &str, file: Option<&Path>, content: &[u8]) -> Result<DecodingKey, K
 /// omit them when they copy the secret into their backend.
 #[must_use]
 pub fn bare_secret_of(content: &[u8]) -> Option<String> {
-    let secret = saved_text::bare_secret(content)?;
+    let secret = text_file::bare_secret(content)?;
     let differs = secret.len() >= HMAC_MIN_BYTES && secret.as_bytes() != secret_of(content);
     differs.then_some(secret)
 }
@@ -272,7 +272,7 @@ fn trimmed(kid: &str, content: &[u8]) -> Option<DecodingKey> {
 }
 
 fn decoding(kid: &str, algorithm: Algorithm, file: &Path, content: &[u8]) -> Result<DecodingKey, KeysError> {
-    let pem = saved_text::pem(content);
+    let pem = text_file::pem(content);
     let content = if algorithm == Algorithm::HS256 { content } else { &pem };
     let key = match algorithm {
         Algorithm::HS256 => return hmac(kid, Some(file), content),

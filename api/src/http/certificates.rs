@@ -4,7 +4,7 @@
 //! matches its key, and a bad file changes nothing.
 
 use parking_lot::RwLock;
-use rollcall_config::saved_text;
+use rollcall_config::text_file;
 use std::{
     fmt, io,
     path::{Path, PathBuf},
@@ -171,7 +171,7 @@ pub fn read_pem(setting: &'static str, file: &Path) -> Result<Vec<u8>, Certifica
         return Err(unreadable(io::ErrorKind::FileTooLarge.into()));
     }
     let bytes = std::fs::read(file).map_err(unreadable)?;
-    Ok(saved_text::pem(&bytes))
+    Ok(text_file::pem(&bytes))
 }
 
 #[cfg(test)]

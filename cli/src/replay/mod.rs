@@ -35,7 +35,7 @@ use judge::{Judge, Strictness};
 use player::{Pace, Played, Player, STEPS_IN_FLIGHT};
 use report::Report;
 use rollcall_client::{ClientError, Status};
-use rollcall_config::saved_text;
+use rollcall_config::text_file;
 use script::{Script, UserIx};
 use stage::Stage;
 use std::{
@@ -129,7 +129,7 @@ fn script_of(options: &ReplayOptions, open_files: u64) -> Result<(Script, String
     let Some(users) = options.synthetic else {
         let file = options.file.clone().unwrap_or_default();
         let unreadable = |source| ReplayError::Unreadable { file: file.clone(), source };
-        let text = saved_text::decode(&std::fs::read(&file).map_err(unreadable)?);
+        let text = text_file::decode(&std::fs::read(&file).map_err(unreadable)?);
         let text = text.map_err(|why| unreadable(std::io::Error::other(why)))?;
         let messages = trace::messages(&text).map_err(|source| ReplayError::Trace { file: file.clone(), source })?;
         let script = trace::script(&messages);

@@ -4,7 +4,7 @@
 
 use super::key_file::{self, KeyFileError};
 use rollcall_cluster::stays_here;
-use rollcall_config::{Settings, saved_text};
+use rollcall_config::{Settings, text_file};
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -93,11 +93,11 @@ fn says_nothing(byte: u8) -> bool {
 /// The keys that the content of `file` may mean, at least one.
 fn readings(file: &Path, content: &[u8]) -> Result<Vec<Vec<u8>>, ClusterKeyError> {
     let is_unfilled = |text: String| text.chars().all(|c| c.is_whitespace() || matches!(c, '"' | '\''));
-    if content.iter().copied().all(says_nothing) || saved_text::decode(content).is_ok_and(is_unfilled) {
+    if content.iter().copied().all(says_nothing) || text_file::decode(content).is_ok_and(is_unfilled) {
         return Err(ClusterKeyError::Empty(file.to_owned()));
     }
     let as_it_is = content.trim_ascii_end().to_vec();
-    let bare = saved_text::bare_secret(content).map(String::into_bytes).filter(|bare| *bare != as_it_is);
+    let bare = text_file::bare_secret(content).map(String::into_bytes).filter(|bare| *bare != as_it_is);
     Ok(bare.into_iter().chain([as_it_is]).collect())
 }
 

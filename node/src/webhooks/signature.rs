@@ -5,7 +5,7 @@ use base64::{
     engine::general_purpose::{STANDARD, STANDARD_NO_PAD as UNPADDED},
 };
 use hmac::{Hmac, Mac};
-use rollcall_config::saved_text;
+use rollcall_config::text_file;
 use sha2::Sha256;
 use std::path::{Path, PathBuf};
 
@@ -44,12 +44,12 @@ impl Secrets {
     /// [`SecretError`].
     pub(super) fn read(path: &Path) -> Result<Self, SecretError> {
         let bytes = std::fs::read(path).map_err(|source| SecretError::Unreadable { path: path.to_owned(), source })?;
-        let secrets = saved_text::decode(&bytes).ok().and_then(|text| Self::parse(&text));
+        let secrets = text_file::decode(&bytes).ok().and_then(|text| Self::parse(&text));
         secrets.ok_or_else(|| SecretError::Malformed(path.to_owned()))
     }
 
     fn parse(text: &str) -> Option<Self> {
-        let lines = text.split(['\n', '\r']).map(saved_text::bare).filter(|line| !line.is_empty());
+        let lines = text.split(['\n', '\r']).map(text_file::bare).filter(|line| !line.is_empty());
         let secrets: Option<Vec<Vec<u8>>> = lines
             .map(|line| {
                 UNPADDED
