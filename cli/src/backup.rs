@@ -11,7 +11,7 @@ use super::{
     stop,
 };
 use rollcall_client::{Client, ClientError};
-use rollcall_cluster::backup::{BackupError, Check, Checked, Item};
+use rollcall_cluster::backup::{BackupError, BackupValidator, Item, ValidatedBackup};
 use serde::Deserialize;
 use std::{
     fs::File,
@@ -74,7 +74,7 @@ pub(crate) async fn back_up(options: &BackupOptions) -> Result<(), Failure> {
         () = stop::signalled() => return Err(FileError::Unfinished("interrupted".into()).into()),
     };
     partial.keep().map_err(file)?;
-    let Checked { cluster_id, totals, bytes, .. } = whole;
+    let ValidatedBackup { cluster_id, totals, bytes, .. } = whole;
     let text = format!(
         "backed up {} users and {} history entries from cluster {cluster_id} to {} ({bytes} bytes) in {:.1} s",
         totals.users,
@@ -86,10 +86,10 @@ pub(crate) async fn back_up(options: &BackupOptions) -> Result<(), Failure> {
 }
 
 /// Receives a backup, and checks it on the way.
-async fn receive(client: &Client, partial: &mut Partial, name: &Path) -> Result<Checked, Failure> {
+async fn receive(client: &Client, partial: &mut Partial, name: &Path) -> Result<ValidatedBackup, Failure> {
     let unfinished = |why: BackupError| FileError::Unfinished(why.to_string());
     let mut answer = client.open("/v1/cluster/backup").await?;
-    let (mut check, mut pending) = (Check::default(), Vec::new());
+    let (mut check, mut pending) = (BackupValidator::default(), Vec::new());
     loop {
         let next = tokio::time::timeout(SILENCE_MAX, answer.chunk()).await;
         let bytes = match next {
@@ -102,13 +102,13 @@ async fn receive(client: &Client, partial: &mut Partial, name: &Path) -> Result<
         pending.extend_from_slice(&bytes);
         let mut at = 0;
         while let Some((len, item)) = Item::split_off(&pending[at..]).map_err(unfinished)? {
-            check.take(len, &item).map_err(unfinished)?;
+            check.push(len, &item).map_err(unfinished)?;
             at += len;
         }
         pending.drain(..at);
     }
     if !pending.is_empty() {
-        return Err(unfinished(BackupError::Unfinished).into());
+        return Err(unfinished(BackupError::Truncated).into());
     }
     Ok(check.finish().map_err(unfinished)?)
 }
@@ -144,10 +144,10 @@ pub(crate) async fn restore(options: &RestoreOptions) -> Result<(), Failure> {
 }
 
 /// Checks that a file is a complete backup.
-fn check(items: &mut BufReader<File>) -> Result<Checked, BackupError> {
-    let mut check = Check::default();
+fn check(items: &mut BufReader<File>) -> Result<ValidatedBackup, BackupError> {
+    let mut check = BackupValidator::default();
     while let Some((len, item)) = Item::read(items)? {
-        check.take(len, &item)?;
+        check.push(len, &item)?;
     }
     check.finish()
 }
@@ -168,11 +168,16 @@ struct Sending {
 
 impl Sending {
     /// Sends all users of a checked backup, in batches.
-    async fn all(&mut self, items: &mut BufReader<File>, whole: &Checked, name: &Path) -> Result<(), FileError> {
+    async fn all(
+        &mut self,
+        items: &mut BufReader<File>,
+        whole: &ValidatedBackup,
+        name: &Path,
+    ) -> Result<(), FileError> {
         let not_whole = |why| FileError::NotWhole { file: name.to_owned(), why };
         let (mut at, mut batch) = (0_u64, Vec::new());
         while let Some((len, item)) = Item::read(items).map_err(not_whole)? {
-            let is_void = whole.void.iter().any(|void| void.contains(&at));
+            let is_void = whole.canceled.iter().any(|void| void.contains(&at));
             at += len as u64;
             if is_void || !matches!(item, Item::User { .. }) {
                 continue;

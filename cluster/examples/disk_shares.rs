@@ -14,9 +14,9 @@
 #[path = "../tests/bench/mod.rs"]
 mod bench;
 
-use bench::{Bench, open_session, put_status, user};
+use bench::{TestNode, open_session, put_status, user};
 use rollcall_cluster::{
-    Cluster, Surroundings,
+    Cluster, Environment,
     disk::{Batch, Bytes, ChangedRow, Disk, Scan, SledDisk},
 };
 use std::{
@@ -63,7 +63,7 @@ impl Disk for Recording {
     }
     fn apply(&self, batch: Batch) -> io::Result<()> {
         let rows = batch.into_rows();
-        held(&self.1).push(rows.clone());
+        lock(&self.1).push(rows.clone());
         self.0.apply(batch_of(rows))
     }
     fn flush(&self) -> io::Result<()> {
@@ -77,7 +77,7 @@ impl Disk for Recording {
     }
 }
 
-fn held(batches: &Mutex<Vec<Rows>>) -> MutexGuard<'_, Vec<Rows>> {
+fn lock(batches: &Mutex<Vec<Rows>>) -> MutexGuard<'_, Vec<Rows>> {
     batches.lock().unwrap()
 }
 
@@ -89,8 +89,8 @@ fn batch_of(rows: Rows) -> Batch {
 
 /// Bytes that this process has handed to the system, and those that went to a disk.
 fn written() -> (u64, u64) {
-    let said = std::fs::read_to_string("/proc/self/io").unwrap();
-    let of = |name: &str| said.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap();
+    let stats = std::fs::read_to_string("/proc/self/io").unwrap();
+    let of = |name: &str| stats.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap();
     (of("wchar:"), of("write_bytes:"))
 }
 
@@ -99,7 +99,7 @@ fn size(store: &Path) -> u64 {
 }
 
 /// Changes statuses until time is up. Returns how many.
-async fn change(bench: Arc<Bench>, cluster: Arc<Cluster>, per_s: u64, duration: Duration) -> u64 {
+async fn change(bench: Arc<TestNode>, cluster: Arc<Cluster>, per_s: u64, duration: Duration) -> u64 {
     let until = Instant::now() + duration;
     let clients = (0..CLIENTS).map(|client| {
         let (bench, cluster) = (Arc::clone(&bench), Arc::clone(&cluster));
@@ -123,7 +123,7 @@ async fn change(bench: Arc<Bench>, cluster: Arc<Cluster>, per_s: u64, duration: 
 
 /// Writes the batches to a new database, without those rows that are left out. Returns the bytes handed to the system and the growth of the
 /// file, both from batch `from` on.
-fn again(batches: &[Rows], from: usize, keep: impl Fn(&[u8]) -> bool) -> (u64, u64) {
+fn replay(batches: &[Rows], from: usize, keep: impl Fn(&[u8]) -> bool) -> (u64, u64) {
     let dir = tempfile::tempdir_in(".").unwrap();
     let disk = SledDisk::open(dir.path(), 1 << 24).unwrap();
     let mut before = (0, 0);
@@ -146,46 +146,46 @@ fn again(batches: &[Rows], from: usize, keep: impl Fn(&[u8]) -> bool) -> (u64, u
 async fn main() {
     let arguments: Vec<u64> = std::env::args().skip(1).map(|text| text.parse().unwrap()).collect();
     let (per_s, seconds) = (arguments.first().copied().unwrap_or(300), arguments.get(1).copied().unwrap_or(30));
-    let (bench, batches) = (Arc::new(Bench::new(32)), Arc::new(Mutex::new(Vec::new())));
+    let (bench, batches) = (Arc::new(TestNode::new(32)), Arc::new(Mutex::new(Vec::new())));
     let (options, own) = (bench.options(), Arc::clone(&batches));
     let open =
         move |path: &Path| SledDisk::open(path, 1 << 24).map(|disk| Arc::new(Recording(disk, own)) as Arc<dyn Disk>);
-    let surroundings = Surroundings { disk: Some(Box::new(open)), ..Surroundings::default() };
-    let cluster = bench.start_within(options.clone(), surroundings).await.unwrap();
-    bench.all_home(&cluster).await;
+    let environment = Environment { disk: Some(Box::new(open)), ..Environment::default() };
+    let cluster = bench.start_with(options.clone(), environment).await.unwrap();
+    bench.wait_for_all_homes(&cluster).await;
     futures::future::join_all((0..USERS).map(|n| {
         let (bench, cluster) = (Arc::clone(&bench), Arc::clone(&cluster));
         async move { bench.propose(&cluster, &user(n), open_session(n)).await.unwrap() }
     }))
     .await;
     let store = options.data_dir.join("store");
-    let (from, io, long) = (held(&batches).len(), written(), size(&store));
+    let (from, io, long) = (lock(&batches).len(), written(), size(&store));
     let changes = change(Arc::clone(&bench), Arc::clone(&cluster), per_s, Duration::from_secs(seconds)).await;
-    let (io_after, long_after, batches) = (written(), size(&store), held(&batches).clone());
+    let (io_after, long_after, batches) = (written(), size(&store), lock(&batches).clone());
     cluster.stop().await;
-    let a_change = |bytes: u64| bytes / changes.max(1);
+    let per_write = |bytes: u64| bytes / changes.max(1);
     println!("{changes} writes in {} batches; bytes per write:", batches.len() - from);
     println!(
         "  passed to the OS {}, written to disk {}, file growth {}",
-        a_change(io_after.0 - io.0),
-        a_change(io_after.1 - io.1),
-        a_change(long_after - long)
+        per_write(io_after.0 - io.0),
+        per_write(io_after.1 - io.1),
+        per_write(long_after - long)
     );
     let mut plain: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for (key, value) in batches[from..].iter().flatten() {
         let sum = plain.entry(kind(key)).or_default();
         *sum = (sum.0 + 1, sum.1 + (key.len() + value.as_ref().map_or(0, |value| value.len())) as u64);
     }
-    let all = again(&batches, from, |_| true);
-    println!("replayed: {} passed to the OS, file growth {}", a_change(all.0), a_change(all.1));
+    let all = replay(&batches, from, |_| true);
+    println!("replayed: {} passed to the OS, file growth {}", per_write(all.0), per_write(all.1));
     println!("kind                  rows per write  row bytes   passed to OS  growth");
     for (name, (rows, bytes)) in plain {
-        let left = again(&batches, from, |key| kind(key) != name);
+        let left = replay(&batches, from, |key| kind(key) != name);
         let share = |all: u64, left: u64| (all as i64 - left as i64) / changes.max(1) as i64;
         println!(
             "{name:22} {:13.2} {:10} {:14} {:7}",
             rows as f64 / changes as f64,
-            a_change(bytes),
+            per_write(bytes),
             share(all.0, left.0),
             share(all.1, left.1)
         );

@@ -13,7 +13,7 @@
 #[path = "../tests/bench/mod.rs"]
 mod bench;
 
-use bench::{Bench, open_session, put_status, until, user};
+use bench::{TestNode, open_session, put_status, until, user};
 use rollcall_cluster::Cluster;
 use rollcall_presence::{Intent, ManualStatus, Meta, PartitionId, UserId};
 use std::path::Path;
@@ -25,11 +25,11 @@ const WRITES: u64 = 4_000;
 /// Iterations between two counts.
 const EVERY: u64 = 100;
 
-async fn speak_and_go(bench: &Bench, cluster: &Cluster) {
+async fn set_status_and_delete(bench: &TestNode, cluster: &Cluster) {
     let alice = UserId::new("alice").unwrap();
     let text = Some(str::from_utf8(MARKER).unwrap().into());
-    let said = Intent::PutStatus { status: ManualStatus::Dnd, text, meta: Meta::empty(), expires_in_s: None };
-    for intent in [open_session(1), said, Intent::DeleteUser] {
+    let set_status = Intent::PutStatus { status: ManualStatus::Dnd, text, meta: Meta::empty(), expires_in_s: None };
+    for intent in [open_session(1), set_status, Intent::DeleteUser] {
         bench.propose(cluster, &alice, intent).await.unwrap();
     }
 }
@@ -39,12 +39,12 @@ fn is_erased(cluster: &Cluster, id: PartitionId, upto: u64) -> bool {
 }
 
 /// How often the marker is in the files of a data directory, free pages included.
-fn in_files(dir: &Path) -> usize {
+fn count_in_files(dir: &Path) -> usize {
     let mut found = 0;
     for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            found += in_files(&path);
+            found += count_in_files(&path);
         } else {
             found += std::fs::read(&path).unwrap().windows(MARKER.len()).filter(|window| *window == MARKER).count();
         }
@@ -58,19 +58,19 @@ fn size_of(dir: &Path) -> u64 {
 
 #[tokio::main]
 async fn main() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let mut options = bench.options();
     options.erase_within_s = 1;
     let data_dir = options.data_dir.clone();
     let mut cluster = bench.try_start(options.clone()).await.unwrap();
-    bench.all_home(&cluster).await;
-    speak_and_go(&bench, &cluster).await;
+    bench.wait_for_all_homes(&cluster).await;
+    set_status_and_delete(&bench, &cluster).await;
     let deleted = cluster.partition(PartitionId(0)).status().unwrap().applied.unwrap();
     until("erased", || is_erased(&cluster, PartitionId(0), deleted)).await;
-    println!("erased: {} copies in {} bytes", in_files(&data_dir), size_of(&data_dir));
+    println!("erased: {} copies in {} bytes", count_in_files(&data_dir), size_of(&data_dir));
     for n in 0..WRITES {
         if n % EVERY == 0 {
-            println!("after {n} writes: {} copies in {} bytes", in_files(&data_dir), size_of(&data_dir));
+            println!("after {n} writes: {} copies in {} bytes", count_in_files(&data_dir), size_of(&data_dir));
         }
         let batch = (0..8).map(|lane| {
             let (bench, cluster) = (&bench, &cluster);
@@ -79,11 +79,11 @@ async fn main() {
         futures::future::join_all(batch).await;
         if n == WRITES / 2 {
             cluster.stop().await;
-            println!("stopped: {} copies in {} bytes", in_files(&data_dir), size_of(&data_dir));
+            println!("stopped: {} copies in {} bytes", count_in_files(&data_dir), size_of(&data_dir));
             cluster = bench.try_start(options.clone()).await.unwrap();
-            bench.all_home(&cluster).await;
+            bench.wait_for_all_homes(&cluster).await;
         }
     }
     cluster.stop().await;
-    println!("final: {} copies in {} bytes", in_files(&data_dir), size_of(&data_dir));
+    println!("final: {} copies in {} bytes", count_in_files(&data_dir), size_of(&data_dir));
 }

@@ -18,7 +18,7 @@ use std::{
 /// Elections and leadership transfers are over by then.
 const SETTLE: Duration = Duration::from_secs(5);
 /// The longest time that the nodes may take to form.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Partitions led by each node, once all have three voters and the leader that they should have.
 fn spread(nodes: &[Arc<Cluster>]) -> Option<Vec<usize>> {
@@ -56,7 +56,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         if let Some(led) = spread(&nodes) {
             break led;
         }
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > TIMEOUT {
             return Err("timed out waiting for the cluster to form".into());
         }
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -38,14 +38,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     println!("{partitions} groups: started in {started:.1?}, all had a leader after {:.1?}", began.elapsed());
     tokio::time::sleep(SETTLE).await;
-    let (before, rounds) = (cpu_seconds()?, cluster.rounds());
+    let (before, rounds) = (cpu_seconds()?, cluster.batches_written());
     tokio::time::sleep(Duration::from_secs(seconds)).await;
     let percent = (cpu_seconds()? - before) / seconds as f64 * 100.0;
     println!(
         "{partitions} groups idle for {seconds} s: {percent:.2} % of a core, {:.1} MiB resident ({bare_mib:.1} \
          before), {} batches written",
         resident_mib()?,
-        cluster.rounds() - rounds
+        cluster.batches_written() - rounds
     );
     cluster.stop().await;
     Ok(())

@@ -45,7 +45,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     for id in (0..partitions).map(PartitionId) {
         cluster.partition(id).role().wait_for(|role| matches!(role, Role::Leader { .. })).await?;
     }
-    let rounds = cluster.rounds();
+    let rounds = cluster.batches_written();
     let until = Instant::now() + Duration::from_secs(seconds);
     let tasks = (0..clients).map(|n| tokio::spawn(client(Arc::clone(&cluster), n, until)));
     let mut took: Vec<Duration> = join_all(tasks).await.into_iter().flatten().flatten().collect();
@@ -56,7 +56,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         took.len() as u64 / seconds,
         at(0.5),
         at(0.99),
-        (cluster.rounds() - rounds) / seconds
+        (cluster.batches_written() - rounds) / seconds
     );
     let began = Instant::now();
     const READS: u32 = 20_000;

@@ -3,13 +3,13 @@
 use crate::{
     PeersError, TlsPem,
     links::interface::{LinkError, NoPresence, PeerLink, PresenceLane},
-    membership::{AdminError, Control, QuorumContact},
+    membership::{AdminError, Controller, QuorumContact},
     observer::Observer,
-    options::{Options, Surroundings},
+    options::{Environment, Options},
     repair::{RepairError, RepairPlan},
-    replicas::{hosting::Hosting, partition::Partition},
-    starting::{self, Started},
-    store::{disk::Disk, lock::DirectoryLock, opening::StartError, writer::Writer},
+    replicas::{partition::Partition, replica_set::ReplicaSet},
+    startup::{self, Started},
+    store::{data_dir::StartError, disk::Disk, lock::DirectoryLock, writer::Writer},
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -33,8 +33,8 @@ pub struct NodeIdentity {
 /// A running node, with all its partitions.
 pub struct Cluster {
     identity: NodeIdentity,
-    hosting: Arc<Hosting>,
-    control: Arc<Control>,
+    replica_set: Arc<ReplicaSet>,
+    control: Arc<Controller>,
     link: Arc<dyn PeerLink>,
     peer_addr: SocketAddr,
     writer: Arc<Writer>,
@@ -51,24 +51,25 @@ impl Cluster {
     /// # Errors
     /// [`StartError`], saying what to do.
     pub fn start(options: Options, observer: Arc<dyn Observer>) -> BoxFuture<'static, Result<Arc<Self>, StartError>> {
-        Self::start_within(options, observer, Arc::new(NoPresence), Surroundings::default())
+        Self::start_with(options, observer, Arc::new(NoPresence), Environment::default())
     }
 
     /// Like [`start`](Self::start), with the presence lane and the surroundings (links, disk, clocks, the end of the process) passed in.
     ///
     /// # Errors
     /// [`StartError`], saying what to do.
-    pub fn start_within(
+    pub fn start_with(
         options: Options,
         observer: Arc<dyn Observer>,
         lane: Arc<dyn PresenceLane>,
-        surroundings: Surroundings,
+        environment: Environment,
     ) -> BoxFuture<'static, Result<Arc<Self>, StartError>> {
         Box::pin(async move {
-            let started = starting::start(options, observer, lane, surroundings).await?;
-            let Started { identity, hosting, control, link, peer_addr, writer, disk, healthy, tasks, lock } = started;
+            let started = startup::start(options, observer, lane, environment).await?;
+            let Started { identity, replica_set, control, link, peer_addr, writer, disk, healthy, tasks, lock } =
+                started;
             let (tasks, lock) = (Mutex::new(tasks), Mutex::new(Some(lock)));
-            Ok(Arc::new(Self { identity, hosting, control, link, peer_addr, writer, disk, healthy, tasks, lock }))
+            Ok(Arc::new(Self { identity, replica_set, control, link, peer_addr, writer, disk, healthy, tasks, lock }))
         })
     }
 
@@ -81,7 +82,7 @@ impl Cluster {
     /// The number of partitions in the cluster.
     #[must_use]
     pub fn partitions(&self) -> u16 {
-        u16::try_from(self.hosting.partitions().len()).unwrap_or(u16::MAX)
+        u16::try_from(self.replica_set.partitions().len()).unwrap_or(u16::MAX)
     }
 
     /// A partition.
@@ -90,7 +91,7 @@ impl Cluster {
     /// When `id` is not below [`partitions`](Self::partitions).
     #[must_use]
     pub fn partition(&self, id: PartitionId) -> &Arc<Partition> {
-        &self.hosting.partitions()[usize::from(id.0)]
+        &self.replica_set.partitions()[usize::from(id.0)]
     }
 
     /// The placement as applied here: the members of the cluster, and which of them keep which replicas. It may lag.
@@ -101,8 +102,8 @@ impl Cluster {
 
     /// The partitions of which this node keeps a replica.
     #[must_use]
-    pub fn held(&self) -> Vec<PartitionId> {
-        self.hosting.held()
+    pub fn hosted_partitions(&self) -> Vec<PartitionId> {
+        self.replica_set.held()
     }
 
     /// Whether this node has learned that it is no longer a member. Its groups have ended then, or are about to.
@@ -144,46 +145,46 @@ impl Cluster {
 
     /// Like [`unix_ms`](Self::unix_ms), but advances steadily while the node verifies a jump of its clock. Token expiry uses this time.
     #[must_use]
-    pub fn even_unix_ms(&self) -> UnixMs {
-        self.control.even_unix_ms()
+    pub fn steady_unix_ms(&self) -> UnixMs {
+        self.control.steady_unix_ms()
     }
 
     /// Whether the current time is known from the clocks of a majority. It is unknown for up to a second after this node's clock has
     /// jumped, and while no placement leader knows it.
     #[must_use]
-    pub fn knows_time(&self) -> bool {
-        self.control.knows_time()
+    pub fn is_time_synced(&self) -> bool {
+        self.control.is_time_synced()
     }
 
     /// How often the placement declared this node instance dead, or may have. A node is declared up again as soon as its next heartbeat
     /// arrives, so its member state alone does not show this.
     #[must_use]
-    pub fn deaths(&self) -> u64 {
-        self.hosting.deaths()
+    pub fn death_count(&self) -> u64 {
+        self.replica_set.death_count()
     }
 
     /// Waits until this node has applied every change to the placement that was committed before this call; `false` if that took longer
-    /// than `patience`, or no placement leader responded.
-    pub fn catch_up(&self, patience: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.control.catch_up(patience))
+    /// than `max_wait`, or no placement leader responded.
+    pub fn catch_up(&self, max_wait: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(self.control.catch_up(max_wait))
     }
 
     /// Sends a request to another node on the presence lane, and waits for the response.
     ///
     /// # Errors
     /// [`LinkError`], saying whether the request was sent.
-    pub async fn ask(&self, node: &NodeName, question: Vec<u8>, deadline: Duration) -> Result<Vec<u8>, LinkError> {
-        self.link.ask_presence(node, question, deadline).await
+    pub async fn request(&self, node: &NodeName, request: Vec<u8>, deadline: Duration) -> Result<Vec<u8>, LinkError> {
+        self.link.request_presence(node, request, deadline).await
     }
 
     /// Sends a message to another node on the presence lane, without a response; `false` when there is no link.
-    pub fn tell(&self, node: &NodeName, message: Vec<u8>) -> bool {
-        self.link.tell_presence(node, message)
+    pub fn notify(&self, node: &NodeName, message: Vec<u8>) -> bool {
+        self.link.notify_presence(node, message)
     }
 
     /// Replaces the [keys](Options::cluster_keys) of the cluster. Open links stay open.
-    pub fn take_keys(&self, keys: &[Vec<u8>]) {
-        self.link.take_keys(keys);
+    pub fn replace_keys(&self, keys: &[Vec<u8>]) {
+        self.link.replace_keys(keys);
     }
 
     /// Replaces the [certificates](Options::peer_tls) of the links. Open links stay open.
@@ -226,9 +227,9 @@ impl Cluster {
     }
 
     /// Drains this node and waits until it leads nothing that another node could lead. Returns at once if it is the only member. Returns
-    /// whether it got there within `patience`.
-    pub fn leave(&self, patience: Duration) -> BoxFuture<'_, bool> {
-        Box::pin(self.control.leave(patience))
+    /// whether it got there within `max_wait`.
+    pub fn leave(&self, max_wait: Duration) -> BoxFuture<'_, bool> {
+        Box::pin(self.control.leave(max_wait))
     }
 
     /// Whether the disk keeps up. A node with a stalled disk is the home of no partition.
@@ -239,24 +240,24 @@ impl Cluster {
 
     /// How many batches the store's writer has written since the start.
     #[must_use]
-    pub fn rounds(&self) -> u64 {
-        self.writer.rounds()
+    pub fn batches_written(&self) -> u64 {
+        self.writer.batches()
     }
 
     /// Ends all groups, makes waiting writes durable, closes the store and releases the directory. A second call does nothing.
     pub fn stop(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.end())
+        Box::pin(self.shutdown())
     }
 
-    async fn end(&self) {
+    async fn shutdown(&self) {
         let mut tasks = std::mem::take(&mut *self.tasks.lock()).into_iter();
         // The first task watches the disk. It runs until the end, since a disk that hangs could block every step below.
         let watch = tasks.next();
         tasks.for_each(|task| task.abort());
         self.control.stop();
         self.link.stop().await;
-        self.hosting.stop().await;
-        starting::close_store(&self.writer, &self.disk).await;
+        self.replica_set.stop().await;
+        startup::close_store(&self.writer, &self.disk).await;
         drop(self.lock.lock().take());
         if let Some(watch) = watch {
             watch.abort();

@@ -5,18 +5,18 @@
 //! is encoded and decoded again without a change.
 
 use crate::{
-    backup::{Check, Item},
+    backup::{BackupValidator, Item},
     links::{
         frame::Messages,
-        handshake::Greeting,
-        wire::{self, RaftQuestion, SnapshotOf},
+        handshake::HandshakeMessage,
+        wire::{self, RaftLaneRequest, SnapshotDescriptor},
     },
-    membership::message::{MembershipAnswer, MembershipQuestion},
+    membership::message::{MembershipRequest, MembershipResponse},
     raft::{log::open_entry, wire as stored},
     state::stream::Chunk,
     store::{
         envelope::{self, ContentKind},
-        ledger::{Described, LogLedger, RoundRow, StateHeader, StoredIdentity},
+        metadata::{BatchRow, LogMetadata, MetadataRow, StateHeader, StoredIdentity},
     },
 };
 use bincode::{Decode, Encode};
@@ -32,30 +32,30 @@ pub fn peer_frame(bytes: &[u8]) {
 }
 
 fn peer_message(body: &[u8]) {
-    match RaftQuestion::decoded(body) {
-        Ok(RaftQuestion::Control(question)) => control(&question),
-        Ok(question) => assert!(RaftQuestion::decoded(&question.encoded()).is_ok()),
+    match RaftLaneRequest::decoded(body) {
+        Ok(RaftLaneRequest::Control(request)) => control(&request),
+        Ok(request) => assert!(RaftLaneRequest::decoded(&request.encoded()).is_ok()),
         Err(_) => {}
     }
-    if let Ok(told) = wire::decode_told(body) {
-        assert!(wire::decode_told(&wire::encode_told(told)).is_ok());
+    if let Ok(response) = wire::decode_response(body) {
+        assert!(wire::decode_response(&wire::encode_response(response)).is_ok());
     }
-    if let Ok(answer) = wire::decode_snapshot_answer(body) {
-        assert!(wire::decode_snapshot_answer(&wire::encode_snapshot_answer(&answer)).is_ok());
+    if let Ok(answer) = wire::decode_snapshot_response(body) {
+        assert!(wire::decode_snapshot_response(&wire::encode_snapshot_response(&answer)).is_ok());
     }
     control(body);
-    same_again::<Greeting>(body);
+    assert_round_trip::<HandshakeMessage>(body);
 }
 
 /// Reads a control request or response, both as it came and inside an envelope.
 fn control(body: &[u8]) {
-    for kind in [ContentKind::Question, ContentKind::Answer] {
+    for kind in [ContentKind::Request, ContentKind::Response] {
         for sealed in [body, &envelope::seal(kind, body)] {
-            if let Some(question) = MembershipQuestion::opened(sealed) {
-                assert_eq!(MembershipQuestion::opened(&question.sealed()), Some(question));
+            if let Some(request) = MembershipRequest::opened(sealed) {
+                assert_eq!(MembershipRequest::opened(&request.sealed()), Some(request));
             }
-            if let Some(answer) = MembershipAnswer::opened(sealed) {
-                assert_eq!(MembershipAnswer::opened(&answer.sealed()), Some(answer));
+            if let Some(response) = MembershipResponse::opened(sealed) {
+                assert_eq!(MembershipResponse::opened(&response.sealed()), Some(response));
             }
         }
     }
@@ -67,16 +67,16 @@ pub fn log_record(bytes: &[u8]) {
     if let Ok(entry) = stored::decode_entry(bytes) {
         assert_eq!(stored::decode_entry(&stored::encode_entry(&entry)).ok(), Some(entry));
     }
-    described::<StoredIdentity>(bytes);
-    described::<RoundRow>(bytes);
-    described::<LogLedger>(bytes);
-    described::<StateHeader>(bytes);
+    metadata_row::<StoredIdentity>(bytes);
+    metadata_row::<BatchRow>(bytes);
+    metadata_row::<LogMetadata>(bytes);
+    metadata_row::<StateHeader>(bytes);
 }
 
 /// Reads the description of a snapshot, its chunks, and their rows.
 pub fn snapshot_record(bytes: &[u8]) {
-    if let Ok(of) = SnapshotOf::decoded(bytes) {
-        let again = SnapshotOf::decoded(&of.encoded());
+    if let Ok(of) = SnapshotDescriptor::decoded(bytes) {
+        let again = SnapshotDescriptor::decoded(&of.encoded());
         assert_eq!(again.map(|again| again.meta.last_log_id).ok(), Some(of.meta.last_log_id));
     }
     for sealed in [bytes, &envelope::seal(ContentKind::SnapshotChunk, bytes)] {
@@ -92,12 +92,12 @@ pub fn snapshot_record(bytes: &[u8]) {
 /// Reads the items of a backup, both as they came and inside an envelope, from memory and as from a file.
 pub fn backup_item(bytes: &[u8]) {
     for sealed in [bytes, &envelope::seal(ContentKind::Backup, bytes)] {
-        let (mut rest, mut file, mut check) = (sealed, sealed, Check::default());
+        let (mut rest, mut file, mut check) = (sealed, sealed, BackupValidator::default());
         while let Ok(Some((len, item))) = Item::split_off(rest) {
             assert!(len > 0 && Item::read(&mut file).is_ok_and(|read| read == Some((len, item.clone()))));
             assert!(Item::split_off(&item.sealed()).is_ok_and(|again| again.is_some_and(|(_, again)| again == item)));
             rest = &rest[len..];
-            if check.take(len, &item).is_err() {
+            if check.push(len, &item).is_err() {
                 break;
             }
         }
@@ -107,20 +107,20 @@ pub fn backup_item(bytes: &[u8]) {
 
 fn row(value: &[u8]) {
     let value = envelope::open(ContentKind::StateRow, value).unwrap_or(value);
-    same_again::<UserRecord>(value);
-    same_again::<HistoryEntry>(value);
-    same_again::<KeyTable>(value);
-    same_again::<Profile>(value);
+    assert_round_trip::<UserRecord>(value);
+    assert_round_trip::<HistoryEntry>(value);
+    assert_round_trip::<KeyTable>(value);
+    assert_round_trip::<Profile>(value);
 }
 
-fn described<T: Described + PartialEq>(bytes: &[u8]) {
+fn metadata_row<T: MetadataRow + PartialEq>(bytes: &[u8]) {
     let _ = T::opened(bytes);
     if let Ok(row) = T::opened(&envelope::seal(T::KIND, bytes)) {
         assert!(T::opened(&row.sealed()).is_ok_and(|again| again == row));
     }
 }
 
-fn same_again<T: Encode + Decode<()> + PartialEq>(bytes: &[u8]) {
+fn assert_round_trip<T: Encode + Decode<()> + PartialEq>(bytes: &[u8]) {
     if let Ok(value) = codec::decode::<T>(bytes) {
         assert!(codec::decode::<T>(&codec::encode(&value)).is_ok_and(|again| again == value));
     }

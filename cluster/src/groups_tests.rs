@@ -2,35 +2,35 @@
 
 use crate::{
     group_ids::PLACEMENT,
-    links::interface::{NoPresence, Peer, PeerAt, PeerLink, PeerSide, PresenceLane},
+    in_memory_network::InMemoryNetwork,
+    links::interface::{NoPresence, Peer, PeerAddress, PeerHandler, PeerLink, PresenceLane},
     membership::placement_group::PlacementGroup,
     observer::NoObserver,
     options::Options,
     raft::{
-        incoming_snapshot::sweep,
+        incoming_snapshot::delete_range,
         link::{RaftRequest, RaftResponse},
         transfer::{TransferError, transfer},
         types::GroupMember,
     },
     replicas::{
-        hosting::{self, Hosting, ReplicaContext},
-        leaps::Leaps,
-        on_disk::Found,
+        clock_jumps::ClockJumps,
+        on_disk::StoredGroups,
         partition::Partition,
         proposer::{Group, ProposeError},
+        replica_set::{self, ReplicaContext, ReplicaSet},
         role::Role,
         vote_promise,
     },
     store::{
+        data_dir::{self, ExpectedNode, OpenedDir},
         disk::{Disk, SledDisk},
         key,
-        ledger::{Described, StoredIdentity},
         lock::DirectoryLock,
-        opening::{self, Expected, OpenedDir},
-        work::{LastVote, LogWork, promise},
+        metadata::{MetadataRow, StoredIdentity},
+        work::{LastVote, LogWork, completion},
         writer::Writer,
     },
-    switchboard::Switchboard,
 };
 use futures::future::BoxFuture;
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
@@ -47,11 +47,11 @@ use std::{
 use tokio::sync::watch;
 
 mod leases;
+mod placement;
 mod rebuilding;
 mod returning;
 mod spreading;
-mod standing_still;
-mod the_placement;
+mod stalls;
 
 /// Longer than any wait here takes on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -63,11 +63,11 @@ fn name(n: u64) -> NodeName {
 
 /// The peer handler of a test node. It admits every peer.
 struct AdmitsAll {
-    hosting: Arc<Hosting>,
+    replica_set: Arc<ReplicaSet>,
     lane: Arc<dyn PresenceLane>,
 }
 
-impl PeerSide for std::sync::OnceLock<AdmitsAll> {
+impl PeerHandler for std::sync::OnceLock<AdmitsAll> {
     fn admits(&self, _: &Peer) -> bool {
         self.get().is_some()
     }
@@ -76,9 +76,9 @@ impl PeerSide for std::sync::OnceLock<AdmitsAll> {
         &'a self,
         from: &'a Peer,
         partition: PartitionId,
-        ask: RaftRequest,
+        request: RaftRequest,
     ) -> BoxFuture<'a, Option<RaftResponse>> {
-        Box::pin(async move { self.get()?.hosting.raft(from, partition, ask).await })
+        Box::pin(async move { self.get()?.replica_set.raft(from, partition, request).await })
     }
 
     fn snapshot<'a>(
@@ -87,8 +87,8 @@ impl PeerSide for std::sync::OnceLock<AdmitsAll> {
         partition: PartitionId,
         vote: crate::links::interface::LeaderVote,
         snapshot: crate::links::interface::GroupSnapshot,
-    ) -> BoxFuture<'a, Option<crate::links::interface::SnapshotAnswer>> {
-        Box::pin(async move { self.get()?.hosting.snapshot(from, partition, vote, snapshot).await })
+    ) -> BoxFuture<'a, Option<crate::links::interface::GroupSnapshotResponse>> {
+        Box::pin(async move { self.get()?.replica_set.snapshot(from, partition, vote, snapshot).await })
     }
 
     fn control<'a>(&'a self, _: &'a Peer, _: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
@@ -106,7 +106,7 @@ impl PeerSide for std::sync::OnceLock<AdmitsAll> {
 
 /// A node with its store and its groups, but without the controller that manages them.
 struct GroupNode {
-    hosting: Arc<Hosting>,
+    replica_set: Arc<ReplicaSet>,
     link: Arc<dyn PeerLink>,
     writer: Arc<Writer>,
     disk: Arc<dyn Disk>,
@@ -116,13 +116,13 @@ struct GroupNode {
 
 impl GroupNode {
     /// Starts node `n` with the data in `path`.
-    async fn start(board: &Arc<Switchboard>, path: &Path, n: u64, partitions: u16, election_ms: u64) -> Self {
-        let expected = Expected { node: name(n), partitions };
+    async fn start(network: &Arc<InMemoryNetwork>, path: &Path, n: u64, partitions: u16, election_ms: u64) -> Self {
+        let expected = ExpectedNode { node: name(n), partitions };
         let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
-        let opened = opening::open(path, Box::new(sled), Some(&expected)).unwrap();
+        let opened = data_dir::open(path, Box::new(sled), Some(&expected)).unwrap();
         let OpenedDir { lock, disk, watermark, position, identity, log_extents, states, last_votes, dropped, .. } =
             opened;
-        let found = Found { states, logs: position.logs.clone(), log_extents, last_votes };
+        let found = StoredGroups { states, logs: position.logs.clone(), log_extents, last_votes };
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
         let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal).unwrap();
         let generation = identity.map_or(1, |identity| identity.generation + 1);
@@ -132,17 +132,17 @@ impl GroupNode {
             raft_id: n,
             generation,
             partitions,
-            founder: false,
+            bootstraps: false,
         };
-        let (done, wait) = promise();
-        writer.queue().log(LogWork::Describe(key::IDENTITY.to_vec(), identity.sealed(), done));
+        let (done, wait) = completion();
+        writer.queue().log(LogWork::PutMetadata(key::IDENTITY.to_vec(), identity.sealed(), done));
         wait.await.unwrap();
         for (from, to) in dropped {
-            sweep(&writer, from, to).await.unwrap();
+            delete_range(&writer, from, to).await.unwrap();
         }
         let side: Arc<std::sync::OnceLock<AdmitsAll>> = Arc::default();
         let peer = Peer { name: name(n), raft_id: n, generation };
-        let link = board.plug(peer, &format!("n{n}:1"), b"key", Arc::clone(&side) as Arc<dyn PeerSide>);
+        let link = network.endpoint(peer, &format!("n{n}:1"), b"key", Arc::clone(&side) as Arc<dyn PeerHandler>);
         let mut options = Options::new(path.to_owned(), name(n));
         (options.heartbeat_ms, options.election_ms) = (50, election_ms);
         let healthy = watch::Sender::new(true);
@@ -150,48 +150,52 @@ impl GroupNode {
             node: name(n),
             raft_id: n,
             generation,
-            leaps: Leaps::new(Vec::new(), None),
+            clock_jumps: ClockJumps::new(Vec::new(), None),
             disk: Arc::clone(&disk),
             writer: Arc::clone(&writer),
             link: Arc::clone(&link),
             observer: Arc::new(NoObserver),
-            config: hosting::config(&options).unwrap(),
+            config: replica_set::config(&options).unwrap(),
             policy: options.policy.clone(),
             cache_bytes: 1 << 20,
             writes_in_flight: 64,
-            present: Arc::default(),
+            cluster_time: Arc::default(),
             health: healthy.subscribe(),
         };
         vote_promise::raise(&*disk, &writer, &context.config).await.unwrap();
-        let hosting = Hosting::new(context, partitions, found);
-        let _ = side.set(AdmitsAll { hosting: Arc::clone(&hosting), lane: Arc::new(NoPresence) });
-        link.know("c", (1..=9).map(|n| PeerAt { name: name(n), address: format!("n{n}:1") }).collect());
-        hosting.open_held().await.unwrap();
-        Self { hosting, link, writer, disk, _healthy: healthy, _lock: lock }
+        let replica_set = ReplicaSet::new(context, partitions, found);
+        let _ = side.set(AdmitsAll { replica_set: Arc::clone(&replica_set), lane: Arc::new(NoPresence) });
+        link.set_members("c", (1..=9).map(|n| PeerAddress { name: name(n), address: format!("n{n}:1") }).collect());
+        replica_set.open_stored().await.unwrap();
+        Self { replica_set, link, writer, disk, _healthy: healthy, _lock: lock }
     }
 
     async fn stop(self) {
         self.link.stop().await;
-        self.hosting.stop().await;
+        self.replica_set.stop().await;
         self.writer.stop();
         self.disk.close();
     }
 
     /// Makes this node send promises, as it does once it knows that its leaders can decode them.
     fn send_promises(&self) {
-        self.hosting.show_placement(Placement { epoch: 1, protocol_version: PROTOCOL_VERSION, ..Placement::default() });
+        self.replica_set.publish_placement(Placement {
+            epoch: 1,
+            protocol_version: PROTOCOL_VERSION,
+            ..Placement::default()
+        });
     }
 
     fn partition(&self) -> &Arc<Partition> {
-        &self.hosting.partitions()[usize::from(P.0)]
+        &self.replica_set.partitions()[usize::from(P.0)]
     }
 
     fn group(&self) -> Group {
-        self.hosting.group(P).unwrap()
+        self.replica_set.group(P).unwrap()
     }
 
     fn placement(&self) -> PlacementGroup {
-        self.hosting.placement_group().unwrap()
+        self.replica_set.placement_group().unwrap()
     }
 
     /// Sets the text of a user's status, if this node is the home.
@@ -206,35 +210,35 @@ impl GroupNode {
             Role::Leader { term } => *term,
             Role::Follower { leader } => return Err(ProposeError::NotLeader { leader: leader.clone() }),
         };
-        self.partition().propose(Command { user: who(user), term, at: 1, key: None, intent }).await
+        self.partition().propose(Command { user: user_id(user), term, at: 1, key: None, intent }).await
     }
 
     /// The text of a user's status, as this node reads it.
     fn text(&self, user: u64) -> Option<String> {
-        let record = self.partition().read(|view| view.record(&who(user)).unwrap()).ok()??;
+        let record = self.partition().read(|view| view.record(&user_id(user)).unwrap()).ok()??;
         record.setting.text.map(|text| text.to_string())
     }
 
     /// Adds node `n` to the group `id` as a learner.
     async fn learner(&self, id: PartitionId, n: u64) {
-        let group = self.hosting.group(id).unwrap();
+        let group = self.replica_set.group(id).unwrap();
         group.add_learner(n, GroupMember { name: name(n) }, false).await.unwrap();
     }
 
     /// Removes the learner `n` from the group `id`.
     async fn remove(&self, id: PartitionId, n: u64) {
-        let group = self.hosting.group(id).unwrap();
+        let group = self.replica_set.group(id).unwrap();
         group.change_membership(ChangeMembers::RemoveNodes([n].into()), false).await.unwrap();
     }
 
     /// Makes these nodes the voters of the group `id`. Former voters are removed.
     async fn voters(&self, id: PartitionId, voters: &[u64]) {
         let voters = ChangeMembers::ReplaceAllVoters(voters.iter().copied().collect());
-        self.hosting.group(id).unwrap().change_membership(voters, false).await.unwrap();
+        self.replica_set.group(id).unwrap().change_membership(voters, false).await.unwrap();
     }
 }
 
-fn who(user: u64) -> UserId {
+fn user_id(user: u64) -> UserId {
     UserId::new(&format!("user{user}")).unwrap()
 }
 
@@ -258,15 +262,15 @@ fn is_caught_up(group: &Group, n: u64) -> bool {
     matched.map(|id| id.index) >= metrics.last_log_index
 }
 
-async fn home(node: &GroupNode) {
+async fn wait_for_home(node: &GroupNode) {
     let mut role = node.partition().role();
-    let home = role.wait_for(|role| matches!(role, Role::Leader { .. }));
-    tokio::time::timeout(DEADLINE, home).await.expect("a home in time").unwrap();
+    let wait_for_home = role.wait_for(|role| matches!(role, Role::Leader { .. }));
+    tokio::time::timeout(DEADLINE, wait_for_home).await.expect("a home in time").unwrap();
 }
 
 /// Three nodes. After [`spread`](Self::spread) all of them vote in one group, which the first one leads.
-struct Three {
-    board: Arc<Switchboard>,
+struct TestGroup {
+    network: Arc<InMemoryNetwork>,
     dirs: Vec<tempfile::TempDir>,
     nodes: BTreeMap<u64, GroupNode>,
     election_ms: u64,
@@ -275,11 +279,11 @@ struct Three {
 /// The shortest election timeout of most tests, ms. The lease of a leader is twice as long.
 const ELECTION_MS: u64 = 200;
 
-impl Three {
+impl TestGroup {
     /// Places for `count` nodes, of which none has started.
-    fn places(count: usize, election_ms: u64) -> Self {
+    fn with_capacity(count: usize, election_ms: u64) -> Self {
         let dirs = (0..count).map(|_| tempfile::tempdir().unwrap()).collect();
-        Self { board: Switchboard::new(), dirs, nodes: BTreeMap::new(), election_ms }
+        Self { network: InMemoryNetwork::new(), dirs, nodes: BTreeMap::new(), election_ms }
     }
 
     async fn start() -> Self {
@@ -287,9 +291,9 @@ impl Three {
     }
 
     async fn start_electing_after(election_ms: u64) -> Self {
-        let mut three = Self::places(3, election_ms);
+        let mut three = Self::with_capacity(3, election_ms);
         for n in 1..=3 {
-            three.begin(n).await;
+            three.start_node(n).await;
         }
         three
     }
@@ -299,11 +303,11 @@ impl Three {
     }
 
     async fn spread_over_all(self, id: PartitionId) -> Self {
-        self.nodes[&1].hosting.found(id).await.unwrap();
+        self.nodes[&1].replica_set.bootstrap(id).await.unwrap();
         for n in [2, 3] {
-            self.nodes[&n].hosting.open(id).await.unwrap();
+            self.nodes[&n].replica_set.open(id).await.unwrap();
         }
-        let group = self.nodes[&1].hosting.group(id).unwrap();
+        let group = self.nodes[&1].replica_set.group(id).unwrap();
         until("the founder leads", || metrics(&group).last_applied.is_some_and(|id| id.index > 0)).await;
         for n in [2, 3] {
             self.nodes[&1].learner(id, n).await;
@@ -313,18 +317,18 @@ impl Three {
         self
     }
 
-    async fn begin(&mut self, n: u64) {
+    async fn start_node(&mut self, n: u64) {
         let path = self.dirs[n as usize - 1].path().join("data");
-        self.nodes.insert(n, GroupNode::start(&self.board, &path, n, 2, self.election_ms).await);
+        self.nodes.insert(n, GroupNode::start(&self.network, &path, n, 2, self.election_ms).await);
     }
 
-    async fn end(&mut self, n: u64) {
+    async fn stop_node(&mut self, n: u64) {
         self.nodes.remove(&n).unwrap().stop().await;
     }
 
     async fn stop(mut self) {
         for n in self.nodes.keys().copied().collect::<Vec<_>>() {
-            self.end(n).await;
+            self.stop_node(n).await;
         }
     }
 

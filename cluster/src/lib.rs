@@ -13,48 +13,49 @@ extern crate self as rollcall_cluster;
 pub mod backup;
 mod cluster;
 mod cluster_time;
+#[cfg(test)]
+#[allow(unreachable_pub, reason = "integration tests use it too")]
+#[path = "../tests/bench/endpoint.rs"]
+mod endpoint;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod group_ids;
 #[cfg(test)]
 mod groups_tests;
+#[cfg(test)]
+#[allow(unreachable_pub, reason = "integration tests use it too")]
+#[path = "../tests/bench/in_memory_network.rs"]
+mod in_memory_network;
+pub mod injected;
 mod limits;
 mod links;
+mod maintenance;
 mod membership;
 mod observer;
 mod options;
 mod panics;
-mod peer_side;
-pub mod planted;
-#[cfg(test)]
-#[allow(unreachable_pub, reason = "integration tests use it too")]
-#[path = "../tests/bench/plug.rs"]
-mod plug;
+mod peer_handler;
 mod raft;
 pub mod recover;
 pub mod repair;
 mod replicas;
-mod starting;
+mod startup;
 mod state;
 mod store;
-#[cfg(test)]
-#[allow(unreachable_pub, reason = "integration tests use it too")]
-#[path = "../tests/bench/switchboard.rs"]
-mod switchboard;
-mod upkeep;
 
 pub use cluster::{Cluster, NodeIdentity};
 pub use links::{
     Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,
     interface::{
-        GroupSnapshot, JoinFailure, LeaderVote, LinkError, NoPeers, NoPresence, Peer, PeerAt, PeerLink, PeerSide,
-        PresenceLane, SnapshotAnswer,
+        GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, NoPeers, NoPresence, Peer,
+        PeerAddress, PeerHandler, PeerLink, PresenceLane,
     },
-    stays_here,
+    is_local_only,
 };
+pub use maintenance::{spawn_critical, spawn_supervised};
 pub use membership::{AdminError, QuorumContact};
 pub use observer::{NoObserver, Observer};
-pub use options::{DiskPace, HandingOver, MakeLink, Options, RoundPart, Surroundings, WallClock};
+pub use options::{BatchPhase, BeforeTransfer, DiskPace, Environment, LinkFactory, Options, WallClock};
 pub use panics::panic_text;
 pub use raft::{
     instant::MachineClock,
@@ -63,13 +64,12 @@ pub use raft::{
 pub use replicas::partition::{NotLeader, Partition, PartitionReport, ReplicaReport};
 pub use replicas::proposer::ProposeError;
 pub use replicas::role::Role;
-pub use starting::end_process;
-pub use state::read_error::NotHeld;
+pub use startup::exit_process;
+pub use state::read_error::NotHosted;
 pub use state::{
     read_error::ReadError,
     view::{ChangedUsers, Expired, View},
 };
 pub use store::compaction::{AfterStep, CompactionStep};
 pub use store::disk;
-pub use store::{opening::StartError, writer::OnFatal};
-pub use upkeep::{spawn_restarted, spawn_vital};
+pub use store::{data_dir::StartError, writer::OnFatal};

@@ -3,10 +3,10 @@
 use crate::{
     links::{
         Dial, TlsPem,
-        interface::{Peer, PeerLink, PeerSide},
+        interface::{Peer, PeerHandler, PeerLink},
     },
     raft::instant::MachineClock,
-    store::{compaction::AfterStep, disk::OpenDisk, opening::StartError, writer::OnFatal},
+    store::{compaction::AfterStep, data_dir::StartError, disk::OpenDisk, writer::OnFatal},
 };
 use futures::future::BoxFuture;
 use rollcall_presence::{NodeName, PartitionId, Policy, ZoneName, limits::PARTITIONS_MAX};
@@ -41,7 +41,7 @@ pub struct Options {
     /// nor bootstraps.
     pub join: Vec<String>,
     /// How long a node without data tries to join, ms.
-    pub join_patience_ms: u64,
+    pub join_timeout_ms: u64,
     /// Wanted replicas of each partition, 1 or 3. Only the bootstrapping node's setting counts.
     pub replication: u8,
     /// The address on which this node listens for peers. With port 0 the system chooses a free port.
@@ -81,7 +81,7 @@ impl Options {
             writes_in_flight: 4_096,
             cache_bytes: 32 * 1_024 * 1_024,
             join: Vec::new(),
-            join_patience_ms: 60_000,
+            join_timeout_ms: 60_000,
             replication: 3,
             peer_listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
             peer_advertise: None,
@@ -97,31 +97,31 @@ impl Options {
     }
 
     pub(crate) fn check(&self) -> Result<(), StartError> {
-        let refuse = |text: String| Err(StartError::Setting(text));
+        let reject = |text: String| Err(StartError::Setting(text));
         if self.partitions == 0 || self.partitions > PARTITIONS_MAX {
-            return refuse(format!("cluster.partitions ({}) must be between 1 and {PARTITIONS_MAX}", self.partitions));
+            return reject(format!("cluster.partitions ({}) must be between 1 and {PARTITIONS_MAX}", self.partitions));
         }
         if self.heartbeat_ms == 0 || self.election_ms < 3 * self.heartbeat_ms {
             let (election, heartbeat) = (self.election_ms, self.heartbeat_ms);
-            return refuse(format!(
+            return reject(format!(
                 "cluster.election_ms ({election}) must be at least 3 × cluster.heartbeat_ms ({heartbeat})"
             ));
         }
         if self.writes_in_flight == 0 {
-            return refuse("limits.writes_in_flight (0) must be at least 1".into());
+            return reject("limits.writes_in_flight (0) must be at least 1".into());
         }
         if !matches!(self.replication, 1 | 3) {
-            return refuse(format!("cluster.replication ({}) must be 1 or 3", self.replication));
+            return reject(format!("cluster.replication ({}) must be 1 or 3", self.replication));
         }
         Ok(())
     }
 }
 
 /// Creates the links of a node from its identity and its peer handler.
-pub type MakeLink = Box<dyn FnOnce(Peer, Arc<dyn PeerSide>) -> Arc<dyn PeerLink> + Send>;
+pub type LinkFactory = Box<dyn FnOnce(Peer, Arc<dyn PeerHandler>) -> Arc<dyn PeerLink> + Send>;
 
 /// Called before this node transfers the leadership of a partition. The leadership transfer waits for it, for a limited time.
-pub type HandingOver = Arc<dyn Fn(PartitionId, NodeName) -> BoxFuture<'static, ()> + Send + Sync>;
+pub type BeforeTransfer = Arc<dyn Fn(PartitionId, NodeName) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The wall clock of this machine, ms since the epoch. It may be wrong, and may jump.
 pub type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -134,25 +134,25 @@ pub(crate) fn unix_ms() -> u64 {
 
 /// A part of a batch of the store's writer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RoundPart {
+pub enum BatchPhase {
     /// The batch is handed to the disk.
     Apply,
     /// The disk is flushed and synced.
     Sync,
     /// The watermark is raised.
-    Mark,
+    Watermark,
     /// The callers that wait for the batch are notified.
-    Answer,
+    Acknowledge,
 }
 
 /// Called before each part of a batch; says how long that part takes. An error ends the writer, as a failed disk does.
-pub type DiskPace = Arc<dyn Fn(RoundPart) -> std::io::Result<Duration> + Send + Sync>;
+pub type DiskPace = Arc<dyn Fn(BatchPhase) -> std::io::Result<Duration> + Send + Sync>;
 
 /// Parts of the environment that tests and simulations replace. Each has a default.
 #[derive(Default)]
-pub struct Surroundings {
+pub struct Environment {
     /// Makes the links to other nodes. By default they are streams over sockets, as the options say.
-    pub link: Option<MakeLink>,
+    pub link: Option<LinkFactory>,
     /// Where to dial a peer's address. By default that is the address itself.
     pub dial: Option<Dial>,
     /// Opens the store's disk. By default that is sled.
@@ -174,5 +174,5 @@ pub struct Surroundings {
     /// Called when the process must end. By default it logs the reason and exits with code 1.
     pub on_fatal: Option<OnFatal>,
     /// Called before each leadership transfer of a partition.
-    pub handing_over: Option<HandingOver>,
+    pub before_transfer: Option<BeforeTransfer>,
 }

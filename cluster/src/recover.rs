@@ -5,33 +5,34 @@
 //! replicas may have published. Inspecting changes nothing, and an interrupted recovery can be repeated. Writes that this node never
 //! received are lost, and so are partitions that it does not hold.
 
-mod leaping;
+mod raise_versions;
 
 use crate::{
     group_ids::{PLACEMENT, name_of},
-    limits::{FOUND_MS, RECOVER_CACHE_BYTES},
+    limits::{BOOTSTRAP_TIMEOUT_MS, RECOVER_CACHE_BYTES},
     links::interface::NoPeers,
     observer::NoObserver,
     options::Options,
     raft::{
-        incoming_snapshot::sweep,
+        incoming_snapshot::delete_range,
         types::{GroupMember, LogId, RaftEntry},
         wire,
     },
     replicas::{
-        hosting::{self, Hosting, ReplicaContext},
-        leaps::Leaps,
-        on_disk::Found,
+        clock_jumps::ClockJumps,
+        on_disk::StoredGroups,
+        replica_set::{self, ReplicaContext, ReplicaSet},
         role::Role,
     },
-    starting::draw_cluster_id,
-    state::{apply_placement::placement, cell::StateCell},
+    startup::random_cluster_id,
+    state::{apply_placement::placement, shared_state::SharedState},
     store::{
+        data_dir::{self, OpenedDir, StartError},
         disk::Disk,
-        journaled, key,
-        ledger::{Described, StoredIdentity},
-        opening::{self, OpenedDir, StartError},
-        work::{LastVote, LogWork, SealedEntry, promise},
+        key,
+        metadata::{MetadataRow, StoredIdentity},
+        wal_disk,
+        work::{LastVote, LogWork, SealedEntry, completion},
         writer::{OnFatal, Writer},
     },
 };
@@ -49,7 +50,7 @@ use tokio::{sync::watch, time::timeout};
 
 /// What the directory of a stopped node holds of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Remains {
+pub struct SurvivingData {
     /// The id of the cluster.
     pub cluster_id: String,
     /// The node that the directory belongs to.
@@ -59,25 +60,25 @@ pub struct Remains {
     /// The number of users in all remaining partitions.
     pub users: u64,
     /// All partitions of the cluster, in order.
-    pub partitions: Vec<PartitionRemains>,
+    pub partitions: Vec<SurvivingPartition>,
 }
 
 /// What is left of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PartitionRemains {
+pub struct SurvivingPartition {
     /// The partition.
     pub id: PartitionId,
     /// How much of it is here.
-    pub kept: Completeness,
+    pub completeness: Completeness,
 }
 
 /// How much of a partition is here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Completeness {
     /// The log up to this entry. Later entries that other nodes acknowledged are missing.
-    Upto(u64),
+    UpTo(u64),
     /// A replica that was still being filled, up to this entry.
-    Partly(u64),
+    Partial(u64),
     /// Nothing.
     Nothing,
 }
@@ -86,12 +87,12 @@ pub enum Completeness {
 ///
 /// # Errors
 /// [`StartError`], also when the directory is empty or the node runs.
-pub fn inspect(data_dir: &Path) -> BoxFuture<'_, Result<Remains, StartError>> {
+pub fn inspect(data_dir: &Path) -> BoxFuture<'_, Result<SurvivingData, StartError>> {
     Box::pin(async move {
         let opened = open(data_dir).await?;
-        let remains = look(data_dir, &opened);
+        let surviving = inspect_opened(data_dir, &opened);
         opened.disk.close();
-        remains
+        surviving
     })
 }
 
@@ -100,42 +101,42 @@ pub fn inspect(data_dir: &Path) -> BoxFuture<'_, Result<Remains, StartError>> {
 ///
 /// # Errors
 /// [`StartError`]. A repeated call continues where this one stopped.
-pub fn force(data_dir: &Path) -> BoxFuture<'_, Result<Remains, StartError>> {
-    Box::pin(take_over(data_dir))
+pub fn force(data_dir: &Path) -> BoxFuture<'_, Result<SurvivingData, StartError>> {
+    Box::pin(force_recovery(data_dir))
 }
 
-async fn take_over(data_dir: &Path) -> Result<Remains, StartError> {
+async fn force_recovery(data_dir: &Path) -> Result<SurvivingData, StartError> {
     let opened = open(data_dir).await?;
-    let remains = match look(data_dir, &opened) {
-        Ok(remains) => remains,
+    let surviving = match inspect_opened(data_dir, &opened) {
+        Ok(surviving) => surviving,
         Err(error) => {
             opened.disk.close();
             return Err(error);
         }
     };
-    if let Err(source) = opening::begin_recovery(data_dir) {
+    if let Err(source) = data_dir::begin_recovery(data_dir) {
         opened.disk.close();
         return Err(StartError::Io { path: data_dir.to_owned(), source });
     }
-    seize(data_dir, opened).await?;
-    settle(data_dir, open(data_dir).await?, &remains).await?;
-    leaping::leap(data_dir, open(data_dir).await?).await?;
-    opening::end_recovery(data_dir).map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
-    Ok(remains)
+    become_sole_voter(data_dir, opened).await?;
+    rebuild_placement(data_dir, open(data_dir).await?, &surviving).await?;
+    raise_versions::raise_versions(data_dir, open(data_dir).await?).await?;
+    data_dir::end_recovery(data_dir).map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
+    Ok(surviving)
 }
 
 async fn open(data_dir: &Path) -> Result<OpenedDir, StartError> {
     let path = data_dir.to_owned();
     if !path.join("watermark").exists() {
-        return Err(damaged(data_dir, "the directory contains no node data"));
+        return Err(corrupt(data_dir, "the directory contains no node data"));
     }
-    let journaled = |path: &Path| journaled::open(path, RECOVER_CACHE_BYTES);
-    let opening = tokio::task::spawn_blocking(move || opening::open(&path, Box::new(journaled), None));
-    opening.await.unwrap_or_else(|panic| Err(damaged(data_dir, &format!("panic while reading it: {panic}"))))
+    let open_wal = |path: &Path| wal_disk::open(path, RECOVER_CACHE_BYTES);
+    let opening = tokio::task::spawn_blocking(move || data_dir::open(&path, Box::new(open_wal), None));
+    opening.await.unwrap_or_else(|panic| Err(corrupt(data_dir, &format!("panic while reading it: {panic}"))))
 }
 
-fn damaged(data_dir: &Path, why: &str) -> StartError {
-    StartError::Damaged { path: data_dir.to_owned(), why: why.to_owned() }
+fn corrupt(data_dir: &Path, reason: &str) -> StartError {
+    StartError::Corrupt { path: data_dir.to_owned(), reason: reason.to_owned() }
 }
 
 fn disk_failed(data_dir: &Path) -> StartError {
@@ -143,25 +144,26 @@ fn disk_failed(data_dir: &Path) -> StartError {
     StartError::Io { path: data_dir.to_owned(), source }
 }
 
-fn look(data_dir: &Path, opened: &OpenedDir) -> Result<Remains, StartError> {
-    let identity = opened.identity.as_ref().ok_or_else(|| damaged(data_dir, "the node's identity is missing"))?;
+fn inspect_opened(data_dir: &Path, opened: &OpenedDir) -> Result<SurvivingData, StartError> {
+    let identity = opened.identity.as_ref().ok_or_else(|| corrupt(data_dir, "the node's identity is missing"))?;
     let header = opened.states.get(&PLACEMENT).cloned().unwrap_or_default();
-    let state = StateCell::new(PLACEMENT, Arc::clone(&opened.disk), header, 0);
-    let known: Placement = state.with_rows(placement).map_err(|error| damaged(data_dir, &error.to_string()))?;
+    let state = SharedState::new(PLACEMENT, Arc::clone(&opened.disk), header, 0);
+    let known: Placement = state.with_rows(placement).map_err(|error| corrupt(data_dir, &error.to_string()))?;
     if !known.members.contains_key(&identity.node) {
-        return Err(damaged(
+        return Err(corrupt(
             data_dir,
             "this node never received the cluster's member list, so recover from a different node",
         ));
     }
     let state = |id: PartitionId| opened.states.get(&id).and_then(|state| state.applied);
-    let kept = |id: PartitionId| match opened.position.logs.get(&id).and_then(|log| log.last).max(state(id)) {
-        Some(last) if known.replicas_of(id).any(|name| *name == identity.node) => Completeness::Upto(last.index),
-        Some(last) => Completeness::Partly(last.index),
+    let completeness = |id: PartitionId| match opened.position.logs.get(&id).and_then(|log| log.last).max(state(id)) {
+        Some(last) if known.replicas_of(id).any(|name| *name == identity.node) => Completeness::UpTo(last.index),
+        Some(last) => Completeness::Partial(last.index),
         None => Completeness::Nothing,
     };
-    let partitions = (0..identity.partitions).map(PartitionId).map(|id| PartitionRemains { id, kept: kept(id) });
-    Ok(Remains {
+    let partitions =
+        (0..identity.partitions).map(PartitionId).map(|id| SurvivingPartition { id, completeness: completeness(id) });
+    Ok(SurvivingData {
         cluster_id: identity.cluster_id.clone(),
         node: identity.node.clone(),
         others: known.members.keys().filter(|name| **name != identity.node).cloned().collect(),
@@ -172,9 +174,9 @@ fn look(data_dir: &Path, opened: &OpenedDir) -> Result<Remains, StartError> {
 
 /// Makes this node the only voter of every group of which it has data. A group of which it has only a vote is forgotten, and bootstrapped
 /// again later.
-async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
+async fn become_sole_voter(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
     let OpenedDir { lock, disk, watermark, position, identity, states, last_votes, dropped, .. } = opened;
-    let identity = identity.ok_or_else(|| damaged(data_dir, "the node's identity is missing"))?;
+    let identity = identity.ok_or_else(|| corrupt(data_dir, "the node's identity is missing"))?;
     let applied = |id: &PartitionId| states.get(id).and_then(|state| state.applied);
     let voted = last_votes.keys().filter(|id| !position.logs.contains_key(id)).map(|id| (*id, None, None));
     let ends: Vec<_> = position.logs.iter().map(|(id, log)| (*id, log.last, applied(id))).chain(voted).collect();
@@ -183,8 +185,8 @@ async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
     let mut waits = Vec::new();
     for (partition, last, applied) in ends {
         let Some(end) = last.max(applied) else {
-            let (done, wait) = promise();
-            writer.queue().forget(partition, LastVote::Goes, done);
+            let (done, wait) = completion();
+            writer.queue().drop_replica(partition, LastVote::Discard, done);
             waits.push(wait);
             continue;
         };
@@ -194,25 +196,25 @@ async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
         }
         let nodes = BTreeMap::from([(identity.raft_id, GroupMember { name: identity.node.clone() })]);
         let members = openraft::Membership::new(vec![BTreeSet::from([identity.raft_id])], nodes);
-        let members = members.map_err(|error| damaged(data_dir, &error.to_string()))?;
+        let members = members.map_err(|error| corrupt(data_dir, &error.to_string()))?;
         let mut next = end;
         next.index += 1;
         let entry = RaftEntry::new(LogId::from(next), EntryPayload::Membership(members));
         let sealed = wire::seal_entry(&entry);
-        let room = writer.append_room(sealed.len()).await;
-        let (done, wait) = promise();
+        let permit = writer.append_room(sealed.len()).await;
+        let (done, wait) = completion();
         let entries = vec![SealedEntry { id: next, sealed }];
-        writer.queue().log(LogWork::Append { partition, entries, room, done });
+        writer.queue().log(LogWork::Append { partition, entries, permit, done });
         waits.push(wait);
         // No other replica is left that could have later entries.
-        let (done, wait) = promise();
+        let (done, wait) = completion();
         writer.queue().log(LogWork::Probation(partition, false, done));
         waits.push(wait);
     }
     let written = async {
         try_join_all(waits).await.map_err(|_| disk_failed(data_dir))?;
         for (from, to) in dropped {
-            sweep(&writer, from, to).await.map_err(|_| disk_failed(data_dir))?;
+            delete_range(&writer, from, to).await.map_err(|_| disk_failed(data_dir))?;
         }
         Ok(())
     };
@@ -223,14 +225,14 @@ async fn seize(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
 }
 
 /// Runs all groups once, bootstraps the missing ones, and updates the placement to what is left.
-async fn settle(data_dir: &Path, opened: OpenedDir, remains: &Remains) -> Result<(), StartError> {
+async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &SurvivingData) -> Result<(), StartError> {
     let OpenedDir { lock, disk, watermark, position, identity, log_extents, states, last_votes, dropped, .. } = opened;
-    let identity = identity.ok_or_else(|| damaged(data_dir, "the node's identity is missing"))?;
-    let found = Found { states, logs: position.logs.clone(), log_extents, last_votes };
+    let identity = identity.ok_or_else(|| corrupt(data_dir, "the node's identity is missing"))?;
+    let found = StoredGroups { states, logs: position.logs.clone(), log_extents, last_votes };
     let writer = Writer::start(Arc::clone(&disk), watermark, position, fatal())
         .map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     for (from, to) in dropped {
-        sweep(&writer, from, to).await.map_err(|_| disk_failed(data_dir))?;
+        delete_range(&writer, from, to).await.map_err(|_| disk_failed(data_dir))?;
     }
     let options = Options::new(data_dir.to_owned(), identity.node.clone());
     let (_healthy, health) = watch::channel(true);
@@ -238,21 +240,21 @@ async fn settle(data_dir: &Path, opened: OpenedDir, remains: &Remains) -> Result
         node: identity.node.clone(),
         raft_id: identity.raft_id,
         generation: identity.generation,
-        leaps: Leaps::new(Vec::new(), None),
+        clock_jumps: ClockJumps::new(Vec::new(), None),
         disk: Arc::clone(&disk),
         writer: Arc::clone(&writer),
         link: Arc::new(NoPeers),
         observer: Arc::new(NoObserver),
-        config: hosting::config(&options)?,
+        config: replica_set::config(&options)?,
         policy: options.policy.clone(),
         cache_bytes: 0,
         writes_in_flight: options.writes_in_flight,
-        present: Arc::default(),
+        cluster_time: Arc::default(),
         health,
     };
-    let hosting = Hosting::new(context, identity.partitions, found);
-    let done = salvage(data_dir, &hosting, &writer, identity, remains).await;
-    hosting.stop().await;
+    let replica_set = ReplicaSet::new(context, identity.partitions, found);
+    let done = salvage(data_dir, &replica_set, &writer, identity, surviving).await;
+    replica_set.stop().await;
     close(&writer, &disk).await;
     drop(lock);
     done
@@ -260,34 +262,34 @@ async fn settle(data_dir: &Path, opened: OpenedDir, remains: &Remains) -> Result
 
 async fn salvage(
     data_dir: &Path,
-    hosting: &Hosting,
+    replica_set: &ReplicaSet,
     writer: &Writer,
     identity: StoredIdentity,
-    remains: &Remains,
+    surviving: &SurvivingData,
 ) -> Result<(), StartError> {
-    hosting.open_held().await?;
-    try_join_all(remains.partitions.iter().map(|partition| hosting.found(partition.id))).await?;
+    replica_set.open_stored().await?;
+    try_join_all(surviving.partitions.iter().map(|partition| replica_set.bootstrap(partition.id))).await?;
     // A home has applied its whole log.
-    let homes = hosting.partitions().iter().map(|partition| at_home(partition.id(), partition.role()));
+    let homes = replica_set.partitions().iter().map(|partition| wait_for_leadership(partition.id(), partition.role()));
     try_join_all(homes).await?;
-    let group = hosting.placement_group().ok_or_else(|| damaged(data_dir, "the placement group is missing"))?;
-    at_home(PLACEMENT, hosting.placement_role_watch()).await?;
-    let not_told = |why: String| StartError::Group { group: name_of(PLACEMENT), why };
-    let cluster_id = draw_cluster_id();
+    let group = replica_set.placement_group().ok_or_else(|| corrupt(data_dir, "the placement group is missing"))?;
+    wait_for_leadership(PLACEMENT, replica_set.placement_role_watch()).await?;
+    let placement_failed = |reason: String| StartError::Group { group: name_of(PLACEMENT), reason };
+    let cluster_id = random_cluster_id();
     let command = PlacementCommand::Salvage { cluster_id: cluster_id.clone(), name: identity.node.clone() };
-    let told = group.propose(command).await.map_err(|error| not_told(error.to_string()))?;
-    told.map_err(|refusal| not_told(refusal.to_string()))?;
-    let (done, wait) = promise();
+    let result = group.propose(command).await.map_err(|error| placement_failed(error.to_string()))?;
+    result.map_err(|rejection| placement_failed(rejection.to_string()))?;
+    let (done, wait) = completion();
     let identity = StoredIdentity { cluster_id, ..identity };
-    writer.queue().log(LogWork::Describe(key::IDENTITY.to_vec(), identity.sealed(), done));
+    writer.queue().log(LogWork::PutMetadata(key::IDENTITY.to_vec(), identity.sealed(), done));
     wait.await.map_err(|_| disk_failed(data_dir))
 }
 
 /// Waits until this node leads a group.
-async fn at_home(id: PartitionId, mut role: watch::Receiver<Role>) -> Result<(), StartError> {
+async fn wait_for_leadership(id: PartitionId, mut role: watch::Receiver<Role>) -> Result<(), StartError> {
     let leads = role.wait_for(|role| matches!(role, Role::Leader { .. }));
-    let led = timeout(Duration::from_millis(FOUND_MS), leads).await;
-    let failed = |why: String| StartError::Group { group: name_of(id), why };
+    let led = timeout(Duration::from_millis(BOOTSTRAP_TIMEOUT_MS), leads).await;
+    let failed = |reason: String| StartError::Group { group: name_of(id), reason };
     led.map_err(|_| failed("timed out waiting for a leader".into()))?.map_err(|error| failed(error.to_string()))?;
     Ok(())
 }
@@ -311,7 +313,7 @@ async fn close(writer: &Arc<Writer>, disk: &Arc<dyn Disk>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{cluster::Cluster, links::interface::NoPresence, options::Surroundings, raft::wire::StoredVote};
+    use crate::{cluster::Cluster, links::interface::NoPresence, options::Environment, raft::wire::StoredVote};
     use rollcall_presence::limits::RESTORED_VERSION_GAP;
 
     const VOTED: PartitionId = PartitionId(0);
@@ -320,8 +322,8 @@ mod tests {
     async fn start(data_dir: &Path) -> Arc<Cluster> {
         let mut options = Options::new(data_dir.to_owned(), NodeName::new("n1").unwrap());
         (options.partitions, options.peer_listen) = (2, "127.0.0.1:0".parse().unwrap());
-        let (nobody, surroundings) = (Arc::new(NoObserver), Surroundings::default());
-        let cluster = Cluster::start_within(options, nobody, Arc::new(NoPresence), surroundings).await.unwrap();
+        let (nobody, environment) = (Arc::new(NoObserver), Environment::default());
+        let cluster = Cluster::start_with(options, nobody, Arc::new(NoPresence), environment).await.unwrap();
         for id in [VOTED, AHEAD] {
             let mut role = cluster.partition(id).role();
             let home = role.wait_for(|role| matches!(role, Role::Leader { .. }));
@@ -338,22 +340,23 @@ mod tests {
         let OpenedDir { lock, disk, watermark, position, states, .. } = open(&data_dir).await.unwrap();
         let applied = states[&AHEAD].applied.unwrap();
         let writer = Writer::start(Arc::clone(&disk), watermark, position, fatal()).unwrap();
-        let (done, forgotten) = promise();
-        writer.queue().forget(VOTED, LastVote::Goes, done);
+        let (done, forgotten) = completion();
+        writer.queue().drop_replica(VOTED, LastVote::Discard, done);
         forgotten.await.unwrap();
         for (from, to) in [key::log_range(VOTED), key::state_range(VOTED)] {
-            sweep(&writer, from, to).await.unwrap();
+            delete_range(&writer, from, to).await.unwrap();
         }
-        let (done, voted) = promise();
+        let (done, voted) = completion();
         writer.queue().log(LogWork::Vote(VOTED, StoredVote { term: 7, node: 9, committed: false }, done));
-        let (done, truncated) = promise();
+        let (done, truncated) = completion();
         writer.queue().log(LogWork::Truncate(AHEAD, None, done));
         try_join_all([voted, truncated]).await.unwrap();
         close(&writer, &disk).await;
         drop((lock, disk));
-        let remains = force(&data_dir).await.unwrap();
-        let kept: Vec<Completeness> = remains.partitions.iter().map(|partition| partition.kept).collect();
-        assert_eq!(kept, [Completeness::Nothing, Completeness::Upto(applied.index)]);
+        let surviving = force(&data_dir).await.unwrap();
+        let completeness: Vec<Completeness> =
+            surviving.partitions.iter().map(|partition| partition.completeness).collect();
+        assert_eq!(completeness, [Completeness::Nothing, Completeness::UpTo(applied.index)]);
         let recovered = open(&data_dir).await.unwrap();
         let revisions: Vec<u64> = [VOTED, AHEAD].map(|id| recovered.states[&id].ledger.revision).into();
         assert!(revisions.iter().all(|revision| *revision >= RESTORED_VERSION_GAP), "{revisions:?}");

@@ -1,8 +1,8 @@
 //! A start copies a database of which little is in use into a smaller file. However the start ends, one whole database is left.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{Bench, add_contacts, copy, open_session, put_status, until, user};
-use rollcall_cluster::{Cluster, CompactionStep, Options, Surroundings};
+use crate::bench::{TestNode, add_contacts, copy, open_session, put_status, until, user};
+use rollcall_cluster::{Cluster, CompactionStep, Environment, Options};
 use rollcall_presence::{Intent, PartitionId};
 use std::{
     fs::File,
@@ -23,22 +23,22 @@ fn unfinished(data_dir: &Path) -> PathBuf {
 }
 
 /// Surroundings in which a store of any size is worth compacting.
-pub(crate) fn eager(step: impl Fn(CompactionStep) + Send + Sync + 'static) -> Surroundings {
-    Surroundings { compaction_min_bytes: Some(0), compaction_step: Some(Arc::new(step)), ..Surroundings::default() }
+pub(crate) fn eager(step: impl Fn(CompactionStep) + Send + Sync + 'static) -> Environment {
+    Environment { compaction_min_bytes: Some(0), compaction_step: Some(Arc::new(step)), ..Environment::default() }
 }
 
 /// Writes until it is acknowledged: on a busy machine the disk may stall, and the node gives its homes up for a moment.
-async fn write(bench: &Bench, cluster: &Cluster, n: u64, intent: Intent) {
+async fn write(bench: &TestNode, cluster: &Cluster, n: u64, intent: Intent) {
     while bench.propose(cluster, &user(n), intent.clone()).await.is_err() {
         bench.home(cluster, bench.partition_of(&user(n))).await;
     }
 }
 
 /// Leaves a stopped store of which little is in use. Returns what can be read in it.
-pub(crate) async fn mostly_deleted(bench: &Bench, mut options: Options) -> Vec<String> {
+pub(crate) async fn mostly_deleted(bench: &TestNode, mut options: Options) -> Vec<String> {
     options.erase_within_s = 1;
     let cluster = bench.try_start(options.clone()).await.unwrap();
-    bench.all_home(&cluster).await;
+    bench.wait_for_all_homes(&cluster).await;
     for n in 0..USERS {
         write(bench, &cluster, n, open_session(n)).await;
         write(bench, &cluster, n, add_contacts(1_000)).await;
@@ -47,7 +47,7 @@ pub(crate) async fn mostly_deleted(bench: &Bench, mut options: Options) -> Vec<S
     cluster.stop().await;
     drop(cluster);
     let cluster = bench.try_start(options).await.unwrap();
-    bench.all_home(&cluster).await;
+    bench.wait_for_all_homes(&cluster).await;
     for n in STAY..USERS {
         write(bench, &cluster, n, Intent::DeleteUser).await;
     }
@@ -55,20 +55,20 @@ pub(crate) async fn mostly_deleted(bench: &Bench, mut options: Options) -> Vec<S
     let upto: Vec<_> = ids().map(|id| cluster.partition(id).status().unwrap().applied).collect();
     let purged = |id: PartitionId| cluster.partition(id).status().is_some_and(|s| s.purged >= upto[usize::from(id.0)]);
     until("logs are given up", || ids().all(purged)).await;
-    let everything = bench.everything(&cluster, USERS);
+    let everything = bench.dump(&cluster, USERS);
     cluster.stop().await;
     everything
 }
 
-async fn start(bench: &Bench, options: Options, surroundings: Surroundings) -> Arc<Cluster> {
-    let cluster = bench.start_within(options, surroundings).await.unwrap();
-    bench.all_home(&cluster).await;
+async fn start(bench: &TestNode, options: Options, environment: Environment) -> Arc<Cluster> {
+    let cluster = bench.start_with(options, environment).await.unwrap();
+    bench.wait_for_all_homes(&cluster).await;
     cluster
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_space_comes_back_after_users_are_deleted() {
-    let bench = Bench::new(2);
+    let bench = TestNode::new(2);
     let everything = mostly_deleted(&bench, bench.options()).await;
     let data = bench.options().data_dir;
     let before = size(&data);
@@ -76,7 +76,7 @@ async fn disk_space_comes_back_after_users_are_deleted() {
     let mut never = bench.options();
     never.compaction_ms = 0;
     let cluster = start(&bench, never, eager(|step| panic!("{step:?}, although it is turned off"))).await;
-    assert_eq!(bench.everything(&cluster, USERS), everything);
+    assert_eq!(bench.dump(&cluster, USERS), everything);
     cluster.stop().await;
     let kept = size(&data);
     assert!(kept > before / 2, "sled gives nothing back by itself");
@@ -88,19 +88,19 @@ async fn disk_space_comes_back_after_users_are_deleted() {
     // How much smaller depends on the machine: sled tidies up while the copy is made, as far as it gets.
     assert!(size(&data) < kept, "{} after {kept}", size(&data));
     assert!(!unfinished(&data).exists());
-    assert_eq!(bench.everything(&cluster, USERS), everything);
+    assert_eq!(bench.dump(&cluster, USERS), everything);
     write(&bench, &cluster, 1, put_status(1)).await;
-    let everything = bench.everything(&cluster, USERS);
+    let everything = bench.dump(&cluster, USERS);
     cluster.stop().await;
 
-    let cluster = start(&bench, bench.options(), Surroundings::default()).await;
-    assert_eq!(bench.everything(&cluster, USERS), everything);
+    let cluster = start(&bench, bench.options(), Environment::default()).await;
+    assert_eq!(bench.dump(&cluster, USERS), everything);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_kill_at_any_step_leaves_one_whole_store() {
-    let bench = Bench::new(2);
+    let bench = TestNode::new(2);
     let everything = mostly_deleted(&bench, bench.options()).await;
     let (data, killed) = (bench.options().data_dir, bench.dir.path().join("killed"));
     let (from, to, steps) = (data.clone(), killed.clone(), Arc::new(Mutex::new(Vec::new())));
@@ -126,8 +126,8 @@ async fn a_kill_at_any_step_leaves_one_whole_store() {
         (options.data_dir, options.compaction_ms) = (killed.join(&step), 0);
         let left = options.data_dir.clone();
         assert!(unfinished(&left).exists(), "{step}");
-        let cluster = start(&bench, options, Surroundings::default()).await;
-        assert_eq!(bench.everything(&cluster, USERS), everything, "{step}");
+        let cluster = start(&bench, options, Environment::default()).await;
+        assert_eq!(bench.dump(&cluster, USERS), everything, "{step}");
         assert!(!unfinished(&left).exists(), "{step}");
         cluster.stop().await;
     }
@@ -135,14 +135,14 @@ async fn a_kill_at_any_step_leaves_one_whole_store() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_store_on_another_disk_stays_there() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let everything = mostly_deleted(&bench, bench.options()).await;
     let (data, elsewhere) = (bench.options().data_dir, bench.dir.path().join("elsewhere"));
     let before = size(&data);
     std::fs::rename(data.join("store"), &elsewhere).unwrap();
     std::os::unix::fs::symlink(&elsewhere, data.join("store")).unwrap();
     let cluster = start(&bench, bench.options(), eager(|_| {})).await;
-    assert_eq!(bench.everything(&cluster, USERS), everything);
+    assert_eq!(bench.dump(&cluster, USERS), everything);
     cluster.stop().await;
     assert!(data.join("store").is_symlink());
     assert!(std::fs::metadata(elsewhere.join("db")).unwrap().len() < before);

@@ -2,7 +2,7 @@
 //! give the reason, and say what to do. They never lose data silently.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{Bench, add_contacts, copy, open_session, put_status, user};
+use crate::bench::{TestNode, add_contacts, copy, open_session, put_status, user};
 use rollcall_cluster::{Cluster, StartError};
 use std::{
     fs::File,
@@ -14,8 +14,8 @@ const USERS: u64 = 120;
 const PLACES: u64 = 20;
 
 /// Returns a stopped store with data, and a description of the data.
-async fn filled() -> (Bench, Vec<String>) {
-    let bench = Bench::new(4);
+async fn filled() -> (TestNode, Vec<String>) {
+    let bench = TestNode::new(4);
     let cluster = bench.start().await;
     for n in 0..USERS {
         bench.propose(&cluster, &user(n), open_session(n)).await.unwrap();
@@ -27,13 +27,13 @@ async fn filled() -> (Bench, Vec<String>) {
     for n in 0..USERS {
         bench.propose(&cluster, &user(n), put_status(n)).await.unwrap();
     }
-    let everything = bench.everything(&cluster, USERS);
+    let everything = bench.dump(&cluster, USERS);
     cluster.stop().await;
     (bench, everything)
 }
 
 /// Starts from a corrupt copy. Returns whether the start was rejected. Panics if data was lost silently.
-async fn start_damaged(bench: &Bench, wanted: &[String], what: &str, damage: impl FnOnce(&Path)) -> bool {
+async fn start_damaged(bench: &TestNode, wanted: &[String], what: &str, damage: impl FnOnce(&Path)) -> bool {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("data");
     copy(&bench.dir.path().join("data"), &path);
@@ -46,7 +46,7 @@ async fn start_damaged(bench: &Bench, wanted: &[String], what: &str, damage: imp
             cluster.stop().await;
             false
         }
-        Err(error @ StartError::Damaged { .. }) => {
+        Err(error @ StartError::Corrupt { .. }) => {
             let text = error.to_string();
             assert!(text.contains("restore this directory from a backup"), "{what}: {text}");
             true
@@ -55,8 +55,8 @@ async fn start_damaged(bench: &Bench, wanted: &[String], what: &str, damage: imp
     }
 }
 
-fn reads_all(bench: &Bench, cluster: &Cluster, wanted: &[String], what: &str) {
-    let found = bench.everything(cluster, USERS);
+fn reads_all(bench: &TestNode, cluster: &Cluster, wanted: &[String], what: &str) {
+    let found = bench.dump(cluster, USERS);
     for (found, wanted) in found.iter().zip(wanted) {
         assert_eq!(found, wanted, "{what}");
     }
@@ -71,9 +71,9 @@ fn database(path: &Path) -> (File, u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_cut_short_is_whole_or_refused() {
     let (bench, wanted) = filled().await;
-    let mut refused = 0;
+    let mut rejected = 0;
     for place in 0..PLACES {
-        refused += u64::from(
+        rejected += u64::from(
             start_damaged(&bench, &wanted, &format!("cut {place}"), |path| {
                 let (file, len) = database(path);
                 file.set_len(len * place / PLACES).unwrap();
@@ -81,19 +81,19 @@ async fn a_database_cut_short_is_whole_or_refused() {
             .await,
         );
     }
-    assert!(refused > 0, "nothing that was cut off was missed");
+    assert!(rejected > 0, "nothing that was cut off was missed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_with_a_flipped_bit_is_whole_or_refused() {
     let (bench, wanted) = filled().await;
     let (_, len) = database(&bench.dir.path().join("data"));
-    let mut refused = 0;
+    let mut rejected = 0;
     for place in 0..PLACES {
         let at = len * place / PLACES + 37 + place * 911 % 4_096;
-        refused += u64::from(start_damaged(&bench, &wanted, &format!("bit {at}"), |path| flip(path, at)).await);
+        rejected += u64::from(start_damaged(&bench, &wanted, &format!("bit {at}"), |path| flip(path, at)).await);
     }
-    assert!(refused > 0, "nothing that was flipped was missed");
+    assert!(rejected > 0, "nothing that was flipped was missed");
 }
 
 fn flip(path: &Path, at: u64) {
@@ -105,7 +105,7 @@ fn flip(path: &Path, at: u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_and_older_files_are_refused() {
-    let bench = Bench::new(2);
+    let bench = TestNode::new(2);
     let cluster = bench.start().await;
     bench.propose(&cluster, &user(1), open_session(1)).await.unwrap();
     cluster.stop().await;
@@ -114,7 +114,7 @@ async fn missing_and_older_files_are_refused() {
     copy(&data, &old);
     let cluster = bench.start().await;
     bench.propose(&cluster, &user(1), put_status(1)).await.unwrap();
-    let wanted = bench.everything(&cluster, USERS);
+    let wanted = bench.dump(&cluster, USERS);
     cluster.stop().await;
 
     let database_is_older = |path: &Path| {
@@ -142,8 +142,8 @@ async fn a_torn_index_is_named_and_without_it_everything_is_there() {
     let data = bench.dir.path().join("data");
     let torn = index(&data);
     File::options().write(true).open(&torn).unwrap().set_len(100).unwrap();
-    let refused = bench.try_start(bench.options()).await.err().expect("the index is torn").to_string();
-    assert!(refused.contains(&torn.display().to_string()), "{refused}");
+    let rejected = bench.try_start(bench.options()).await.err().expect("the index is torn").to_string();
+    assert!(rejected.contains(&torn.display().to_string()), "{rejected}");
     std::fs::remove_file(&torn).unwrap();
     let cluster = bench.try_start(bench.options()).await.unwrap();
     reads_all(&bench, &cluster, &everything, "without the index");

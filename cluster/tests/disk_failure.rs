@@ -1,9 +1,9 @@
 //! What a node does when its disk fails or stalls.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{self, Bench, DEADLINE, put_status, user};
+use crate::bench::{self, DEADLINE, TestNode, put_status, user};
 use rollcall_cluster::{
-    ProposeError, Role, StartError, Surroundings,
+    Environment, ProposeError, Role, StartError,
     disk::{Batch, Bytes, Disk, Scan, SledDisk},
 };
 use rollcall_presence::PartitionId;
@@ -70,23 +70,23 @@ impl Disk for Troubled {
 }
 
 /// Surroundings with a disk that can be made to fail. The channel receives the reasons for which the node ends the process.
-fn surroundings(trouble: &Arc<Trouble>) -> (Surroundings, mpsc::UnboundedReceiver<String>) {
+fn environment(trouble: &Arc<Trouble>) -> (Environment, mpsc::UnboundedReceiver<String>) {
     let trouble = Arc::clone(trouble);
     let open = move |path: &Path| {
         SledDisk::open(path, 1 << 24).map(|disk| Arc::new(Troubled { disk, trouble }) as Arc<dyn Disk>)
     };
     let (fatal, reasons) = mpsc::unbounded_channel();
     let on_fatal = Arc::new(move |reason: &str| drop(fatal.send(reason.to_owned())));
-    let surroundings = Surroundings { disk: Some(Box::new(open)), on_fatal: Some(on_fatal), ..Surroundings::default() };
-    (surroundings, reasons)
+    let environment = Environment { disk: Some(Box::new(open)), on_fatal: Some(on_fatal), ..Environment::default() };
+    (environment, reasons)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_sync_ends_the_process_and_acknowledges_nothing() {
-    let (bench, trouble) = (Bench::new(2), Arc::new(Trouble::default()));
-    let (surroundings, mut reasons) = surroundings(&trouble);
-    let cluster = bench.start_within(bench.options(), surroundings).await.unwrap();
-    bench.all_home(&cluster).await;
+    let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
+    let (environment, mut reasons) = environment(&trouble);
+    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    bench.wait_for_all_homes(&cluster).await;
     bench.propose(&cluster, &user(1), put_status(1)).await.unwrap();
     trouble.failing.store(true, Ordering::Relaxed);
     let name = user(1);
@@ -100,10 +100,10 @@ async fn a_failed_sync_ends_the_process_and_acknowledges_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_entry_that_cannot_be_applied_ends_the_process() {
-    let (bench, trouble) = (Bench::new(2), Arc::new(Trouble::default()));
-    let (surroundings, mut reasons) = surroundings(&trouble);
-    let cluster = bench.start_within(bench.options(), surroundings).await.unwrap();
-    bench.all_home(&cluster).await;
+    let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
+    let (environment, mut reasons) = environment(&trouble);
+    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    bench.wait_for_all_homes(&cluster).await;
     trouble.unreadable.store(true, Ordering::Relaxed);
     assert!(bench.propose(&cluster, &user(1), put_status(1)).await.is_err());
     let reason = tokio::time::timeout(DEADLINE, reasons.recv()).await.expect("its partition is nobody's").unwrap();
@@ -112,10 +112,10 @@ async fn an_entry_that_cannot_be_applied_ends_the_process() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_that_fails_ends_the_process() {
-    let (bench, trouble) = (Bench::new(2), Arc::new(Trouble::default()));
-    let (surroundings, mut reasons) = surroundings(&trouble);
-    let cluster = bench.start_within(bench.options(), surroundings).await.unwrap();
-    bench.all_home(&cluster).await;
+    let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
+    let (environment, mut reasons) = environment(&trouble);
+    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    bench.wait_for_all_homes(&cluster).await;
     bench.propose(&cluster, &user(1), put_status(1)).await.unwrap();
     let partition = Arc::clone(cluster.partition(bench.partition_of(&user(1))));
     partition.read(|view| view.record(&user(1))).unwrap().unwrap();
@@ -128,23 +128,23 @@ async fn a_read_that_fails_ends_the_process() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_at_the_start_is_not_taken_for_damage() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     bench.start().await.stop().await;
-    let full = Surroundings {
+    let full = Environment {
         disk: Some(Box::new(|_: &Path| Err(io::ErrorKind::StorageFull.into()))),
-        ..Surroundings::default()
+        ..Environment::default()
     };
-    let Err(error) = bench.start_within(bench.options(), full).await else { panic!("it started") };
+    let Err(error) = bench.start_with(bench.options(), full).await else { panic!("it started") };
     assert!(matches!(error, StartError::Io { .. }), "nobody should move the directory away for that: {error}");
     bench.start().await.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_disk_gives_up_its_homes_until_it_answers_again() {
-    let (bench, trouble) = (Bench::new(2), Arc::new(Trouble::default()));
-    let (surroundings, mut reasons) = surroundings(&trouble);
-    let cluster = bench.start_within(bench.options(), surroundings).await.unwrap();
-    bench.all_home(&cluster).await;
+    let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
+    let (environment, mut reasons) = environment(&trouble);
+    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    bench.wait_for_all_homes(&cluster).await;
     let partition = Arc::clone(cluster.partition(bench.partition_of(&user(1))));
     let home = bench.home(&cluster, partition.id()).await;
     trouble.stall(true);
@@ -162,7 +162,7 @@ async fn a_stalled_disk_gives_up_its_homes_until_it_answers_again() {
     }
     assert!(!*cluster.healthy().borrow());
     trouble.stall(false);
-    bench.all_home(&cluster).await;
+    bench.wait_for_all_homes(&cluster).await;
     assert!(matches!(proposing.await.unwrap(), Ok(_) | Err(ProposeError::Unknown)));
     bench.propose(&cluster, &user(1), put_status(2)).await.unwrap();
     assert!(reasons.try_recv().is_err());

@@ -2,21 +2,21 @@
 
 use crate::bench::{
     self,
-    several::{Several, node},
+    test_cluster::{TestCluster, node},
 };
-use rollcall_cluster::{Cluster, NoObserver, NoPresence, Options, StartError, Surroundings};
+use rollcall_cluster::{Cluster, Environment, NoObserver, NoPresence, Options, StartError};
 use std::{
     path::PathBuf,
     process::Command,
     sync::{Arc, OnceLock},
 };
 
-/// The number under which the copy of node 3 runs. `Several::moved` gives it that port.
+/// The number under which the copy of node 3 runs. `TestCluster::moved` gives it that port.
 const COPY: u64 = 7;
 
 /// A cluster of three, of which node 3 is stopped, and the options of a copy of node 3 at another address.
-async fn with_copy() -> (Several, Options) {
-    let several = Several::over_sockets(2);
+async fn with_copy() -> (TestCluster, Options) {
+    let several = TestCluster::over_sockets(2);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     several.stop(3).await;
@@ -26,7 +26,7 @@ async fn with_copy() -> (Several, Options) {
     (several, copy)
 }
 
-async fn is_admitted(several: &Several, cluster: &Cluster) {
+async fn is_admitted(several: &TestCluster, cluster: &Cluster) {
     bench::until("the cluster has admitted this process", || {
         let member = cluster.placement().borrow().members[&node(3)].clone();
         (member.generation, member.peer) == (cluster.identity().generation, cluster.peer_addr().to_string())
@@ -60,7 +60,7 @@ async fn the_one_that_starts_second_exits_whatever_its_generation() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_of_a_single_node_starts_neither_beside_it_nor_after_it() {
-    let several = Several::over_sockets(1);
+    let several = TestCluster::over_sockets(1);
     several.start(1).await;
     several.stop(1).await;
     let copy = Options { data_dir: several.dir.path().join("copy"), ..several.moved(1, &[]) };
@@ -70,7 +70,7 @@ async fn a_copy_of_a_single_node_starts_neither_beside_it_nor_after_it() {
     let error = several.try_start(COPY, copy.clone(), b"key").await.err();
     assert!(matches!(error, Some(StartError::Duplicate { .. })), "{error:?}");
     let error = several.try_start(COPY, several.options(1, &[]), b"key").await.err();
-    assert!(matches!(error, Some(StartError::Held(_))), "{error:?}");
+    assert!(matches!(error, Some(StartError::InUse(_))), "{error:?}");
     several.stop(1).await;
     let error = several.try_start(COPY, copy, b"key").await.err();
     assert!(matches!(error, Some(StartError::MarkedDuplicate { .. })), "the copy must not take over: {error:?}");
@@ -91,10 +91,10 @@ impl Process {
         let exit_reason = Arc::new(OnceLock::new());
         let reason = Arc::clone(&exit_reason);
         let on_fatal = Arc::new(move |why: &str| drop(reason.set(why.to_owned())));
-        let surroundings = Surroundings { on_fatal: Some(on_fatal), ..Surroundings::default() };
+        let surroundings = Environment { on_fatal: Some(on_fatal), ..Environment::default() };
         let marker = options.data_dir.join("duplicate");
         let options = Options { cluster_keys: vec![b"key".to_vec()], ..options };
-        let started = Cluster::start_within(options, Arc::new(NoObserver), Arc::new(NoPresence), surroundings);
+        let started = Cluster::start_with(options, Arc::new(NoObserver), Arc::new(NoPresence), surroundings);
         Self { cluster: started.await.unwrap(), marker, exit_reason }
     }
 
@@ -106,7 +106,7 @@ impl Process {
         self.cluster.stop().await;
     }
 
-    async fn serves(self, several: &Several) {
+    async fn serves(self, several: &TestCluster) {
         several.nodes.lock().unwrap().insert(3, Arc::clone(&self.cluster));
         is_admitted(several, &self.cluster).await;
         several.write(1).await;

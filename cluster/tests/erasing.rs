@@ -1,7 +1,7 @@
 //! Once the time to erase has passed, no row and no log contains any text of a deleted user.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{Bench, open_session, put_status, several::Several, until, user};
+use crate::bench::{TestNode, open_session, put_status, test_cluster::TestCluster, until, user};
 use rollcall_cluster::{
     Cluster,
     disk::{Disk as _, SledDisk},
@@ -29,7 +29,7 @@ fn words() -> [Intent; 3] {
     ]
 }
 
-async fn speak_and_go(bench: &Bench, cluster: &Cluster) {
+async fn speak_and_go(bench: &TestNode, cluster: &Cluster) {
     for intent in words() {
         bench.propose(cluster, &alice(), intent).await.unwrap();
     }
@@ -62,33 +62,33 @@ fn applied(cluster: &Cluster, id: PartitionId) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_users_words_leave_the_log_of_a_group_in_which_nothing_else_happens() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let mut options = bench.options();
     options.erase_within_s = 1;
     let data_dir = options.data_dir.clone();
     let cluster = bench.try_start(options).await.unwrap();
-    bench.all_home(&cluster).await;
+    bench.wait_for_all_homes(&cluster).await;
     speak_and_go(&bench, &cluster).await;
     let deleted = applied(&cluster, PartitionId(0));
     until("erased", || is_erased(&cluster, PartitionId(0), deleted)).await;
     // The partition still works.
     bench.propose(&cluster, &user(1), put_status(1)).await.unwrap();
-    let before = bench.everything(&cluster, 2);
+    let before = bench.dump(&cluster, 2);
     cluster.stop().await;
     assert_eq!(rows_with_marker(&data_dir), Vec::<String>::new());
     let cluster = bench.start().await;
-    assert_eq!(bench.everything(&cluster, 2), before);
+    assert_eq!(bench.dump(&cluster, 2), before);
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_does_not_forget_that_something_is_to_be_erased() {
-    let bench = Bench::new(2);
+    let bench = TestNode::new(2);
     let mut options = bench.options();
     options.erase_within_s = NEVER_S;
     let data_dir = options.data_dir.clone();
     let cluster = bench.try_start(options.clone()).await.unwrap();
-    bench.all_home(&cluster).await;
+    bench.wait_for_all_homes(&cluster).await;
     let id = bench.partition_of(&alice());
     speak_and_go(&bench, &cluster).await;
     let deleted = applied(&cluster, id);
@@ -103,7 +103,7 @@ async fn a_restart_does_not_forget_that_something_is_to_be_erased() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_replica_gives_up_its_own_log() {
-    let mut several = Several::new(1);
+    let mut several = TestCluster::new(1);
     several.erase_within_s = 1;
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;

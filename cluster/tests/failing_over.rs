@@ -3,7 +3,7 @@
 
 use crate::bench::{
     self,
-    several::{Several, node},
+    test_cluster::{TestCluster, node},
 };
 use rollcall_presence::PartitionId;
 use std::{
@@ -11,8 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-async fn three(partitions: u16) -> Several {
-    let several = Several::new(partitions);
+async fn three(partitions: u16) -> TestCluster {
+    let several = TestCluster::new(partitions);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     several
@@ -63,7 +63,7 @@ async fn a_node_that_is_cut_off_says_that_it_is_and_is_back_after_the_cut() {
     let several = three(4).await;
     let quorum_contact = several.get(3).quorum_contact();
     bench::until("it is confirmed", || quorum_contact.borrow().confirmed).await;
-    several.board.isolate(&node(3));
+    several.network.isolate(&node(3));
     bench::until("it is not confirmed any more", || !quorum_contact.borrow().confirmed).await;
     let others = [several.get(1), several.get(2)];
     bench::until("the others hold it for dead", || {
@@ -71,7 +71,7 @@ async fn a_node_that_is_cut_off_says_that_it_is_and_is_back_after_the_cut() {
     })
     .await;
     assert!(others.iter().any(|other| other.quorum_contact().borrow().confirmed));
-    several.board.heal_all();
+    several.network.heal_all();
     bench::until("it is confirmed again", || quorum_contact.borrow().confirmed).await;
     several.settled(3, 3, 0).await;
     several.stop_all().await;
@@ -79,7 +79,7 @@ async fn a_node_that_is_cut_off_says_that_it_is_and_is_back_after_the_cut() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_placement_leader_that_reaches_one_other_gives_way_to_those_who_reach_one_another() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2), several.start(3), several.start(4), several.start(5));
     several.settled(5, 3, 0).await;
     let leader = several.get(1).placement_leader().unwrap();
@@ -91,8 +91,8 @@ async fn a_placement_leader_that_reaches_one_other_gives_way_to_those_who_reach_
         .await;
     several.kill(dead).await;
     for other in [far, farther] {
-        several.board.cut(&leader, &node(other));
-        several.board.cut(&node(other), &leader);
+        several.network.cut(&leader, &node(other));
+        several.network.cut(&node(other), &leader);
     }
     // `friend`, which both sides reach, must not wait for a leader that has lost its quorum.
     bench::until("another one leads", || {
@@ -105,7 +105,7 @@ async fn a_placement_leader_that_reaches_one_other_gives_way_to_those_who_reach_
             && contacts.iter().all(|quorum_contact| quorum_contact.borrow().confirmed)
     })
     .await;
-    several.board.heal_all();
+    several.network.heal_all();
     several.start(dead).await;
     several.settled(5, 3, 0).await;
     several.stop_all().await;
@@ -118,11 +118,11 @@ async fn a_home_whose_clock_has_leapt_reads_by_no_lease_until_a_quorum_confirms_
     let home = several.running().into_iter().find(|cluster| cluster.identity().node == home).unwrap();
     let confirms = || tokio::time::timeout(Duration::from_secs(1), home.partition(PartitionId(0)).confirm());
     confirms().await.unwrap().unwrap();
-    several.board.isolate(&home.identity().node);
+    several.network.isolate(&home.identity().node);
     // This looks as if the machine had been suspended: by the monotonic clock, the lease is still valid.
-    several.leap_ms.fetch_add(60_000, Ordering::SeqCst);
+    several.clock_jump_ms.fetch_add(60_000, Ordering::SeqCst);
     assert!(!matches!(confirms().await, Ok(Ok(_))), "nobody could confirm it");
-    several.board.heal_all();
+    several.network.heal_all();
     several.settled(3, 3, 0).await;
     several.stop_all().await;
 }
@@ -132,15 +132,15 @@ async fn one_broken_link_makes_nobody_dead() {
     let several = three(4).await;
     let leader = several.get(1).placement_leader().unwrap();
     let others: Vec<_> = (1..=3).map(node).filter(|name| *name != leader).collect();
-    several.board.cut(&others[0], &others[1]);
-    several.board.cut(&others[1], &others[0]);
+    several.network.cut(&others[0], &others[1]);
+    several.network.cut(&others[1], &others[0]);
     // Longer than a lease, after which a silent node would be declared dead.
     let until = Instant::now() + std::time::Duration::from_secs(7);
     while Instant::now() < until {
         assert!(several.placement().members.values().all(|member| !member.is_down()));
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
-    several.board.heal_all();
+    several.network.heal_all();
     several.settled(3, 3, 0).await;
     several.stop_all().await;
 }
@@ -165,7 +165,7 @@ async fn a_rolling_restart_loses_nothing_and_moves_no_replica() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_is_gone_for_too_long_is_replaced_by_a_fourth() {
-    let mut several = Several::new(4);
+    let mut several = TestCluster::new(4);
     several.replace_after_ms = 1_000;
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;

@@ -1,13 +1,13 @@
 //! Nodes form a cluster, and the partitions spread over them.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{self, several::Several};
+use crate::bench::{self, test_cluster::TestCluster};
 use rollcall_presence::PartitionId;
 use std::time::Instant;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_node_follows_and_with_a_third_everything_has_three_voters_and_leaders_are_even() {
-    let several = Several::new(8);
+    let several = TestCluster::new(8);
     several.start(1).await;
     for user in 0..20 {
         several.write(user).await;
@@ -27,7 +27,7 @@ async fn a_second_node_follows_and_with_a_third_everything_has_three_voters_and_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_that_start_at_once_form_one_cluster() {
-    let several = Several::new(8);
+    let several = TestCluster::new(8);
     let begun = Instant::now();
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
@@ -36,7 +36,7 @@ async fn three_that_start_at_once_form_one_cluster() {
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
     for id in (0..8).map(PartitionId) {
         for cluster in several.running() {
-            assert!(cluster.partition(id).held(), "{id} on {:?}", cluster.identity().node);
+            assert!(cluster.partition(id).is_hosted(), "{id} on {:?}", cluster.identity().node);
         }
     }
     several.stop_all().await;
@@ -44,7 +44,7 @@ async fn three_that_start_at_once_form_one_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fourth_node_takes_its_share_while_others_write_and_nothing_is_lost() {
-    let several = std::sync::Arc::new(Several::new(8));
+    let several = std::sync::Arc::new(TestCluster::new(8));
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     let writer = tokio::spawn({
@@ -59,7 +59,7 @@ async fn a_fourth_node_takes_its_share_while_others_write_and_nothing_is_lost() 
     several.settled(4, 3, 0).await;
     writer.await.unwrap();
     // Between two moves, the cluster can look settled for a moment.
-    let held = || several.running().iter().map(|cluster| cluster.held().len()).collect::<Vec<_>>();
+    let held = || several.running().iter().map(|cluster| cluster.hosted_partitions().len()).collect::<Vec<_>>();
     bench::until("24 replicas evenly over four nodes", || held() == [6; 4]).await;
     bench::until("8 leaders evenly over four nodes", || several.led().into_values().eq([2; 4])).await;
     several.settled(4, 3, 0).await;

@@ -3,15 +3,15 @@
 
 use crate::bench::{
     self,
-    several::{Several, address, node},
+    test_cluster::{TestCluster, address, node},
 };
 use rollcall_cluster::{Options, StartError};
 use rollcall_presence::MemberState;
 use std::time::Duration;
 
-async fn refused(several: &Several, n: u64, change: impl FnOnce(&mut Options), key: &[u8]) -> StartError {
+async fn rejected(several: &TestCluster, n: u64, change: impl FnOnce(&mut Options), key: &[u8]) -> StartError {
     let mut options = several.options(n, &[1]);
-    options.join_patience_ms = 3_000;
+    options.join_timeout_ms = 3_000;
     change(&mut options);
     match several.try_start(n, options, key).await {
         Ok(_) => panic!("it was let in"),
@@ -21,19 +21,19 @@ async fn refused(several: &Several, n: u64, change: impl FnOnce(&mut Options), k
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_not_let_in_is_told_why_and_what_to_do() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     several.start(1).await;
     several.settled(1, 1, 0).await;
 
-    let error = refused(&several, 2, |_| {}, b"another").await;
+    let error = rejected(&several, 2, |_| {}, b"another").await;
     assert!(matches!(&error, StartError::WrongKey { address: a } if *a == address(1)), "{error}");
 
-    let error = refused(&several, 2, |options| options.partitions = 5, b"key").await;
+    let error = rejected(&several, 2, |options| options.partitions = 5, b"key").await;
     assert!(matches!(error, StartError::Partitions { founded: 4, asked: 5 }), "{error}");
 
-    let error = refused(&several, 2, |options| options.join = vec![address(7), address(8)], b"key").await;
+    let error = rejected(&several, 2, |options| options.join = vec![address(7), address(8)], b"key").await;
     let text = error.to_string();
-    assert!(matches!(error, StartError::NeverJoined { .. }), "{text}");
+    assert!(matches!(error, StartError::JoinTimedOut { .. }), "{text}");
     assert!(text.contains(&address(7)) && text.contains(&address(8)), "{text}");
 
     // After all these rejections, the same directory can still join.
@@ -41,7 +41,7 @@ async fn who_is_not_let_in_is_told_why_and_what_to_do() {
     several.settled(2, 1, 1).await;
     several.stop(2).await;
     std::fs::remove_dir_all(several.dir.path().join("n2")).unwrap();
-    let error = refused(&several, 2, |_| {}, b"key").await;
+    let error = rejected(&several, 2, |_| {}, b"key").await;
     let text = error.to_string();
     assert!(matches!(error, StartError::NameInUse { .. }), "{text}");
     assert!(text.contains("`rollcall remove n2`"), "{text}");
@@ -50,13 +50,13 @@ async fn who_is_not_let_in_is_told_why_and_what_to_do() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_node_is_not_bound_to_the_settings_that_were_rejected() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     several.start(1).await;
     several.settled(1, 1, 0).await;
-    let error = refused(&several, 2, |options| options.partitions = 8, b"key").await;
+    let error = rejected(&several, 2, |options| options.partitions = 8, b"key").await;
     assert!(matches!(error, StartError::Partitions { founded: 4, asked: 8 }), "{error}");
     several.start(2).await;
-    let error = refused(&several, 3, |options| options.node = node(4), b"another").await;
+    let error = rejected(&several, 3, |options| options.node = node(4), b"another").await;
     assert!(matches!(error, StartError::WrongKey { .. }), "{error}");
     several.start(3).await;
     several.settled(3, 3, 0).await;
@@ -65,10 +65,10 @@ async fn a_new_node_is_not_bound_to_the_settings_that_were_rejected() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_never_learned_of_its_admission_joins_as_the_same_member() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     several.start(1).await;
     several.settled(1, 1, 0).await;
-    refused(&several, 2, |options| options.partitions = 8, b"key").await;
+    rejected(&several, 2, |options| options.partitions = 8, b"key").await;
     // The directory as it is while a join waits for its response.
     let (directory, waiting) = (several.dir.path().join("n2"), several.dir.path().join("waiting"));
     assert!(std::process::Command::new("cp").arg("-a").arg(&directory).arg(&waiting).status().unwrap().success());
@@ -85,7 +85,7 @@ async fn a_node_that_never_learned_of_its_admission_joins_as_the_same_member() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     // The node listens on every address, and has no advertised address.
     let everywhere = |options: &mut Options| options.peer_advertise = Some("0.0.0.0:7701".into());
     let mut founder = several.options(1, &[]);
@@ -97,12 +97,12 @@ async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
         assert!(text.contains(&format!("set peer.advertise on n{name} ")), "{text}");
         assert_eq!(several.placement().members.len(), 1, "it changed nothing");
     };
-    unadvertised(refused(&several, 2, |_| {}, b"key").await, 1);
+    unadvertised(rejected(&several, 2, |_| {}, b"key").await, 1);
 
     several.stop(1).await;
     several.start(1).await;
     several.settled(1, 1, 0).await;
-    unadvertised(refused(&several, 2, everywhere, b"key").await, 2);
+    unadvertised(rejected(&several, 2, everywhere, b"key").await, 2);
     several.start(2).await;
     several.settled(2, 1, 1).await;
     several.stop_all().await;
@@ -110,9 +110,9 @@ async fn nobody_is_let_in_where_an_address_leads_to_no_other_machine() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_joins_never_founds_and_gives_up_in_time() {
-    let several = Several::new(4);
-    let error = refused(&several, 2, |_| {}, b"key").await;
-    assert!(matches!(error, StartError::NeverJoined { .. }), "{error}");
+    let several = TestCluster::new(4);
+    let error = rejected(&several, 2, |_| {}, b"key").await;
+    assert!(matches!(error, StartError::JoinTimedOut { .. }), "{error}");
     // It can still join with the same directory, once there is a cluster.
     several.start(1).await;
     several.start(2).await;
@@ -122,7 +122,7 @@ async fn a_node_that_joins_never_founds_and_gives_up_in_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_that_start_alike_become_one_cluster_and_found_no_second_one() {
-    let several = Several::over_sockets(4);
+    let several = TestCluster::over_sockets(4);
     let start = async |n| several.try_start(n, several.options(n, &[1, 2, 3]), b"key").await.unwrap();
     {
         let (first, second) = (start(1), start(2));
@@ -145,7 +145,7 @@ async fn nodes_that_start_alike_become_one_cluster_and_found_no_second_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_node_keeps_its_identity_and_is_a_new_generation() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     let before = several.placement().members[&node(2)].clone();
@@ -162,7 +162,7 @@ async fn a_restarted_node_keeps_its_identity_and_is_a_new_generation() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_member_leads_a_newcomer_to_the_placement_leader() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2));
     several.settled(2, 1, 1).await;
     let mut options = several.options(3, &[2]);

@@ -3,13 +3,13 @@
 
 use crate::bench::{
     self,
-    several::{Several, node},
+    test_cluster::{TestCluster, node},
 };
 use rollcall_cluster::{AdminError, Options, StartError, recover};
 use rollcall_presence::MemberState;
 
-async fn several_of(nodes: u64) -> Several {
-    let several = Several::new(8);
+async fn several_of(nodes: u64) -> TestCluster {
+    let several = TestCluster::new(8);
     several.start(1).await;
     for n in 2..=nodes {
         several.start(n).await;
@@ -22,7 +22,7 @@ async fn several_of(nodes: u64) -> Several {
 }
 
 /// Asserts that a removed node neither starts again nor makes a cluster of its own.
-async fn assert_of_no_use(several: &Several, n: u64) {
+async fn assert_of_no_use(several: &TestCluster, n: u64) {
     let started = several.try_start(n, several.options(n, &[2, 3]), b"key").await;
     assert!(matches!(started, Err(StartError::Removed(_))));
     let remains = recover::inspect(&several.dir.path().join(format!("n{n}"))).await;
@@ -35,7 +35,7 @@ async fn a_drained_node_leads_nothing_and_keeps_its_replicas() {
     several.get(3).drain(&node(1)).await.unwrap();
     bench::until("it is drained", || several.placement().members[&node(1)].state == MemberState::Drained).await;
     bench::until("it leads nothing", || several.led()[&node(1)] == 0).await;
-    assert_eq!(several.get(1).held().len(), 8);
+    assert_eq!(several.get(1).hosted_partitions().len(), 8);
     bench::until("nor the placement", || several.get(2).placement_leader() != Some(node(1))).await;
     assert_eq!(several.get(2).drain(&node(9)).await, Err(AdminError::Unknown));
     assert_eq!(several.missing(20), [0_u64; 0]);
@@ -49,7 +49,7 @@ async fn a_removed_node_is_rebuilt_elsewhere_forgotten_and_stops_serving() {
     let gone = several.get(1);
     bench::until("it is forgotten", || !several.get(2).placement().borrow().members.contains_key(&node(1))).await;
     bench::until("it knows", || gone.is_removed()).await;
-    bench::until("it holds nothing", || gone.held().is_empty()).await;
+    bench::until("it holds nothing", || gone.hosted_partitions().is_empty()).await;
     several.stop(1).await;
     several.settled(3, 3, 0).await;
     assert_eq!(several.missing(20), [0_u64; 0]);
@@ -64,7 +64,7 @@ async fn a_removed_node_is_rebuilt_elsewhere_forgotten_and_stops_serving() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_nodes_either_can_be_removed_and_the_last_cannot() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     several.start(1).await;
     several.start(2).await;
     several.settled(2, 1, 1).await;
@@ -98,7 +98,7 @@ async fn a_node_that_was_removed_while_it_was_away_is_told_at_its_next_start() {
             several.stop(4).await;
             assert_of_no_use(&several, 4).await;
         }
-        Err(error) => assert!(matches!(error, StartError::Refused { .. }), "{error}"),
+        Err(error) => assert!(matches!(error, StartError::Rejected { .. }), "{error}"),
     }
     several.settled(3, 3, 0).await;
     several.stop_all().await;
@@ -106,7 +106,7 @@ async fn a_node_that_was_removed_while_it_was_away_is_told_at_its_next_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_nodes_one_can_leave_and_the_other_leads_all_it_can() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     several.start(1).await;
     several.start(2).await;
     several.settled(2, 1, 1).await;
@@ -126,7 +126,7 @@ async fn of_two_nodes_one_can_leave_and_the_other_leads_all_it_can() {
 /// A node stops its Raft groups when it learns that it was removed. By then, no other node may need them.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_votes_alone_on_the_placement_is_not_forgotten_before_another_one_does() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     let alone = Options { replication: 1, ..several.options(1, &[]) };
     several.try_start(1, alone, b"key").await.unwrap();
     several.start(2).await;

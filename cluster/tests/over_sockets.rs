@@ -3,13 +3,13 @@
 
 use crate::bench::{
     self,
-    several::{Several, node},
+    test_cluster::{TestCluster, node},
 };
 use rollcall_cluster::StartError;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_form_lose_one_and_take_it_back() {
-    let several = Several::over_sockets(8);
+    let several = TestCluster::over_sockets(8);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     for user in 0..20 {
@@ -29,7 +29,7 @@ async fn three_nodes_form_lose_one_and_take_it_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_whole_cluster_restarts_and_a_wrong_key_is_refused() {
-    let several = Several::over_sockets(4);
+    let several = TestCluster::over_sockets(4);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     for user in 0..10 {
@@ -40,7 +40,7 @@ async fn a_whole_cluster_restarts_and_a_wrong_key_is_refused() {
     several.settled(3, 3, 0).await;
     assert_eq!(several.missing(10), [0_u64; 0]);
     let mut options = several.options(4, &[1]);
-    options.join_patience_ms = 10_000;
+    options.join_timeout_ms = 10_000;
     let Err(error) = several.try_start(4, options, b"another").await else { panic!("it was let in") };
     assert!(matches!(error, StartError::WrongKey { .. }), "{error}");
     several.stop_all().await;
@@ -48,7 +48,7 @@ async fn a_whole_cluster_restarts_and_a_wrong_key_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_whole_cluster_that_starts_again_at_new_addresses_forms_and_takes_writes() {
-    let several = Several::over_sockets(4);
+    let several = TestCluster::over_sockets(4);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     for user in 0..10 {
@@ -66,7 +66,7 @@ async fn a_whole_cluster_that_starts_again_at_new_addresses_forms_and_takes_writ
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_founder_at_a_new_address_comes_back_although_the_others_elect_a_leader_without_it() {
-    let several = Several::over_sockets(4);
+    let several = TestCluster::over_sockets(4);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     // The founder misses a change of the placement, so it cannot win the next election.

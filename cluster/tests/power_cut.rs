@@ -6,13 +6,13 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::{
-    bench::{self, Bench, DEADLINE, add_contacts, open_session, user},
+    bench::{self, DEADLINE, TestNode, add_contacts, open_session, user},
     compaction::{USERS, eager, mostly_deleted, size},
     volume::{Volume, not_run},
 };
 use futures::future::join_all;
 use rollcall_cluster::{
-    Cluster, CompactionStep, StartError, Surroundings,
+    Cluster, CompactionStep, Environment, StartError,
     disk::{Batch, Bytes, Disk, Scan, SledDisk},
 };
 use rollcall_presence::{Intent, ListKind, ManualStatus, Meta};
@@ -75,16 +75,16 @@ fn the_child_writes_until_the_power_goes() {
 }
 
 async fn write_for_ever(directory: PathBuf, synced: bool) {
-    let bench = Arc::new(Bench::new(4));
+    let bench = Arc::new(TestNode::new(4));
     let mut options = bench.options();
     options.data_dir = directory;
-    let mut surroundings = Surroundings::default();
+    let mut environment = Environment::default();
     if !synced {
-        surroundings.disk =
+        environment.disk =
             Some(Box::new(|path| SledDisk::open(path, 1 << 24).map(|disk| Arc::new(Unsynced(disk)) as Arc<dyn Disk>)));
     }
-    let cluster = bench.start_within(options, surroundings).await.unwrap();
-    bench.all_home(&cluster).await;
+    let cluster = bench.start_with(options, environment).await.unwrap();
+    bench.wait_for_all_homes(&cluster).await;
     let mut tasks = Vec::new();
     for lone in 0..LONE {
         let (bench, cluster) = (Arc::clone(&bench), Arc::clone(&cluster));
@@ -123,16 +123,16 @@ async fn write_for_ever(directory: PathBuf, synced: bool) {
 fn the_child_compacts_until_the_power_goes() {
     let (Some(directory), Ok(last)) = (std::env::var_os(DIRECTORY), std::env::var(LAST_STEP)) else { return };
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let surroundings = eager(move |step| {
+    let environment = eager(move |step| {
         if format!("{step:?}") == last {
             say("stands still");
             std::thread::sleep(2 * DEADLINE);
         }
     });
-    let bench = Bench::new(2);
+    let bench = TestNode::new(2);
     let mut options = bench.options();
     options.data_dir = PathBuf::from(directory);
-    drop(runtime.block_on(bench.start_within(options, surroundings)));
+    drop(runtime.block_on(bench.start_with(options, environment)));
 }
 
 /// The highest acknowledged number for each kind of write and user.
@@ -184,17 +184,17 @@ fn write_and_cut(volume: &Volume, synced: bool, writes: usize, acknowledged: &mu
 
 /// The number of acknowledged writes that are missing, or the reason why the node does not start.
 async fn missing(volume: &Volume, acknowledged: &Acknowledged) -> Result<usize, StartError> {
-    let bench = Bench::new(4);
+    let bench = TestNode::new(4);
     let mut options = bench.options();
     options.data_dir = volume.point.join("data");
     let cluster = bench.try_start(options).await?;
-    bench.all_home(&cluster).await;
+    bench.wait_for_all_homes(&cluster).await;
     let missing = acknowledged.iter().filter(|((kind, name), n)| !there(&bench, &cluster, kind, *name, **n)).count();
     cluster.stop().await;
     Ok(missing)
 }
 
-fn there(bench: &Bench, cluster: &Cluster, kind: &str, name: u64, n: u64) -> bool {
+fn there(bench: &TestNode, cluster: &Cluster, kind: &str, name: u64, n: u64) -> bool {
     let name = user(name);
     cluster
         .partition(bench.partition_of(&name))
@@ -218,7 +218,7 @@ fn files_under(path: &Path) -> Vec<PathBuf> {
 async fn everything_acknowledged_survives_a_power_cut() {
     let volume = match Volume::new() {
         Ok(volume) => volume,
-        Err(why) => return not_run("everything_acknowledged_survives_a_power_cut", &why),
+        Err(reason) => return not_run("everything_acknowledged_survives_a_power_cut", &reason),
     };
     let mut acknowledged = Acknowledged::new();
     for writes in [400, 1_000, 2_500] {
@@ -234,12 +234,14 @@ async fn everything_acknowledged_survives_a_power_cut() {
 async fn without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_so() {
     let volume = match Volume::new() {
         Ok(volume) => volume,
-        Err(why) => return not_run("without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_so", &why),
+        Err(reason) => {
+            return not_run("without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_so", &reason);
+        }
     };
     let mut acknowledged = Acknowledged::new();
     write_and_cut(&volume, false, 400, &mut acknowledged);
     match missing(&volume, &acknowledged).await {
-        Err(StartError::Damaged { .. }) => {}
+        Err(StartError::Corrupt { .. }) => {}
         Err(other) => panic!("{other}"),
         Ok(missing) => panic!("{missing} of {} writes were lost without a word", acknowledged.len()),
     }
@@ -249,9 +251,9 @@ async fn without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_
 async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
     let volume = match Volume::new() {
         Ok(volume) => volume,
-        Err(why) => return not_run("a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store", &why),
+        Err(reason) => return not_run("a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store", &reason),
     };
-    let bench = Bench::new(2);
+    let bench = TestNode::new(2);
     let mut options = bench.options();
     options.data_dir = volume.point.join("data");
     let everything = mostly_deleted(&bench, options.clone()).await;
@@ -269,8 +271,8 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
         assert!(stands, "{step:?} was not reached");
         volume.remount().unwrap();
         let cluster = bench.try_start(options.clone()).await.unwrap();
-        bench.all_home(&cluster).await;
-        assert_eq!(bench.everything(&cluster, USERS), everything, "{step:?}");
+        bench.wait_for_all_homes(&cluster).await;
+        assert_eq!(bench.dump(&cluster, USERS), everything, "{step:?}");
         cluster.stop().await;
     }
     // sled has added to the file at each start since.
@@ -307,8 +309,8 @@ async fn what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_st
     for _ in 0..100 {
         let volume = match Volume::new() {
             Ok(volume) => volume,
-            Err(why) => {
-                return not_run("what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_start", &why);
+            Err(reason) => {
+                return not_run("what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_start", &reason);
             }
         };
         if starts_after_a_failed_write(&volume).await {

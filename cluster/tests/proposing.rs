@@ -1,7 +1,7 @@
 //! What callers that propose commands can rely on.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{Bench, add_contacts, open_session, put_status, user};
+use crate::bench::{TestNode, add_contacts, open_session, put_status, user};
 use futures::future::join_all;
 use rollcall_cluster::{ProposeError, Role};
 use rollcall_presence::{Intent, ListKind, PartitionId, RequestKey, limits::ENTRY_MAX_COMMANDS};
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn under_load_an_entry_holds_many_commands_and_each_has_its_own_outcome() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let cluster = bench.start().await;
     let proposals = (0..1_000).map(|n| {
         let (bench, cluster, name) = (&bench, &cluster, user(n));
@@ -19,7 +19,7 @@ async fn under_load_an_entry_holds_many_commands_and_each_has_its_own_outcome() 
     assert!(outcomes.iter().all(|(name, outcome)| outcome.user == *name && outcome.reply.is_ok()));
     let revisions: BTreeSet<u64> = outcomes.iter().map(|(_, outcome)| outcome.revision).collect();
     assert_eq!(revisions.len(), 1_000, "one revision each");
-    let witnessed = bench.witness.0.lock().unwrap().clone();
+    let witnessed = bench.recorder.0.lock().unwrap().clone();
     let largest = witnessed.iter().map(|(_, _, commands)| *commands).max().unwrap();
     assert!(largest > 8 && largest <= ENTRY_MAX_COMMANDS, "{largest} commands in the largest entry");
     assert_eq!(witnessed.iter().map(|(_, _, commands)| *commands).sum::<usize>(), 1_000);
@@ -28,7 +28,7 @@ async fn under_load_an_entry_holds_many_commands_and_each_has_its_own_outcome() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_keep_the_order_they_were_proposed_in() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let cluster = bench.start().await;
     let name = user(1);
     bench.propose(&cluster, &name, open_session(1)).await.unwrap();
@@ -45,11 +45,11 @@ async fn commands_keep_the_order_they_were_proposed_in() {
 // Uses one thread, so that all fifty are proposed before the first response makes room.
 #[tokio::test]
 async fn more_writes_than_allowed_are_refused_at_once() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let mut options = bench.options();
     options.writes_in_flight = 10;
     let cluster = bench.try_start(options).await.unwrap();
-    bench.all_home(&cluster).await;
+    bench.wait_for_all_homes(&cluster).await;
     let outcomes = join_all((0..50).map(|n| {
         let (bench, cluster, name) = (&bench, &cluster, user(n));
         async move { bench.propose(cluster, &name, put_status(n)).await }
@@ -64,7 +64,7 @@ async fn more_writes_than_allowed_are_refused_at_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_after_an_answer_sees_the_write() {
-    let bench = Bench::new(2);
+    let bench = TestNode::new(2);
     let cluster = bench.start().await;
     for n in 0..50 {
         let outcome = bench.propose(&cluster, &user(n), put_status(n)).await.unwrap();
@@ -79,7 +79,7 @@ async fn a_read_after_an_answer_sees_the_write() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_repeated_key_has_one_effect_also_after_a_restart() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let cluster = bench.start().await;
     let keyed = |term| {
         let mut command = bench.command(&user(1), put_status(1));
@@ -99,7 +99,7 @@ async fn a_repeated_key_has_one_effect_also_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_deleted_user_leaves_no_row_and_returns_at_a_higher_version() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let cluster = bench.start().await;
     let name = user(1);
     bench.propose(&cluster, &name, add_contacts(1_000)).await.unwrap();

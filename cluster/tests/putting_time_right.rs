@@ -1,8 +1,8 @@
 //! A partition's time is corrected after a clock was ahead, even without writes. The record of that is deleted once no
 //! stored time is ahead.
 
-use crate::bench::{Bench, put_status, until, user};
-use rollcall_cluster::{Cluster, Surroundings, WallClock};
+use crate::bench::{TestNode, put_status, until, user};
+use rollcall_cluster::{Cluster, Environment, WallClock};
 use rollcall_presence::{PartitionId, UnixMs, limits::AHEAD_MAX_MS};
 use std::{
     sync::{
@@ -20,7 +20,7 @@ fn right_ms() -> UnixMs {
 }
 
 /// Writes a status with a clock that shows `at`.
-async fn write(bench: &Bench, cluster: &Cluster, at: UnixMs) {
+async fn write(bench: &TestNode, cluster: &Cluster, at: UnixMs) {
     let term = bench.home(cluster, P).await;
     let mut command = bench.command(&user(1), put_status(at));
     (command.term, command.at) = (term, at);
@@ -29,11 +29,11 @@ async fn write(bench: &Bench, cluster: &Cluster, at: UnixMs) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn time_is_put_right_though_nobody_writes_and_each_time_is_another_one() {
-    let (bench, ahead_ms) = (Bench::new(1), Arc::new(AtomicU64::new(0)));
+    let (bench, ahead_ms) = (TestNode::new(1), Arc::new(AtomicU64::new(0)));
     let shown = Arc::clone(&ahead_ms);
     let wall_clock: WallClock = Arc::new(move || right_ms() + shown.load(Ordering::SeqCst));
-    let surroundings = Surroundings { wall_clock: Some(wall_clock), ..Surroundings::default() };
-    let cluster = bench.start_within(bench.options(), surroundings).await.unwrap();
+    let environment = Environment { wall_clock: Some(wall_clock), ..Environment::default() };
+    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
     let time = || cluster.partition(P).read(|view| view.ledger().now).unwrap();
     let ahead_until = || cluster.partition(P).read(|view| view.ahead_until()).unwrap();
     let mut known = 0;

@@ -3,7 +3,7 @@
 
 use crate::bench::{
     self,
-    several::{Several, node},
+    test_cluster::{TestCluster, node},
 };
 use rollcall_cluster::{
     StartError,
@@ -13,7 +13,7 @@ use rollcall_presence::{PartitionId, UserId, partition_of};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_one_of_three_has_left_becomes_a_cluster_that_others_join() {
-    let several = Several::new(4);
+    let several = TestCluster::new(4);
     tokio::join!(several.start(1), several.start(2), several.start(3));
     several.settled(3, 3, 0).await;
     for user in 0..20 {
@@ -34,12 +34,15 @@ async fn what_one_of_three_has_left_becomes_a_cluster_that_others_join() {
     assert_eq!((&remains.node, &remains.others[..]), (&node(3), &[node(1), node(2)][..]));
     assert_eq!(remains.cluster_id, before);
     assert_eq!(remains.users, 20);
-    assert!(remains.partitions.iter().all(|partition| matches!(partition.kept, Completeness::Upto(_))), "{remains:?}");
+    assert!(
+        remains.partitions.iter().all(|partition| matches!(partition.completeness, Completeness::UpTo(_))),
+        "{remains:?}"
+    );
 
     // A node does not start after an interrupted recovery.
     std::fs::write(dir.join("unrecovered"), []).unwrap();
-    let refused = several.try_start(3, several.options(3, &[1, 2]), b"key").await.err().expect("refused");
-    assert!(refused.to_string().contains("run `rollcall recover` on it again"), "{refused}");
+    let rejected = several.try_start(3, several.options(3, &[1, 2]), b"key").await.err().expect("refused");
+    assert!(rejected.to_string().contains("run `rollcall recover` on it again"), "{rejected}");
 
     recover::force(&dir).await.unwrap();
     let back = several.try_start(3, several.options(3, &[1, 2]), b"key").await.unwrap();
@@ -71,7 +74,7 @@ const PUBLISHED_SINCE: u64 = 1_000_000;
 
 /// The versions of the first 20 users and the revisions of all partitions, as node `n` has them. A user it does not
 /// know yet has version 0.
-fn versions(several: &Several, n: u64) -> Vec<u64> {
+fn versions(several: &TestCluster, n: u64) -> Vec<u64> {
     let node = several.get(n);
     let of_user = |user: u64| {
         let name = UserId::new(&format!("user{user}")).unwrap();
@@ -86,6 +89,6 @@ fn versions(several: &Several, n: u64) -> Vec<u64> {
 async fn where_nothing_is_left_nothing_is_made() {
     let dir = tempfile::tempdir().unwrap();
     let error = recover::inspect(dir.path()).await.unwrap_err();
-    assert!(matches!(error, StartError::Damaged { .. }), "{error}");
+    assert!(matches!(error, StartError::Corrupt { .. }), "{error}");
     assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 0);
 }

@@ -1,13 +1,13 @@
 //! What a node keeps when it restarts.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{self, Bench, open_session, put_status, user};
+use crate::bench::{self, TestNode, open_session, put_status, user};
 use rollcall_cluster::{ProposeError, Role, StartError};
 use rollcall_presence::{CommandReply, ListKind, NodeName, PartitionId};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_acknowledged_is_there_after_a_restart() {
-    let bench = Bench::new(4);
+    let bench = TestNode::new(4);
     let cluster = bench.start().await;
     let first = cluster.identity().generation;
     let mut wanted = Vec::new();
@@ -18,12 +18,12 @@ async fn everything_acknowledged_is_there_after_a_restart() {
         bench.propose(&cluster, &name, bench::add_contacts(50)).await.unwrap();
         wanted.push((name, outcome.presence.clone().unwrap()));
     }
-    let before = bench.everything(&cluster, 200);
+    let before = bench.dump(&cluster, 200);
     cluster.stop().await;
 
     let cluster = bench.start().await;
     assert_eq!(cluster.identity().generation, first + 1);
-    assert_eq!(bench.everything(&cluster, 200), before);
+    assert_eq!(bench.dump(&cluster, 200), before);
     for (name, presence) in wanted {
         cluster
             .partition(bench.partition_of(&name))
@@ -42,7 +42,7 @@ async fn everything_acknowledged_is_there_after_a_restart() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_begins_a_new_term() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let cluster = bench.start().await;
     let first = bench.home(&cluster, PartitionId(0)).await;
     let mut stale = bench.command(&user(1), put_status(1));
@@ -59,32 +59,32 @@ async fn a_restart_begins_a_new_term() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_node_proposes_nothing() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let cluster = bench.start().await;
     bench.home(&cluster, PartitionId(0)).await;
     cluster.stop().await;
     let mut role = cluster.partition(PartitionId(0)).role();
     role.wait_for(|role| matches!(role, Role::Follower { .. })).await.unwrap();
-    let refused = cluster.partition(PartitionId(0)).propose(bench.command(&user(1), put_status(1))).await;
-    assert!(matches!(refused, Err(ProposeError::NotLeader { .. })), "{refused:?}");
+    let rejected = cluster.partition(PartitionId(0)).propose(bench.command(&user(1), put_status(1))).await;
+    assert!(matches!(rejected, Err(ProposeError::NotLeader { .. })), "{rejected:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_directory_is_started_from_only_as_it_was_made() {
-    let bench = Bench::new(2);
+    let bench = TestNode::new(2);
     let cluster = bench.start().await;
-    assert!(matches!(bench.try_start(bench.options()).await, Err(StartError::Held(_))));
+    assert!(matches!(bench.try_start(bench.options()).await, Err(StartError::InUse(_))));
     // Even without the lock file, the database itself is locked.
     std::fs::remove_file(bench.options().data_dir.join("lock")).unwrap();
-    assert!(matches!(bench.try_start(bench.options()).await, Err(StartError::Held(_))));
+    assert!(matches!(bench.try_start(bench.options()).await, Err(StartError::InUse(_))));
     cluster.stop().await;
     let mut options = bench.options();
     options.partitions = 3;
-    let refused = bench.try_start(options).await.err();
-    assert!(matches!(refused, Some(StartError::Partitions { founded: 2, asked: 3 })), "{refused:?}");
+    let rejected = bench.try_start(options).await.err();
+    assert!(matches!(rejected, Some(StartError::Partitions { founded: 2, asked: 3 })), "{rejected:?}");
     let mut options = bench.options();
     options.node = NodeName::new("n2").unwrap();
-    let refused = bench.try_start(options).await.err();
-    assert!(matches!(refused, Some(StartError::Name { .. })), "{refused:?}");
+    let rejected = bench.try_start(options).await.err();
+    assert!(matches!(rejected, Some(StartError::Name { .. })), "{rejected:?}");
     bench.start().await.stop().await;
 }

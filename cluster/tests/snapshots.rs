@@ -1,7 +1,7 @@
 //! Logs are purged behind durable snapshots, and nothing is lost.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{Bench, add_contacts, put_status, until, user};
+use crate::bench::{TestNode, add_contacts, put_status, until, user};
 use futures::future::join_all;
 use rollcall_presence::PartitionId;
 
@@ -12,7 +12,7 @@ const AT_ONCE: usize = 4;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_grew_is_cut_and_the_state_survives() {
-    let bench = Bench::new(1);
+    let bench = TestNode::new(1);
     let cluster = bench.start().await;
     for first in (0..CALLS).step_by(AT_ONCE) {
         join_all((first..first + AT_ONCE as u64).map(|n| {
@@ -23,10 +23,10 @@ async fn a_log_that_grew_is_cut_and_the_state_survives() {
     }
     until("cut", || cluster.partition(PartitionId(0)).status().unwrap().purged.is_some()).await;
     bench.propose(&cluster, &user(1), put_status(1)).await.unwrap();
-    let before = bench.everything(&cluster, CALLS);
+    let before = bench.dump(&cluster, CALLS);
     cluster.stop().await;
     let cluster = bench.start().await;
-    assert_eq!(bench.everything(&cluster, CALLS), before);
+    assert_eq!(bench.dump(&cluster, CALLS), before);
     until("purged after the restart too", || cluster.partition(PartitionId(0)).status().unwrap().purged.is_some())
         .await;
     cluster.stop().await;

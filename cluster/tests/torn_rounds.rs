@@ -85,7 +85,7 @@ fn checked(directory: PathBuf) -> u64 {
 fn a_power_cut_in_a_large_round_leaves_the_earlier_ones() {
     let volume = match Volume::new() {
         Ok(volume) => volume,
-        Err(why) => return not_run("a_power_cut_in_a_large_round_leaves_the_earlier_ones", &why),
+        Err(reason) => return not_run("a_power_cut_in_a_large_round_leaves_the_earlier_ones", &reason),
     };
     let directory = volume.point.join("store");
     for cut in 0..CUTS {

@@ -131,16 +131,16 @@ impl Drop for Volume {
 }
 
 /// Prints directly to standard error, because the test harness hides the output of tests that pass.
-pub(crate) fn not_run(test: &str, why: &dyn std::fmt::Display) {
+pub(crate) fn not_run(test: &str, reason: &dyn std::fmt::Display) {
     let mut terminal = io::stderr().lock();
-    writeln!(terminal, "NOT RUN: {test}: no loop mount: {why}").unwrap();
+    writeln!(terminal, "NOT RUN: {test}: no loop mount: {reason}").unwrap();
 }
 
 #[test]
 fn a_remount_waits_until_the_volume_and_its_loop_device_are_released() {
     let volume = match Volume::new() {
         Ok(volume) => volume,
-        Err(why) => return not_run("a remount of a busy volume", &why),
+        Err(reason) => return not_run("a remount of a busy volume", &reason),
     };
     let open = [File::open(&volume.point).unwrap(), File::open(volume.device().unwrap()).unwrap()];
     let (done, remounted) = mpsc::channel();

@@ -1,19 +1,19 @@
 //! Nodes in three zones: the loss of any one of them stops no partition.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{self, several::Several};
+use crate::bench::{self, test_cluster::TestCluster};
 use rollcall_presence::ZoneName;
 use std::collections::BTreeSet;
 
 const ZONES: [&str; 3] = ["a", "b", "c"];
 
-async fn start(several: &Several, n: u64) {
+async fn start(several: &TestCluster, n: u64) {
     let mut options = several.options(n, if n == 1 { &[] } else { &[1, 2] });
     options.zone = Some(ZoneName::new(ZONES[n as usize % 3]).unwrap());
     several.try_start(n, options, b"key").await.unwrap();
 }
 
-async fn until_spread(several: &Several) {
+async fn until_spread(several: &TestCluster) {
     several.settled(6, 3, 0).await;
     bench::until("each partition has a vote in each zone", || {
         let placement = several.placement();
@@ -27,7 +27,7 @@ async fn until_spread(several: &Several) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_zone_of_three_is_lost_in_turn_and_all_users_write_on() {
-    let several = Several::new(8);
+    let several = TestCluster::new(8);
     for n in 1..=6 {
         start(&several, n).await;
     }

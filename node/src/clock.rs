@@ -64,7 +64,7 @@ impl Clock for ClusterClock {
     }
 
     fn is_confirmed(&self) -> bool {
-        self.cluster.knows_time()
+        self.cluster.is_time_synced()
     }
 
     fn monotonic_ms(&self) -> u64 {

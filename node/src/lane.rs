@@ -10,7 +10,7 @@ use crate::{
     routing::homes::Homes,
 };
 use futures::future::BoxFuture;
-use rollcall_cluster::{HandingOver, Peer, PresenceLane};
+use rollcall_cluster::{BeforeTransfer, Peer, PresenceLane};
 use rollcall_presence::{NodeName, PartitionId};
 use std::{
     sync::{Arc, OnceLock, Weak},
@@ -46,7 +46,7 @@ impl LaneServer {
 
     /// The function that the cluster calls before a planned transfer of a partition.
     #[must_use]
-    pub fn handing_over(self: &Arc<Self>) -> HandingOver {
+    pub fn handing_over(self: &Arc<Self>) -> BeforeTransfer {
         let lane = self.clone();
         Arc::new(move |partition, next| {
             let lane = lane.clone();
@@ -71,7 +71,7 @@ impl LaneServer {
 }
 
 impl PresenceLane for LaneServer {
-    fn asked<'a>(&'a self, from: &'a Peer, question: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
+    fn on_request<'a>(&'a self, from: &'a Peer, question: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
         Box::pin(async move {
             let served = self.0.get()?;
             let question = peer::open_question(&question)?;
@@ -103,7 +103,7 @@ impl PresenceLane for LaneServer {
         })
     }
 
-    fn told(&self, from: &Peer, message: Vec<u8>) {
+    fn on_notification(&self, from: &Peer, message: Vec<u8>) {
         let Some(served) = self.0.get() else { return };
         match peer::open_message(&message) {
             Some(PeerMessage::Request { partition, request }) => served.homes.handle_message(partition, request),
@@ -142,13 +142,13 @@ impl PresenceLane for LaneServer {
         }
     }
 
-    fn linked(&self, peer: &Peer) {
+    fn on_linked(&self, peer: &Peer) {
         if let Some(served) = self.0.get() {
             served.home_sync.linked(&peer.name, true);
         }
     }
 
-    fn unlinked(&self, peer: &Peer) {
+    fn on_unlinked(&self, peer: &Peer) {
         if let Some(served) = self.0.get() {
             served.home_sync.linked(&peer.name, false);
         }

@@ -3,7 +3,7 @@
 use crate::single_home::{DEADLINE, SingleHome, open, write};
 use futures::future::BoxFuture;
 use rollcall_cluster::{
-    NotHeld, NotLeader, Observer as _, Partition, PartitionReport, ProposeError, Role, View,
+    NotHosted, NotLeader, Observer as _, Partition, PartitionReport, ProposeError, Role, View,
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
 use rollcall_node::home::{
@@ -121,7 +121,7 @@ impl RaftGroup for Read {
         Box::pin(self.inner.confirm())
     }
 
-    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHeld> {
+    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHosted> {
         self.inner.read(|view| read(view))?;
         if let Some(then) = self.then.lock().unwrap().take() {
             then();
@@ -129,8 +129,8 @@ impl RaftGroup for Read {
         Ok(())
     }
 
-    fn begin_backup(&self, _: u64, _: UnixMs) -> Result<BackupReader, NotHeld> {
-        Err(NotHeld)
+    fn begin_backup(&self, _: u64, _: UnixMs) -> Result<BackupReader, NotHosted> {
+        Err(NotHosted)
     }
 
     fn read_backup(&self, reader: &mut BackupReader) -> Result<BackupPage, ReadBackupError> {

@@ -7,7 +7,7 @@ use rollcall_api::service::{
     ConnectRequest, Connection, HistoryQuery, NewSession, PresenceService, ServiceError, Welcome,
 };
 use rollcall_cluster::{
-    Cluster, NoPresence, Observer, Options, Role, Surroundings,
+    Cluster, Environment, NoPresence, Observer, Options, Role,
     disk::{Batch, Bytes, Disk, Scan, SledDisk},
 };
 use rollcall_config::Settings;
@@ -119,11 +119,11 @@ impl Stage {
         let stalls = stall.clone();
         let open =
             move |path: &Path| SledDisk::open(path, 1 << 24).map(|d| Arc::new(Stalling(d, stalls)) as Arc<dyn Disk>);
-        let surroundings = Surroundings { disk: Some(Box::new(open)), ..Surroundings::default() };
+        let surroundings = Environment { disk: Some(Box::new(open)), ..Environment::default() };
         let fanout = Arc::new(Fanout::default());
         let applied = watch::Sender::new(0);
         let counted = Arc::new(Counted { fanout: fanout.clone(), applied: applied.clone(), slow: slow.clone() });
-        let cluster = Cluster::start_within(options, counted, Arc::new(NoPresence), surroundings).await.unwrap();
+        let cluster = Cluster::start_with(options, counted, Arc::new(NoPresence), surroundings).await.unwrap();
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let instance = NodeInstance { node: name.clone(), generation: 1 };
         let mut settings = Settings::default();

@@ -12,7 +12,7 @@ use crate::{
     roll::Roll,
     token::now_ms,
 };
-use rollcall_cluster::{Dial, Surroundings, WallClock};
+use rollcall_cluster::{Dial, Environment, WallClock};
 use rollcall_config::Settings;
 use rollcall_node::lifecycle::serve::{self, RunningNode};
 use std::{
@@ -37,7 +37,7 @@ type Ahead = Arc<AtomicI64>;
 /// Starts a node that connects to others through `dial` and whose clock may be wrong.
 async fn start_node(settings: Settings, dial: Dial, ahead: Ahead) -> Result<RunningNode, String> {
     let wall_clock: WallClock = Arc::new(move || now_ms().saturating_add_signed(ahead.load(Ordering::Relaxed)));
-    let surroundings = Surroundings { dial: Some(dial), wall_clock: Some(wall_clock), ..Surroundings::default() };
+    let surroundings = Environment { dial: Some(dial), wall_clock: Some(wall_clock), ..Environment::default() };
     serve::start_within(settings, surroundings).await.map_err(|e| e.to_string())
 }
 

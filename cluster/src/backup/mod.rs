@@ -3,12 +3,12 @@
 //! Each item is an envelope that is complete by itself and has a limited length. A backup that passes the check is everything that its
 //! cluster wrote into it: every item has the right checksum, every user has all parts, and the end marker has the right counts.
 
-mod check;
-mod gather;
+mod item_builder;
 mod reader;
+mod validator;
 
-pub use check::{Check, Checked};
 pub use reader::{BackupPage, BackupReader, ReadBackupError};
+pub use validator::{BackupValidator, ValidatedBackup};
 
 use crate::store::envelope::{self, ContentKind, EnvelopeError, HEADER_BYTES};
 use bincode::{Decode, Encode};
@@ -46,7 +46,7 @@ pub enum Item {
         part: RestorePart,
     },
     /// Cancels the section so far: it could not be read to its end, and starts again.
-    Void,
+    CancelSection,
     /// The backup could not be finished, with the reason.
     Failed(String),
     /// The last item.
@@ -93,7 +93,7 @@ pub enum BackupError {
     OutOfOrder(&'static str),
     /// The end marker is missing.
     #[error("the data is truncated: the end marker is missing")]
-    Unfinished,
+    Truncated,
     /// The end marker has other counts than the backup.
     #[error(
         "the end marker records {} users and {} history entries, but the backup contains {} and {}",
@@ -123,8 +123,8 @@ impl Item {
     /// When the bytes are not a complete and intact item.
     pub fn split_off(bytes: &[u8]) -> Result<Option<(usize, Self)>, BackupError> {
         let Some(header) = bytes.get(..HEADER_BYTES) else { return Ok(None) };
-        let len = bounded_len(header)?;
-        bytes.get(..len).map(|sealed| Ok((len, opened(sealed)?))).transpose()
+        let len = checked_len(header)?;
+        bytes.get(..len).map(|sealed| Ok((len, decode_item(sealed)?))).transpose()
     }
 
     /// Reads the next item, and returns it with its length; `None` at the end. It takes no more memory than an item can need.
@@ -137,21 +137,21 @@ impl Item {
         if sealed.is_empty() {
             return Ok(None);
         }
-        let len = if sealed.len() < HEADER_BYTES { HEADER_BYTES } else { bounded_len(&sealed)? };
+        let len = if sealed.len() < HEADER_BYTES { HEADER_BYTES } else { checked_len(&sealed)? };
         from.by_ref().take((len - sealed.len()) as u64).read_to_end(&mut sealed)?;
         if sealed.len() < len {
-            return Err(BackupError::Unfinished);
+            return Err(BackupError::Truncated);
         }
-        Ok(Some((len, opened(&sealed)?)))
+        Ok(Some((len, decode_item(&sealed)?)))
     }
 }
 
-fn bounded_len(header: &[u8]) -> Result<usize, BackupError> {
+fn checked_len(header: &[u8]) -> Result<usize, BackupError> {
     let bytes = envelope::sealed_len(header)?;
     if bytes > ITEM_MAX_BYTES { Err(BackupError::TooLong { bytes }) } else { Ok(bytes) }
 }
 
-fn opened(sealed: &[u8]) -> Result<Item, BackupError> {
+fn decode_item(sealed: &[u8]) -> Result<Item, BackupError> {
     codec::decode(envelope::open(ContentKind::Backup, sealed)?).map_err(BackupError::Undecodable)
 }
 
@@ -181,7 +181,7 @@ mod tests {
             (begin, "0001016302"),
             (Item::Section { partition: PartitionId(3), revision: 4 }, "010304"),
             (Item::User { user: UserId::new("al").unwrap(), part }, "0202616c010000000000000000"),
-            (Item::Void, "03"),
+            (Item::CancelSection, "03"),
             (Item::Failed("w".into()), "040177"),
             (Item::End(BackupTotals { users: 5, history: 6 }), "050506"),
         ];
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn an_announced_length_is_not_believed() {
-        let mut sealed = Item::Void.sealed();
+        let mut sealed = Item::CancelSection.sealed();
         sealed[4..8].copy_from_slice(&u32::MAX.to_le_bytes());
         assert!(matches!(Item::split_off(&sealed), Err(BackupError::TooLong { .. })));
         assert!(matches!(Item::read(&mut sealed.as_slice()), Err(BackupError::TooLong { .. })));

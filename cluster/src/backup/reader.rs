@@ -1,9 +1,9 @@
 //! Reads the users of a partition from the replica here, page by page, all at one revision.
 
-use super::{BackupTotals, Item, gather::Gather};
+use super::{BackupTotals, Item, item_builder::ItemBuilder};
 use crate::{
     replicas::partition::Partition,
-    state::{read_error::NotHeld, stream::StateStream},
+    state::{read_error::NotHosted, stream::StateStream},
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{PartitionId, UnixMs};
@@ -16,7 +16,7 @@ pub struct BackupPage {
     /// Sealed items, one after the other. There may be none.
     pub items: Vec<u8>,
     /// The counts of their content.
-    pub held: BackupTotals,
+    pub totals: BackupTotals,
     /// Whether this is the last page.
     pub is_end: bool,
 }
@@ -26,7 +26,7 @@ pub struct BackupPage {
 pub enum ReadBackupError {
     /// The replica is gone, or was replaced.
     #[error(transparent)]
-    NotHeld(#[from] NotHeld),
+    NotHosted(#[from] NotHosted),
     /// The rows cannot be read, or changed faster than they were read.
     #[error("{0}")]
     Rows(#[from] io::Error),
@@ -35,26 +35,26 @@ pub enum ReadBackupError {
 /// A section that is being read. While this exists, the old versions of changed rows are kept for it, up to a limit.
 pub struct BackupReader {
     stream: StateStream,
-    gather: Gather,
+    builder: ItemBuilder,
 }
 
 impl BackupReader {
     fn page(&mut self) -> io::Result<BackupPage> {
         let rows = self.stream.next_rows()?;
         for (key, value) in rows.iter().flatten() {
-            self.gather.row(key, value)?;
+            self.builder.row(key, value)?;
         }
         let is_end = rows.is_none();
         if is_end {
-            self.gather.end_user();
+            self.builder.end_user();
         }
-        let (items, held) = self.gather.take_items();
-        Ok(BackupPage { items, held, is_end })
+        let (items, totals) = self.builder.take_items();
+        Ok(BackupPage { items, totals, is_end })
     }
 
-    fn begin(id: PartitionId, revision: u64, mut gather: Gather, stream: StateStream) -> Self {
-        gather.add(&Item::Section { partition: id, revision });
-        Self { stream, gather }
+    fn begin(id: PartitionId, revision: u64, mut builder: ItemBuilder, stream: StateStream) -> Self {
+        builder.add(&Item::Section { partition: id, revision });
+        Self { stream, builder }
     }
 }
 
@@ -63,11 +63,11 @@ impl Partition {
     /// `alive_until` at least.
     ///
     /// # Errors
-    /// [`NotHeld`] when no replica is kept here.
-    pub fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHeld> {
+    /// [`NotHosted`] when no replica is kept here.
+    pub fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHosted> {
         self.with_state(|state| {
             let (header, _, stream) = state.stream();
-            BackupReader::begin(self.id(), header.ledger.revision, Gather::new(backup, alive_until), stream)
+            BackupReader::begin(self.id(), header.ledger.revision, ItemBuilder::new(backup, alive_until), stream)
         })
     }
 
@@ -78,8 +78,8 @@ impl Partition {
     pub fn read_backup(&self, reader: &mut BackupReader) -> Result<BackupPage, ReadBackupError> {
         // The replica cannot be dropped meanwhile. Otherwise its rows would vanish one by one.
         self.with_state(|state| {
-            if !reader.stream.is_of(state) {
-                return Err(ReadBackupError::NotHeld(NotHeld));
+            if !reader.stream.is_for(state) {
+                return Err(ReadBackupError::NotHosted(NotHosted));
             }
             Ok(reader.page()?)
         })?

@@ -8,17 +8,17 @@ const LONG_MS: u64 = 60_000;
 const READ_WAIT: Duration = Duration::from_millis(200);
 
 /// Starts three nodes with these election timeouts. All vote in the group `id`, and node 1 leads it.
-async fn group_with(election_ms: [u64; 3], id: PartitionId) -> Three {
-    let mut three = Three::places(3, ELECTION_MS);
+async fn group_with(election_ms: [u64; 3], id: PartitionId) -> TestGroup {
+    let mut three = TestGroup::with_capacity(3, ELECTION_MS);
     for (n, election_ms) in (1..).zip(election_ms) {
         three.election_ms = election_ms;
-        three.begin(n).await;
+        three.start_node(n).await;
     }
     three.spread_over_all(id).await
 }
 
 async fn confirms(replica: &crate::replicas::replica::Replica) -> bool {
-    tokio::time::timeout(READ_WAIT, replica.leads_still()).await.unwrap_or(false)
+    tokio::time::timeout(READ_WAIT, replica.confirm_leadership()).await.unwrap_or(false)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -26,11 +26,11 @@ async fn a_leader_with_a_longer_timeout_confirms_no_read_once_it_is_replaced() {
     for id in [P, PLACEMENT] {
         let three = group_with([LONG_MS, ELECTION_MS, ELECTION_MS], id).await;
         three.nodes.values().for_each(GroupNode::send_promises);
-        let replica = |n: u64| three.nodes[&n].hosting.replica(id).unwrap();
+        let replica = |n: u64| three.nodes[&n].replica_set.replica(id).unwrap();
         // On a busy machine the others may have elected one of themselves.
         let holds_lease = |n| replica(n).holds_lease(replica(n).metrics().current_term);
         until("a leader has a lease", || (1..=3).any(holds_lease)).await;
-        three.board.isolate(&name(1));
+        three.network.isolate(&name(1));
         until("another node leads", || replica(2).is_leader() || replica(3).is_leader()).await;
         assert!(!holds_lease(1));
         assert!(!confirms(&replica(1)).await);
@@ -42,17 +42,17 @@ async fn a_leader_with_a_longer_timeout_confirms_no_read_once_it_is_replaced() {
 async fn reads_take_a_round_trip_until_a_quorum_has_promised() {
     let three = group_with([LONG_MS; 3], P).await;
     let leader = &three.nodes[&1];
-    home(leader).await;
+    wait_for_home(leader).await;
     leader.put(1, "acknowledged without a promise").await.unwrap();
     assert_eq!(leader.partition().confirmed(), None);
     leader.partition().confirm().await.unwrap();
-    three.board.isolate(&name(1));
-    assert!(!confirms(&leader.hosting.replica(P).unwrap()).await);
+    three.network.isolate(&name(1));
+    assert!(!confirms(&leader.replica_set.replica(P).unwrap()).await);
 
-    three.board.heal_all();
+    three.network.heal_all();
     three.nodes[&2].send_promises();
     until("the leader has a lease", || leader.partition().confirmed().is_some()).await;
-    three.board.isolate(&name(1));
+    three.network.isolate(&name(1));
     leader.partition().confirm().await.unwrap();
     three.stop().await;
 }
@@ -60,24 +60,24 @@ async fn reads_take_a_round_trip_until_a_quorum_has_promised() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_voter_that_restarts_with_a_shorter_timeout_keeps_its_earlier_promise() {
     let mut three = group_with([LONG_MS, LONG_MS, ELECTION_MS], P).await;
-    home(&three.nodes[&1]).await;
+    wait_for_home(&three.nodes[&1]).await;
     three.nodes[&1].put(1, "replicated").await.unwrap();
     three.all_read(&[2, 3], 1, "replicated").await;
     // The second restart must not forget the promise either. Node 3 starts last, and has only ever promised the short time.
     for n in [2, 2, 3] {
-        three.end(n).await;
-        three.begin(n).await;
+        three.stop_node(n).await;
+        three.start_node(n).await;
     }
-    let votes = |n: u64| three.nodes[&n].hosting.replica(P).unwrap().votes();
+    let votes = |n: u64| three.nodes[&n].replica_set.replica(P).unwrap().may_vote();
     until("the short promise has expired", || votes(3)).await;
-    assert!(three.nodes[&2].hosting.replica(P).unwrap().takes_part() && !votes(2));
+    assert!(three.nodes[&2].replica_set.replica(P).unwrap().is_participating() && !votes(2));
     three.stop().await;
 }
 
 #[tokio::test]
 async fn the_stored_promise_is_lowered_once_the_longer_one_has_expired() {
-    let mut three = Three::places(1, ELECTION_MS);
-    three.begin(1).await;
+    let mut three = TestGroup::with_capacity(1, ELECTION_MS);
+    three.start_node(1).await;
     let GroupNode { disk, writer, .. } = &three.nodes[&1];
     let shorter = Arc::new(openraft::Config { election_timeout_max: 60, ..openraft::Config::default() });
     let withheld = || vote_promise::withheld_at_start(&**disk, &shorter).unwrap();

@@ -4,11 +4,11 @@ use super::*;
 use crate::state::stream::ChunkSource;
 
 /// Drops the replica on node `n` as the controller does: after the group has removed it.
-async fn take_out(three: &Three, n: u64, rest: &[u64]) {
+async fn remove_replica(three: &TestGroup, n: u64, rest: &[u64]) {
     three.nodes[&1].voters(P, rest).await;
     let group = three.nodes[&1].group();
     until("nobody sends to it", || metrics(&group).replication.is_some_and(|known| !known.contains_key(&n))).await;
-    three.nodes[&n].hosting.drop_replica(P).await.unwrap();
+    three.nodes[&n].replica_set.drop_replica(P).await.unwrap();
 }
 
 /// The number of rows of the partition on a node's disk.
@@ -18,25 +18,25 @@ fn rows(node: &GroupNode) -> usize {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_dropped_replica_leaves_nothing_and_is_rebuilt_from_nothing() {
-    let mut three = Three::spread(P).await;
-    home(&three.nodes[&1]).await;
+    let mut three = TestGroup::spread(P).await;
+    wait_for_home(&three.nodes[&1]).await;
     for user in 0..10 {
         three.nodes[&1].put(user, "one").await.unwrap();
     }
     three.all_read(&[3], 9, "one").await;
     let role = three.nodes[&3].partition().role();
-    take_out(&three, 3, &[1, 2]).await;
+    remove_replica(&three, 3, &[1, 2]).await;
     assert_eq!(rows(&three.nodes[&3]), 0);
-    assert!(!three.nodes[&3].partition().held() && three.nodes[&3].hosting.held().is_empty());
-    three.nodes[&3].hosting.drop_replica(P).await.unwrap();
+    assert!(!three.nodes[&3].partition().is_hosted() && three.nodes[&3].replica_set.held().is_empty());
+    three.nodes[&3].replica_set.drop_replica(P).await.unwrap();
     // The next start finds nothing of it either.
-    three.end(3).await;
-    three.begin(3).await;
-    assert!(three.nodes[&3].hosting.held().is_empty());
+    three.stop_node(3).await;
+    three.start_node(3).await;
+    assert!(three.nodes[&3].replica_set.held().is_empty());
     drop(role);
 
     let role = three.nodes[&3].partition().role();
-    three.nodes[&3].hosting.open(P).await.unwrap();
+    three.nodes[&3].replica_set.open(P).await.unwrap();
     three.nodes[&1].put(1, "two").await.unwrap();
     three.nodes[&1].learner(P, 3).await;
     let group = three.nodes[&1].group();
@@ -50,13 +50,13 @@ async fn a_dropped_replica_leaves_nothing_and_is_rebuilt_from_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_was_dropped_and_opened_in_one_process_goes_on() {
-    let three = Three::spread(P).await;
-    home(&three.nodes[&1]).await;
+    let three = TestGroup::spread(P).await;
+    wait_for_home(&three.nodes[&1]).await;
     for round in 0..3 {
         let text = format!("round {round}");
         three.nodes[&1].put(1, &text).await.unwrap();
-        take_out(&three, 2, &[1, 3]).await;
-        three.nodes[&2].hosting.open(P).await.unwrap();
+        remove_replica(&three, 2, &[1, 3]).await;
+        three.nodes[&2].replica_set.open(P).await.unwrap();
         three.nodes[&1].learner(P, 2).await;
         let group = three.nodes[&1].group();
         until("rebuilt", || is_caught_up(&group, 2)).await;
@@ -69,9 +69,9 @@ async fn a_replica_that_was_dropped_and_opened_in_one_process_goes_on() {
 /// Without the purge the follower would get the log instead of a snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_replica_and_one_that_fell_behind_the_log_get_a_snapshot() {
-    let mut three = Three::spread(P).await;
-    home(&three.nodes[&1]).await;
-    three.end(3).await;
+    let mut three = TestGroup::spread(P).await;
+    wait_for_home(&three.nodes[&1]).await;
+    three.stop_node(3).await;
     for user in 0..200 {
         three.nodes[&1].put(user, "long ago").await.unwrap();
     }
@@ -80,30 +80,30 @@ async fn an_empty_replica_and_one_that_fell_behind_the_log_get_a_snapshot() {
     until("a snapshot", || metrics(&group).snapshot.is_some_and(|id| id.index > 150)).await;
     until("the log was cut", || metrics(&group).purged.is_some_and(|id| id.index > 100)).await;
 
-    three.begin(3).await;
+    three.start_node(3).await;
     until("the one that fell behind", || is_caught_up(&group, 3)).await;
     three.all_read(&[3], 0, "long ago").await;
     three.all_read(&[3], 199, "long ago").await;
     assert!(metrics(&three.nodes[&3].group()).snapshot.is_some(), "a snapshot was installed");
 
-    take_out(&three, 3, &[1, 2]).await;
-    three.nodes[&3].hosting.open(P).await.unwrap();
+    remove_replica(&three, 3, &[1, 2]).await;
+    three.nodes[&3].replica_set.open(P).await.unwrap();
     three.nodes[&1].learner(P, 3).await;
     until("the empty one", || is_caught_up(&group, 3)).await;
     three.all_read(&[3], 0, "long ago").await;
     three.nodes[&1].put(0, "now").await.unwrap();
     three.all_read(&[3], 0, "now").await;
     // It must also be there after a restart.
-    three.end(3).await;
-    three.begin(3).await;
+    three.stop_node(3).await;
+    three.start_node(3).await;
     three.all_read(&[3], 199, "long ago").await;
     three.stop().await;
 }
 
 /// Returns the first chunk of a snapshot, and then fails as if the link were lost.
-struct Torn(Option<crate::state::stream::SnapshotStream>);
+struct TruncatedSnapshot(Option<crate::state::stream::SnapshotStream>);
 
-impl ChunkSource for Torn {
+impl ChunkSource for TruncatedSnapshot {
     fn next(&mut self) -> BoxFuture<'_, std::io::Result<Option<Vec<u8>>>> {
         Box::pin(async move {
             match self.0.take() {
@@ -117,33 +117,33 @@ impl ChunkSource for Torn {
 /// openraft treats an install that is interrupted as a broken store, and would end the group.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_that_breaks_off_fells_nobody_and_the_next_one_lands() {
-    let three = Three::spread(P).await;
-    home(&three.nodes[&1]).await;
+    let three = TestGroup::spread(P).await;
+    wait_for_home(&three.nodes[&1]).await;
     three.nodes[&1].put(1, "kept").await.unwrap();
     three.all_read(&[3], 1, "kept").await;
     let group = three.nodes[&1].group();
-    three.board.isolate(&name(3));
+    three.network.isolate(&name(3));
     for user in 2..20 {
         three.nodes[&1].put(user, "more").await.unwrap();
     }
     let leader = Peer { name: name(1), raft_id: 1, generation: 1 };
     let vote = metrics(&group).vote;
     let mut torn = group.get_snapshot().await.unwrap().unwrap();
-    torn.snapshot = Box::new(Torn(Some(torn.snapshot)));
-    assert!(three.nodes[&3].hosting.snapshot(&leader, P, vote, torn).await.is_none());
+    torn.snapshot = Box::new(TruncatedSnapshot(Some(torn.snapshot)));
+    assert!(three.nodes[&3].replica_set.snapshot(&leader, P, vote, torn).await.is_none());
     let whole = group.get_snapshot().await.unwrap().unwrap();
-    assert!(three.nodes[&3].hosting.snapshot(&leader, P, vote, whole).await.is_some());
+    assert!(three.nodes[&3].replica_set.snapshot(&leader, P, vote, whole).await.is_some());
     three.all_read(&[3], 19, "more").await;
-    three.board.heal_all();
+    three.network.heal_all();
     three.nodes[&1].put(1, "goes on").await.unwrap();
     three.all_read(&[1, 2, 3], 1, "goes on").await;
     three.stop().await;
 }
 
 /// Returns nothing until it is released, and then fails.
-struct Held(tokio::sync::oneshot::Receiver<()>);
+struct BlockedSnapshot(tokio::sync::oneshot::Receiver<()>);
 
-impl ChunkSource for Held {
+impl ChunkSource for BlockedSnapshot {
     fn next(&mut self) -> BoxFuture<'_, std::io::Result<Option<Vec<u8>>>> {
         Box::pin(async move {
             let _ = (&mut self.0).await;
@@ -155,30 +155,30 @@ impl ChunkSource for Held {
 /// Two snapshots that are staged at once would write to the same place: the rows of one under the header of the other.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_whose_sender_went_away_still_keeps_others_from_landing_until_it_is_done() {
-    let three = Three::spread(P).await;
-    home(&three.nodes[&1]).await;
+    let three = TestGroup::spread(P).await;
+    wait_for_home(&three.nodes[&1]).await;
     let group = three.nodes[&1].group();
     let (leader, vote) = (Peer { name: name(1), raft_id: 1, generation: 1 }, metrics(&group).vote);
     let mut held = group.get_snapshot().await.unwrap().unwrap();
     let (let_go, hold) = tokio::sync::oneshot::channel();
-    held.snapshot = Box::new(Held(hold));
+    held.snapshot = Box::new(BlockedSnapshot(hold));
     let seat = three.nodes[&3].partition();
     {
-        let mut landing = Box::pin(three.nodes[&3].hosting.snapshot(&leader, P, vote, held));
+        let mut landing = Box::pin(three.nodes[&3].replica_set.snapshot(&leader, P, vote, held));
         assert!(futures::poll!(&mut landing).is_pending());
-        assert!(seat.landing().is_none());
+        assert!(seat.begin_install().is_none());
     }
-    assert!(seat.landing().is_none(), "it goes on without whoever sent it");
+    assert!(seat.begin_install().is_none(), "it goes on without whoever sent it");
     let_go.send(()).unwrap();
-    until("it has ended", || seat.landing().is_some()).await;
+    until("it has ended", || seat.begin_install().is_some()).await;
     three.stop().await;
 }
 
 /// The drop is recorded on disk, but the rows are still there, as after a power loss in between.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drop_that_was_interrupted_is_finished_by_the_next_start() {
-    let mut three = Three::spread(P).await;
-    home(&three.nodes[&1]).await;
+    let mut three = TestGroup::spread(P).await;
+    wait_for_home(&three.nodes[&1]).await;
     for user in 0..10 {
         three.nodes[&1].put(user, "one").await.unwrap();
     }
@@ -186,23 +186,23 @@ async fn a_drop_that_was_interrupted_is_finished_by_the_next_start() {
     three.nodes[&1].voters(P, &[1, 2]).await;
     let node = three.nodes.remove(&3).unwrap();
     node.link.stop().await;
-    node.hosting.stop().await;
-    let (done, forgotten) = promise();
-    node.writer.queue().forget(P, LastVote::Stays, done);
+    node.replica_set.stop().await;
+    let (done, forgotten) = completion();
+    node.writer.queue().drop_replica(P, LastVote::Keep, done);
     forgotten.await.unwrap();
     assert!(rows(&node) > 0, "the rows are left");
     node.stop().await;
 
-    three.begin(3).await;
-    assert!(three.nodes[&3].hosting.held().is_empty());
+    three.start_node(3).await;
+    assert!(three.nodes[&3].replica_set.held().is_empty());
     assert_eq!(rows(&three.nodes[&3]), 0);
-    three.nodes[&3].hosting.open(P).await.unwrap();
+    three.nodes[&3].replica_set.open(P).await.unwrap();
     three.nodes[&1].learner(P, 3).await;
     let group = three.nodes[&1].group();
     until("rebuilt", || is_caught_up(&group, 3)).await;
     three.all_read(&[3], 9, "one").await;
-    three.end(3).await;
-    three.begin(3).await;
+    three.stop_node(3).await;
+    three.start_node(3).await;
     three.all_read(&[3], 9, "one").await;
     three.stop().await;
 }
@@ -210,18 +210,18 @@ async fn a_drop_that_was_interrupted_is_finished_by_the_next_start() {
 /// The controller removes a replica from its group before it drops it. If a learner is opened again without that, its leader must survive.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_whose_log_went_back_does_not_fell_its_leader() {
-    let three = Three::start().await;
-    three.nodes[&1].hosting.found(P).await.unwrap();
-    home(&three.nodes[&1]).await;
-    three.nodes[&2].hosting.open(P).await.unwrap();
+    let three = TestGroup::start().await;
+    three.nodes[&1].replica_set.bootstrap(P).await.unwrap();
+    wait_for_home(&three.nodes[&1]).await;
+    three.nodes[&2].replica_set.open(P).await.unwrap();
     three.nodes[&1].learner(P, 2).await;
     let group = three.nodes[&1].group();
     for user in 0..10 {
         three.nodes[&1].put(user, "one").await.unwrap();
     }
     until("caught up", || is_caught_up(&group, 2)).await;
-    three.nodes[&2].hosting.drop_replica(P).await.unwrap();
-    three.nodes[&2].hosting.open(P).await.unwrap();
+    three.nodes[&2].replica_set.drop_replica(P).await.unwrap();
+    three.nodes[&2].replica_set.open(P).await.unwrap();
     three.nodes[&1].put(1, "two").await.unwrap();
     three.all_read(&[2], 1, "two").await;
     three.all_read(&[2], 9, "one").await;

@@ -3,18 +3,18 @@
 //! The other end of an open lane has proved itself. A rejection is logged once for each reason.
 
 use super::{
-    bounds::{
-        BACKOFF_MAX_MS, BACKOFF_MIN_MS, HANDSHAKE_MAX_MS, MISSED_MS, ONE_WAY_MS, PRESENCE_QUEUE_MAX_BYTES,
-        PRESENCE_QUEUE_MAX_MESSAGES, PROTOCOL, RAFT_QUEUE_MAX_BYTES, RAFT_QUEUE_MAX_MESSAGES,
-    },
     frame::{FrameKind, LaneMessage, Messages},
-    handshake::{ClusterKey, Greeting, HandshakeRefusal, Hello, Lane, Prover},
+    handshake::{ClusterKey, HandshakeMessage, HandshakeRejection, Hello, Lane, Prover},
     interface::Peer,
-    link_context::{DialedMember, LinkContext, LiveLane, Slot},
-    local_addresses::advice,
+    limits::{
+        BACKOFF_MAX_MS, BACKOFF_MIN_MS, HANDSHAKE_MAX_MS, ONE_WAY_MS, PRESENCE_QUEUE_MAX_BYTES,
+        PRESENCE_QUEUE_MAX_MESSAGES, PROTOCOL, RAFT_QUEUE_MAX_BYTES, RAFT_QUEUE_MAX_MESSAGES, UNREACHABLE_LOG_AFTER_MS,
+    },
+    link_context::{DialedMember, LaneSlot, LinkContext, LiveLane},
+    local_addresses::address_hint,
     outbox::{Incoming, LaneOutbox, OutboxStream},
     pairing::OutgoingLane,
-    questions::Questions,
+    requests::PendingRequests,
     tls, transport,
 };
 use rollcall_presence::{NodeName, codec};
@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 
 /// Longest step of a handshake, bytes: names and a cluster id.
-const GREETING_MAX_BYTES: usize = 1_024;
+const HANDSHAKE_MESSAGE_MAX_BYTES: usize = 1_024;
 
 /// Why a lane could not be opened. No request was sent.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -38,36 +38,36 @@ pub(crate) enum DialFailure {
     Unreachable(String),
     /// The other side rejected, or is not the node that was meant.
     #[error("handshake rejected: {0}")]
-    Refused(HandshakeRefusal),
+    Rejected(HandshakeRejection),
     /// The TLS handshake failed.
     #[error("TLS handshake failed: {0}")]
     Tls(String),
     /// The other side broke the protocol.
     #[error("the remote side does not speak the peer protocol")]
-    Confused,
+    ProtocolViolation,
     /// A server accepts connections there, but it is probably not a node.
     #[error(
         "the server at this address did not respond as a Rollcall peer ({0}); use the other node's peer.listen \
          address, not its http.listen address, and set peer.certificate on both nodes or on neither, with \
          currently valid certificates from the same CA"
     )]
-    Foreign(String),
+    NotAPeer(String),
 }
 
 /// Receives the next step of a handshake.
 ///
 /// # Errors
 /// [`DialFailure`], also when the other side rejects.
-pub(crate) async fn next_greeting(incoming: &mut Incoming) -> Result<Greeting, DialFailure> {
+pub(crate) async fn next_handshake_message(incoming: &mut Incoming) -> Result<HandshakeMessage, DialFailure> {
     let frame = incoming.message().await.map_err(|status| DialFailure::Unreachable(status.message().to_owned()))?;
     let frame = frame.ok_or_else(|| DialFailure::Unreachable("the stream closed during the handshake".into()))?;
-    if frame.len() > GREETING_MAX_BYTES {
-        return Err(DialFailure::Confused);
+    if frame.len() > HANDSHAKE_MESSAGE_MAX_BYTES {
+        return Err(DialFailure::ProtocolViolation);
     }
     match codec::decode(&frame) {
-        Ok(Greeting::Refused(why)) => Err(DialFailure::Refused(why)),
+        Ok(HandshakeMessage::Rejected(reason)) => Err(DialFailure::Rejected(reason)),
         Ok(greeting) => Ok(greeting),
-        Err(_) => Err(DialFailure::Confused),
+        Err(_) => Err(DialFailure::ProtocolViolation),
     }
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn nonce() -> Option<[u8; 32]> {
 }
 
 /// Opens a lane to `member`, or without one to the node at the other end of `channel`. If the other side rejects a cluster key, the next
-/// accepted key is tried. `room` limits the messages and bytes that wait to be sent.
+/// accepted key is tried. `queue_limits` limits the messages and bytes that wait to be sent.
 ///
 /// # Errors
 /// [`DialFailure`].
@@ -87,32 +87,32 @@ pub(crate) async fn open(
     channel: Channel,
     lane: Lane,
     member: Option<&DialedMember>,
-    room: (usize, usize),
-) -> Result<(CutOnDrop, Incoming, Peer), DialFailure> {
+    queue_limits: (usize, usize),
+) -> Result<(AbortOnDrop, Incoming, Peer), DialFailure> {
     let (keys, to) = (context.keys.all(), member.map(|member| &member.at.name));
     let first = member.map_or(0, |member| member.key.load(Ordering::Relaxed));
     for at in (0..keys.len()).map(|next| (first + next) % keys.len()) {
-        let (outbox, stream) = LaneOutbox::new(room.0, room.1);
-        let cut = CutOnDrop(outbox);
-        match greet(context, channel.clone(), lane, to, (&cut.0, stream), &keys[at]).await {
+        let (outbox, stream) = LaneOutbox::new(queue_limits.0, queue_limits.1);
+        let guard = AbortOnDrop(outbox);
+        match handshake(context, channel.clone(), lane, to, (&guard.0, stream), &keys[at]).await {
             Ok((incoming, peer)) => {
                 if let Some(member) = member {
                     member.key.store(at, Ordering::Relaxed);
                 }
-                return Ok((cut, incoming, peer));
+                return Ok((guard, incoming, peer));
             }
-            Err(DialFailure::Refused(HandshakeRefusal::WrongKey)) => {}
+            Err(DialFailure::Rejected(HandshakeRejection::WrongKey)) => {}
             Err(failure) => return Err(failure),
         }
     }
-    Err(DialFailure::Refused(HandshakeRefusal::WrongKey))
+    Err(DialFailure::Rejected(HandshakeRejection::WrongKey))
 }
 
 /// Opens a stream and does the handshake. Afterwards `outbox` is the lane to the returned peer.
 ///
 /// # Errors
 /// [`DialFailure`].
-pub(crate) async fn greet(
+pub(crate) async fn handshake(
     context: &LinkContext,
     channel: Channel,
     lane: Lane,
@@ -124,29 +124,29 @@ pub(crate) async fn greet(
     let cluster_id = if lane == Lane::Join { String::new() } else { context.cluster_id() };
     let nonce = nonce().ok_or_else(no_nonce)?;
     let hello = Hello { protocol: PROTOCOL, lane, cluster_id, to: to.cloned(), from: (&context.me).into(), nonce };
-    outbox.greet(Greeting::Hello(hello.clone()).encoded());
+    outbox.push_handshake(HandshakeMessage::Hello(hello.clone()).encoded());
     let opened = transport::open(channel, stream).await;
     let mut incoming = opened.map_err(|status| {
         tls::failure_reason(&status)
             .map_or_else(|| DialFailure::Unreachable(status.message().to_owned()), DialFailure::Tls)
     })?;
-    let Greeting::Challenge(challenge) = next_greeting(&mut incoming).await? else {
-        return Err(DialFailure::Confused);
+    let HandshakeMessage::Challenge(challenge) = next_handshake_message(&mut incoming).await? else {
+        return Err(DialFailure::ProtocolViolation);
     };
-    outbox.greet(Greeting::Proof(key.proof(Prover::Dialler, &hello, &challenge)).encoded());
-    let Greeting::Welcome(proof) = next_greeting(&mut incoming).await? else {
-        return Err(DialFailure::Confused);
+    outbox.push_handshake(HandshakeMessage::Proof(key.proof(Prover::Dialer, &hello, &challenge)).encoded());
+    let HandshakeMessage::Welcome(proof) = next_handshake_message(&mut incoming).await? else {
+        return Err(DialFailure::ProtocolViolation);
     };
-    if !key.holds(Prover::Acceptor, &hello, &challenge, &proof) {
-        return Err(DialFailure::Refused(HandshakeRefusal::WrongKey));
+    if !key.verify(Prover::Acceptor, &hello, &challenge, &proof) {
+        return Err(DialFailure::Rejected(HandshakeRejection::WrongKey));
     }
     let peer = Peer::from(challenge.from);
     if lane != Lane::Join {
         if to != Some(&peer.name) {
-            return Err(DialFailure::Refused(HandshakeRefusal::OtherName(peer.name)));
+            return Err(DialFailure::Rejected(HandshakeRejection::WrongNode(peer.name)));
         }
         if challenge.cluster_id != hello.cluster_id {
-            return Err(DialFailure::Refused(HandshakeRefusal::WrongCluster { theirs: challenge.cluster_id }));
+            return Err(DialFailure::Rejected(HandshakeRejection::WrongCluster { theirs: challenge.cluster_id }));
         }
     }
     Ok((incoming, peer))
@@ -154,7 +154,7 @@ pub(crate) async fn greet(
 
 /// An open lane. Dropping it ends the lane, in this order: callers no longer find it, and then the layer above learns of the loss.
 struct OpenLane {
-    taken: DialedLane,
+    dialed: DialedLane,
     _paired: Option<OutgoingLane>,
 }
 
@@ -165,7 +165,7 @@ struct DialedLane {
 }
 
 impl DialedLane {
-    fn slot(&self) -> &Slot {
+    fn slot(&self) -> &LaneSlot {
         if self.lane == Lane::Presence { &self.member.presence } else { &self.member.raft }
     }
 }
@@ -178,21 +178,21 @@ impl Drop for DialedLane {
 
 impl OpenLane {
     fn new(context: &LinkContext, member: &Arc<DialedMember>, lane: Lane, peer: Peer, outbox: Arc<LaneOutbox>) -> Self {
-        let questions = Questions::new(Arc::clone(&outbox));
-        let live = Arc::new(LiveLane { peer, outbox, questions });
-        let taken = DialedLane { member: Arc::clone(member), lane, live };
+        let requests = PendingRequests::new(Arc::clone(&outbox));
+        let live = Arc::new(LiveLane { peer, outbox, requests });
+        let dialed = DialedLane { member: Arc::clone(member), lane, live };
         let fill = || {
-            let _ = taken.live.outbox.push(LaneMessage::bare(FrameKind::Ready)); // reading notices a lane that has ended already
-            taken.slot().fill(&taken.live);
+            let _ = dialed.live.outbox.push(LaneMessage::empty(FrameKind::Ready)); // reading notices a lane that has ended already
+            dialed.slot().fill(&dialed.live);
         };
         let paired = if lane == Lane::Presence {
-            let pair = context.pair(&taken.live.peer.name);
-            Some(pair.outgoing(context.next_serial(), &taken.live.peer, fill))
+            let pair = context.pair(&dialed.live.peer.name);
+            Some(pair.outgoing(context.next_serial(), &dialed.live.peer, fill))
         } else {
             fill();
             None
         };
-        Self { taken, _paired: paired }
+        Self { dialed, _paired: paired }
     }
 
     /// Reads responses until the lane ends, and returns how it ended.
@@ -200,7 +200,7 @@ impl OpenLane {
         loop {
             let frame = tokio::select! {
                 frame = incoming.message() => frame,
-                () = self.taken.live.outbox.over() => return "closed locally",
+                () = self.dialed.live.outbox.aborted() => return "closed locally",
             };
             let Ok(Some(frame)) = frame else { return "connection lost" };
             for message in Messages::of(frame) {
@@ -208,7 +208,7 @@ impl OpenLane {
                 if message.kind == FrameKind::Goodbye {
                     return "closed by the peer";
                 }
-                if !self.taken.live.questions.answered(message) {
+                if !self.dialed.live.requests.complete(message) {
                     return "unexpected message kind";
                 }
             }
@@ -217,16 +217,16 @@ impl OpenLane {
 }
 
 /// Cuts the lane when it is dropped.
-pub(crate) struct CutOnDrop(pub(crate) Arc<LaneOutbox>);
+pub(crate) struct AbortOnDrop(pub(crate) Arc<LaneOutbox>);
 
-impl Drop for CutOnDrop {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
-        self.0.cut();
+        self.0.abort();
     }
 }
 
 /// Logs that `member` has no link to this node, although this node reaches it. Without one, this node cannot serve.
-async fn notice_one_way(context: &LinkContext, member: &DialedMember, lane: Lane) -> Infallible {
+async fn warn_if_one_way(context: &LinkContext, member: &DialedMember, lane: Lane) -> Infallible {
     let name = &member.at.name;
     let reaches_back = || context.accepted.lock().iter().any(|accepted| accepted.peer == *name);
     let mut was_one_way = false;
@@ -242,32 +242,32 @@ async fn notice_one_way(context: &LinkContext, member: &DialedMember, lane: Lane
 }
 
 /// Keeps one lane to `member` open for as long as the member is known.
-pub(crate) async fn keep(context: Arc<LinkContext>, member: Arc<DialedMember>, lane: Lane) {
+pub(crate) async fn maintain_lane(context: Arc<LinkContext>, member: Arc<DialedMember>, lane: Lane) {
     let mut wait_ms = BACKOFF_MIN_MS;
-    let mut refused = None;
-    let mut missed = UnreachableSince::default();
+    let mut last_rejection = None;
+    let mut unreachable_since = UnreachableSince::default();
     while !context.stopping.load(Ordering::Relaxed) {
         let ended = tokio::select! {
             ended = run_lane(&context, &member, lane) => ended,
-            never = notice_one_way(&context, &member, lane) => match never {},
+            never = warn_if_one_way(&context, &member, lane) => match never {},
         };
         match ended {
             Ok(ended) => {
                 tracing::info!(peer = %member.at.name, ?lane, "disconnected from a peer: {ended}");
-                (wait_ms, refused, missed) = (BACKOFF_MIN_MS, None, UnreachableSince::default());
+                (wait_ms, last_rejection, unreachable_since) = (BACKOFF_MIN_MS, None, UnreachableSince::default());
             }
-            Err(DialFailure::Refused(why)) if !why.is_for_a_moment() && refused.as_ref() != Some(&why) => {
-                let (address, advice) = (&member.at.address, advice(context.address, &member.at.address));
+            Err(DialFailure::Rejected(why)) if !why.is_transient() && last_rejection.as_ref() != Some(&why) => {
+                let (address, advice) = (&member.at.address, address_hint(context.address, &member.at.address));
                 tracing::warn!(peer = %member.at.name, %address, ?lane, "cannot connect to a peer: {why}{advice}");
-                refused = Some(why);
+                last_rejection = Some(why);
             }
             Err(DialFailure::Tls(reason)) => {
                 if let Some(tls) = &context.transport.tls {
                     tls.log_failure(&member.at.address, &reason);
                 }
             }
-            Err(failure) if lane == Lane::Raft && missed.is_news() => {
-                let (address, advice) = (&member.at.address, advice(context.address, &member.at.address));
+            Err(failure) if lane == Lane::Raft && unreachable_since.should_log() => {
+                let (address, advice) = (&member.at.address, address_hint(context.address, &member.at.address));
                 tracing::warn!(peer = %member.at.name, %address, "a peer is unreachable: {failure}{advice}");
             }
             Err(failure) => tracing::debug!(peer = %member.at.name, ?lane, "cannot connect to a peer: {failure}"),
@@ -276,7 +276,7 @@ pub(crate) async fn keep(context: Arc<LinkContext>, member: Arc<DialedMember>, l
         let planned = jittered(wait_ms);
         let least = planned.min(Duration::from_millis(BACKOFF_MIN_MS));
         tokio::time::sleep(least).await;
-        let _ = tokio::time::timeout(planned - least, member.heard.notified()).await; // or the whole wait passes
+        let _ = tokio::time::timeout(planned - least, member.contacted.notified()).await; // or the whole wait passes
         wait_ms = (wait_ms * 2).min(BACKOFF_MAX_MS);
     }
 }
@@ -285,37 +285,37 @@ pub(crate) async fn keep(context: Arc<LinkContext>, member: Arc<DialedMember>, l
 #[derive(Default)]
 struct UnreachableSince {
     since: Option<Instant>,
-    said: bool,
+    logged: bool,
 }
 
 impl UnreachableSince {
     /// Whether the peer has been unreachable for long enough to log it. That is true only once.
-    fn is_news(&mut self) -> bool {
+    fn should_log(&mut self) -> bool {
         let since = *self.since.get_or_insert_with(Instant::now);
-        let is_news = !self.said && since.elapsed() >= Duration::from_millis(MISSED_MS);
-        self.said |= is_news;
-        is_news
+        let should_log = !self.logged && since.elapsed() >= Duration::from_millis(UNREACHABLE_LOG_AFTER_MS);
+        self.logged |= should_log;
+        should_log
     }
 }
 
 /// A random wait between half of `wait_ms` and all of it, so that nodes do not dial each other in step.
 fn jittered(wait_ms: u64) -> Duration {
-    let chance = getrandom::u32().unwrap_or(u32::MAX);
-    Duration::from_millis(wait_ms / 2 + wait_ms * u64::from(chance) / (2 * u64::from(u32::MAX)))
+    let random = getrandom::u32().unwrap_or(u32::MAX);
+    Duration::from_millis(wait_ms / 2 + wait_ms * u64::from(random) / (2 * u64::from(u32::MAX)))
 }
 
 async fn run_lane(context: &LinkContext, member: &Arc<DialedMember>, lane: Lane) -> Result<&'static str, DialFailure> {
-    let room = match lane {
+    let queue_limits = match lane {
         Lane::Presence => (PRESENCE_QUEUE_MAX_MESSAGES, PRESENCE_QUEUE_MAX_BYTES),
         _ => (RAFT_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES),
     };
     let channel = member.channel.lock().clone();
-    let opened = open(context, channel, lane, Some(member), room);
+    let opened = open(context, channel, lane, Some(member), queue_limits);
     let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
-    let (cut, mut incoming, peer) =
+    let (guard, mut incoming, peer) =
         opened.map_err(|_| DialFailure::Unreachable("the handshake timed out".into()))??;
     tracing::info!(peer = %peer.name, generation = peer.generation, ?lane, "connected to a peer");
-    let open_lane = OpenLane::new(context, member, lane, peer, Arc::clone(&cut.0));
+    let open_lane = OpenLane::new(context, member, lane, peer, Arc::clone(&guard.0));
     Ok(open_lane.read(&mut incoming).await)
 }
 

@@ -14,15 +14,15 @@ pub(crate) const HEADER_BYTES: usize = 17;
 #[repr(u8)]
 pub(crate) enum FrameKind {
     /// A request. Its response has the same id.
-    Question = 1,
+    Request = 1,
     /// The response to a request.
-    Answer = 2,
+    Response = 2,
     /// The request gets no response. It may have been executed.
-    NoAnswer = 3,
+    NoResponse = 3,
     /// There is no room for the request. It was not executed.
     Busy = 4,
     /// A message that needs no response. These messages are numbered from 1 on each lane.
-    Tell = 5,
+    Notification = 5,
     /// The sender stops on purpose.
     Goodbye = 6,
     /// The dialer has opened the lane. Messages that were sent before it never come after this.
@@ -34,16 +34,28 @@ pub(crate) enum FrameKind {
     /// The snapshot is complete.
     SnapshotEnd = 10,
     /// A chunk was received.
-    Taken = 11,
+    ChunkAck = 11,
     /// The sender still works on the snapshot.
-    Alive = 12,
+    KeepAlive = 12,
 }
 
 impl FrameKind {
     fn of(number: u8) -> Option<Self> {
         use FrameKind::*;
-        const ALL: [FrameKind; 12] =
-            [Question, Answer, NoAnswer, Busy, Tell, Goodbye, Ready, SnapshotHeader, Chunk, SnapshotEnd, Taken, Alive];
+        const ALL: [FrameKind; 12] = [
+            Request,
+            Response,
+            NoResponse,
+            Busy,
+            Notification,
+            Goodbye,
+            Ready,
+            SnapshotHeader,
+            Chunk,
+            SnapshotEnd,
+            ChunkAck,
+            KeepAlive,
+        ];
         ALL.get(usize::from(number).checked_sub(1)?).copied()
     }
 }
@@ -56,7 +68,7 @@ pub(crate) struct LaneMessage {
     /// The number of the request, or of the message.
     pub(crate) id: u64,
     /// How long the sender waits for a response, ms; set for requests only.
-    pub(crate) within_ms: u32,
+    pub(crate) timeout_ms: u32,
     /// Its content.
     pub(crate) body: Bytes,
 }
@@ -65,12 +77,12 @@ impl LaneMessage {
     /// A message of `kind` with a body.
     #[must_use]
     pub(crate) fn new(kind: FrameKind, id: u64, body: impl Into<Bytes>) -> Self {
-        Self { kind, id, within_ms: 0, body: body.into() }
+        Self { kind, id, timeout_ms: 0, body: body.into() }
     }
 
     /// A message without a body.
     #[must_use]
-    pub(crate) fn bare(kind: FrameKind) -> Self {
+    pub(crate) fn empty(kind: FrameKind) -> Self {
         Self::new(kind, 0, Bytes::new())
     }
 
@@ -84,7 +96,7 @@ impl LaneMessage {
     pub(crate) fn write(&self, frame: &mut impl BufMut) {
         frame.put_u8(self.kind as u8);
         frame.put_u64_le(self.id);
-        frame.put_u32_le(self.within_ms);
+        frame.put_u32_le(self.timeout_ms);
         // The limit for messages keeps bodies far below 4 GiB.
         frame.put_u32_le(self.body.len() as u32);
         frame.put_slice(&self.body);
@@ -111,8 +123,8 @@ impl Messages {
             return None;
         }
         let kind = FrameKind::of(self.0.get_u8())?;
-        let (id, within_ms, length) = (self.0.get_u64_le(), self.0.get_u32_le(), self.0.get_u32_le() as usize);
-        (length <= self.0.len()).then(|| LaneMessage { kind, id, within_ms, body: self.0.split_to(length) })
+        let (id, timeout_ms, length) = (self.0.get_u64_le(), self.0.get_u32_le(), self.0.get_u32_le() as usize);
+        (length <= self.0.len()).then(|| LaneMessage { kind, id, timeout_ms, body: self.0.split_to(length) })
     }
 }
 
@@ -144,10 +156,10 @@ mod tests {
     #[test]
     fn the_layout_on_the_wire_is_pinned() {
         let message =
-            LaneMessage { kind: FrameKind::Question, id: 258, within_ms: 500, body: Bytes::from_static(b"ab") };
+            LaneMessage { kind: FrameKind::Request, id: 258, timeout_ms: 500, body: Bytes::from_static(b"ab") };
         let bytes = [1, 2, 1, 0, 0, 0, 0, 0, 0, 244, 1, 0, 0, 2, 0, 0, 0, b'a', b'b'];
         assert_eq!(written(std::slice::from_ref(&message)), bytes[..]);
-        assert_eq!(written(&[LaneMessage::bare(FrameKind::Alive)])[0], 12);
+        assert_eq!(written(&[LaneMessage::empty(FrameKind::KeepAlive)])[0], 12);
     }
 
     #[test]
@@ -161,8 +173,8 @@ mod tests {
     #[test]
     fn every_cut_is_noticed_and_nothing_follows_it() {
         let whole = written(&[
-            LaneMessage::new(FrameKind::Tell, 1, &b"first"[..]),
-            LaneMessage::new(FrameKind::Tell, 2, &b"second"[..]),
+            LaneMessage::new(FrameKind::Notification, 1, &b"first"[..]),
+            LaneMessage::new(FrameKind::Notification, 2, &b"second"[..]),
         ]);
         let boundary = HEADER_BYTES + 5;
         for len in (1..whole.len()).filter(|len| *len != boundary) {

@@ -4,7 +4,7 @@
 //! The dialer's greeting has a nonce, and the challenge in response has another one. Each side proves itself by an HMAC-SHA-256 over the
 //! whole exchange. The dialer proves first, so a node without the key learns nothing. Tests pin the bytes.
 
-use super::{bounds::PROTOCOL, interface::Peer};
+use super::{interface::Peer, limits::PROTOCOL};
 use bincode::{Decode, Encode};
 use hmac::{Hmac, Mac};
 use rollcall_presence::{NodeName, codec};
@@ -37,7 +37,7 @@ pub(crate) struct Hello {
     /// The node that the dialer means; `None` in a join request.
     pub(crate) to: Option<NodeName>,
     /// The dialing node.
-    pub(crate) from: PeerForm,
+    pub(crate) from: WirePeer,
     /// Random, and never used before.
     pub(crate) nonce: [u8; 32],
 }
@@ -48,34 +48,34 @@ pub(crate) struct Challenge {
     /// The cluster id, as the accepting node knows it.
     pub(crate) cluster_id: String,
     /// The accepting node.
-    pub(crate) from: PeerForm,
+    pub(crate) from: WirePeer,
     /// Random, and never used before.
     pub(crate) nonce: [u8; 32],
 }
 
 /// A node instance in its encoded form.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct PeerForm {
+pub(crate) struct WirePeer {
     name: NodeName,
     raft_id: u64,
     generation: u64,
 }
 
-impl From<&Peer> for PeerForm {
+impl From<&Peer> for WirePeer {
     fn from(peer: &Peer) -> Self {
         Self { name: peer.name.clone(), raft_id: peer.raft_id, generation: peer.generation }
     }
 }
 
-impl From<PeerForm> for Peer {
-    fn from(form: PeerForm) -> Self {
+impl From<WirePeer> for Peer {
+    fn from(form: WirePeer) -> Self {
         Self { name: form.name, raft_id: form.raft_id, generation: form.generation }
     }
 }
 
 /// Why a stream was rejected. Nothing was exchanged over it. The numbers are part of the protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Encode, Decode)]
-pub(crate) enum HandshakeRefusal {
+pub(crate) enum HandshakeRejection {
     /// The other node has another version of the protocol.
     #[error("the remote node uses link protocol version {theirs}, not {PROTOCOL}")]
     Protocol {
@@ -96,7 +96,7 @@ pub(crate) enum HandshakeRefusal {
     },
     /// Another node has that address.
     #[error("the node at that address is {0}")]
-    OtherName(NodeName),
+    WrongNode(NodeName),
     /// The other node does not know this node as a member with this identity.
     #[error("the remote node does not recognize this node's identity as a member")]
     NotAdmitted,
@@ -105,16 +105,16 @@ pub(crate) enum HandshakeRefusal {
     Busy,
 }
 
-impl HandshakeRefusal {
+impl HandshakeRejection {
     /// Whether this is usual while a node joins or starts again, and passes: one side has not learned it yet.
-    pub(crate) fn is_for_a_moment(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::NotAdmitted) || matches!(self, Self::WrongCluster { theirs } if theirs.is_empty())
     }
 }
 
 /// One step of the handshake. The numbers are part of the protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum Greeting {
+pub(crate) enum HandshakeMessage {
     /// From the dialer.
     Hello(Hello),
     /// From the accepting node.
@@ -124,10 +124,10 @@ pub(crate) enum Greeting {
     /// Proof that the accepting node has the key. The lane is open.
     Welcome([u8; 32]),
     /// The lane was rejected.
-    Refused(HandshakeRefusal),
+    Rejected(HandshakeRejection),
 }
 
-impl Greeting {
+impl HandshakeMessage {
     /// The encoded greeting.
     #[must_use]
     pub(crate) fn encoded(&self) -> Vec<u8> {
@@ -149,7 +149,7 @@ impl fmt::Debug for ClusterKey {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Prover {
     /// The dialing node.
-    Dialler,
+    Dialer,
     /// The accepting node.
     Acceptor,
 }
@@ -165,7 +165,7 @@ impl ClusterKey {
 
     fn mac(&self, prover: Prover, hello: &Hello, challenge: &Challenge) -> Hmac<Sha256> {
         let role: &[u8] = match prover {
-            Prover::Dialler => b"rollcall link 1 dialler",
+            Prover::Dialer => b"rollcall link 1 dialler",
             Prover::Acceptor => b"rollcall link 1 acceptor",
         };
         let mut mac = <Hmac<Sha256> as Mac>::new(&self.0.into());
@@ -184,7 +184,7 @@ impl ClusterKey {
 
     /// Whether `proof` shows that `prover` has this key. The check takes the same time for every result.
     #[must_use]
-    pub(crate) fn holds(&self, prover: Prover, hello: &Hello, challenge: &Challenge, proof: &[u8; 32]) -> bool {
+    pub(crate) fn verify(&self, prover: Prover, hello: &Hello, challenge: &Challenge, proof: &[u8; 32]) -> bool {
         self.mac(prover, hello, challenge).verify_slice(proof).is_ok()
     }
 }
@@ -193,8 +193,8 @@ impl ClusterKey {
 mod tests {
     use super::*;
 
-    fn peer(name: &str) -> PeerForm {
-        PeerForm { name: NodeName::new(name).unwrap(), raft_id: 7, generation: 2 }
+    fn peer(name: &str) -> WirePeer {
+        WirePeer { name: NodeName::new(name).unwrap(), raft_id: 7, generation: 2 }
     }
 
     fn said() -> (Hello, Challenge) {
@@ -207,28 +207,28 @@ mod tests {
     #[test]
     fn the_forms_on_the_wire_are_pinned() {
         let (hello, challenge) = said();
-        let hello = Greeting::Hello(hello).encoded();
+        let hello = HandshakeMessage::Hello(hello).encoded();
         assert_eq!(hello[..14], [0, 1, 1, 2, b'c', b'1', 1, 1, b'b', 1, b'a', 7, 2, 1]);
-        let challenge = Greeting::Challenge(challenge).encoded();
+        let challenge = HandshakeMessage::Challenge(challenge).encoded();
         assert_eq!(challenge[..9], [1, 2, b'c', b'1', 1, b'b', 7, 2, 2]);
-        assert_eq!(Greeting::Refused(HandshakeRefusal::WrongKey).encoded(), [4, 1]);
-        assert_eq!(Greeting::Refused(HandshakeRefusal::Busy).encoded(), [4, 5]);
-        assert_eq!(Greeting::Proof([3; 32]).encoded()[..2], [2, 3]);
-        assert_eq!(Greeting::Welcome([3; 32]).encoded()[..2], [3, 3]);
+        assert_eq!(HandshakeMessage::Rejected(HandshakeRejection::WrongKey).encoded(), [4, 1]);
+        assert_eq!(HandshakeMessage::Rejected(HandshakeRejection::Busy).encoded(), [4, 5]);
+        assert_eq!(HandshakeMessage::Proof([3; 32]).encoded()[..2], [2, 3]);
+        assert_eq!(HandshakeMessage::Welcome([3; 32]).encoded()[..2], [3, 3]);
     }
 
     #[test]
     fn a_proof_holds_for_one_key_one_side_and_one_conversation() {
         let (hello, challenge) = said();
         let key = ClusterKey::new(b"secret");
-        let proof = key.proof(Prover::Dialler, &hello, &challenge);
-        assert!(key.holds(Prover::Dialler, &hello, &challenge, &proof));
-        assert!(!key.holds(Prover::Acceptor, &hello, &challenge, &proof));
-        assert!(!ClusterKey::new(b"Secret").holds(Prover::Dialler, &hello, &challenge, &proof));
+        let proof = key.proof(Prover::Dialer, &hello, &challenge);
+        assert!(key.verify(Prover::Dialer, &hello, &challenge, &proof));
+        assert!(!key.verify(Prover::Acceptor, &hello, &challenge, &proof));
+        assert!(!ClusterKey::new(b"Secret").verify(Prover::Dialer, &hello, &challenge, &proof));
         let other = Challenge { nonce: [3; 32], ..challenge.clone() };
-        assert!(!key.holds(Prover::Dialler, &hello, &other, &proof));
+        assert!(!key.verify(Prover::Dialer, &hello, &other, &proof));
         let other = Hello { lane: Lane::Raft, ..hello };
-        assert!(!key.holds(Prover::Dialler, &other, &challenge, &proof));
+        assert!(!key.verify(Prover::Dialer, &other, &challenge, &proof));
         assert_eq!(format!("{key:?}"), "ClusterKey");
     }
 }

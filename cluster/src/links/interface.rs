@@ -17,7 +17,7 @@ use thiserror::Error;
 /// A snapshot that is sent to a replica.
 pub type GroupSnapshot = SnapshotOf<TypeConfig, SnapshotStream>;
 /// The response of a replica to a snapshot.
-pub type SnapshotAnswer = SnapshotResponse<TypeConfig>;
+pub type GroupSnapshotResponse = SnapshotResponse<TypeConfig>;
 /// The vote of the leader that sends a snapshot.
 pub type LeaderVote = Vote;
 
@@ -34,7 +34,7 @@ pub struct Peer {
 
 /// The name and the address of a member.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PeerAt {
+pub struct PeerAddress {
     /// Its name.
     pub name: NodeName,
     /// `host:port`.
@@ -49,19 +49,19 @@ pub enum LinkError {
     Unreachable(NodeName),
     /// The request was sent, but no response came. It may have been executed.
     #[error("{0} did not respond")]
-    Unanswered(NodeName),
+    NoResponse(NodeName),
 }
 
 /// Why a join request got no response. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum JoinFailure {
     /// No node is there, or it does not respond.
-    #[error("{address} is unreachable: {why}")]
+    #[error("{address} is unreachable: {reason}")]
     Unreachable {
         /// The address that was contacted.
         address: String,
         /// The reason.
-        why: String,
+        reason: String,
     },
     /// The node there has another cluster key.
     #[error("the node at {address} uses a different cluster key")]
@@ -79,11 +79,11 @@ pub trait PeerLink: Send + Sync + 'static {
     fn reaches(&self, peer: &NodeName, raft_id: u64) -> bool;
 
     /// Sends a request to the group of `partition` on `peer`.
-    fn ask<'a>(
+    fn request<'a>(
         &'a self,
         peer: &'a NodeName,
         partition: PartitionId,
-        ask: RaftRequest,
+        request: RaftRequest,
     ) -> BoxFuture<'a, Result<RaftResponse, LinkError>>;
 
     /// Sends a snapshot to the group of `partition` on `peer`.
@@ -93,36 +93,36 @@ pub trait PeerLink: Send + Sync + 'static {
         partition: PartitionId,
         vote: LeaderVote,
         snapshot: GroupSnapshot,
-    ) -> BoxFuture<'a, Result<SnapshotAnswer, LinkError>>;
+    ) -> BoxFuture<'a, Result<GroupSnapshotResponse, LinkError>>;
 
     /// Sends a control request to a member, on the Raft lane. Waits for the response for at most `deadline`.
     fn control<'a>(
         &'a self,
         peer: &'a NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>>;
 
     /// Sends a join request to the node at `address`. The two know nothing of each other but the cluster key.
-    fn join<'a>(&'a self, address: &'a str, question: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, JoinFailure>>;
+    fn join<'a>(&'a self, address: &'a str, request: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, JoinFailure>>;
 
     /// Sends a request on the presence lane.
-    fn ask_presence<'a>(
+    fn request_presence<'a>(
         &'a self,
         peer: &'a NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>>;
 
     /// Sends a message on the presence lane, in order with the requests and messages there. `false` when it could not be sent: then the
     /// link is lost, or never existed.
-    fn tell_presence(&self, peer: &NodeName, message: Vec<u8>) -> bool;
+    fn notify_presence(&self, peer: &NodeName, message: Vec<u8>) -> bool;
 
     /// Sets the members of `cluster_id`, which may include this node. Links to other nodes end.
-    fn know(&self, cluster_id: &str, members: Vec<PeerAt>);
+    fn set_members(&self, cluster_id: &str, members: Vec<PeerAddress>);
 
     /// Replaces the cluster keys. Any of them is accepted. Open links stay open.
-    fn take_keys(&self, _keys: &[Vec<u8>]) {}
+    fn replace_keys(&self, _keys: &[Vec<u8>]) {}
 
     /// Replaces the certificates for new connections in both directions. Open links stay open, and links without TLS stay without.
     ///
@@ -137,7 +137,7 @@ pub trait PeerLink: Send + Sync + 'static {
 }
 
 /// The responses of a node to its peers.
-pub trait PeerSide: Send + Sync + 'static {
+pub trait PeerHandler: Send + Sync + 'static {
     /// Whether a link with this node instance is allowed: it must be a member with this Raft id, of a known or a newer generation.
     fn admits(&self, peer: &Peer) -> bool;
 
@@ -146,7 +146,7 @@ pub trait PeerSide: Send + Sync + 'static {
         &'a self,
         from: &'a Peer,
         partition: PartitionId,
-        ask: RaftRequest,
+        request: RaftRequest,
     ) -> BoxFuture<'a, Option<RaftResponse>>;
 
     /// Takes a snapshot for a group; `None` when the group does not run here, or could not take it.
@@ -156,17 +156,17 @@ pub trait PeerSide: Send + Sync + 'static {
         partition: PartitionId,
         vote: LeaderVote,
         snapshot: GroupSnapshot,
-    ) -> BoxFuture<'a, Option<SnapshotAnswer>>;
+    ) -> BoxFuture<'a, Option<GroupSnapshotResponse>>;
 
     /// Handles a member's control request; `None` when the request is malformed.
-    fn control<'a>(&'a self, from: &'a Peer, question: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>>;
+    fn control<'a>(&'a self, from: &'a Peer, request: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>>;
 
     /// Handles a join request from a node that has the cluster key; `None` when the request is malformed.
-    fn join(&self, question: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>>;
+    fn join(&self, request: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>>;
 
     /// Like [`join`](Self::join), for a node on another machine. It can reach the members only by the addresses that the cluster knows.
-    fn join_from_elsewhere(&self, question: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>> {
-        self.join(question)
+    fn join_from_remote(&self, request: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>> {
+        self.join(request)
     }
 
     /// The presence lane of the layer above.
@@ -176,17 +176,17 @@ pub trait PeerSide: Send + Sync + 'static {
 /// The presence lane, as the layer above receives it. No method may block.
 pub trait PresenceLane: Send + Sync + 'static {
     /// Handles a request; `None` when it is malformed.
-    fn asked<'a>(&'a self, from: &'a Peer, question: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>>;
+    fn on_request<'a>(&'a self, from: &'a Peer, request: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>>;
 
     /// Takes a message that needs no response. Messages come in the order in which they were sent, and before requests that were sent
     /// later.
-    fn told(&self, from: &Peer, message: Vec<u8>);
+    fn on_notification(&self, from: &Peer, message: Vec<u8>);
 
     /// The link to `peer` exists, possibly again. Earlier messages of both sides may be lost.
-    fn linked(&self, peer: &Peer);
+    fn on_linked(&self, peer: &Peer);
 
     /// The link to `peer` is lost. The peer may still live.
-    fn unlinked(&self, peer: &Peer);
+    fn on_unlinked(&self, peer: &Peer);
 }
 
 /// Ignores everything, for a node without a layer above.
@@ -194,22 +194,22 @@ pub trait PresenceLane: Send + Sync + 'static {
 pub struct NoPresence;
 
 impl PresenceLane for NoPresence {
-    fn asked<'a>(&'a self, _: &'a Peer, _: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
+    fn on_request<'a>(&'a self, _: &'a Peer, _: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
         Box::pin(std::future::ready(None))
     }
 
-    fn told(&self, _: &Peer, _: Vec<u8>) {}
+    fn on_notification(&self, _: &Peer, _: Vec<u8>) {}
 
-    fn linked(&self, _: &Peer) {}
+    fn on_linked(&self, _: &Peer) {}
 
-    fn unlinked(&self, _: &Peer) {}
+    fn on_unlinked(&self, _: &Peer) {}
 }
 
 /// No links, for a node that runs alone.
 #[derive(Debug)]
 pub struct NoPeers;
 
-fn nobody<T: Send + 'static>(peer: &NodeName) -> BoxFuture<'static, Result<T, LinkError>> {
+fn unreachable<T: Send + 'static>(peer: &NodeName) -> BoxFuture<'static, Result<T, LinkError>> {
     Box::pin(std::future::ready(Err(LinkError::Unreachable(peer.clone()))))
 }
 
@@ -218,13 +218,13 @@ impl PeerLink for NoPeers {
         false
     }
 
-    fn ask<'a>(
+    fn request<'a>(
         &'a self,
         peer: &'a NodeName,
         _: PartitionId,
         _: RaftRequest,
     ) -> BoxFuture<'a, Result<RaftResponse, LinkError>> {
-        nobody(peer)
+        unreachable(peer)
     }
 
     fn send_snapshot<'a>(
@@ -233,33 +233,33 @@ impl PeerLink for NoPeers {
         _: PartitionId,
         _: LeaderVote,
         _: GroupSnapshot,
-    ) -> BoxFuture<'a, Result<SnapshotAnswer, LinkError>> {
-        nobody(peer)
+    ) -> BoxFuture<'a, Result<GroupSnapshotResponse, LinkError>> {
+        unreachable(peer)
     }
 
     fn control<'a>(&'a self, peer: &'a NodeName, _: Vec<u8>, _: Duration) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
-        nobody(peer)
+        unreachable(peer)
     }
 
     fn join<'a>(&'a self, address: &'a str, _: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, JoinFailure>> {
-        let why = "peer networking is disabled on this node".to_owned();
-        Box::pin(std::future::ready(Err(JoinFailure::Unreachable { address: address.to_owned(), why })))
+        let reason = "peer networking is disabled on this node".to_owned();
+        Box::pin(std::future::ready(Err(JoinFailure::Unreachable { address: address.to_owned(), reason })))
     }
 
-    fn ask_presence<'a>(
+    fn request_presence<'a>(
         &'a self,
         peer: &'a NodeName,
         _: Vec<u8>,
         _: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
-        nobody(peer)
+        unreachable(peer)
     }
 
-    fn tell_presence(&self, _: &NodeName, _: Vec<u8>) -> bool {
+    fn notify_presence(&self, _: &NodeName, _: Vec<u8>) -> bool {
         false
     }
 
-    fn know(&self, _: &str, _: Vec<PeerAt>) {}
+    fn set_members(&self, _: &str, _: Vec<PeerAddress>) {}
 
     fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))

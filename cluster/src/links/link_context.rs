@@ -4,15 +4,15 @@
 
 use super::{
     accept::Accepted,
-    bounds::{SNAPSHOTS_FROM_ALL_MAX, SNAPSHOTS_TO_ONE_MAX, STRANGERS_MAX},
     frame::{FrameKind, LaneMessage},
-    handshake::HandshakeRefusal,
-    interface::{Peer, PeerAt, PeerSide},
+    handshake::HandshakeRejection,
+    interface::{Peer, PeerAddress, PeerHandler},
     keys::ClusterKeys,
+    limits::{HANDSHAKES_MAX, SNAPSHOTS_INCOMING_MAX, SNAPSHOTS_PER_PEER_MAX},
     options::Dial,
     outbox::LaneOutbox,
-    pairing::Pair,
-    questions::Questions,
+    pairing::LanePair,
+    requests::PendingRequests,
     transport::Transport,
 };
 use parking_lot::{Mutex, RwLock};
@@ -40,14 +40,14 @@ pub(crate) struct LiveLane {
     /// The messages that wait to be sent.
     pub(crate) outbox: Arc<LaneOutbox>,
     /// The requests that wait for a response.
-    pub(crate) questions: Questions,
+    pub(crate) requests: PendingRequests,
 }
 
 /// The place of the lane to a peer, filled while the lane is open.
 #[derive(Default)]
-pub(crate) struct Slot(Mutex<Option<Arc<LiveLane>>>);
+pub(crate) struct LaneSlot(Mutex<Option<Arc<LiveLane>>>);
 
-impl Slot {
+impl LaneSlot {
     /// The lane, if it is open.
     pub(crate) fn lane(&self) -> Option<Arc<LiveLane>> {
         self.0.lock().clone()
@@ -65,25 +65,25 @@ impl Slot {
             *slot = None;
         }
         drop(slot);
-        lane.outbox.cut();
-        lane.questions.end();
+        lane.outbox.abort();
+        lane.requests.close();
     }
 }
 
 /// A member that this node dials.
 pub(crate) struct DialedMember {
     /// Its name and address.
-    pub(crate) at: PeerAt,
+    pub(crate) at: PeerAddress,
     /// The connection for its two lanes. It is replaced together with the certificates.
     pub(crate) channel: Mutex<Channel>,
     /// The Raft lane.
-    pub(crate) raft: Slot,
+    pub(crate) raft: LaneSlot,
     /// The presence lane.
-    pub(crate) presence: Slot,
+    pub(crate) presence: LaneSlot,
     /// Limits the snapshots that are sent to it at once.
     pub(crate) snapshots: Semaphore,
     /// Notified when the member has just contacted this node, so a lane to it is worth trying.
-    pub(crate) heard: Notify,
+    pub(crate) contacted: Notify,
     /// The index of the cluster key that it accepted last. While the keys are being changed, some nodes do not have the
     /// newest.
     pub(crate) key: AtomicUsize,
@@ -94,21 +94,21 @@ pub(crate) struct DialedMember {
 impl DialedMember {
     /// A member that is reached over `channel`, without a lane yet.
     #[must_use]
-    pub(crate) fn new(at: PeerAt, channel: Channel) -> Arc<Self> {
+    pub(crate) fn new(at: PeerAddress, channel: Channel) -> Arc<Self> {
         Arc::new(Self {
             at,
             channel: Mutex::new(channel),
-            raft: Slot::default(),
-            presence: Slot::default(),
-            snapshots: Semaphore::new(SNAPSHOTS_TO_ONE_MAX),
-            heard: Notify::new(),
+            raft: LaneSlot::default(),
+            presence: LaneSlot::default(),
+            snapshots: Semaphore::new(SNAPSHOTS_PER_PEER_MAX),
+            contacted: Notify::new(),
             key: AtomicUsize::new(0),
             tasks: Mutex::default(),
         })
     }
 
     /// Ends its lanes.
-    pub(crate) fn end(&self) {
+    pub(crate) fn abort(&self) {
         self.tasks.lock().drain(..).for_each(|task| task.abort());
     }
 }
@@ -161,7 +161,7 @@ pub(crate) struct LinkContext {
     /// Where to dial a peer. By default that is its address.
     pub(crate) dial: Option<Dial>,
     /// The handler for requests from peers.
-    pub(crate) side: Arc<dyn PeerSide>,
+    pub(crate) handler: Arc<dyn PeerHandler>,
     /// The cluster and the members that this node knows.
     pub(crate) known: RwLock<KnownPeers>,
     /// The running tasks.
@@ -171,11 +171,11 @@ pub(crate) struct LinkContext {
     /// The accepted streams that have proved themselves.
     pub(crate) accepted: Mutex<Vec<Accepted>>,
     /// Limits the handshakes that run at once.
-    pub(crate) strangers: Arc<Semaphore>,
+    pub(crate) handshakes: Arc<Semaphore>,
     /// Limits the snapshots that are received at once.
     pub(crate) receiving: Semaphore,
-    pairs: Mutex<BTreeMap<NodeName, Arc<Pair>>>,
-    refused: Mutex<BTreeMap<NodeName, HandshakeRefusal>>,
+    pairs: Mutex<BTreeMap<NodeName, Arc<LanePair>>>,
+    rejected: Mutex<BTreeMap<NodeName, HandshakeRejection>>,
     serial: AtomicU64,
 }
 
@@ -188,7 +188,7 @@ impl LinkContext {
         keys: ClusterKeys,
         transport: Transport,
         dial: Option<Dial>,
-        side: Arc<dyn PeerSide>,
+        handler: Arc<dyn PeerHandler>,
     ) -> Arc<Self> {
         Arc::new(Self {
             me,
@@ -196,21 +196,21 @@ impl LinkContext {
             keys,
             transport,
             dial,
-            side,
+            handler,
             known: RwLock::default(),
             tasks: Tasks { handle: Handle::current(), set: Mutex::new(Some(JoinSet::new())) },
             stopping: AtomicBool::new(false),
             accepted: Mutex::default(),
-            strangers: Arc::new(Semaphore::new(STRANGERS_MAX)),
-            receiving: Semaphore::new(SNAPSHOTS_FROM_ALL_MAX),
+            handshakes: Arc::new(Semaphore::new(HANDSHAKES_MAX)),
+            receiving: Semaphore::new(SNAPSHOTS_INCOMING_MAX),
             pairs: Mutex::default(),
-            refused: Mutex::default(),
+            rejected: Mutex::default(),
             serial: AtomicU64::new(0),
         })
     }
 
     /// The address to dial for a peer.
-    pub(crate) fn dialled(&self, at: &PeerAt) -> String {
+    pub(crate) fn dial_address(&self, at: &PeerAddress) -> String {
         self.dial.as_ref().map_or_else(|| at.address.clone(), |dial| dial(&at.name, &at.address))
     }
 
@@ -225,13 +225,13 @@ impl LinkContext {
     }
 
     /// The pair of presence lanes with a peer.
-    pub(crate) fn pair(&self, name: &NodeName) -> Arc<Pair> {
+    pub(crate) fn pair(&self, name: &NodeName) -> Arc<LanePair> {
         let mut pairs = self.pairs.lock();
-        Arc::clone(pairs.entry(name.clone()).or_insert_with(|| Pair::new(Arc::clone(self.side.presence()))))
+        Arc::clone(pairs.entry(name.clone()).or_insert_with(|| LanePair::new(Arc::clone(self.handler.presence()))))
     }
 
     /// Drops the pairs for which `keep` is `false`.
-    pub(crate) fn keep_pairs(&self, keep: impl Fn(&NodeName) -> bool) {
+    pub(crate) fn retain_pairs(&self, keep: impl Fn(&NodeName) -> bool) {
         self.pairs.lock().retain(|name, _| keep(name));
     }
 
@@ -241,28 +241,31 @@ impl LinkContext {
     }
 
     /// Whether `peer` was never rejected before, or for another reason. Only then is it worth a line in the log.
-    pub(crate) fn newly_refused(&self, peer: &NodeName, why: &HandshakeRefusal) -> bool {
-        let mut refused = self.refused.lock();
-        if refused.len() >= MEMBERS_MAX && !refused.contains_key(peer) {
-            refused.clear();
+    pub(crate) fn is_new_rejection(&self, peer: &NodeName, reason: &HandshakeRejection) -> bool {
+        let mut rejected = self.rejected.lock();
+        if rejected.len() >= MEMBERS_MAX && !rejected.contains_key(peer) {
+            rejected.clear();
         }
-        refused.insert(peer.clone(), why.clone()).as_ref() != Some(why)
+        rejected.insert(peer.clone(), reason.clone()).as_ref() != Some(reason)
     }
 
     /// Forgets the last rejection of `peer`, because it was accepted. Its next rejection is logged again. One that looks for another node
     /// at this address can be accepted and rejected in turns for a while.
-    pub(crate) fn taken(&self, peer: &NodeName) {
-        self.refused.lock().retain(|name, why| name != peer || matches!(why, HandshakeRefusal::OtherName(_)));
+    pub(crate) fn clear_rejection(&self, peer: &NodeName) {
+        self.rejected.lock().retain(|name, reason| name != peer || matches!(reason, HandshakeRejection::WrongNode(_)));
     }
 
     /// Says goodbye to all peers. The lanes end once the other sides have read that.
-    pub(crate) fn say_goodbye(&self) {
+    pub(crate) fn send_goodbye(&self) {
         let goodbye = |outbox: &LaneOutbox| {
-            let _ = outbox.push(LaneMessage::bare(FrameKind::Goodbye)); // a lane that is full or has ended shows its end anyway
+            let _ = outbox.push(LaneMessage::empty(FrameKind::Goodbye)); // a lane that is full or has ended shows its end anyway
             outbox.finish();
         };
         for member in self.known.read().members.values() {
-            [&member.raft, &member.presence].into_iter().filter_map(Slot::lane).for_each(|lane| goodbye(&lane.outbox));
+            [&member.raft, &member.presence]
+                .into_iter()
+                .filter_map(LaneSlot::lane)
+                .for_each(|lane| goodbye(&lane.outbox));
         }
         self.accepted.lock().iter().for_each(|accepted| goodbye(&accepted.outbox));
     }

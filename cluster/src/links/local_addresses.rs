@@ -11,14 +11,14 @@ pub(crate) fn host(address: &str) -> &str {
 /// Whether a machine that dials `address` reaches itself. That is also true of an address for listening on all
 /// interfaces.
 #[must_use]
-pub fn stays_here(address: &str) -> bool {
+pub fn is_local_only(address: &str) -> bool {
     let host = host(address);
     let ip = host.parse::<IpAddr>().map(|ip| ip.to_canonical());
-    ip.map_or_else(|_| is_named_here(host), |ip| ip.is_loopback() || ip.is_unspecified())
+    ip.map_or_else(|_| is_local_name(host), |ip| ip.is_loopback() || ip.is_unspecified())
 }
 
 /// Whether a name, or an address in its short form such as `127.1`, stands for the machine itself.
-fn is_named_here(host: &str) -> bool {
+fn is_local_name(host: &str) -> bool {
     const NAMES: [&str; 4] = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
     let name = host.trim_end_matches('.').to_ascii_lowercase();
     let is_short = name == "0" || (name.starts_with("127.") && name.bytes().all(|b| b.is_ascii_digit() || b == b'.'));
@@ -27,8 +27,8 @@ fn is_named_here(host: &str) -> bool {
 
 /// Advice about a member that cannot be reached at `address`, if the address itself is the cause. A node that listens `here` for its own
 /// machine alone has all its peers there.
-pub(crate) fn advice(here: SocketAddr, address: &str) -> &'static str {
-    if !stays_here(address) || here.ip().is_loopback() {
+pub(crate) fn address_hint(here: SocketAddr, address: &str) -> &'static str {
+    if !is_local_only(address) || here.ip().is_loopback() {
         return "";
     }
     "; that address is a loopback or wildcard address: set peer.advertise on that node to an address that other \
@@ -51,8 +51,8 @@ mod tests {
     #[test]
     fn only_a_node_that_others_can_reach_gives_advice_about_a_local_address() {
         let (local, open) = ("127.0.0.1:7701".parse().unwrap(), "0.0.0.0:7701".parse().unwrap());
-        assert!(advice(open, "127.0.0.1:7711").contains("peer.advertise"));
-        assert_eq!((advice(local, "127.0.0.1:7711"), advice(open, "10.0.0.1:7711")), ("", ""));
+        assert!(address_hint(open, "127.0.0.1:7711").contains("peer.advertise"));
+        assert_eq!((address_hint(local, "127.0.0.1:7711"), address_hint(open, "10.0.0.1:7711")), ("", ""));
     }
 
     #[test]
@@ -61,10 +61,10 @@ mod tests {
             ["0.0.0.0:1", "[::]:1", "127.0.0.1:1", "127.9.0.1:1", "[::1]:1", "[::ffff:127.0.0.1]:1", "127.1:1", "0:1"];
         let names = ["LocalHost:1", "localhost.:1", "localhost.localdomain:1", "ip6-localhost:1", "n1.localhost:1"];
         for here in addresses.into_iter().chain(names) {
-            assert!(stays_here(here), "{here}");
+            assert!(is_local_only(here), "{here}");
         }
         for elsewhere in ["10.0.0.1:1", "[fd00::1]:1", "n1.example:1", "localhost.example:1", "127.example:1"] {
-            assert!(!stays_here(elsewhere), "{elsewhere}");
+            assert!(!is_local_only(elsewhere), "{elsewhere}");
         }
     }
 }

@@ -4,20 +4,20 @@
 //! says. Messages on the presence lane arrive in order and without a gap until the link is lost, and both sides learn of that loss.
 
 mod accept;
-mod answering;
-mod bounds;
 mod dial;
 pub(crate) mod frame;
 pub(crate) mod handshake;
 pub(crate) mod interface;
 mod keys;
+mod limits;
 pub(crate) mod link_context;
 pub(crate) mod local_addresses;
 mod options;
 mod outbox;
 mod pairing;
 pub(crate) mod peers;
-mod questions;
+mod requests;
+mod server;
 mod snapshots;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -25,6 +25,6 @@ mod tls;
 mod transport;
 pub(crate) mod wire;
 
-pub use local_addresses::stays_here;
+pub use local_addresses::is_local_only;
 pub use options::{Dial, KeepAlive, PeersError, PeersOptions, TlsPem};
 pub use peers::Peers;

@@ -15,7 +15,7 @@ pub struct TlsPem {
     /// Its private key.
     pub private_key: Vec<u8>,
     /// The certificates of the CAs that sign the nodes' certificates.
-    pub authorities: Vec<u8>,
+    pub ca_certificates: Vec<u8>,
 }
 
 impl fmt::Debug for TlsPem {

@@ -4,8 +4,8 @@
 //! queue and the connection.
 
 use super::{
-    bounds::{FRAME_MERGE_BYTES, MESSAGE_MAX_BYTES},
     frame::{FrameKind, LaneMessage},
+    limits::{FRAME_MERGE_BYTES, MESSAGE_MAX_BYTES},
 };
 use bytes::Bytes;
 use futures::Stream;
@@ -22,29 +22,29 @@ use tokio::sync::Notify;
 #[derive(Debug)]
 pub(crate) enum OutgoingFrame {
     /// A step of the handshake.
-    Greeting(Vec<u8>),
+    Handshake(Vec<u8>),
     /// Messages.
     Messages(Vec<LaneMessage>),
 }
 
 /// Why a message was not taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NotTaken {
+pub(crate) enum PushError {
     /// The queue is full.
     Full,
     /// The lane has ended.
-    Ended,
+    Closed,
     /// It is longer than the longest allowed message.
     TooLong,
 }
 
 #[derive(Debug, Default)]
 struct FrameQueue {
-    greetings: VecDeque<Vec<u8>>,
+    handshakes: VecDeque<Vec<u8>>,
     messages: VecDeque<LaneMessage>,
     bytes: usize,
-    told: u64,
-    ended: bool,
+    notifications: u64,
+    closed: bool,
     waker: Option<Waker>,
 }
 
@@ -52,7 +52,7 @@ struct FrameQueue {
 #[derive(Debug)]
 pub(crate) struct LaneOutbox {
     queue: Mutex<FrameQueue>,
-    over: Notify,
+    aborted: Notify,
     max_messages: usize,
     max_bytes: usize,
 }
@@ -61,37 +61,37 @@ impl LaneOutbox {
     /// A queue with these limits, and the stream that empties it.
     #[must_use]
     pub(crate) fn new(max_messages: usize, max_bytes: usize) -> (Arc<Self>, OutboxStream) {
-        let outbox = Arc::new(Self { queue: Mutex::default(), over: Notify::new(), max_messages, max_bytes });
+        let outbox = Arc::new(Self { queue: Mutex::default(), aborted: Notify::new(), max_messages, max_bytes });
         (Arc::clone(&outbox), OutboxStream(outbox))
     }
 
     /// Queues a step of the handshake. There are few of them.
-    pub(crate) fn greet(&self, greeting: Vec<u8>) {
+    pub(crate) fn push_handshake(&self, greeting: Vec<u8>) {
         self.change(|queue| {
-            if !queue.ended {
-                queue.greetings.push_back(greeting);
+            if !queue.closed {
+                queue.handshakes.push_back(greeting);
             }
         });
     }
 
-    /// Queues a message. A [`FrameKind::Tell`] gets its number here.
+    /// Queues a message. A [`FrameKind::Notification`] gets its number here.
     ///
     /// # Errors
-    /// [`NotTaken`] when it was not queued.
-    pub(crate) fn push(&self, mut message: LaneMessage) -> Result<(), NotTaken> {
+    /// [`PushError`] when it was not queued.
+    pub(crate) fn push(&self, mut message: LaneMessage) -> Result<(), PushError> {
         if message.body.len() > MESSAGE_MAX_BYTES {
-            return Err(NotTaken::TooLong);
+            return Err(PushError::TooLong);
         }
         self.change(|queue| {
-            if queue.ended {
-                return Err(NotTaken::Ended);
+            if queue.closed {
+                return Err(PushError::Closed);
             }
             if queue.messages.len() >= self.max_messages || queue.bytes + message.len() > self.max_bytes {
-                return Err(NotTaken::Full);
+                return Err(PushError::Full);
             }
-            if message.kind == FrameKind::Tell {
-                queue.told += 1;
-                message.id = queue.told;
+            if message.kind == FrameKind::Notification {
+                queue.notifications += 1;
+                message.id = queue.notifications;
             }
             queue.bytes += message.len();
             queue.messages.push_back(message);
@@ -101,23 +101,23 @@ impl LaneOutbox {
 
     /// Takes no more messages. Those that wait are still sent.
     pub(crate) fn finish(&self) {
-        self.change(|queue| queue.ended = true);
+        self.change(|queue| queue.closed = true);
     }
 
     /// Takes no more messages, and drops those that wait.
-    pub(crate) fn cut(&self) {
+    pub(crate) fn abort(&self) {
         self.change(|queue| {
-            queue.ended = true;
-            queue.greetings.clear();
+            queue.closed = true;
+            queue.handshakes.clear();
             queue.messages.clear();
             queue.bytes = 0;
         });
-        self.over.notify_one();
+        self.aborted.notify_one();
     }
 
     /// Waits until the lane is cut by either side. Only the task that reads the lane may call this.
-    pub(crate) async fn over(&self) {
-        self.over.notified().await;
+    pub(crate) async fn aborted(&self) {
+        self.aborted.notified().await;
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut FrameQueue) -> T) -> T {
@@ -141,8 +141,8 @@ impl Stream for OutboxStream {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<OutgoingFrame>> {
         let mut queue = self.0.queue.lock();
-        if let Some(greeting) = queue.greetings.pop_front() {
-            return Poll::Ready(Some(OutgoingFrame::Greeting(greeting)));
+        if let Some(greeting) = queue.handshakes.pop_front() {
+            return Poll::Ready(Some(OutgoingFrame::Handshake(greeting)));
         }
         let mut frame = Vec::with_capacity(queue.messages.len().min(64));
         let mut bytes = 0;
@@ -157,7 +157,7 @@ impl Stream for OutboxStream {
         if !frame.is_empty() {
             return Poll::Ready(Some(OutgoingFrame::Messages(frame)));
         }
-        if queue.ended {
+        if queue.closed {
             return Poll::Ready(None);
         }
         queue.waker = Some(cx.waker().clone());
@@ -167,7 +167,7 @@ impl Stream for OutboxStream {
 
 impl Drop for OutboxStream {
     fn drop(&mut self) {
-        self.0.cut();
+        self.0.abort();
     }
 }
 
@@ -180,7 +180,7 @@ mod tests {
     use futures::{FutureExt, StreamExt};
 
     fn tell(bytes: usize) -> LaneMessage {
-        LaneMessage::new(FrameKind::Tell, 0, vec![0; bytes])
+        LaneMessage::new(FrameKind::Notification, 0, vec![0; bytes])
     }
 
     fn ids(frame: Option<OutgoingFrame>) -> Vec<u64> {
@@ -207,13 +207,13 @@ mod tests {
         let (outbox, mut stream) = LaneOutbox::new(2, 1 << 20);
         outbox.push(tell(1)).unwrap();
         outbox.push(tell(1)).unwrap();
-        assert_eq!(outbox.push(tell(1)), Err(NotTaken::Full));
+        assert_eq!(outbox.push(tell(1)), Err(PushError::Full));
         assert_eq!(ids(stream.next().now_or_never().unwrap()), [1, 2]);
         outbox.push(tell(1)).unwrap();
         assert_eq!(ids(stream.next().now_or_never().unwrap()), [3], "a refused one is not counted");
         let (outbox, _stream) = LaneOutbox::new(100, 1_000);
-        assert_eq!(outbox.push(tell(1_000)), Err(NotTaken::Full));
-        assert_eq!(outbox.push(tell(MESSAGE_MAX_BYTES + 1)), Err(NotTaken::TooLong));
+        assert_eq!(outbox.push(tell(1_000)), Err(PushError::Full));
+        assert_eq!(outbox.push(tell(MESSAGE_MAX_BYTES + 1)), Err(PushError::TooLong));
     }
 
     #[test]
@@ -221,12 +221,12 @@ mod tests {
         let (outbox, mut stream) = LaneOutbox::new(10, 1 << 20);
         outbox.push(tell(1)).unwrap();
         outbox.finish();
-        assert_eq!(outbox.push(tell(1)), Err(NotTaken::Ended));
+        assert_eq!(outbox.push(tell(1)), Err(PushError::Closed));
         assert_eq!(ids(stream.next().now_or_never().unwrap()), [1]);
         assert!(stream.next().now_or_never().unwrap().is_none());
         let (outbox, mut stream) = LaneOutbox::new(10, 1 << 20);
         outbox.push(tell(1)).unwrap();
-        outbox.cut();
+        outbox.abort();
         assert!(stream.next().now_or_never().unwrap().is_none());
     }
 
@@ -234,6 +234,6 @@ mod tests {
     fn nothing_is_taken_once_nobody_reads() {
         let (outbox, stream) = LaneOutbox::new(10, 1 << 20);
         drop(stream);
-        assert_eq!(outbox.push(tell(1)), Err(NotTaken::Ended));
+        assert_eq!(outbox.push(tell(1)), Err(PushError::Closed));
     }
 }

@@ -17,7 +17,7 @@ struct Lanes {
 }
 
 impl Lanes {
-    fn settle(&mut self, presence: &dyn PresenceLane) {
+    fn update_link_state(&mut self, presence: &dyn PresenceLane) {
         let now = match (&self.outgoing, &self.incoming) {
             (Some((_, to)), Some((_, from))) if to == from => Some(to.clone()),
             _ => None,
@@ -26,22 +26,22 @@ impl Lanes {
             return;
         }
         if let Some(before) = self.linked.take() {
-            presence.unlinked(&before);
+            presence.on_unlinked(&before);
         }
         if let Some(peer) = now {
-            presence.linked(&peer);
+            presence.on_linked(&peer);
             self.linked = Some(peer);
         }
     }
 }
 
 /// The presence lanes with one peer, shared by the tasks that keep them.
-pub(crate) struct Pair {
+pub(crate) struct LanePair {
     presence: Arc<dyn PresenceLane>,
     lanes: Mutex<Lanes>,
 }
 
-impl Pair {
+impl LanePair {
     /// A pair without a link yet.
     #[must_use]
     pub(crate) fn new(presence: Arc<dyn PresenceLane>) -> Arc<Self> {
@@ -53,10 +53,10 @@ impl Pair {
     pub(crate) fn outgoing(self: &Arc<Self>, serial: u64, peer: &Peer, open: impl FnOnce()) -> OutgoingLane {
         let mut lanes = self.lanes.lock();
         lanes.outgoing = None;
-        lanes.settle(&*self.presence);
+        lanes.update_link_state(&*self.presence);
         open();
         lanes.outgoing = Some((serial, peer.clone()));
-        lanes.settle(&*self.presence);
+        lanes.update_link_state(&*self.presence);
         OutgoingLane { pair: Arc::clone(self), serial }
     }
 
@@ -65,7 +65,7 @@ impl Pair {
         let mut lanes = self.lanes.lock();
         for lane in [None, Some((serial, peer.clone()))] {
             lanes.incoming = lane;
-            lanes.settle(&*self.presence);
+            lanes.update_link_state(&*self.presence);
         }
         IncomingLane { pair: Arc::clone(self), serial }
     }
@@ -73,7 +73,7 @@ impl Pair {
 
 /// The lane to the peer, until it is dropped.
 pub(crate) struct OutgoingLane {
-    pair: Arc<Pair>,
+    pair: Arc<LanePair>,
     serial: u64,
 }
 
@@ -82,14 +82,14 @@ impl Drop for OutgoingLane {
         let mut lanes = self.pair.lanes.lock();
         if lanes.outgoing.as_ref().is_some_and(|(serial, _)| *serial == self.serial) {
             lanes.outgoing = None;
-            lanes.settle(&*self.pair.presence);
+            lanes.update_link_state(&*self.pair.presence);
         }
     }
 }
 
 /// The lane from the peer, until it is dropped.
 pub(crate) struct IncomingLane {
-    pair: Arc<Pair>,
+    pair: Arc<LanePair>,
     serial: u64,
 }
 
@@ -110,7 +110,7 @@ impl Drop for IncomingLane {
         let mut lanes = self.pair.lanes.lock();
         if lanes.incoming.as_ref().is_some_and(|(serial, _)| *serial == self.serial) {
             lanes.incoming = None;
-            lanes.settle(&*self.pair.presence);
+            lanes.update_link_state(&*self.pair.presence);
         }
     }
 }
@@ -125,19 +125,19 @@ mod tests {
     struct Heard(Mutex<Vec<String>>);
 
     impl PresenceLane for Heard {
-        fn asked<'a>(&'a self, _: &'a Peer, _: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
+        fn on_request<'a>(&'a self, _: &'a Peer, _: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
             Box::pin(std::future::ready(None))
         }
 
-        fn told(&self, _: &Peer, message: Vec<u8>) {
+        fn on_notification(&self, _: &Peer, message: Vec<u8>) {
             self.0.lock().push(String::from_utf8(message).unwrap());
         }
 
-        fn linked(&self, peer: &Peer) {
+        fn on_linked(&self, peer: &Peer) {
             self.0.lock().push(format!("+{}", peer.generation));
         }
 
-        fn unlinked(&self, peer: &Peer) {
+        fn on_unlinked(&self, peer: &Peer) {
             self.0.lock().push(format!("-{}", peer.generation));
         }
     }
@@ -146,10 +146,10 @@ mod tests {
         Peer { name: NodeName::new("b").unwrap(), raft_id: 7, generation }
     }
 
-    fn pair() -> (Arc<Heard>, Arc<Pair>) {
+    fn pair() -> (Arc<Heard>, Arc<LanePair>) {
         let heard = Arc::new(Heard::default());
         let presence: Arc<dyn PresenceLane> = Arc::clone(&heard) as _;
-        (heard, Pair::new(presence))
+        (heard, LanePair::new(presence))
     }
 
     #[test]
@@ -170,8 +170,8 @@ mod tests {
         let _outgoing = pair.outgoing(1, &peer(1), || {});
         let old = pair.incoming(2, &peer(1));
         let new = pair.incoming(3, &peer(1));
-        assert!(!old.deliver(|presence| presence.told(&peer(1), b"late".to_vec())));
-        assert!(new.deliver(|presence| presence.told(&peer(1), b"new".to_vec())));
+        assert!(!old.deliver(|presence| presence.on_notification(&peer(1), b"late".to_vec())));
+        assert!(new.deliver(|presence| presence.on_notification(&peer(1), b"new".to_vec())));
         drop(old);
         assert_eq!(*heard.0.lock(), ["+1", "-1", "+1", "new"]);
     }

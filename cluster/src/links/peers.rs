@@ -1,27 +1,30 @@
 //! The links of a node: starts listening, then serves peers and sends them requests.
 
 use super::{
-    bounds::{
-        GOODBYE_MAX_MS, HANDSHAKE_MAX_MS, JOIN_MAX_MS, OTHER_QUEUE_MAX_MESSAGES, RAFT_ANSWER_MAX_MS,
-        RAFT_QUEUE_MAX_BYTES,
-    },
-    dial::{self, DialFailure, keep},
+    dial::{self, DialFailure, maintain_lane},
     frame::{FrameKind, LaneMessage, Messages},
-    handshake::{HandshakeRefusal, Lane},
-    interface::{GroupSnapshot, JoinFailure, LeaderVote, LinkError, Peer, PeerAt, PeerLink, PeerSide, SnapshotAnswer},
+    handshake::{HandshakeRejection, Lane},
+    interface::{
+        GroupSnapshot, GroupSnapshotResponse, JoinFailure, LeaderVote, LinkError, Peer, PeerAddress, PeerHandler,
+        PeerLink,
+    },
     keys::ClusterKeys,
+    limits::{
+        GOODBYE_MAX_MS, HANDSHAKE_MAX_MS, JOIN_MAX_MS, OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES,
+        RAFT_RESPONSE_MAX_MS,
+    },
     link_context::{DialedMember, KnownPeers, LinkContext},
     options::{PeersError, PeersOptions, TlsPem},
-    questions::Questions,
+    requests::PendingRequests,
     snapshots,
     tls::Tls,
     transport::{LaneService, Transport, connections},
-    wire::{RaftQuestion, SnapshotOf, decode_told},
+    wire::{RaftLaneRequest, SnapshotDescriptor, decode_response},
 };
 use crate::{
+    maintenance::spawn_critical,
     raft::link::{RaftRequest, RaftResponse},
     store::writer::OnFatal,
-    upkeep::spawn_vital,
 };
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -69,23 +72,24 @@ impl Peers {
         self.address
     }
 
-    /// Starts serving peers. This node is `me`, and `side` handles their requests. `on_fatal` is called if the server ends before the links
+    /// Starts serving peers. This node is `me`, and `handler` handles their requests. `on_fatal` is called if the server ends before the links
     /// are stopped. Must be called on a tokio runtime.
     #[must_use]
-    pub fn serve(self, me: Peer, side: Arc<dyn PeerSide>, on_fatal: &OnFatal) -> Arc<dyn PeerLink> {
+    pub fn serve(self, me: Peer, handler: Arc<dyn PeerHandler>, on_fatal: &OnFatal) -> Arc<dyn PeerLink> {
         let keys = ClusterKeys::new(&self.options.keys);
-        let context = LinkContext::new(me, self.address, keys, self.transport, self.options.dial, side);
+        let context = LinkContext::new(me, self.address, keys, self.transport, self.options.dial, handler);
         let (lanes, listener) = (LaneService(Arc::clone(&context)), self.listener);
         let (server, tls) = (context.transport.server(), context.transport.tls.clone());
         // Without this signal connections would outlive the links, and peers would keep calling a node that is gone.
         let (closing, closed) = oneshot::channel::<()>();
-        let (own_context, ends_node) = (Arc::clone(&context), Arc::clone(on_fatal));
-        let task = spawn_vital("the peer server", on_fatal, async move {
+        let (own_context, fatal) = (Arc::clone(&context), Arc::clone(on_fatal));
+        let task = spawn_critical("the peer server", on_fatal, async move {
             let closed = async { drop(closed.await) };
             let ended = server.serve_with_incoming_shutdown(lanes, connections(listener, tls), closed).await;
             if !own_context.stopping.load(Ordering::Relaxed) {
-                let why = ended.err().map_or_else(|| "it exited without an error".to_owned(), |error| reason(&error));
-                ends_node(&format!("the peer server stopped: {why}"));
+                let reason =
+                    ended.err().map_or_else(|| "it exited without an error".to_owned(), |error| error_chain(&error));
+                fatal(&format!("the peer server stopped: {reason}"));
             }
         });
         Arc::new(ServedLinks { context, serving: Mutex::new(Some(Serving { closing, task })) })
@@ -109,75 +113,75 @@ impl ServedLinks {
         self.context.member(peer).ok_or_else(|| LinkError::Unreachable(peer.clone()))
     }
 
-    async fn ask_on(
+    async fn request_on(
         &self,
         lane: Lane,
         peer: &NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         within: Duration,
     ) -> Result<Bytes, LinkError> {
         let member = self.member(peer)?;
         let slot = if lane == Lane::Presence { &member.presence } else { &member.raft };
         let live = slot.lane().ok_or_else(|| LinkError::Unreachable(peer.clone()))?;
-        live.questions.ask(peer, question, within).await
+        live.requests.request(peer, request, within).await
     }
 
-    async fn ask_within(
+    async fn request_with_timeout(
         &self,
         lane: Lane,
         peer: &NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         deadline: Duration,
     ) -> Result<Vec<u8>, LinkError> {
-        let asked = self.ask_on(lane, peer, question, deadline);
-        let answered = tokio::time::timeout(deadline, asked).await;
-        answered.unwrap_or_else(|_| Err(LinkError::Unanswered(peer.clone()))).map(Into::into)
+        let pending = self.request_on(lane, peer, request, deadline);
+        let result = tokio::time::timeout(deadline, pending).await;
+        result.unwrap_or_else(|_| Err(LinkError::NoResponse(peer.clone()))).map(Into::into)
     }
 
-    async fn ask_to_join(&self, address: &str, question: Vec<u8>) -> Result<Vec<u8>, JoinFailure> {
-        let failed = |why: String| JoinFailure::Unreachable { address: address.to_owned(), why };
-        let room = (OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES);
+    async fn request_join(&self, address: &str, request: Vec<u8>) -> Result<Vec<u8>, JoinFailure> {
+        let failed = |reason: String| JoinFailure::Unreachable { address: address.to_owned(), reason };
+        let queue_limits = (OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES);
         let opened = async {
-            let unreachable = |error: tonic::transport::Error| DialFailure::Unreachable(reason(&error));
+            let unreachable = |error: tonic::transport::Error| DialFailure::Unreachable(error_chain(&error));
             let endpoint = self.context.transport.endpoint(address, address).map_err(unreachable)?;
             let channel = endpoint.connect().await.map_err(unreachable)?;
-            dial::open(&self.context, channel, Lane::Join, None, room).await.map_err(|failure| match failure {
-                refused @ DialFailure::Refused(_) => refused,
-                other => DialFailure::Foreign(other.to_string()),
+            dial::open(&self.context, channel, Lane::Join, None, queue_limits).await.map_err(|failure| match failure {
+                rejected @ DialFailure::Rejected(_) => rejected,
+                other => DialFailure::NotAPeer(other.to_string()),
             })
         };
         let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
-        let silent = |_| Err(DialFailure::Foreign("the handshake timed out".into()));
-        let (cut, mut incoming, peer) = match opened.unwrap_or_else(silent) {
+        let timed_out = |_| Err(DialFailure::NotAPeer("the handshake timed out".into()));
+        let (cut, mut incoming, peer) = match opened.unwrap_or_else(timed_out) {
             Ok(opened) => opened,
-            Err(DialFailure::Refused(HandshakeRefusal::WrongKey)) => {
+            Err(DialFailure::Rejected(HandshakeRejection::WrongKey)) => {
                 return Err(JoinFailure::WrongKey { address: address.to_owned() });
             }
             Err(failure) => return Err(failed(failure.to_string())),
         };
-        let questions = Questions::new(Arc::clone(&cut.0));
+        let requests = PendingRequests::new(Arc::clone(&cut.0));
         let within = Duration::from_millis(JOIN_MAX_MS);
         let read = async {
             while let Ok(Some(frame)) = incoming.message().await {
-                if Messages::of(frame).flatten().any(|message| questions.answered(message)) {
+                if Messages::of(frame).flatten().any(|message| requests.complete(message)) {
                     return std::future::pending().await; // `questions.ask` returns the response
                 }
             }
         };
-        let answered = tokio::select! {
-            answered = tokio::time::timeout(within, questions.ask(&peer.name, question, within)) => answered.ok(),
+        let result = tokio::select! {
+            result = tokio::time::timeout(within, requests.request(&peer.name, request, within)) => result.ok(),
             () = read => None,
         };
-        match answered {
-            Some(Ok(answer)) => Ok(answer.into()),
+        match result {
+            Some(Ok(response)) => Ok(response.into()),
             _ => Err(failed("no response".into())),
         }
     }
 
     /// A channel to the member `at`. It connects on first use, and keeps the certificates that are in use now.
-    fn channel(&self, at: &PeerAt) -> Option<Channel> {
-        let dialled = self.context.dialled(at);
-        let endpoint = self.context.transport.endpoint(&dialled, &at.address);
+    fn channel(&self, at: &PeerAddress) -> Option<Channel> {
+        let dialed = self.context.dial_address(at);
+        let endpoint = self.context.transport.endpoint(&dialed, &at.address);
         let endpoint = endpoint
             .inspect_err(
                 |error| tracing::error!(peer = %at.name, address = %at.address, "invalid peer address: {error}"),
@@ -188,11 +192,11 @@ impl ServedLinks {
     }
 
     /// Starts dialing the member `at`.
-    fn start(&self, at: PeerAt) -> Option<Arc<DialedMember>> {
+    fn start(&self, at: PeerAddress) -> Option<Arc<DialedMember>> {
         let channel = self.channel(&at)?;
         let member = DialedMember::new(at, channel);
         for lane in [Lane::Raft, Lane::Presence] {
-            let task = self.context.tasks.spawn(keep(Arc::clone(&self.context), Arc::clone(&member), lane));
+            let task = self.context.tasks.spawn(maintain_lane(Arc::clone(&self.context), Arc::clone(&member), lane));
             member.tasks.lock().extend(task);
         }
         Some(member)
@@ -200,7 +204,7 @@ impl ServedLinks {
 }
 
 /// The text of an error and of all its causes.
-fn reason(error: &dyn std::error::Error) -> String {
+fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(error) = source {
@@ -216,17 +220,18 @@ impl PeerLink for ServedLinks {
         lane.is_some_and(|lane| lane.peer.raft_id == raft_id)
     }
 
-    fn ask<'a>(
+    fn request<'a>(
         &'a self,
         peer: &'a NodeName,
         partition: PartitionId,
-        ask: RaftRequest,
+        request: RaftRequest,
     ) -> BoxFuture<'a, Result<RaftResponse, LinkError>> {
         Box::pin(async move {
-            let question = RaftQuestion::Group(partition, ask).encoded();
+            let question = RaftLaneRequest::Group(partition, request).encoded();
             // The group has its own time limits for its requests.
-            let answer = self.ask_on(Lane::Raft, peer, question, Duration::from_millis(RAFT_ANSWER_MAX_MS)).await?;
-            decode_told(&answer).map_err(|_| LinkError::Unanswered(peer.clone()))
+            let response =
+                self.request_on(Lane::Raft, peer, question, Duration::from_millis(RAFT_RESPONSE_MAX_MS)).await?;
+            decode_response(&response).map_err(|_| LinkError::NoResponse(peer.clone()))
         })
     }
 
@@ -236,10 +241,10 @@ impl PeerLink for ServedLinks {
         partition: PartitionId,
         vote: LeaderVote,
         snapshot: GroupSnapshot,
-    ) -> BoxFuture<'a, Result<SnapshotAnswer, LinkError>> {
+    ) -> BoxFuture<'a, Result<GroupSnapshotResponse, LinkError>> {
         Box::pin(async move {
             let member = self.member(peer)?;
-            let header = SnapshotOf { partition, vote, meta: snapshot.meta };
+            let header = SnapshotDescriptor { partition, vote, meta: snapshot.meta };
             snapshots::send(&self.context, &member, header, snapshot.snapshot).await
         })
     }
@@ -247,63 +252,63 @@ impl PeerLink for ServedLinks {
     fn control<'a>(
         &'a self,
         peer: &'a NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
-        let question = RaftQuestion::Control(question).encoded();
-        Box::pin(self.ask_within(Lane::Raft, peer, question, deadline))
+        let request = RaftLaneRequest::Control(request).encoded();
+        Box::pin(self.request_with_timeout(Lane::Raft, peer, request, deadline))
     }
 
-    fn join<'a>(&'a self, address: &'a str, question: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, JoinFailure>> {
-        Box::pin(self.ask_to_join(address, question))
+    fn join<'a>(&'a self, address: &'a str, request: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, JoinFailure>> {
+        Box::pin(self.request_join(address, request))
     }
 
-    fn ask_presence<'a>(
+    fn request_presence<'a>(
         &'a self,
         peer: &'a NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
-        Box::pin(self.ask_within(Lane::Presence, peer, question, deadline))
+        Box::pin(self.request_with_timeout(Lane::Presence, peer, request, deadline))
     }
 
-    fn tell_presence(&self, peer: &NodeName, message: Vec<u8>) -> bool {
+    fn notify_presence(&self, peer: &NodeName, message: Vec<u8>) -> bool {
         let Some(lane) = self.context.member(peer).and_then(|member| member.presence.lane()) else { return false };
-        match lane.outbox.push(LaneMessage::new(FrameKind::Tell, 0, message)) {
+        match lane.outbox.push(LaneMessage::new(FrameKind::Notification, 0, message)) {
             Ok(()) => true,
-            Err(why) => {
-                tracing::warn!(peer = %lane.peer.name, "closing the presence lane to a peer because a message could not be queued: {why:?}");
-                lane.outbox.cut();
+            Err(reason) => {
+                tracing::warn!(peer = %lane.peer.name, "closing the presence lane to a peer because a message could not be queued: {reason:?}");
+                lane.outbox.abort();
                 false
             }
         }
     }
 
-    fn know(&self, cluster_id: &str, members: Vec<PeerAt>) {
+    fn set_members(&self, cluster_id: &str, members: Vec<PeerAddress>) {
         let mut known = self.context.known.write();
-        let KnownPeers { cluster_id: before, members: dialled } = &mut *known;
+        let KnownPeers { cluster_id: before, members: dialed } = &mut *known;
         let same = before == cluster_id;
         *before = cluster_id.to_owned();
-        dialled.retain(|_, member| {
+        dialed.retain(|_, member| {
             let stays = same && members.contains(&member.at);
             if !stays {
-                member.end();
+                member.abort();
             }
             stays
         });
         let names: BTreeSet<NodeName> = members.iter().map(|at| at.name.clone()).collect();
         for at in members.into_iter().filter(|at| at.name != self.context.me.name) {
-            if !dialled.contains_key(&at.name) {
-                dialled.extend(self.start(at.clone()).map(|member| (at.name, member)));
+            if !dialed.contains_key(&at.name) {
+                dialed.extend(self.start(at.clone()).map(|member| (at.name, member)));
             }
         }
         drop(known);
-        self.context.keep_pairs(|name| names.contains(name));
+        self.context.retain_pairs(|name| names.contains(name));
         let accepted = self.context.accepted.lock();
-        accepted.iter().filter(|lane| !same || !names.contains(&lane.peer)).for_each(|lane| lane.outbox.cut());
+        accepted.iter().filter(|lane| !same || !names.contains(&lane.peer)).for_each(|lane| lane.outbox.abort());
     }
 
-    fn take_keys(&self, keys: &[Vec<u8>]) {
+    fn replace_keys(&self, keys: &[Vec<u8>]) {
         self.context.keys.replace(keys);
     }
 
@@ -324,7 +329,7 @@ impl PeerLink for ServedLinks {
             self.context.stopping.store(true, Ordering::Relaxed);
             let serving = self.serving.lock().take();
             let Some(mut lanes) = self.context.tasks.take() else { return };
-            self.context.say_goodbye();
+            self.context.send_goodbye();
             let deadline = Instant::now() + Duration::from_millis(GOODBYE_MAX_MS);
             while let Ok(Some(_)) = timeout_at(deadline, lanes.join_next()).await {}
             lanes.shutdown().await;

@@ -5,17 +5,17 @@
 //! snapshot.
 
 use super::{
-    bounds::{
-        HANDSHAKE_MAX_MS, OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES, SNAPSHOT_ALIVE_MS, SNAPSHOT_SILENCE_MS,
-        SNAPSHOT_WINDOW,
-    },
     dial::{self, DialFailure},
     frame::{FrameKind, LaneMessage, Messages},
     handshake::Lane,
-    interface::{GroupSnapshot, LinkError, Peer, SnapshotAnswer},
+    interface::{GroupSnapshot, GroupSnapshotResponse, LinkError, Peer},
+    limits::{
+        HANDSHAKE_MAX_MS, OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES, SNAPSHOT_IDLE_TIMEOUT_MS,
+        SNAPSHOT_KEEPALIVE_MS, SNAPSHOT_WINDOW,
+    },
     link_context::{DialedMember, LinkContext},
     outbox::{Incoming, LaneOutbox},
-    wire::{SnapshotOf, decode_snapshot_answer, encode_snapshot_answer},
+    wire::{SnapshotDescriptor, decode_snapshot_response, encode_snapshot_response},
 };
 use crate::state::stream::{ChunkSource, SnapshotStream};
 use bytes::Bytes;
@@ -26,10 +26,10 @@ use tokio::{
     time::{Instant, Interval, MissedTickBehavior, interval},
 };
 
-const SILENCE: Duration = Duration::from_millis(SNAPSHOT_SILENCE_MS);
+const IDLE_TIMEOUT: Duration = Duration::from_millis(SNAPSHOT_IDLE_TIMEOUT_MS);
 
-fn alive_ticks() -> Interval {
-    let mut ticks = interval(Duration::from_millis(SNAPSHOT_ALIVE_MS));
+fn keepalive_ticks() -> Interval {
+    let mut ticks = interval(Duration::from_millis(SNAPSHOT_KEEPALIVE_MS));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks
 }
@@ -41,16 +41,16 @@ fn alive_ticks() -> Interval {
 pub(crate) async fn send(
     context: &LinkContext,
     member: &DialedMember,
-    header: SnapshotOf,
+    header: SnapshotDescriptor,
     stream: SnapshotStream,
-) -> Result<SnapshotAnswer, LinkError> {
+) -> Result<GroupSnapshotResponse, LinkError> {
     let unreachable = || LinkError::Unreachable(member.at.name.clone());
     // The caller means the node that is linked now. A node that takes its place meanwhile gets nothing.
-    let meant = member.raft.lane().ok_or_else(unreachable)?.peer.clone();
+    let expected = member.raft.lane().ok_or_else(unreachable)?.peer.clone();
     // Without room the caller tries again later, with a new snapshot. This one would keep old rows in memory while it waits.
-    let _room = member.snapshots.try_acquire().map_err(|_| unreachable())?;
+    let _permit = member.snapshots.try_acquire().map_err(|_| unreachable())?;
     let opened = async {
-        let endpoint = context.transport.endpoint(&context.dialled(&member.at), &member.at.address);
+        let endpoint = context.transport.endpoint(&context.dial_address(&member.at), &member.at.address);
         let unreachable = |error: tonic::transport::Error| DialFailure::Unreachable(error.to_string());
         let channel = endpoint.map_err(unreachable)?.connect().await.map_err(unreachable)?;
         let room = (OTHER_QUEUE_MAX_MESSAGES, RAFT_QUEUE_MAX_BYTES);
@@ -65,54 +65,54 @@ pub(crate) async fn send(
         }
         Err(_) => return Err(unreachable()),
     };
-    if peer != meant {
+    if peer != expected {
         return Err(unreachable());
     }
-    let sending = Sending { outbox: &cut.0, incoming, stream, sent: 0, taken: 0, ended: false };
+    let sending = SnapshotSender { outbox: &cut.0, incoming, stream, sent: 0, acked: 0, ended: false };
     let sent = sending.run(&header).await.inspect_err(|error| {
         tracing::warn!(peer = %member.at.name, partition = %header.partition, "sending a snapshot failed: {error}");
     });
     drop(cut);
-    sent.map_err(|_| LinkError::Unanswered(member.at.name.clone()))
+    sent.map_err(|_| LinkError::NoResponse(member.at.name.clone()))
 }
 
-fn broken(why: &'static str) -> io::Error {
-    io::Error::new(io::ErrorKind::BrokenPipe, why)
+fn broken(reason: &'static str) -> io::Error {
+    io::Error::new(io::ErrorKind::BrokenPipe, reason)
 }
 
-struct Sending<'a> {
+struct SnapshotSender<'a> {
     outbox: &'a LaneOutbox,
     incoming: Incoming,
     stream: SnapshotStream,
     sent: usize,
-    taken: usize,
+    acked: usize,
     ended: bool,
 }
 
-impl Sending<'_> {
+impl SnapshotSender<'_> {
     fn push(&self, message: LaneMessage) -> io::Result<()> {
         self.outbox.push(message).map_err(|_| broken("the receiver stopped reading"))
     }
 
-    async fn run(mut self, header: &SnapshotOf) -> io::Result<SnapshotAnswer> {
+    async fn run(mut self, header: &SnapshotDescriptor) -> io::Result<GroupSnapshotResponse> {
         self.push(LaneMessage::new(FrameKind::SnapshotHeader, 0, header.encoded()))?;
-        let mut ticks = alive_ticks();
-        let mut heard = Instant::now();
+        let mut ticks = keepalive_ticks();
+        let mut received = Instant::now();
         loop {
-            while !self.ended && self.sent - self.taken < SNAPSHOT_WINDOW {
-                let chunk = tokio::time::timeout(SILENCE, self.stream.next()).await;
+            while !self.ended && self.sent - self.acked < SNAPSHOT_WINDOW {
+                let chunk = tokio::time::timeout(IDLE_TIMEOUT, self.stream.next()).await;
                 self.chunk(chunk.map_err(|_| broken("timed out reading the local state"))??)?;
             }
             tokio::select! {
                 frame = self.incoming.message() => {
                     let frame = frame.ok().flatten().ok_or_else(|| broken("the receiver disconnected"))?;
-                    heard = Instant::now();
-                    if let Some(answer) = self.heard(frame)? {
-                        return decode_snapshot_answer(&answer).map_err(|_| broken("malformed response"));
+                    received = Instant::now();
+                    if let Some(response) = self.received(frame)? {
+                        return decode_snapshot_response(&response).map_err(|_| broken("malformed response"));
                     }
                 }
-                _ = ticks.tick() => self.push(LaneMessage::bare(FrameKind::Alive))?,
-                () = tokio::time::sleep_until(heard + SILENCE) => return Err(broken("the receiver timed out")),
+                _ = ticks.tick() => self.push(LaneMessage::empty(FrameKind::KeepAlive))?,
+                () = tokio::time::sleep_until(received + IDLE_TIMEOUT) => return Err(broken("the receiver timed out")),
             }
         }
     }
@@ -130,14 +130,14 @@ impl Sending<'_> {
         }
     }
 
-    fn heard(&mut self, frame: Bytes) -> io::Result<Option<Bytes>> {
+    fn received(&mut self, frame: Bytes) -> io::Result<Option<Bytes>> {
         for message in Messages::of(frame) {
             let message = message.map_err(|_| broken("malformed frame from the receiver"))?;
             match message.kind {
-                FrameKind::Taken if self.taken < self.sent => self.taken += 1,
-                FrameKind::Alive => {}
-                FrameKind::Answer => return Ok(Some(message.body)),
-                FrameKind::NoAnswer | FrameKind::Goodbye => return Err(broken("the receiver rejected the snapshot")),
+                FrameKind::ChunkAck if self.acked < self.sent => self.acked += 1,
+                FrameKind::KeepAlive => {}
+                FrameKind::Response => return Ok(Some(message.body)),
+                FrameKind::NoResponse | FrameKind::Goodbye => return Err(broken("the receiver rejected the snapshot")),
                 _ => return Err(broken("unexpected message from the receiver")),
             }
         }
@@ -160,7 +160,7 @@ impl ChunkSource for IncomingChunks {
             }
             match self.chunks.recv().await {
                 Some(Some(chunk)) => {
-                    let _ = self.outbox.push(LaneMessage::bare(FrameKind::Taken)); // the next chunk shows whether the stream is lost
+                    let _ = self.outbox.push(LaneMessage::empty(FrameKind::ChunkAck)); // the next chunk shows whether the stream is lost
                     Ok(Some(chunk))
                 }
                 Some(None) => {
@@ -175,72 +175,74 @@ impl ChunkSource for IncomingChunks {
 
 /// Receives a snapshot from `peer`, and sends the response.
 pub(crate) async fn receive(context: &LinkContext, peer: &Peer, incoming: &mut Incoming, outbox: &Arc<LaneOutbox>) {
-    let Ok(_room) = context.receiving.try_acquire() else {
-        let _ = outbox.push(LaneMessage::bare(FrameKind::NoAnswer)); // the sender tries again
+    let Ok(_permit) = context.receiving.try_acquire() else {
+        let _ = outbox.push(LaneMessage::empty(FrameKind::NoResponse)); // the sender tries again
         return;
     };
-    let answer = match take(context, peer, incoming, outbox).await {
-        Ok(Some(answer)) => LaneMessage::new(FrameKind::Answer, 0, encode_snapshot_answer(&answer)),
-        Ok(None) => LaneMessage::bare(FrameKind::NoAnswer),
+    let response = match receive_and_install(context, peer, incoming, outbox).await {
+        Ok(Some(response)) => LaneMessage::new(FrameKind::Response, 0, encode_snapshot_response(&response)),
+        Ok(None) => LaneMessage::empty(FrameKind::NoResponse),
         Err(error) => {
             tracing::warn!(peer = %peer.name, "receiving a snapshot failed: {error}");
-            return outbox.cut();
+            return outbox.abort();
         }
     };
-    let _ = outbox.push(answer); // a sender that disconnected retries
+    let _ = outbox.push(response); // a sender that disconnected retries
 }
 
-async fn take(
+async fn receive_and_install(
     context: &LinkContext,
     peer: &Peer,
     incoming: &mut Incoming,
     outbox: &Arc<LaneOutbox>,
-) -> io::Result<Option<SnapshotAnswer>> {
+) -> io::Result<Option<GroupSnapshotResponse>> {
     // Room for the chunks within the window, and for the end marker.
     let (sender, chunks) = mpsc::channel(SNAPSHOT_WINDOW + 1);
-    let mut receiving = Receiving { sender: Some(sender), received: 0 };
-    let frame = tokio::time::timeout(SILENCE, incoming.message())
+    let mut receiving = SnapshotReceiver { sender: Some(sender), received: 0 };
+    let frame = tokio::time::timeout(IDLE_TIMEOUT, incoming.message())
         .await
         .map_err(|_| broken("timed out waiting for the snapshot header"))?;
     let frame = frame.ok().flatten().ok_or_else(|| broken("the snapshot header is missing"))?;
     let mut messages = Messages::of(frame);
     let header = match messages.next() {
-        Some(Ok(message)) if message.kind == FrameKind::SnapshotHeader => SnapshotOf::decoded(&message.body).ok(),
+        Some(Ok(message)) if message.kind == FrameKind::SnapshotHeader => {
+            SnapshotDescriptor::decoded(&message.body).ok()
+        }
         _ => None,
     };
     let header = header.ok_or_else(|| broken("malformed snapshot header"))?;
     receiving.messages(messages)?;
     let (partition, vote) = (header.partition, header.vote);
     let stream = Box::new(IncomingChunks { chunks, outbox: Arc::clone(outbox), ended: false });
-    let snapshot: GroupSnapshot = header.with(stream);
-    let mut installed = context.side.snapshot(peer, partition, vote, snapshot);
-    let mut ticks = alive_ticks();
-    let mut heard = Instant::now();
+    let snapshot: GroupSnapshot = header.with_stream(stream);
+    let mut installed = context.handler.snapshot(peer, partition, vote, snapshot);
+    let mut ticks = keepalive_ticks();
+    let mut received = Instant::now();
     loop {
         tokio::select! {
-            answer = &mut installed => return Ok(answer),
-            () = outbox.over() => return Err(broken("the sender stopped reading")),
+            response = &mut installed => return Ok(response),
+            () = outbox.aborted() => return Err(broken("the sender stopped reading")),
             frame = incoming.message() => {
                 receiving.messages(Messages::of(frame.ok().flatten().ok_or_else(|| broken("the sender disconnected"))?))?;
-                heard = Instant::now();
+                received = Instant::now();
             }
-            _ = ticks.tick() => outbox.push(LaneMessage::bare(FrameKind::Alive)).map_err(|_| broken("the sender disconnected"))?,
-            () = tokio::time::sleep_until(heard + SILENCE) => return Err(broken("the sender timed out")),
+            _ = ticks.tick() => outbox.push(LaneMessage::empty(FrameKind::KeepAlive)).map_err(|_| broken("the sender disconnected"))?,
+            () = tokio::time::sleep_until(received + IDLE_TIMEOUT) => return Err(broken("the sender timed out")),
         }
     }
 }
 
-struct Receiving {
+struct SnapshotReceiver {
     sender: Option<mpsc::Sender<Option<Vec<u8>>>>,
     received: u64,
 }
 
-impl Receiving {
+impl SnapshotReceiver {
     fn messages(&mut self, messages: Messages) -> io::Result<()> {
         for message in messages {
             let message = message.map_err(|_| broken("malformed frame from the sender"))?;
             match message.kind {
-                FrameKind::Alive => {}
+                FrameKind::KeepAlive => {}
                 FrameKind::Chunk if message.id == self.received + 1 => {
                     self.received += 1;
                     self.put(Some(message.body.into()))?;

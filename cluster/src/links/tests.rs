@@ -1,9 +1,9 @@
 //! Tests of links between nodes in one process, over real sockets.
 
-mod asking;
-mod bench;
+mod disconnects;
 mod hostile;
-mod refusing;
-mod severing;
+mod rejections;
+mod requests;
 mod snapshots;
+mod support;
 mod tls;

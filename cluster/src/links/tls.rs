@@ -4,7 +4,7 @@
 //! apply to new connections; open ones stay open.
 
 use super::{
-    bounds::{CONNECT_MAX_MS, TLS_FAILURE_LOG_INTERVAL_MS, TLS_FAILURES_LOGGED_MAX},
+    limits::{CONNECT_MAX_MS, TLS_FAILURE_LOG_INTERVAL_MS, TLS_FAILURES_LOGGED_MAX},
     local_addresses::host,
     options::{PeersError, TlsPem},
 };
@@ -39,7 +39,7 @@ impl Configs {
     fn new(pem: &TlsPem) -> Result<Self, PeersError> {
         let incoming = server_config(pem).map_err(|error| PeersError::Certificates(error.to_string()))?;
         let outgoing = ClientTlsConfig::new()
-            .ca_certificate(Certificate::from_pem(&pem.authorities))
+            .ca_certificate(Certificate::from_pem(&pem.ca_certificates))
             .identity(Identity::from_pem(&pem.certificate, &pem.private_key));
         Ok(Self { outgoing, incoming: Arc::new(incoming).into() })
     }
@@ -48,7 +48,7 @@ impl Configs {
 fn server_config(pem: &TlsPem) -> Result<ServerConfig, Box<dyn Error>> {
     let certificates = |pem| CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates(&pem.authorities)?);
+    roots.add_parsable_certificates(certificates(&pem.ca_certificates)?);
     let mut config = ServerConfig::builder()
         .with_client_cert_verifier(WebPkiClientVerifier::builder(Arc::new(roots)).build()?)
         .with_single_cert(certificates(&pem.certificate)?, PrivateKeyDer::from_pem_slice(&pem.private_key)?)?;
@@ -135,7 +135,7 @@ mod tests {
     async fn a_failure_is_logged_once_per_interval_host_and_reason() {
         let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
         let (certificate, private_key) = (made.cert.pem().into_bytes(), made.signing_key.serialize_pem().into_bytes());
-        let tls = Tls::new(&TlsPem { authorities: certificate.clone(), certificate, private_key }).unwrap();
+        let tls = Tls::new(&TlsPem { ca_certificates: certificate.clone(), certificate, private_key }).unwrap();
         assert!(tls.is_new_failure("n1.example:40001", "expired 9 seconds ago"));
         assert!(!tls.is_new_failure("n1.example:40002", "expired 10 seconds ago"));
         assert!(tls.is_new_failure("n1.example:40003", "unknown issuer"));

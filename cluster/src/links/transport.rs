@@ -5,7 +5,7 @@
 //! frame is longer than its limit.
 
 use super::{
-    bounds::{
+    limits::{
         BACKOFF_MIN_MS, CONNECT_MAX_MS, CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, FRAME_MAX_BYTES, STREAM_WINDOW_BYTES,
         STREAMS_MAX,
     },
@@ -44,9 +44,9 @@ const LANE_PATH: &str = "/rollcall.Peers/Lane";
 
 /// The codec for frames.
 #[derive(Debug, Clone, Copy)]
-struct Frames;
+struct FrameCodec;
 
-impl Codec for Frames {
+impl Codec for FrameCodec {
     type Encode = OutgoingFrame;
     type Decode = Bytes;
     type Encoder = Self;
@@ -61,20 +61,20 @@ impl Codec for Frames {
     }
 }
 
-impl Encoder for Frames {
+impl Encoder for FrameCodec {
     type Item = OutgoingFrame;
     type Error = Status;
 
     fn encode(&mut self, frame: OutgoingFrame, to: &mut EncodeBuf<'_>) -> Result<(), Status> {
         match frame {
-            OutgoingFrame::Greeting(greeting) => to.put_slice(&greeting),
+            OutgoingFrame::Handshake(greeting) => to.put_slice(&greeting),
             OutgoingFrame::Messages(messages) => messages.iter().for_each(|message| message.write(to)),
         }
         Ok(())
     }
 }
 
-impl Decoder for Frames {
+impl Decoder for FrameCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -87,23 +87,23 @@ impl Decoder for Frames {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConnectionOrigin {
     /// This machine, through one of its addresses.
-    Here,
+    Local,
     /// Another machine.
-    Elsewhere,
+    Remote,
 }
 
 impl ConnectionOrigin {
     fn of(stream: &TcpStream) -> Self {
         match (stream.peer_addr(), stream.local_addr()) {
             (Ok(from), Ok(to)) => Self::between(from.ip(), to.ip()),
-            _ => Self::Here,
+            _ => Self::Local,
         }
     }
 
     /// The origin of a connection from the address `from` to this machine's address `to`.
     fn between(from: IpAddr, to: IpAddr) -> Self {
         let (from, to) = (from.to_canonical(), to.to_canonical());
-        if from.is_loopback() || from == to { Self::Here } else { Self::Elsewhere }
+        if from.is_loopback() || from == to { Self::Local } else { Self::Remote }
     }
 }
 
@@ -121,7 +121,7 @@ impl<A: Acceptor> StreamingService<Bytes> for OpenedLane<A> {
     type Future = std::future::Ready<Result<Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: Request<Incoming>) -> Self::Future {
-        let origin = request.extensions().get().copied().unwrap_or(ConnectionOrigin::Here);
+        let origin = request.extensions().get().copied().unwrap_or(ConnectionOrigin::Local);
         let opened = Arc::clone(&self.0).opened(request.into_inner(), origin);
         std::future::ready(opened.map(|stream| Response::new(stream.map(Ok as fn(_) -> _))))
     }
@@ -151,7 +151,7 @@ impl<A: Acceptor> Service<http::Request<Body>> for LaneService<A> {
             if request.uri().path() != LANE_PATH {
                 return Ok(Status::unimplemented("no such method").into_http());
             }
-            let mut grpc = tonic::server::Grpc::new(Frames).max_decoding_message_size(FRAME_MAX_BYTES);
+            let mut grpc = tonic::server::Grpc::new(FrameCodec).max_decoding_message_size(FRAME_MAX_BYTES);
             Ok(grpc.streaming(OpenedLane(acceptor), request).await)
         })
     }
@@ -165,7 +165,7 @@ pub(crate) async fn open(channel: Channel, outbox: OutboxStream) -> Result<Incom
     let mut grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(FRAME_MAX_BYTES);
     grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let path = PathAndQuery::from_static(LANE_PATH);
-    Ok(grpc.streaming(Request::new(outbox), path, Frames).await?.into_inner())
+    Ok(grpc.streaming(Request::new(outbox), path, FrameCodec).await?.into_inner())
 }
 
 /// The settings of connections.
@@ -178,13 +178,13 @@ pub(crate) struct Transport {
 }
 
 impl Transport {
-    /// The endpoint for `dialled`. The certificate there must be for the host of `address`.
+    /// The endpoint for `dial_address`. The certificate there must be for the host of `address`.
     ///
     /// # Errors
     /// When the address is invalid, or the certificates do not fit together.
-    pub(crate) fn endpoint(&self, dialled: &str, address: &str) -> Result<Endpoint, tonic::transport::Error> {
+    pub(crate) fn endpoint(&self, dial_address: &str, address: &str) -> Result<Endpoint, tonic::transport::Error> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
-        let mut endpoint = Endpoint::from_shared(format!("{scheme}://{dialled}"))?;
+        let mut endpoint = Endpoint::from_shared(format!("{scheme}://{dial_address}"))?;
         if let Some(tls) = &self.tls {
             endpoint = endpoint.tls_config(tls.client_config(address))?;
         }
@@ -210,7 +210,7 @@ impl Transport {
 }
 
 /// The number of bytes that every client sends first: the HTTP/2 preface.
-const BEGINNING_BYTES: usize = 24;
+const PREFACE_BYTES: usize = 24;
 
 /// A TCP stream, with or without TLS.
 trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -236,7 +236,7 @@ impl AcceptedConnection {
             None => Box::new(stream),
         };
         let deadline = Box::pin(sleep(Duration::from_millis(CONNECT_MAX_MS)));
-        Some(Self { stream, awaited: Some((BEGINNING_BYTES, deadline)), origin, _permit })
+        Some(Self { stream, awaited: Some((PREFACE_BYTES, deadline)), origin, _permit })
     }
 }
 
@@ -296,15 +296,15 @@ pub(crate) fn connections(
     listener: TcpListener,
     tls: Option<Arc<Tls>>,
 ) -> impl Stream<Item = io::Result<AcceptedConnection>> + Send + 'static {
-    let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let accepted = stream::unfold((listener, room), |(listener, room)| async move {
-        let permit = Arc::clone(&room).acquire_owned().await.ok()?;
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let accepted = stream::unfold((listener, permits), |(listener, permits)| async move {
+        let permit = Arc::clone(&permits).acquire_owned().await.ok()?;
         let accepted = listener.accept().await;
         if accepted.is_err() {
             // Most likely the process has no free file descriptors. Trying again at once would only use up the processor.
             sleep(Duration::from_millis(BACKOFF_MIN_MS)).await;
         }
-        Some(((accepted, permit), (listener, room)))
+        Some(((accepted, permit), (listener, permits)))
     });
     let handshakes = accepted.map(move |(accepted, permit)| {
         let tls = tls.clone();
@@ -325,17 +325,17 @@ mod tests {
     #[test]
     fn a_connection_from_an_address_of_this_machine_comes_from_here() {
         for (from, to, origin) in [
-            ("127.0.0.1", "127.0.0.1", ConnectionOrigin::Here),
-            ("127.0.0.1", "127.0.0.2", ConnectionOrigin::Here),
-            ("10.0.0.1", "10.0.0.1", ConnectionOrigin::Here),
-            ("10.0.0.2", "10.0.0.1", ConnectionOrigin::Elsewhere),
-            ("::ffff:127.0.0.1", "::ffff:127.0.0.1", ConnectionOrigin::Here),
-            ("::ffff:10.0.0.1", "10.0.0.1", ConnectionOrigin::Here),
-            ("10.0.0.1", "::ffff:10.0.0.1", ConnectionOrigin::Here),
-            ("::ffff:10.0.0.2", "::ffff:10.0.0.1", ConnectionOrigin::Elsewhere),
-            ("::1", "::1", ConnectionOrigin::Here),
-            ("fd00::1", "fd00::1", ConnectionOrigin::Here),
-            ("fd00::2", "fd00::1", ConnectionOrigin::Elsewhere),
+            ("127.0.0.1", "127.0.0.1", ConnectionOrigin::Local),
+            ("127.0.0.1", "127.0.0.2", ConnectionOrigin::Local),
+            ("10.0.0.1", "10.0.0.1", ConnectionOrigin::Local),
+            ("10.0.0.2", "10.0.0.1", ConnectionOrigin::Remote),
+            ("::ffff:127.0.0.1", "::ffff:127.0.0.1", ConnectionOrigin::Local),
+            ("::ffff:10.0.0.1", "10.0.0.1", ConnectionOrigin::Local),
+            ("10.0.0.1", "::ffff:10.0.0.1", ConnectionOrigin::Local),
+            ("::ffff:10.0.0.2", "::ffff:10.0.0.1", ConnectionOrigin::Remote),
+            ("::1", "::1", ConnectionOrigin::Local),
+            ("fd00::1", "fd00::1", ConnectionOrigin::Local),
+            ("fd00::2", "fd00::1", ConnectionOrigin::Remote),
         ] {
             assert_eq!(ConnectionOrigin::between(from.parse().unwrap(), to.parse().unwrap()), origin, "{from} to {to}");
         }

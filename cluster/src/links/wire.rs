@@ -3,7 +3,7 @@
 //!
 //! The order of the variants gives the enum tags, and a test pins their bytes. Log entries have the same form as on disk.
 
-use super::interface::{GroupSnapshot, LeaderVote, SnapshotAnswer};
+use super::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote};
 use crate::{
     raft::{
         link::{RaftRequest, RaftResponse},
@@ -23,21 +23,21 @@ use rollcall_presence::{
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-struct VoteForm {
+struct WireVoteRequest {
     vote: StoredVote,
     last: Option<StoredLogId>,
     transfer: bool,
 }
 
-impl From<VoteRequest<TypeConfig>> for VoteForm {
+impl From<VoteRequest<TypeConfig>> for WireVoteRequest {
     fn from(request: VoteRequest<TypeConfig>) -> Self {
         let (vote, last) = (request.vote.into(), request.last_log_id.map(Into::into));
         Self { vote, last, transfer: request.leadership_transfer }
     }
 }
 
-impl From<VoteForm> for VoteRequest<TypeConfig> {
-    fn from(form: VoteForm) -> Self {
+impl From<WireVoteRequest> for VoteRequest<TypeConfig> {
+    fn from(form: WireVoteRequest) -> Self {
         let mut request = VoteRequest::new(form.vote.into(), form.last.map(Into::into));
         request.leadership_transfer = form.transfer;
         request
@@ -45,35 +45,35 @@ impl From<VoteForm> for VoteRequest<TypeConfig> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-enum RequestForm {
+enum WireRequest {
     Append { vote: StoredVote, prev: Option<StoredLogId>, commit: Option<StoredLogId>, entries: Vec<Vec<u8>> },
-    Vote(VoteForm),
-    PreVote(VoteForm),
+    Vote(WireVoteRequest),
+    PreVote(WireVoteRequest),
     TransferLeader { from: StoredVote, to: u64, last: Option<StoredLogId> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-enum QuestionForm {
-    Group(PartitionId, RequestForm),
+enum WireLaneRequest {
+    Group(PartitionId, WireRequest),
     Control(Vec<u8>),
 }
 
 /// A request on the Raft lane.
 #[derive(Debug)]
-pub(crate) enum RaftQuestion {
+pub(crate) enum RaftLaneRequest {
     /// A request to a group.
     Group(PartitionId, RaftRequest),
     /// A control request.
     Control(Vec<u8>),
 }
 
-impl RaftQuestion {
+impl RaftLaneRequest {
     /// The encoded request.
     #[must_use]
     pub(crate) fn encoded(self) -> Vec<u8> {
         codec::encode(&match self {
-            Self::Control(question) => QuestionForm::Control(question),
-            Self::Group(partition, ask) => QuestionForm::Group(partition, ask.into()),
+            Self::Control(request) => WireLaneRequest::Control(request),
+            Self::Group(partition, ask) => WireLaneRequest::Group(partition, ask.into()),
         })
     }
 
@@ -83,13 +83,13 @@ impl RaftQuestion {
     /// When the bytes are not a valid request.
     pub(crate) fn decoded(bytes: &[u8]) -> Result<Self, CodecError> {
         Ok(match codec::decode(bytes)? {
-            QuestionForm::Control(question) => Self::Control(question),
-            QuestionForm::Group(partition, form) => Self::Group(partition, form.ask()?),
+            WireLaneRequest::Control(request) => Self::Control(request),
+            WireLaneRequest::Group(partition, form) => Self::Group(partition, form.request()?),
         })
     }
 }
 
-impl From<RaftRequest> for RequestForm {
+impl From<RaftRequest> for WireRequest {
     fn from(ask: RaftRequest) -> Self {
         match ask {
             RaftRequest::Append(request) => Self::Append {
@@ -109,8 +109,8 @@ impl From<RaftRequest> for RequestForm {
     }
 }
 
-impl RequestForm {
-    fn ask(self) -> Result<RaftRequest, CodecError> {
+impl WireRequest {
+    fn request(self) -> Result<RaftRequest, CodecError> {
         Ok(match self {
             Self::Append { vote, prev, commit, entries } => {
                 let entries: Result<Vec<RaftEntry>, _> = entries.iter().map(|entry| decode_entry(entry)).collect();
@@ -131,13 +131,13 @@ impl RequestForm {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-enum ResponseForm {
+enum WireResponse {
     Appended,
     AppendedUpTo(Option<StoredLogId>),
     Conflict,
     HigherVote(StoredVote),
     Vote { vote: StoredVote, granted: bool, last: Option<StoredLogId> },
-    TakingOver,
+    TransferAccepted,
     VoteChanged { expected: StoredVote, actual: StoredVote },
     LogNotFlushed { expected: Option<StoredLogId>, actual: Option<StoredLogId> },
     Promised { withheld_ms: u32 },
@@ -145,26 +145,26 @@ enum ResponseForm {
 
 /// Encodes a response on the Raft lane.
 #[must_use]
-pub(crate) fn encode_told(told: RaftResponse) -> Vec<u8> {
+pub(crate) fn encode_response(told: RaftResponse) -> Vec<u8> {
     codec::encode(&match told {
-        RaftResponse::Append(AppendEntriesResponse::Success) => ResponseForm::Appended,
+        RaftResponse::Append(AppendEntriesResponse::Success) => WireResponse::Appended,
         RaftResponse::Append(AppendEntriesResponse::PartialSuccess(last)) => {
-            ResponseForm::AppendedUpTo(last.map(Into::into))
+            WireResponse::AppendedUpTo(last.map(Into::into))
         }
-        RaftResponse::Append(AppendEntriesResponse::Conflict) => ResponseForm::Conflict,
-        RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)) => ResponseForm::HigherVote(vote.into()),
-        RaftResponse::Vote(response) => ResponseForm::Vote {
+        RaftResponse::Append(AppendEntriesResponse::Conflict) => WireResponse::Conflict,
+        RaftResponse::Append(AppendEntriesResponse::HigherVote(vote)) => WireResponse::HigherVote(vote.into()),
+        RaftResponse::Vote(response) => WireResponse::Vote {
             vote: response.vote.into(),
             granted: response.vote_granted,
             last: response.last_log_id.map(Into::into),
         },
-        RaftResponse::Promised { withheld_ms } => ResponseForm::Promised { withheld_ms },
-        RaftResponse::TransferLeader(Ok(())) => ResponseForm::TakingOver,
+        RaftResponse::Promised { withheld_ms } => WireResponse::Promised { withheld_ms },
+        RaftResponse::TransferLeader(Ok(())) => WireResponse::TransferAccepted,
         RaftResponse::TransferLeader(Err(TransferLeaderError::VoteChanged { expected, actual })) => {
-            ResponseForm::VoteChanged { expected: expected.into(), actual: actual.into() }
+            WireResponse::VoteChanged { expected: expected.into(), actual: actual.into() }
         }
         RaftResponse::TransferLeader(Err(TransferLeaderError::LogNotFlushed { expected, actual })) => {
-            ResponseForm::LogNotFlushed { expected: expected.map(Into::into), actual: actual.map(Into::into) }
+            WireResponse::LogNotFlushed { expected: expected.map(Into::into), actual: actual.map(Into::into) }
         }
     })
 }
@@ -173,28 +173,28 @@ pub(crate) fn encode_told(told: RaftResponse) -> Vec<u8> {
 ///
 /// # Errors
 /// When the bytes are not a valid response.
-pub(crate) fn decode_told(bytes: &[u8]) -> Result<RaftResponse, CodecError> {
+pub(crate) fn decode_response(bytes: &[u8]) -> Result<RaftResponse, CodecError> {
     Ok(match codec::decode(bytes)? {
-        ResponseForm::Appended => RaftResponse::Append(AppendEntriesResponse::Success),
-        ResponseForm::AppendedUpTo(last) => {
+        WireResponse::Appended => RaftResponse::Append(AppendEntriesResponse::Success),
+        WireResponse::AppendedUpTo(last) => {
             RaftResponse::Append(AppendEntriesResponse::PartialSuccess(last.map(Into::into)))
         }
-        ResponseForm::Conflict => RaftResponse::Append(AppendEntriesResponse::Conflict),
-        ResponseForm::HigherVote(vote) => RaftResponse::Append(AppendEntriesResponse::HigherVote(vote.into())),
-        ResponseForm::Vote { vote, granted, last } => RaftResponse::Vote(VoteResponse {
+        WireResponse::Conflict => RaftResponse::Append(AppendEntriesResponse::Conflict),
+        WireResponse::HigherVote(vote) => RaftResponse::Append(AppendEntriesResponse::HigherVote(vote.into())),
+        WireResponse::Vote { vote, granted, last } => RaftResponse::Vote(VoteResponse {
             vote: vote.into(),
             vote_granted: granted,
             last_log_id: last.map(Into::into),
         }),
-        ResponseForm::Promised { withheld_ms } => RaftResponse::Promised { withheld_ms },
-        ResponseForm::TakingOver => RaftResponse::TransferLeader(Ok(())),
-        ResponseForm::VoteChanged { expected, actual } => {
+        WireResponse::Promised { withheld_ms } => RaftResponse::Promised { withheld_ms },
+        WireResponse::TransferAccepted => RaftResponse::TransferLeader(Ok(())),
+        WireResponse::VoteChanged { expected, actual } => {
             RaftResponse::TransferLeader(Err(TransferLeaderError::VoteChanged {
                 expected: expected.into(),
                 actual: actual.into(),
             }))
         }
-        ResponseForm::LogNotFlushed { expected, actual } => {
+        WireResponse::LogNotFlushed { expected, actual } => {
             RaftResponse::TransferLeader(Err(TransferLeaderError::LogNotFlushed {
                 expected: expected.map(Into::into),
                 actual: actual.map(Into::into),
@@ -204,7 +204,7 @@ pub(crate) fn decode_told(bytes: &[u8]) -> Result<RaftResponse, CodecError> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-struct SnapshotForm {
+struct WireSnapshotHeader {
     partition: PartitionId,
     vote: StoredVote,
     last: Option<StoredLogId>,
@@ -213,7 +213,7 @@ struct SnapshotForm {
 
 /// The description of a snapshot: its group, its leader and its content.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct SnapshotOf {
+pub(crate) struct SnapshotDescriptor {
     /// The group.
     pub(crate) partition: PartitionId,
     /// Its leader's vote.
@@ -222,11 +222,11 @@ pub(crate) struct SnapshotOf {
     pub(crate) meta: SnapshotMeta,
 }
 
-impl SnapshotOf {
+impl SnapshotDescriptor {
     /// The encoded description.
     #[must_use]
     pub(crate) fn encoded(&self) -> Vec<u8> {
-        codec::encode(&SnapshotForm {
+        codec::encode(&WireSnapshotHeader {
             partition: self.partition,
             vote: self.vote.into(),
             last: self.meta.last_log_id.map(Into::into),
@@ -239,29 +239,29 @@ impl SnapshotOf {
     /// # Errors
     /// When the bytes are not a valid header.
     pub(crate) fn decoded(bytes: &[u8]) -> Result<Self, CodecError> {
-        let SnapshotForm { partition, vote, last, members } = codec::decode(bytes)?;
+        let WireSnapshotHeader { partition, vote, last, members } = codec::decode(bytes)?;
         let meta = SnapshotMeta { last_log_id: last.map(Into::into), last_membership: members.to_raft() };
         Ok(Self { partition, vote: vote.into(), meta })
     }
 
     /// The snapshot with this description, whose chunks come from `stream`.
     #[must_use]
-    pub(crate) fn with(self, stream: SnapshotStream) -> GroupSnapshot {
+    pub(crate) fn with_stream(self, stream: SnapshotStream) -> GroupSnapshot {
         GroupSnapshot { meta: self.meta, snapshot: stream }
     }
 }
 
 /// Encodes the response to a snapshot.
 #[must_use]
-pub(crate) fn encode_snapshot_answer(answer: &SnapshotAnswer) -> Vec<u8> {
-    codec::encode(&StoredVote::from(answer.vote))
+pub(crate) fn encode_snapshot_response(response: &GroupSnapshotResponse) -> Vec<u8> {
+    codec::encode(&StoredVote::from(response.vote))
 }
 
 /// Decodes the response to a snapshot.
 ///
 /// # Errors
 /// When the bytes are not a valid response.
-pub(crate) fn decode_snapshot_answer(bytes: &[u8]) -> Result<SnapshotAnswer, CodecError> {
+pub(crate) fn decode_snapshot_response(bytes: &[u8]) -> Result<GroupSnapshotResponse, CodecError> {
     codec::decode::<StoredVote>(bytes).map(|vote| SnapshotResponse::new(vote.into()))
 }
 
@@ -290,22 +290,22 @@ mod tests {
         VoteRequest { vote: Vote::new(3, 7), last_log_id: Some(id(2, 4)), leadership_transfer: true }
     }
 
-    fn asked(ask: RaftRequest) -> Vec<u8> {
-        RaftQuestion::Group(PartitionId(5), ask).encoded()
+    fn asked(request: RaftRequest) -> Vec<u8> {
+        RaftLaneRequest::Group(PartitionId(5), request).encoded()
     }
 
     #[test]
     fn questions_on_the_wire_are_pinned() {
         let transfer = TransferLeaderRequest::new(Vote::new_committed(2, 7), 8, Some(id(2, 4)));
-        for (question, bytes) in [
+        for (request, bytes) in [
             (asked(append()), &[0, 5, 0, 2, 7, 1, 1, 2, 3, 0, 1, 3, 2, 4, 0][..]),
             (asked(RaftRequest::Vote(vote())), &[0, 5, 1, 3, 7, 0, 1, 2, 4, 1]),
             (asked(RaftRequest::PreVote(vote())), &[0, 5, 2, 3, 7, 0, 1, 2, 4, 1]),
             (asked(RaftRequest::TransferLeader(transfer)), &[0, 5, 3, 2, 7, 1, 8, 1, 2, 4]),
-            (RaftQuestion::Control(b"x".to_vec()).encoded(), &[1, 1, b'x']),
+            (RaftLaneRequest::Control(b"x".to_vec()).encoded(), &[1, 1, b'x']),
         ] {
-            assert_eq!(question, bytes);
-            assert_eq!(RaftQuestion::decoded(bytes).unwrap().encoded(), bytes, "reading loses nothing");
+            assert_eq!(request, bytes);
+            assert_eq!(RaftLaneRequest::decoded(bytes).unwrap().encoded(), bytes, "reading loses nothing");
         }
     }
 
@@ -314,7 +314,7 @@ mod tests {
         let (one, other) = (Vote::new_committed(2, 7), Vote::new(3, 8));
         let changed = TransferLeaderError::VoteChanged { expected: one, actual: other };
         let unflushed = TransferLeaderError::LogNotFlushed { expected: Some(id(2, 4)), actual: None };
-        for (told, bytes) in [
+        for (response, bytes) in [
             (RaftResponse::Append(AppendEntriesResponse::Success), &[0][..]),
             (RaftResponse::Append(AppendEntriesResponse::PartialSuccess(Some(id(2, 4)))), &[1, 1, 2, 4]),
             (RaftResponse::Append(AppendEntriesResponse::Conflict), &[2]),
@@ -325,12 +325,12 @@ mod tests {
             (RaftResponse::TransferLeader(Err(unflushed)), &[7, 1, 2, 4, 0]),
             (RaftResponse::Promised { withheld_ms: 1_200 }, &[8, 251, 176, 4]),
         ] {
-            assert_eq!(encode_told(told), bytes);
-            assert_eq!(encode_told(decode_told(bytes).unwrap()), bytes, "reading loses nothing");
+            assert_eq!(encode_response(response), bytes);
+            assert_eq!(encode_response(decode_response(bytes).unwrap()), bytes, "reading loses nothing");
         }
         let answer = SnapshotResponse::new(one);
-        assert_eq!(encode_snapshot_answer(&answer), [2, 7, 1]);
-        assert_eq!(decode_snapshot_answer(&[2, 7, 1]).unwrap(), answer);
+        assert_eq!(encode_snapshot_response(&answer), [2, 7, 1]);
+        assert_eq!(decode_snapshot_response(&[2, 7, 1]).unwrap(), answer);
     }
 
     #[test]
@@ -341,26 +341,28 @@ mod tests {
             last_log_id: Some(id(2, 4)),
             last_membership: StoredMembership::new(Some(id(0, 0)), members),
         };
-        let header = SnapshotOf { partition: PartitionId(5), vote: Vote::new_committed(2, 7), meta };
+        let header = SnapshotDescriptor { partition: PartitionId(5), vote: Vote::new_committed(2, 7), meta };
         let bytes = header.encoded();
         assert_eq!(bytes, [5, 2, 7, 1, 1, 2, 4, 1, 0, 0, 1, 1, 7, 1, 7, 2, b'n', b'1']);
-        assert_eq!(SnapshotOf::decoded(&bytes).unwrap(), header);
+        assert_eq!(SnapshotDescriptor::decoded(&bytes).unwrap(), header);
     }
 
     #[test]
     fn hostile_bytes_are_refused() {
         let whole = asked(append());
         for len in 0..whole.len() {
-            assert!(RaftQuestion::decoded(&whole[..len]).is_err(), "{len}");
+            assert!(RaftLaneRequest::decoded(&whole[..len]).is_err(), "{len}");
         }
         let mut longer = whole.clone();
         longer.push(0);
-        assert!(RaftQuestion::decoded(&longer).is_err(), "what is left over is noticed");
+        assert!(RaftLaneRequest::decoded(&longer).is_err(), "what is left over is noticed");
         // This claims to have 2^64 - 1 entries.
         let claim = [&[0, 5, 0, 2, 7, 1, 0, 0, 253][..], &[255; 8]].concat();
-        assert!(RaftQuestion::decoded(&claim).is_err());
+        assert!(RaftLaneRequest::decoded(&claim).is_err());
         assert!(
-            decode_told(&[9]).is_err() && decode_snapshot_answer(&[]).is_err() && SnapshotOf::decoded(&[1]).is_err()
+            decode_response(&[9]).is_err()
+                && decode_snapshot_response(&[]).is_err()
+                && SnapshotDescriptor::decoded(&[1]).is_err()
         );
     }
 }

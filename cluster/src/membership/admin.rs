@@ -1,13 +1,13 @@
 //! The requests of operators, which any node takes: drain and remove. Also a node's own leaving.
 
 use super::{
-    Control,
-    asking::NoAnswer,
-    message::{MembershipAnswer, MembershipQuestion},
+    Controller,
+    leader_client::LeaderRequestError,
+    message::{MembershipRequest, MembershipResponse},
 };
 use crate::{
     group_ids::PLACEMENT,
-    limits::{ASK_LEADER_MS, SWEEP_MS},
+    limits::{LEADER_REQUEST_TIMEOUT_MS, SWEEP_MS},
 };
 use openraft::async_runtime::watch::WatchReceiver;
 use rollcall_presence::{NodeName, PartitionId, PlacementCommand, PlacementRejection};
@@ -26,41 +26,41 @@ pub enum AdminError {
     LastReplica,
     /// The placement rejects it in its current state.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// No placement leader was reached.
     #[error("this node cannot reach a placement leader")]
     NoLeader,
     /// The request may have been taken, or may still be.
     #[error("the outcome of the request is unknown; check `rollcall status` and retry")]
-    Unsure,
+    OutcomeUnknown,
 }
 
-impl Control {
+impl Controller {
     pub(crate) async fn drain(&self, node: &NodeName) -> Result<(), AdminError> {
-        self.wish_for(PlacementCommand::Drain { name: node.clone() }).await
+        self.submit(PlacementCommand::Drain { name: node.clone() }).await
     }
 
     pub(crate) async fn remove(&self, node: &NodeName) -> Result<(), AdminError> {
-        self.wish_for(PlacementCommand::Remove { name: node.clone() }).await
+        self.submit(PlacementCommand::Remove { name: node.clone() }).await
     }
 
-    async fn wish_for(&self, command: PlacementCommand) -> Result<(), AdminError> {
-        let question = MembershipQuestion::Propose(command);
-        match self.ask_leader(&question, Duration::from_millis(ASK_LEADER_MS)).await {
-            Ok(MembershipAnswer::Done(Ok(_))) => Ok(()),
-            Ok(MembershipAnswer::Done(Err(PlacementRejection::UnknownMember(_)))) => Err(AdminError::Unknown),
-            Ok(MembershipAnswer::Done(Err(PlacementRejection::LastReplica(_)))) => Err(AdminError::LastReplica),
-            Ok(MembershipAnswer::Done(Err(refusal))) => Err(AdminError::Refused(refusal.to_string())),
-            Ok(_) | Err(NoAnswer::Unsure) => Err(AdminError::Unsure),
-            Err(NoAnswer::NoLeader) => Err(AdminError::NoLeader),
+    async fn submit(&self, command: PlacementCommand) -> Result<(), AdminError> {
+        let request = MembershipRequest::Propose(command);
+        match self.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await {
+            Ok(MembershipResponse::Done(Ok(_))) => Ok(()),
+            Ok(MembershipResponse::Done(Err(PlacementRejection::UnknownMember(_)))) => Err(AdminError::Unknown),
+            Ok(MembershipResponse::Done(Err(PlacementRejection::LastReplica(_)))) => Err(AdminError::LastReplica),
+            Ok(MembershipResponse::Done(Err(rejection))) => Err(AdminError::Rejected(rejection.to_string())),
+            Ok(_) | Err(LeaderRequestError::OutcomeUnknown) => Err(AdminError::OutcomeUnknown),
+            Err(LeaderRequestError::NoLeader) => Err(AdminError::NoLeader),
         }
     }
 
     /// Drains this node and waits until it leads nothing that another node could lead, including the placement. Returns whether it got
-    /// there within `patience`.
-    pub(crate) async fn leave(&self, patience: Duration) -> bool {
-        let deadline = Instant::now() + patience;
-        if self.placement_now().members.len() <= 1 || self.is_removed() {
+    /// there within `max_wait`.
+    pub(crate) async fn leave(&self, max_wait: Duration) -> bool {
+        let deadline = Instant::now() + max_wait;
+        if self.current_placement().members.len() <= 1 || self.is_removed() {
             return true;
         }
         if let Err(error) = self.drain(&self.me().clone()).await {
@@ -69,7 +69,7 @@ impl Control {
         let mut placement = self.placement();
         loop {
             placement.borrow_and_update();
-            if self.leads_nothing_of_use() {
+            if self.has_nothing_to_transfer() {
                 return true;
             }
             if Instant::now() >= deadline {
@@ -81,23 +81,23 @@ impl Control {
         }
     }
 
-    fn leads_nothing_of_use(&self) -> bool {
-        let led = self.led().into_iter().chain(self.leads_placement().then_some(PLACEMENT));
-        led.into_iter().all(|id| !self.has_heir(id))
+    fn has_nothing_to_transfer(&self) -> bool {
+        let led = self.led_partitions().into_iter().chain(self.leads_placement().then_some(PLACEMENT));
+        led.into_iter().all(|id| !self.has_successor(id))
     }
 
     /// Whether another living member could lead the group. In a partition a learner counts too, since it gets a vote while
     /// this node drains. In the placement group the votes stay where they are.
-    fn has_heir(&self, id: PartitionId) -> bool {
-        let placement = self.placement_now();
-        let Some(group) = self.base.hosting.group(id) else { return false };
+    fn has_successor(&self, id: PartitionId) -> bool {
+        let placement = self.current_placement();
+        let Some(group) = self.context.replica_set.group(id) else { return false };
         let metrics = group.metrics();
         let metrics = metrics.borrow_watched();
         let all: Vec<u64> = match id {
             PLACEMENT => metrics.membership_config.voter_ids().collect(),
             _ => metrics.membership_config.nodes().map(|(id, _)| *id).collect(),
         };
-        let takes = |name: &NodeName, raft_id: u64| name != self.me() && all.contains(&raft_id);
-        placement.members.iter().any(|(name, member)| member.accepts_replicas() && takes(name, member.raft_id))
+        let is_candidate = |name: &NodeName, raft_id: u64| name != self.me() && all.contains(&raft_id);
+        placement.members.iter().any(|(name, member)| member.accepts_replicas() && is_candidate(name, member.raft_id))
     }
 }

@@ -5,92 +5,95 @@
 //! as wrong. So of two nodes neither corrects the other. Of three nodes with one down, a wrong clock corrects nothing.
 
 use crate::{
-    cluster_time::LEAP_MS,
-    limits::{CLOCK_OFF_LEASES, CLOCK_OFF_MAX_MS},
+    cluster_time::JUMP_MS,
+    limits::{CLOCK_SKEW_MAX_MS, CLOCK_SKEW_SAMPLES},
 };
 
 /// This node's clocks at one moment.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Ours {
+pub(crate) struct LocalClocks {
     /// The wall clock, which may be set.
     pub(crate) unix_ms: u64,
     /// The monotonic clock.
     pub(crate) now_ms: u64,
 }
 
-impl Ours {
+impl LocalClocks {
     /// Measures a clock that shows `unix_ms` now.
-    pub(crate) fn measure(self, unix_ms: u64) -> Measured {
-        Measured { ahead_ms: less(unix_ms, self.unix_ms), ours_ms: less(self.unix_ms, self.now_ms) }
+    pub(crate) fn measure(self, unix_ms: u64) -> ClockOffset {
+        ClockOffset {
+            ahead_ms: signed_diff(unix_ms, self.unix_ms),
+            local_offset_ms: signed_diff(self.unix_ms, self.now_ms),
+        }
     }
 }
 
 /// A node's clock, measured against this node's.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Measured {
+pub(crate) struct ClockOffset {
     /// How far it is ahead of this node's wall clock.
     pub(crate) ahead_ms: i64,
     /// This node's wall clock against its monotonic one. It changes when the wall clock is set, or when the machine was suspended.
-    ours_ms: i64,
+    local_offset_ms: i64,
 }
 
-fn less(a: u64, b: u64) -> i64 {
+fn signed_diff(a: u64, b: u64) -> i64 {
     i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
 }
 
 /// The two middle ones of some clocks, each given by how far it is `ahead` of this node's. Of an odd number they are the same one.
-fn in_the_middle(ahead: &mut [i64]) -> Option<(i64, i64)> {
+fn middle_pair(ahead: &mut [i64]) -> Option<(i64, i64)> {
     ahead.sort_unstable();
     Some((*ahead.get(ahead.len().checked_sub(1)? / 2)?, *ahead.get(ahead.len() / 2)?))
 }
 
 /// Whether a clock that is `ahead_ms` of this node's is far from the median of `all`, which includes it.
-pub(crate) fn is_far(ahead_ms: i64, all: impl Iterator<Item = Measured>) -> bool {
+pub(crate) fn is_outlier(ahead_ms: i64, all: impl Iterator<Item = ClockOffset>) -> bool {
     let mut ahead: Vec<i64> = all.map(|clock| clock.ahead_ms).collect();
-    in_the_middle(&mut ahead)
-        .is_some_and(|(earlier, later)| ahead_ms.abs_diff(ahead_ms.clamp(earlier, later)) > CLOCK_OFF_MAX_MS)
+    middle_pair(&mut ahead)
+        .is_some_and(|(earlier, later)| ahead_ms.abs_diff(ahead_ms.clamp(earlier, later)) > CLOCK_SKEW_MAX_MS)
 }
 
 /// What the median clock shows; `None` unless the clocks of a majority of all `members` are known, and while the two in the middle differ.
 /// Clocks that were measured before this node's own clock was set do not count.
-pub(crate) fn median(clocks: impl Iterator<Item = Measured>, members: usize, ours: Ours) -> Option<u64> {
-    let ours_ms = less(ours.unix_ms, ours.now_ms);
-    let same = clocks.filter(|clock| clock.ours_ms.abs_diff(ours_ms) <= LEAP_MS);
+pub(crate) fn median(clocks: impl Iterator<Item = ClockOffset>, members: usize, local: LocalClocks) -> Option<u64> {
+    let local_offset_ms = signed_diff(local.unix_ms, local.now_ms);
+    let same = clocks.filter(|clock| clock.local_offset_ms.abs_diff(local_offset_ms) <= JUMP_MS);
     let mut ahead: Vec<i64> = same.map(|clock| clock.ahead_ms).collect();
-    let (earlier, later) = in_the_middle(&mut ahead).filter(|_| ahead.len() * 2 > members)?;
-    (later.abs_diff(earlier) <= CLOCK_OFF_MAX_MS).then(|| ours.unix_ms.saturating_add_signed(later))
+    let (earlier, later) = middle_pair(&mut ahead).filter(|_| ahead.len() * 2 > members)?;
+    (later.abs_diff(earlier) <= CLOCK_SKEW_MAX_MS).then(|| local.unix_ms.saturating_add_signed(later))
 }
 
 /// The verdict about a node's clock.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct ClockJudgement {
+pub(crate) struct ClockVerdict {
     /// Whether the clock counts as wrong.
-    pub(crate) is_off: bool,
-    /// Heartbeats in a row that contradict `is_off`.
-    against: u8,
+    pub(crate) is_skewed: bool,
+    /// Heartbeats in a row that contradict `is_skewed`.
+    contradictions: u8,
     /// Heartbeats so far, up to the number that a verdict needs.
-    signs: u8,
+    samples: u8,
 }
 
-impl ClockJudgement {
+impl ClockVerdict {
     /// Records a heartbeat, whose clock was `far` from the median or not. A single heartbeat changes nothing, since it may have been
     /// delayed.
-    pub(crate) fn look(&mut self, far: bool) {
-        self.signs = self.signs.saturating_add(1).min(CLOCK_OFF_LEASES);
-        self.against = if far == self.is_off { 0 } else { self.against + 1 };
-        if self.against >= CLOCK_OFF_LEASES {
-            (self.is_off, self.against) = (far, 0);
+    pub(crate) fn observe(&mut self, far: bool) {
+        self.samples = self.samples.saturating_add(1).min(CLOCK_SKEW_SAMPLES);
+        self.contradictions = if far == self.is_skewed { 0 } else { self.contradictions + 1 };
+        if self.contradictions >= CLOCK_SKEW_SAMPLES {
+            (self.is_skewed, self.contradictions) = (far, 0);
         }
     }
 
     /// Starts counting heartbeats again, because one more clock may have moved the median.
-    pub(crate) fn look_again(&mut self) {
-        self.signs = 0;
+    pub(crate) fn reset_samples(&mut self) {
+        self.samples = 0;
     }
 
     /// Whether there were enough heartbeats for a verdict, and the last one agrees with it.
     pub(crate) fn is_known(self) -> bool {
-        self.signs >= CLOCK_OFF_LEASES && self.against == 0
+        self.samples >= CLOCK_SKEW_SAMPLES && self.contradictions == 0
     }
 }
 
@@ -103,8 +106,8 @@ mod tests {
 
     /// What the median clock shows if the known clocks of `members` members are `shown`.
     fn of(shown: &[u64], members: usize) -> Option<u64> {
-        let ours = Ours { unix_ms: RIGHT, now_ms: 10 };
-        median(shown.iter().map(|shown| ours.measure(*shown)), members, ours)
+        let local = LocalClocks { unix_ms: RIGHT, now_ms: 10 };
+        median(shown.iter().map(|shown| local.measure(*shown)), members, local)
     }
 
     #[test]
@@ -124,10 +127,10 @@ mod tests {
                     for off in [BEHIND, WRONG] {
                         let shown: Vec<u64> = (0..heard).map(|n| if n < wrong { off } else { RIGHT }).collect();
                         assert_eq!(of(&shown, members), is_known.then_some(RIGHT), "{shown:?} of {members}");
-                        let ours = Ours { unix_ms: RIGHT, now_ms: 10 };
-                        let all = || shown.iter().map(|shown| ours.measure(*shown));
-                        assert!(!is_far(0, all()), "a right one may lead: {shown:?}");
-                        let far = is_far(ours.measure(off).ahead_ms, all());
+                        let local = LocalClocks { unix_ms: RIGHT, now_ms: 10 };
+                        let all = || shown.iter().map(|shown| local.measure(*shown));
+                        assert!(!is_outlier(0, all()), "a right one may lead: {shown:?}");
+                        let far = is_outlier(local.measure(off).ahead_ms, all());
                         assert!(wrong == 0 || far == is_known, "{shown:?}");
                     }
                 }
@@ -139,11 +142,11 @@ mod tests {
 
     #[test]
     fn clocks_measured_by_one_that_was_set_since_do_not_count() {
-        let before = Ours { unix_ms: WRONG, now_ms: 10 };
+        let before = LocalClocks { unix_ms: WRONG, now_ms: 10 };
         let measured = [WRONG, RIGHT, RIGHT].map(|shown| before.measure(shown));
         assert_eq!(median(measured.into_iter(), 3, before), Some(RIGHT));
         // This node's clock is right again, but the old measurements would make the others look an hour behind.
-        let after = Ours { unix_ms: RIGHT + 10, now_ms: 20 };
+        let after = LocalClocks { unix_ms: RIGHT + 10, now_ms: 20 };
         assert_eq!(median(measured.into_iter(), 3, after), None);
         let anew = [after.measure(RIGHT + 10), after.measure(RIGHT + 11), measured[2]];
         assert_eq!(median(anew.into_iter(), 3, after), Some(RIGHT + 11));

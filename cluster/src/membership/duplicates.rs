@@ -6,14 +6,14 @@
 //! which Raft does not tolerate, so the earlier checks are the ones that protect data.
 
 use super::{
-    Control,
-    message::{MembershipAnswer, MembershipQuestion, ProcessIdentity},
+    Controller,
+    message::{MembershipRequest, MembershipResponse, ProcessIdentity},
 };
 use crate::{
     group_ids::PLACEMENT,
-    limits::{DUPLICATE_CHECK_MS, GREET_MS},
+    limits::{DUPLICATE_CHECK_MS, STARTUP_PROBE_MS},
     links::interface::PeerLink,
-    store::opening::{StartError, mark_duplicate},
+    store::data_dir::{StartError, mark_duplicate},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use rollcall_presence::{JoiningNode, Member, Placement};
@@ -33,13 +33,13 @@ pub(crate) struct DuplicateSearch<'a> {
 
 impl DuplicateSearch<'_> {
     /// Returns the address of a duplicate for which `wins` holds. Probes this node's own addresses, and those that the members have for
-    /// it. Takes at most [`GREET_MS`]: addresses that stay silent prove nothing.
+    /// it. Takes at most [`STARTUP_PROBE_MS`]: addresses that stay silent prove nothing.
     pub(crate) async fn find(&self, wins: impl Fn(&str, &ProcessIdentity) -> bool) -> Option<String> {
-        let request = |address: String, request: &MembershipQuestion| {
+        let request = |address: String, request: &MembershipRequest| {
             let sealed = request.sealed();
             async move {
                 let response = self.link.join(&address, sealed).await.ok()?;
-                Some((address, MembershipAnswer::opened(&response)?))
+                Some((address, MembershipResponse::opened(&response)?))
             }
         };
         let members = self.placement.members.values();
@@ -47,20 +47,20 @@ impl DuplicateSearch<'_> {
         let mut probed: BTreeSet<String> =
             own.iter().map(|member| &member.peer).chain([&self.me.peer]).cloned().collect();
         let others: BTreeSet<&String> = others.iter().map(|member| &member.peer).chain(self.join).collect();
-        let greeting = MembershipQuestion::Greet { cluster_id: self.cluster_id.to_owned() };
-        let probes = probed.iter().map(|address| request(address.clone(), &MembershipQuestion::Identify));
+        let greeting = MembershipRequest::CheckCluster { cluster_id: self.cluster_id.to_owned() };
+        let probes = probed.iter().map(|address| request(address.clone(), &MembershipRequest::Identify));
         let greetings = others.into_iter().map(|address| request(address.clone(), &greeting));
         let mut responses: FuturesUnordered<_> = probes.chain(greetings).collect();
         let search = async {
             while let Some(response) = responses.next().await {
                 match response {
-                    Some((_, MembershipAnswer::Welcome(welcome))) => {
+                    Some((_, MembershipResponse::Accepted(welcome))) => {
                         let known = welcome.members.into_iter().find(|member| member.raft_id == self.me.raft_id);
                         if let Some(known) = known.filter(|known| probed.insert(known.peer.clone())) {
-                            responses.push(request(known.peer, &MembershipQuestion::Identify));
+                            responses.push(request(known.peer, &MembershipRequest::Identify));
                         }
                     }
-                    Some((address, MembershipAnswer::Identity(other)))
+                    Some((address, MembershipResponse::Identity(other)))
                         if other.cluster_id == self.cluster_id
                             && other.raft_id == self.me.raft_id
                             && wins(&address, &other) =>
@@ -72,7 +72,7 @@ impl DuplicateSearch<'_> {
             }
             None
         };
-        timeout(Duration::from_millis(GREET_MS), search).await.ok().flatten()
+        timeout(Duration::from_millis(STARTUP_PROBE_MS), search).await.ok().flatten()
     }
 }
 
@@ -82,17 +82,18 @@ fn must_yield(me: &ProcessIdentity, other: &ProcessIdentity) -> bool {
     other.nonce != me.nonce && other.is_admitted && other.generation >= me.generation
 }
 
-impl Control {
+impl Controller {
     /// This process, as it identifies itself.
     pub(super) fn process_identity(&self) -> ProcessIdentity {
-        let (me, placement) = (&self.base.about, self.placement_now());
+        let (me, placement) = (&self.context.this_node, self.current_placement());
         let has_my_addresses = |member: &Member| member.peer == me.peer && member.http == me.http;
         ProcessIdentity {
-            cluster_id: self.base.cluster_id.clone(),
+            cluster_id: self.context.cluster_id.clone(),
             raft_id: me.raft_id,
             generation: me.generation,
             nonce: self.nonce,
-            is_admitted: self.is_settled(&placement) && placement.members.get(&me.name).is_some_and(has_my_addresses),
+            is_admitted: self.is_registered(&placement)
+                && placement.members.get(&me.name).is_some_and(has_my_addresses),
         }
     }
 
@@ -104,7 +105,7 @@ impl Control {
             if self.process_identity().is_admitted && self.is_in_placement_group(interval) {
                 continue;
             }
-            let placement = self.placement_now();
+            let placement = self.current_placement();
             let wins = |address: &str, other: &ProcessIdentity| {
                 // The members link with only one of the two. If that is this one, the other never learns that it was admitted.
                 let names_other = |member: &Member| member.generation == other.generation && member.peer == address;
@@ -122,17 +123,17 @@ impl Control {
     /// That process cannot find this one while the members are down.
     pub(super) async fn exit_if_previous_address_is_in_use(&self, placement: &Placement) -> bool {
         let previous = placement.members.get(self.me()).map(|member| member.peer.as_str());
-        let Some(previous) = previous.filter(|previous| *previous != self.base.about.peer) else { return false };
+        let Some(previous) = previous.filter(|previous| *previous != self.context.this_node.peer) else { return false };
         self.exit_if_duplicate(placement, |address, other| address == previous && other.nonce != self.nonce).await
     }
 
     /// Ends the process, and returns true, if there is a duplicate for which `wins` holds.
     async fn exit_if_duplicate(&self, placement: &Placement, wins: impl Fn(&str, &ProcessIdentity) -> bool) -> bool {
-        let base = &self.base;
+        let base = &self.context;
         let search = DuplicateSearch {
             link: &*base.link,
             cluster_id: &base.cluster_id,
-            me: &base.about,
+            me: &base.this_node,
             placement,
             join: &base.join,
         };
@@ -147,7 +148,7 @@ impl Control {
     fn is_in_placement_group(&self, recently: Duration) -> bool {
         match self.leads_placement() {
             true => self.quorum_contact.borrow().confirmed,
-            false => self.base.hosting.replica(PLACEMENT).is_some_and(|it| it.last_append().is_within(recently)),
+            false => self.context.replica_set.replica(PLACEMENT).is_some_and(|it| it.last_append().is_within(recently)),
         }
     }
 }

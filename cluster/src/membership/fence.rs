@@ -12,12 +12,12 @@ use tokio::time::Instant;
 
 /// The leadership of one group in one term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Led {
+struct LeaderTerm {
     term: u64,
     /// When this node first saw that it leads.
     since: Instant,
     /// The epoch that the placement needs, once that is known.
-    needs: Option<u64>,
+    required_epoch: Option<u64>,
 }
 
 /// Whether a placement is new enough for a leadership.
@@ -33,13 +33,13 @@ pub(crate) enum Freshness {
 
 /// The leaderships of this node.
 #[derive(Debug, Default)]
-pub(crate) struct Fence(BTreeMap<PartitionId, Led>);
+pub(crate) struct EpochFence(BTreeMap<PartitionId, LeaderTerm>);
 
-impl Fence {
+impl EpochFence {
     /// Records that this node leads the group `id` in `term`.
     pub(crate) fn leads(&mut self, id: PartitionId, term: u64, now: Instant) {
         if self.0.get(&id).is_none_or(|led| led.term != term) {
-            self.0.insert(id, Led { term, since: now, needs: None });
+            self.0.insert(id, LeaderTerm { term, since: now, required_epoch: None });
         }
     }
 
@@ -50,16 +50,16 @@ impl Fence {
 
     /// Records a response of the placement leader.
     pub(crate) fn confirmed(&mut self, confirmed: Confirmed) {
-        for led in self.0.values_mut().filter(|led| confirmed.asked_at >= led.since) {
-            led.needs.get_or_insert(confirmed.epoch);
+        for led in self.0.values_mut().filter(|led| confirmed.sent_at >= led.since) {
+            led.required_epoch.get_or_insert(confirmed.epoch);
         }
     }
 
     /// Whether a placement of `epoch` is new enough for the leadership of the group `id` in `term`.
     pub(crate) fn freshness(&self, id: PartitionId, term: u64, epoch: u64) -> Freshness {
-        match self.0.get(&id).filter(|led| led.term == term).and_then(|led| led.needs) {
+        match self.0.get(&id).filter(|led| led.term == term).and_then(|led| led.required_epoch) {
             None => Freshness::Unconfirmed,
-            Some(needs) if epoch >= needs => Freshness::Fresh,
+            Some(required_epoch) if epoch >= required_epoch => Freshness::Fresh,
             Some(_) => Freshness::Behind,
         }
     }
@@ -74,30 +74,30 @@ mod tests {
 
     #[test]
     fn the_first_answer_since_says_what_is_needed_and_later_ones_don_t_raise_it() {
-        let (mut fence, begun) = (Fence::default(), Instant::now());
+        let (mut fence, begun) = (EpochFence::default(), Instant::now());
         let at = |ms| begun + Duration::from_millis(ms);
         fence.leads(ID, 5, at(10));
         assert_eq!(fence.freshness(ID, 5, 100), Freshness::Unconfirmed);
-        fence.confirmed(Confirmed { asked_at: at(9), epoch: 3 });
+        fence.confirmed(Confirmed { sent_at: at(9), epoch: 3 });
         assert_eq!(fence.freshness(ID, 5, 100), Freshness::Unconfirmed, "asked before");
-        fence.confirmed(Confirmed { asked_at: at(10), epoch: 7 });
+        fence.confirmed(Confirmed { sent_at: at(10), epoch: 7 });
         assert_eq!(fence.freshness(ID, 5, 6), Freshness::Behind);
         assert_eq!(fence.freshness(ID, 5, 7), Freshness::Fresh);
-        fence.confirmed(Confirmed { asked_at: at(20), epoch: 9 });
+        fence.confirmed(Confirmed { sent_at: at(20), epoch: 9 });
         assert_eq!(fence.freshness(ID, 5, 7), Freshness::Fresh);
     }
 
     #[test]
     fn leadership_that_was_lost_and_came_back_is_another_one() {
-        let (mut fence, begun) = (Fence::default(), Instant::now());
+        let (mut fence, begun) = (EpochFence::default(), Instant::now());
         fence.leads(ID, 5, begun);
-        fence.confirmed(Confirmed { asked_at: begun, epoch: 7 });
+        fence.confirmed(Confirmed { sent_at: begun, epoch: 7 });
         assert_eq!(fence.freshness(ID, 7, 100), Freshness::Unconfirmed, "nothing is known of that term");
         let later = begun + Duration::from_millis(1);
         fence.leads(ID, 7, later);
-        fence.confirmed(Confirmed { asked_at: begun, epoch: 7 });
+        fence.confirmed(Confirmed { sent_at: begun, epoch: 7 });
         assert_eq!(fence.freshness(ID, 7, 100), Freshness::Unconfirmed);
-        fence.confirmed(Confirmed { asked_at: later, epoch: 8 });
+        fence.confirmed(Confirmed { sent_at: later, epoch: 8 });
         assert_eq!(fence.freshness(ID, 7, 8), Freshness::Fresh);
         fence.leads(ID, 7, later + Duration::from_millis(1));
         assert_eq!(fence.freshness(ID, 7, 8), Freshness::Fresh, "still the same");

@@ -4,13 +4,13 @@
 //! queries the other members by address before its groups start, and keeps querying those to which it has no link.
 
 use super::{
-    Control,
-    message::{JoinRefusal, MembershipAnswer, MembershipQuestion},
+    Controller,
+    message::{JoinRejection, MembershipRequest, MembershipResponse},
 };
 use crate::{
-    limits::{FENCE_ANSWER_MS, FENCE_CHECK_MS, FENCE_LINK_POLL_MS},
+    injected::{self, InjectedClusterBug},
+    limits::{FENCE_CHECK_MS, FENCE_LINK_POLL_MS, FENCE_TIMEOUT_MS},
     links::interface::PeerLink,
-    planted::{self, PlantedClusterFault},
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use rollcall_presence::{Member, Placement};
@@ -43,39 +43,39 @@ impl CheckSchedule {
     }
 }
 
-/// Whether the node `raft_id` is fenced, according to the members without a link and the addresses in `join`. Waits up to `patience`.
+/// Whether the node `raft_id` is fenced, according to the members without a link and the addresses in `join`. Waits up to `max_wait`.
 pub(crate) async fn is_fenced(
     link: &dyn PeerLink,
     placement: &Placement,
     raft_id: u64,
     join: &[String],
-    patience: Duration,
+    max_wait: Duration,
 ) -> bool {
     let mut addresses: BTreeSet<&String> =
         unlinked_members(link, placement, raft_id).into_iter().map(|member| &member.peer).collect();
-    if addresses.is_empty() || planted::is(PlantedClusterFault::FenceNeverChecked) {
+    if addresses.is_empty() || injected::is_active(InjectedClusterBug::FenceNeverChecked) {
         return false;
     }
     // The survivors may have moved to other addresses.
     addresses.extend(join);
-    let question = MembershipQuestion::IsFenced { raft_id }.sealed();
-    let mut answers = FuturesUnordered::new();
+    let request = MembershipRequest::IsFenced { raft_id }.sealed();
+    let mut responses = FuturesUnordered::new();
     for address in addresses {
-        answers.push(link.join(address, question.clone()));
+        responses.push(link.join(address, request.clone()));
     }
     let fenced = async {
-        while let Some(answer) = answers.next().await {
-            let answer = answer.ok().and_then(|bytes| MembershipAnswer::opened(&bytes));
-            if answer == Some(MembershipAnswer::NotWelcome(JoinRefusal::Removed)) {
+        while let Some(response) = responses.next().await {
+            let response = response.ok().and_then(|bytes| MembershipResponse::opened(&bytes));
+            if response == Some(MembershipResponse::Rejected(JoinRejection::Removed)) {
                 return true;
             }
         }
         false
     };
-    timeout(patience, fenced).await.unwrap_or(false)
+    timeout(max_wait, fenced).await.unwrap_or(false)
 }
 
-impl Control {
+impl Controller {
     /// Checks for a fence until the task is aborted.
     pub(crate) async fn watch_for_fence(self: Arc<Self>) {
         let mut schedule = CheckSchedule { unlinked: self.unlinked_ids(), checked_at: Instant::now() };
@@ -84,30 +84,32 @@ impl Control {
             if !schedule.poll(self.unlinked_ids(), Instant::now()) {
                 continue;
             }
-            let (placement, patience) = (self.placement_now(), Duration::from_millis(FENCE_ANSWER_MS));
-            if is_fenced(&*self.base.link, &placement, self.base.about.raft_id, &self.base.join, patience).await {
-                self.note_removal();
+            let (placement, max_wait) = (self.current_placement(), Duration::from_millis(FENCE_TIMEOUT_MS));
+            if is_fenced(&*self.context.link, &placement, self.context.this_node.raft_id, &self.context.join, max_wait)
+                .await
+            {
+                self.record_removal();
             }
         }
     }
 
     fn unlinked_ids(&self) -> BTreeSet<u64> {
-        let placement = self.placement_now();
-        let unlinked = unlinked_members(&*self.base.link, &placement, self.base.about.raft_id);
+        let placement = self.current_placement();
+        let unlinked = unlinked_members(&*self.context.link, &placement, self.context.this_node.raft_id);
         unlinked.into_iter().map(|member| member.raft_id).collect()
     }
 
     /// The response to a node without a link, if it is fenced or sends a fence check. A fence is final, so it needs no leader.
-    pub(super) fn answer_fenced(&self, question: &MembershipQuestion) -> Option<MembershipAnswer> {
-        let (raft_id, otherwise) = match question {
-            MembershipQuestion::IsFenced { raft_id } => (*raft_id, Some(MembershipAnswer::Unsure)),
-            MembershipQuestion::Join { newcomer, .. } | MembershipQuestion::Announce { newcomer, .. } => {
+    pub(super) fn fence_response(&self, request: &MembershipRequest) -> Option<MembershipResponse> {
+        let (raft_id, otherwise) = match request {
+            MembershipRequest::IsFenced { raft_id } => (*raft_id, Some(MembershipResponse::OutcomeUnknown)),
+            MembershipRequest::Join { newcomer, .. } | MembershipRequest::Announce { newcomer, .. } => {
                 (newcomer.raft_id, None)
             }
             _ => return None,
         };
-        let is_fenced = self.placement_now().is_fenced(raft_id);
-        is_fenced.then_some(MembershipAnswer::NotWelcome(JoinRefusal::Removed)).or(otherwise)
+        let is_fenced = self.current_placement().is_fenced(raft_id);
+        is_fenced.then_some(MembershipResponse::Rejected(JoinRejection::Removed)).or(otherwise)
     }
 }
 

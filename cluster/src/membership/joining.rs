@@ -2,16 +2,16 @@
 //!
 //! Such a node runs its links, but no groups. A node that is rejected has changed nothing anywhere, and its error says what to do. A node
 //! that is admitted twice, because the first response was lost, is one member. If all nodes start with the same settings, there is no
-//! cluster to join, and one of them [bootstraps](super::founding) the cluster.
+//! cluster to join, and one of them [bootstraps](super::bootstrap) the cluster.
 
 use super::{
-    founding::{founds, who_waits, why_it_waits},
-    message::{JoinRefusal, JoinWelcome, MembershipAnswer, MembershipQuestion, WaitingNode},
+    bootstrap::{find_waiting_nodes, should_bootstrap, waiting_reason},
+    message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse, WaitingNode},
 };
 use crate::{
-    limits::{JOIN_PAUSE_MS, JOIN_SAY_MS},
+    limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
     links::interface::{JoinFailure, PeerLink},
-    store::opening::StartError,
+    store::data_dir::StartError,
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// The request of a node that wants to join.
-pub(crate) struct Asked<'a> {
+pub(crate) struct JoinParams<'a> {
     /// The addresses to try, in order.
     pub(crate) addresses: &'a [String],
     /// The cluster that it belongs to, if it was admitted before.
@@ -32,11 +32,11 @@ pub(crate) struct Asked<'a> {
 }
 
 /// How a node got a cluster.
-pub(crate) enum Joined {
+pub(crate) enum JoinOutcome {
     /// It was admitted.
-    LetIn(JoinWelcome),
+    Admitted(JoinAccepted),
     /// There is none yet, and it must bootstrap it.
-    Founds,
+    Bootstrap,
 }
 
 /// The last result from each address.
@@ -44,150 +44,162 @@ pub(crate) enum Joined {
 struct JoinResults(Mutex<BTreeMap<String, String>>);
 
 impl JoinResults {
-    fn note(&self, address: &str, why: String) {
-        self.0.lock().insert(address.to_owned(), why);
+    fn record(&self, address: &str, reason: String) {
+        self.0.lock().insert(address.to_owned(), reason);
     }
 
     fn text(&self) -> String {
-        self.0.lock().iter().map(|(address, why)| format!("{address}: {why}")).collect::<Vec<_>>().join("; ")
+        self.0.lock().iter().map(|(address, reason)| format!("{address}: {reason}")).collect::<Vec<_>>().join("; ")
     }
 
     /// Logs why this node is not admitted yet, whenever the reason changes.
-    async fn tell(&self) -> Infallible {
-        let mut told = String::new();
+    async fn log_changes(&self) -> Infallible {
+        let mut logged = String::new();
         loop {
-            sleep(Duration::from_millis(JOIN_SAY_MS)).await;
+            sleep(Duration::from_millis(JOIN_LOG_INTERVAL_MS)).await;
             let text = self.text();
-            if text != told {
+            if text != logged {
                 tracing::warn!("this node has not joined a cluster yet, retrying: {text}");
-                told = text;
+                logged = text;
             }
         }
     }
 }
 
-/// Retries until the node is admitted, is rejected or must bootstrap the cluster, or `patience` elapses.
+/// Retries until the node is admitted, is rejected or must bootstrap the cluster, or `max_wait` elapses.
 ///
 /// # Errors
 /// [`StartError`], saying what to do.
-pub(crate) async fn join(link: &dyn PeerLink, asked: &Asked<'_>, patience: Duration) -> Result<Joined, StartError> {
+pub(crate) async fn join(
+    link: &dyn PeerLink,
+    params: &JoinParams<'_>,
+    max_wait: Duration,
+) -> Result<JoinOutcome, StartError> {
     let said = JoinResults::default();
     tokio::select! {
         biased;
-        joined = ask_in_turn(link, asked, patience, &said) => joined,
-        never = said.tell() => match never {},
+        joined = join_with_retry(link, params, max_wait, &said) => joined,
+        never = said.log_changes() => match never {},
     }
 }
 
-async fn ask_in_turn(
+async fn join_with_retry(
     link: &dyn PeerLink,
-    asked: &Asked<'_>,
-    patience: Duration,
+    params: &JoinParams<'_>,
+    max_wait: Duration,
     said: &JoinResults,
-) -> Result<Joined, StartError> {
-    let question = MembershipQuestion::Join {
-        cluster_id: asked.cluster_id.clone(),
-        partitions: asked.partitions,
-        newcomer: asked.newcomer.clone(),
+) -> Result<JoinOutcome, StartError> {
+    let request = MembershipRequest::Join {
+        cluster_id: params.cluster_id.clone(),
+        partitions: params.partitions,
+        newcomer: params.newcomer.clone(),
     };
-    let question = question.sealed();
-    let mut deadline = Instant::now() + patience;
+    let request = request.sealed();
+    let mut deadline = Instant::now() + max_wait;
     // Nodes that bootstrap the cluster together have to wait at the same time, and may be started minutes apart.
     let is_awaited =
-        asked.cluster_id.is_none() && asked.addresses.len() > 1 && asked.addresses.contains(&asked.newcomer.peer);
-    asked.addresses.iter().for_each(|address| said.note(address, "no response yet".into()));
-    let mut pause_ms = JOIN_PAUSE_MS.0;
+        params.cluster_id.is_none() && params.addresses.len() > 1 && params.addresses.contains(&params.newcomer.peer);
+    params.addresses.iter().for_each(|address| said.record(address, "no response yet".into()));
+    let mut pause_ms = JOIN_BACKOFF_MS.0;
     loop {
-        for address in asked.addresses {
-            let why = match timeout_at(deadline, link.join(address, question.clone())).await {
+        for address in params.addresses {
+            let reason = match timeout_at(deadline, link.join(address, request.clone())).await {
                 Err(_) => "timed out".to_owned(),
                 Ok(Err(JoinFailure::WrongKey { address })) => return Err(StartError::WrongKey { address }),
-                Ok(Err(JoinFailure::Unreachable { why, .. })) => why,
-                Ok(Ok(answer)) => match MembershipAnswer::opened(&answer) {
-                    Some(MembershipAnswer::Welcome(welcome)) => return Ok(Joined::LetIn(welcome)),
-                    Some(MembershipAnswer::NotWelcome(refusal)) => return Err(refused(asked, address, refusal)),
+                Ok(Err(JoinFailure::Unreachable { reason, .. })) => reason,
+                Ok(Ok(response)) => match MembershipResponse::opened(&response) {
+                    Some(MembershipResponse::Accepted(welcome)) => return Ok(JoinOutcome::Admitted(welcome)),
+                    Some(MembershipResponse::Rejected(rejection)) => {
+                        return Err(start_error(params, address, rejection));
+                    }
                     Some(_) => "that node cannot reach its placement leader".to_owned(),
                     None => "malformed response; check that both nodes run compatible versions".to_owned(),
                 },
             };
-            said.note(address, why);
+            said.record(address, reason);
         }
-        if timeout_at(deadline, is_founder(link, asked, said)).await == Ok(true) {
-            return Ok(Joined::Founds);
+        if timeout_at(deadline, should_bootstrap_now(link, params, said)).await == Ok(true) {
+            return Ok(JoinOutcome::Bootstrap);
         }
         let next = Instant::now() + Duration::from_millis(pause_ms);
         if next >= deadline && is_awaited {
-            deadline = next + patience;
+            deadline = next + max_wait;
         } else if next >= deadline {
-            return Err(StartError::NeverJoined { patience, said: said.text() });
+            return Err(StartError::JoinTimedOut { patience: max_wait, said: said.text() });
         }
         sleep_until(next).await;
-        pause_ms = (pause_ms * 2).min(JOIN_PAUSE_MS.1);
+        pause_ms = (pause_ms * 2).min(JOIN_BACKOFF_MS.1);
     }
 }
 
 /// Whether no listed node has a cluster, and this one must bootstrap it.
-async fn is_founder(link: &dyn PeerLink, asked: &Asked<'_>, said: &JoinResults) -> bool {
+async fn should_bootstrap_now(link: &dyn PeerLink, params: &JoinParams<'_>, said: &JoinResults) -> bool {
     // A node that was admitted before has a cluster, although it does not know the members yet.
-    if asked.cluster_id.is_some() {
+    if params.cluster_id.is_some() {
         return false;
     }
-    let me = WaitingNode { raft_id: asked.newcomer.raft_id, join: asked.addresses.to_vec() };
-    let waiting = who_waits(link, &me).await;
-    for (address, other) in asked.addresses.iter().zip(&waiting) {
+    let me = WaitingNode { raft_id: params.newcomer.raft_id, join: params.addresses.to_vec() };
+    let waiting = find_waiting_nodes(link, &me).await;
+    for (address, other) in params.addresses.iter().zip(&waiting) {
         if let Some(other) = other {
-            said.note(address, why_it_waits(&me, other));
+            said.record(address, waiting_reason(&me, other));
         }
     }
-    founds(&me, &asked.newcomer.peer, &waiting)
+    should_bootstrap(&me, &params.newcomer.peer, &waiting)
 }
 
-/// Checks in parallel whether the configured addresses belong to this node's cluster, for up to `patience`. A response from another cluster
+/// Checks in parallel whether the configured addresses belong to this node's cluster, for up to `max_wait`. A response from another cluster
 /// ends the start. Missing responses do not matter, since the whole cluster may be starting.
 ///
 /// # Errors
 /// `WrongCluster` and `WrongKey`; nothing was changed anywhere.
-pub(crate) async fn greet(link: &dyn PeerLink, asked: &Asked<'_>, patience: Duration) -> Result<(), StartError> {
-    let cluster_id = asked.cluster_id.clone().unwrap_or_default();
-    let question = MembershipQuestion::Greet { cluster_id }.sealed();
-    let mut answers: FuturesUnordered<_> = asked
+pub(crate) async fn verify_cluster(
+    link: &dyn PeerLink,
+    params: &JoinParams<'_>,
+    max_wait: Duration,
+) -> Result<(), StartError> {
+    let cluster_id = params.cluster_id.clone().unwrap_or_default();
+    let request = MembershipRequest::CheckCluster { cluster_id }.sealed();
+    let mut responses: FuturesUnordered<_> = params
         .addresses
         .iter()
-        .map(|address| link.join(address, question.clone()).map(move |answer| (address, answer)))
+        .map(|address| link.join(address, request.clone()).map(move |response| (address, response)))
         .collect();
-    let heard = async {
-        while let Some((address, answer)) = answers.next().await {
-            match answer {
+    let check = async {
+        while let Some((address, response)) = responses.next().await {
+            match response {
                 Err(JoinFailure::WrongKey { address }) => return Err(StartError::WrongKey { address }),
                 Err(JoinFailure::Unreachable { .. }) => {}
-                Ok(answer) => match MembershipAnswer::opened(&answer) {
-                    Some(MembershipAnswer::NotWelcome(refusal @ JoinRefusal::WrongCluster { .. })) => {
-                        return Err(refused(asked, address, refusal));
+                Ok(response) => match MembershipResponse::opened(&response) {
+                    Some(MembershipResponse::Rejected(rejection @ JoinRejection::WrongCluster { .. })) => {
+                        return Err(start_error(params, address, rejection));
                     }
                     // It is of the same cluster. Everything else is settled once the groups run.
-                    Some(MembershipAnswer::Welcome(_) | MembershipAnswer::NotWelcome(_)) => return Ok(()),
+                    Some(MembershipResponse::Accepted(_) | MembershipResponse::Rejected(_)) => return Ok(()),
                     _ => {}
                 },
             }
         }
         Ok(())
     };
-    timeout(patience, heard).await.unwrap_or(Ok(()))
+    timeout(max_wait, check).await.unwrap_or(Ok(()))
 }
 
-fn refused(asked: &Asked<'_>, address: &str, refusal: JoinRefusal) -> StartError {
+fn start_error(params: &JoinParams<'_>, address: &str, rejection: JoinRejection) -> StartError {
     let address = address.to_owned();
-    match refusal {
-        JoinRefusal::WrongCluster { ours } => {
-            StartError::WrongCluster { address, theirs: ours, ours: asked.cluster_id.clone().unwrap_or_default() }
+    match rejection {
+        JoinRejection::WrongCluster { ours } => {
+            StartError::WrongCluster { address, theirs: ours, ours: params.cluster_id.clone().unwrap_or_default() }
         }
-        JoinRefusal::Partitions { ours } => StartError::Partitions { founded: ours, asked: asked.partitions },
-        JoinRefusal::Placement(PlacementRejection::NameInUse { name }) => StartError::NameInUse { address, name },
-        JoinRefusal::Placement(why @ PlacementRejection::IncompatibleProtocol { .. }) => {
-            StartError::Incompatible { address, why: why.to_string() }
+        JoinRejection::Partitions { ours } => StartError::Partitions { founded: ours, asked: params.partitions },
+        JoinRejection::Placement(PlacementRejection::NameInUse { name }) => StartError::NameInUse { address, name },
+        JoinRejection::Placement(reason @ PlacementRejection::IncompatibleProtocol { .. }) => {
+            StartError::Incompatible { address, reason: reason.to_string() }
         }
-        JoinRefusal::Removed => StartError::Refused { address, why: "this node was removed from the cluster".into() },
-        JoinRefusal::Placement(why) => StartError::Refused { address, why: why.to_string() },
-        JoinRefusal::Unadvertised { name, peer } => StartError::Unadvertised { address, name, peer },
+        JoinRejection::Removed => {
+            StartError::Rejected { address, reason: "this node was removed from the cluster".into() }
+        }
+        JoinRejection::Placement(reason) => StartError::Rejected { address, reason: reason.to_string() },
+        JoinRejection::Unadvertised { name, peer } => StartError::Unadvertised { address, name, peer },
     }
 }

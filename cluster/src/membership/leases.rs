@@ -15,8 +15,8 @@ struct LastHeartbeat {
     generation: u64,
     at_ms: u64,
     leads: Vec<u16>,
-    measured: clock::Measured,
-    clock: clock::ClockJudgement,
+    measured: clock::ClockOffset,
+    clock: clock::ClockVerdict,
 }
 
 /// What the placement says of a member, and since when this leader knows that.
@@ -32,7 +32,7 @@ struct LeasedMember {
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTable {
     /// By Raft id. A wiped node that comes back under its old name has a new id, and its starts are counted from 1 again.
-    heard: BTreeMap<u64, LastHeartbeat>,
+    last_seen: BTreeMap<u64, LastHeartbeat>,
     known: BTreeMap<NodeName, LeasedMember>,
     /// When this node was last awake.
     awake_ms: Option<u64>,
@@ -40,34 +40,34 @@ pub(crate) struct LeaseTable {
 
 impl LeaseTable {
     /// Records a heartbeat. `unix_ms` is this node's wall clock. Returns whether the leader should plan again.
-    pub(crate) fn hear(&mut self, raft_id: u64, heartbeat: &Heartbeat, now_ms: u64, unix_ms: u64) -> bool {
-        let before = self.heard.get(&raft_id);
+    pub(crate) fn record_heartbeat(&mut self, raft_id: u64, heartbeat: &Heartbeat, now_ms: u64, unix_ms: u64) -> bool {
+        let before = self.last_seen.get(&raft_id);
         if before.is_some_and(|before| before.generation > heartbeat.generation) {
             return false;
         }
-        let is_news = before.is_none_or(|before| {
+        let needs_replan = before.is_none_or(|before| {
             before.generation != heartbeat.generation
                 || before.leads.is_empty() != heartbeat.leads.is_empty()
                 || before.at_ms + LEASE_MS <= now_ms
         });
-        let measured = clock::Ours { unix_ms, now_ms }.measure(heartbeat.unix_ms);
-        let same_start = before.filter(|before| before.generation == heartbeat.generation);
-        let clock = same_start.map(|before| before.clock).unwrap_or_default();
+        let measured = clock::LocalClocks { unix_ms, now_ms }.measure(heartbeat.unix_ms);
+        let same_incarnation = before.filter(|before| before.generation == heartbeat.generation);
+        let clock = same_incarnation.map(|before| before.clock).unwrap_or_default();
         let leads = heartbeat.leads.clone();
         if before.is_none() {
-            self.heard.values_mut().for_each(|heard| heard.clock.look_again());
+            self.last_seen.values_mut().for_each(|last_seen| last_seen.clock.reset_samples());
         }
-        self.heard
+        self.last_seen
             .insert(raft_id, LastHeartbeat { generation: heartbeat.generation, at_ms: now_ms, leads, measured, clock });
-        let all = self.heard.values().map(|heard| heard.measured);
-        let far = all.len() >= CLOCKS_MIN && clock::is_far(measured.ahead_ms, all);
+        let all = self.last_seen.values().map(|last_seen| last_seen.measured);
+        let far = all.len() >= CLOCKS_MIN && clock::is_outlier(measured.ahead_ms, all);
         let mut now = clock;
-        now.look(far);
-        if let Some(heard) = self.heard.get_mut(&raft_id) {
-            heard.clock = now;
+        now.observe(far);
+        if let Some(last_seen) = self.last_seen.get_mut(&raft_id) {
+            last_seen.clock = now;
         }
-        let is_off = now.is_off;
-        if is_off != clock.is_off {
+        let is_off = now.is_skewed;
+        if is_off != clock.is_skewed {
             tracing::warn!(
                 raft_id,
                 ahead_ms = measured.ahead_ms,
@@ -75,12 +75,12 @@ impl LeaseTable {
                 "a node's clock drifted away from the median of the cluster's clocks, or returned to it"
             );
         }
-        is_news || is_off != clock.is_off || now.is_known() != clock.is_known()
+        needs_replan || is_off != clock.is_skewed || now.is_known() != clock.is_known()
     }
 
     /// Records that this node is awake. If it was not for a while, it may have missed heartbeats: every member that is not down gets a
     /// full lease again.
-    pub(crate) fn awake(&mut self, now_ms: u64) {
+    pub(crate) fn record_awake(&mut self, now_ms: u64) {
         let before = self.awake_ms.replace(now_ms);
         if before.is_some_and(|before| now_ms > before + AWAKE_MAX_MS) {
             tracing::warn!("this process was paused; renewing the leases of all live members");
@@ -89,10 +89,10 @@ impl LeaseTable {
     }
 
     /// Records the members as committed.
-    pub(crate) fn look_at(&mut self, placement: &Placement, now_ms: u64) {
-        self.awake(now_ms);
+    pub(crate) fn sync_members(&mut self, placement: &Placement, now_ms: u64) {
+        self.record_awake(now_ms);
         let ids: BTreeSet<u64> = placement.members.values().map(|member| member.raft_id).collect();
-        self.heard.retain(|raft_id, _| ids.contains(raft_id));
+        self.last_seen.retain(|raft_id, _| ids.contains(raft_id));
         self.known.retain(|name, _| placement.members.contains_key(name));
         for (name, member) in &placement.members {
             let (raft_id, generation, is_down) = (member.raft_id, member.generation, member.is_down());
@@ -107,18 +107,18 @@ impl LeaseTable {
 
     /// The last heartbeat of this node instance, if any.
     fn lease_of(&self, member: &Member) -> Option<&LastHeartbeat> {
-        self.heard.get(&member.raft_id).filter(|heard| heard.generation == member.generation)
+        self.last_seen.get(&member.raft_id).filter(|last_seen| last_seen.generation == member.generation)
     }
 
-    fn is_heard(&self, member: &Member, now_ms: u64) -> bool {
-        self.lease_of(member).is_some_and(|heard| now_ms < heard.at_ms + LEASE_MS)
+    fn has_fresh_heartbeat(&self, member: &Member, now_ms: u64) -> bool {
+        self.lease_of(member).is_some_and(|last_seen| now_ms < last_seen.at_ms + LEASE_MS)
     }
 
     /// Whether a member counts as alive. A member that is not down has a lease from when it is first known.
     fn is_live(&self, name: &NodeName, member: &Member, now_ms: u64) -> bool {
         let known = self.known.get(name);
         let is_new = known.is_none_or(|known| now_ms < known.since_ms + LEASE_MS);
-        self.is_heard(member, now_ms) || (is_new && !member.is_down())
+        self.has_fresh_heartbeat(member, now_ms) || (is_new && !member.is_down())
     }
 
     /// The members that count as alive.
@@ -132,23 +132,27 @@ impl LeaseTable {
     #[must_use]
     pub(crate) fn trusted(&self, placement: &Placement, now_ms: u64) -> BTreeSet<NodeName> {
         let is_off = |name: &NodeName| {
-            placement.members.get(name).and_then(|member| self.lease_of(member)).is_some_and(|heard| heard.clock.is_off)
+            placement
+                .members
+                .get(name)
+                .and_then(|member| self.lease_of(member))
+                .is_some_and(|last_seen| last_seen.clock.is_skewed)
         };
         self.live(placement, now_ms).into_iter().filter(|name| !is_off(name)).collect()
     }
 
     /// Whether the clocks of all living members have a verdict.
     #[must_use]
-    pub(crate) fn knows_clocks(&self, placement: &Placement, now_ms: u64) -> bool {
+    pub(crate) fn has_clock_verdicts(&self, placement: &Placement, now_ms: u64) -> bool {
         let mut live = placement.members.iter().filter(|(name, member)| self.is_live(name, member, now_ms));
-        live.all(|(_, member)| self.lease_of(member).is_some_and(|heard| heard.clock.is_known()))
+        live.all(|(_, member)| self.lease_of(member).is_some_and(|last_seen| last_seen.clock.is_known()))
     }
 
     /// The members that lead partitions, by their own heartbeats.
     #[must_use]
     pub(crate) fn leading(&self, placement: &Placement) -> BTreeSet<NodeName> {
         // A member that has sent no heartbeat yet may lead.
-        let leads = |member: &Member| self.lease_of(member).is_none_or(|heard| !heard.leads.is_empty());
+        let leads = |member: &Member| self.lease_of(member).is_none_or(|last_seen| !last_seen.leads.is_empty());
         placement.members.iter().filter(|(_, member)| leads(member)).map(|(name, _)| name.clone()).collect()
     }
 
@@ -166,9 +170,9 @@ impl LeaseTable {
         replace_after_ms: u64,
     ) -> Option<PlacementCommand> {
         let (name, generation) = (name.clone(), member.generation);
-        let is_heard = self.is_heard(member, now_ms);
+        let has_fresh_heartbeat = self.has_fresh_heartbeat(member, now_ms);
         match member.state {
-            MemberState::Joining | MemberState::Down(_) if is_heard => {
+            MemberState::Joining | MemberState::Down(_) if has_fresh_heartbeat => {
                 Some(PlacementCommand::DeclareUp { name, generation })
             }
             MemberState::Down(MemberPhase::Gone | MemberPhase::Removing) => None,
@@ -189,8 +193,8 @@ impl LeaseTable {
             if member.is_down() {
                 return Some(known.saturating_add(replace_after_ms));
             }
-            let heard = self.lease_of(member).map_or(0, |heard| heard.at_ms);
-            Some(heard.max(known) + LEASE_MS)
+            let last_seen = self.lease_of(member).map_or(0, |last_seen| last_seen.at_ms);
+            Some(last_seen.max(known) + LEASE_MS)
         });
         due.min()
     }
@@ -199,16 +203,22 @@ impl LeaseTable {
     /// member that is down does not count, unless its heartbeats have resumed.
     #[must_use]
     pub(crate) fn median_unix_ms(&self, placement: &Placement, now_ms: u64, unix_ms: u64) -> Option<u64> {
-        let there = placement.members.values().filter(|member| !member.is_down() || self.is_heard(member, now_ms));
-        let heard = there.clone().filter(|member| self.is_heard(member, now_ms)).filter_map(|m| self.lease_of(m));
-        clock::median(heard.map(|heard| heard.measured), there.count(), clock::Ours { unix_ms, now_ms })
+        let there =
+            placement.members.values().filter(|member| !member.is_down() || self.has_fresh_heartbeat(member, now_ms));
+        let last_seen =
+            there.clone().filter(|member| self.has_fresh_heartbeat(member, now_ms)).filter_map(|m| self.lease_of(m));
+        clock::median(
+            last_seen.map(|last_seen| last_seen.measured),
+            there.count(),
+            clock::LocalClocks { unix_ms, now_ms },
+        )
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::{CLOCK_OFF_LEASES, CLOCK_OFF_MAX_MS};
+    use crate::limits::{CLOCK_SKEW_MAX_MS, CLOCK_SKEW_SAMPLES};
     use rollcall_presence::{JoiningNode, apply_placement};
 
     fn name(text: &str) -> NodeName {
@@ -250,15 +260,15 @@ mod tests {
     #[test]
     fn who_joins_is_up_once_heard_and_down_after_a_full_lease_of_silence() {
         let (mut placement, mut table) = (three(), LeaseTable::default());
-        table.look_at(&placement, 100);
+        table.sync_members(&placement, 100);
         assert_eq!(table.verdicts(&placement, 100, 1_000_000), []);
-        table.hear(1, &lease(1, &[0]), 200, 1_000);
-        table.hear(2, &lease(1, &[]), 300, 1_000);
+        table.record_heartbeat(1, &lease(1, &[0]), 200, 1_000);
+        table.record_heartbeat(2, &lease(1, &[]), 300, 1_000);
         let up = PlacementCommand::DeclareUp { name: name("n2"), generation: 1 };
         let verdicts = table.verdicts(&placement, 300, 1_000_000);
         assert_eq!(verdicts, [up]);
         carry_out(&mut placement, &verdicts);
-        table.look_at(&placement, 300);
+        table.sync_members(&placement, 300);
         assert_eq!(table.next_due_ms(&placement, 1_000_000), Some(100 + LEASE_MS), "n3 was never heard");
         assert_eq!(table.verdicts(&placement, 99 + LEASE_MS, 1_000_000), []);
         let down = |n: &str| PlacementCommand::DeclareDown { name: name(n), generation: 1 };
@@ -269,82 +279,82 @@ mod tests {
     #[test]
     fn a_node_whose_clock_is_off_lives_and_is_given_nothing_to_lead() {
         let (placement, mut table) = (three(), LeaseTable::default());
-        table.look_at(&placement, 0);
+        table.sync_members(&placement, 0);
         let at = |unix_ms| Heartbeat { unix_ms, ..lease(1, &[]) };
         let all: BTreeSet<NodeName> = ["n1", "n2", "n3"].map(name).into();
-        for turn in 0..u64::from(CLOCK_OFF_LEASES) {
+        for turn in 0..u64::from(CLOCK_SKEW_SAMPLES) {
             assert_eq!(table.trusted(&placement, turn), all, "one that was long on its way says nothing");
-            table.hear(1, &at(1_000), turn, 1_000);
-            table.hear(2, &at(1_100), turn, 1_000);
-            table.hear(3, &at(1_000 + CLOCK_OFF_MAX_MS + 200), turn, 1_000);
+            table.record_heartbeat(1, &at(1_000), turn, 1_000);
+            table.record_heartbeat(2, &at(1_100), turn, 1_000);
+            table.record_heartbeat(3, &at(1_000 + CLOCK_SKEW_MAX_MS + 200), turn, 1_000);
         }
         assert_eq!(table.trusted(&placement, 9), ["n1", "n2"].map(name).into());
         assert_eq!(table.live(&placement, 9), all);
-        for turn in 1..u64::from(CLOCK_OFF_LEASES) {
-            table.hear(3, &at(1_050), 9 + turn, 1_000);
+        for turn in 1..u64::from(CLOCK_SKEW_SAMPLES) {
+            table.record_heartbeat(3, &at(1_050), 9 + turn, 1_000);
             assert_eq!(table.trusted(&placement, 9), ["n1", "n2"].map(name).into(), "it may be off again at once");
         }
-        assert!(table.hear(3, &at(1_050), 19, 1_000), "that it is right again is news");
+        assert!(table.record_heartbeat(3, &at(1_050), 19, 1_000), "that it is right again is news");
         assert_eq!(table.trusted(&placement, 19), all);
     }
 
     #[test]
     fn a_new_leader_does_not_know_the_clocks_before_it_has_heard_everybody_a_few_times() {
         let (placement, mut table) = (three(), LeaseTable::default());
-        table.look_at(&placement, 0);
-        for turn in 0..=u64::from(CLOCK_OFF_LEASES) {
-            assert!(!table.knows_clocks(&placement, turn));
+        table.sync_members(&placement, 0);
+        for turn in 0..=u64::from(CLOCK_SKEW_SAMPLES) {
+            assert!(!table.has_clock_verdicts(&placement, turn));
             for n in 1..=3 {
-                table.hear(n, &lease(1, &[]), turn, 1_000);
+                table.record_heartbeat(n, &lease(1, &[]), turn, 1_000);
             }
         }
-        assert!(table.knows_clocks(&placement, 9));
+        assert!(table.has_clock_verdicts(&placement, 9));
         // However early the wrong clock is reported, it is flagged before the clocks count as known.
         for wrong in 1..=3 {
             let mut table = LeaseTable::default();
-            table.look_at(&placement, 0);
-            for turn in 0..=u64::from(CLOCK_OFF_LEASES) {
+            table.sync_members(&placement, 0);
+            for turn in 0..=u64::from(CLOCK_SKEW_SAMPLES) {
                 for n in 1..=3 {
                     let ahead_ms = if n == wrong { 3_600_000 } else { 0 };
-                    table.hear(n, &Heartbeat { unix_ms: 1_000 + ahead_ms, ..lease(1, &[]) }, turn, 1_000);
+                    table.record_heartbeat(n, &Heartbeat { unix_ms: 1_000 + ahead_ms, ..lease(1, &[]) }, turn, 1_000);
                     let is_trusted = table.trusted(&placement, turn).contains(&name(&format!("n{wrong}")));
-                    assert!(!(is_trusted && table.knows_clocks(&placement, turn)), "n{wrong} in turn {turn}");
+                    assert!(!(is_trusted && table.has_clock_verdicts(&placement, turn)), "n{wrong} in turn {turn}");
                 }
             }
-            assert!(table.knows_clocks(&placement, 9));
+            assert!(table.has_clock_verdicts(&placement, 9));
         }
         let restarted = JoiningNode { generation: 2, ..newcomer(1) };
         let mut placement = placement;
         apply_placement(&mut placement, &PlacementCommand::Admit(restarted)).unwrap();
-        table.look_at(&placement, 10);
-        assert!(!table.knows_clocks(&placement, 10), "it may have come back with another clock");
+        table.sync_members(&placement, 10);
+        assert!(!table.has_clock_verdicts(&placement, 10), "it may have come back with another clock");
     }
 
     #[test]
     fn a_wiped_node_that_comes_back_under_its_name_is_heard_and_what_it_was_is_not() {
         let (mut placement, mut table) = (three(), LeaseTable::default());
-        table.look_at(&placement, 0);
-        table.hear(3, &lease(8, &[]), 0, 1_000);
+        table.sync_members(&placement, 0);
+        table.record_heartbeat(3, &lease(8, &[]), 0, 1_000);
         let member = placement.members.get_mut(&name("n3")).unwrap();
         (member.raft_id, member.generation) = (33, 1);
-        table.look_at(&placement, 10);
-        assert!(table.hear(33, &lease(1, &[]), 20, 1_000), "its starts are counted afresh");
-        table.hear(3, &lease(9, &[]), 30, 1_000);
-        assert!(table.is_heard(&placement.members[&name("n3")], 30));
+        table.sync_members(&placement, 10);
+        assert!(table.record_heartbeat(33, &lease(1, &[]), 20, 1_000), "its starts are counted afresh");
+        table.record_heartbeat(3, &lease(9, &[]), 30, 1_000);
+        assert!(table.has_fresh_heartbeat(&placement.members[&name("n3")], 30));
         placement.members.get_mut(&name("n3")).unwrap().raft_id = 333;
-        assert!(!table.is_heard(&placement.members[&name("n3")], 30), "another one's sign of life");
+        assert!(!table.has_fresh_heartbeat(&placement.members[&name("n3")], 30), "another one's sign of life");
     }
 
     #[test]
     fn who_slept_takes_nobody_s_silence_for_death() {
         let (placement, mut table) = (three(), LeaseTable::default());
-        table.look_at(&placement, 0);
-        table.awake(AWAKE_MAX_MS);
+        table.sync_members(&placement, 0);
+        table.record_awake(AWAKE_MAX_MS);
         let now = 2 * LEASE_MS;
-        table.look_at(&placement, now);
+        table.sync_members(&placement, now);
         let down = |verdict: &PlacementCommand| matches!(verdict, PlacementCommand::DeclareDown { .. });
         assert!(!table.verdicts(&placement, now, 1_000_000).iter().any(down), "it was not awake");
-        (now..now + LEASE_MS).step_by(500).for_each(|ms| table.awake(ms));
+        (now..now + LEASE_MS).step_by(500).for_each(|ms| table.record_awake(ms));
         assert!(!table.verdicts(&placement, now + LEASE_MS - 1, 1_000_000).iter().any(down));
         assert!(table.verdicts(&placement, now + LEASE_MS, 1_000_000).iter().any(down), "it was");
     }
@@ -352,29 +362,32 @@ mod tests {
     #[test]
     fn a_new_leader_gives_everybody_a_full_lease_and_a_new_start_gets_one_too() {
         let (mut placement, mut table) = (three(), LeaseTable::default());
-        table.look_at(&placement, 1_000_000);
+        table.sync_members(&placement, 1_000_000);
         assert_eq!(table.live(&placement, 1_000_000).len(), 3);
-        table.hear(1, &lease(1, &[]), 1_000_000 + LEASE_MS, 1_000);
+        table.record_heartbeat(1, &lease(1, &[]), 1_000_000 + LEASE_MS, 1_000);
         let restarted = JoiningNode { generation: 2, ..newcomer(1) };
         apply_placement(&mut placement, &PlacementCommand::Admit(restarted)).unwrap();
         let now = 1_000_000 + LEASE_MS + 10;
-        table.look_at(&placement, now);
+        table.sync_members(&placement, now);
         assert!(table.live(&placement, now).contains(&name("n1")), "the lease of its earlier start is not its own");
         assert!(!table.live(&placement, now + LEASE_MS).contains(&name("n1")));
-        assert!(!table.hear(1, &lease(1, &[]), now, 1_000) || !table.is_heard(&placement.members[&name("n1")], now));
+        assert!(
+            !table.record_heartbeat(1, &lease(1, &[]), now, 1_000)
+                || !table.has_fresh_heartbeat(&placement.members[&name("n1")], now)
+        );
     }
 
     #[test]
     fn a_dead_node_is_replaced_after_its_time_and_heard_again_it_is_up() {
         let (mut placement, mut table) = (three(), LeaseTable::default());
-        table.look_at(&placement, 0);
+        table.sync_members(&placement, 0);
         let down = PlacementCommand::DeclareDown { name: name("n1"), generation: 1 };
         apply_placement(&mut placement, &down).unwrap();
-        table.look_at(&placement, 7);
+        table.sync_members(&placement, 7);
         let replace = PlacementCommand::ReplaceGone { name: name("n1"), generation: 1 };
         assert!(!table.verdicts(&placement, 1_006, 1_000).contains(&replace));
         assert!(table.verdicts(&placement, 1_007, 1_000).contains(&replace));
-        table.hear(1, &lease(1, &[]), 1_008, 1_000);
+        table.record_heartbeat(1, &lease(1, &[]), 1_008, 1_000);
         let up = PlacementCommand::DeclareUp { name: name("n1"), generation: 1 };
         assert!(table.verdicts(&placement, 1_008, 1_000).contains(&up));
     }
@@ -382,11 +395,11 @@ mod tests {
     #[test]
     fn who_leads_and_the_median_clock_are_told_from_what_was_heard() {
         let (placement, mut table) = (three(), LeaseTable::default());
-        table.look_at(&placement, 0);
+        table.sync_members(&placement, 0);
         assert_eq!(table.leading(&placement).len(), 3, "silence is no proof of leading nothing");
         for (n, unix_ms, leads) in [(1, 1_000, &[0_u16][..]), (2, 9_000, &[]), (3, 1_010, &[])] {
             let lease = Heartbeat { unix_ms, ..lease(1, leads) };
-            table.hear(n, &lease, 1, 1_000);
+            table.record_heartbeat(n, &lease, 1, 1_000);
             let median = table.median_unix_ms(&placement, 1, 1_000);
             assert_eq!(median, [None, None, Some(1_010)][n as usize - 1], "with {n} of three heard");
         }

@@ -5,11 +5,11 @@
 //! way no group ever counts on a dropped replica: a leader that adds this node again does so after the confirmation, and has had no
 //! response from the replica since it was closed.
 
-use super::{Control, quorum_contact::Confirmed};
+use super::{Controller, quorum_contact::Confirmed};
 use crate::{
     group_ids::name_of,
-    limits::{FAREWELL_MS, SWEEP_MS},
-    links::interface::PeerAt,
+    limits::{REMOVED_LINGER_MS, SWEEP_MS},
+    links::interface::PeerAddress,
 };
 use rollcall_presence::{NodeName, PartitionId, Placement};
 use std::{
@@ -30,88 +30,88 @@ struct LastCheck {
     was_member: bool,
 }
 
-impl Control {
+impl Controller {
     /// Runs until the node is removed.
-    pub(crate) async fn keep_replicas(self: Arc<Self>) {
+    pub(crate) async fn manage_replicas(self: Arc<Self>) {
         let mut placement = self.placement();
         let mut confirmed = self.confirmed.subscribe();
         let mut removed = self.removed.subscribe();
-        let mut kept = LastCheck::default();
-        let mut farewells: Vec<(Instant, NodeName)> = Vec::new();
+        let mut last_check = LastCheck::default();
+        let mut lingering: Vec<(Instant, NodeName)> = Vec::new();
         loop {
             let now = placement.borrow_and_update().clone();
             let fresh = *confirmed.borrow_and_update();
-            if *removed.borrow_and_update() || (kept.was_member && !now.members.contains_key(self.me())) {
-                self.end_for_good().await;
+            if *removed.borrow_and_update() || (last_check.was_member && !now.members.contains_key(self.me())) {
+                self.stop_after_removal().await;
                 return;
             }
             if now.is_bootstrapped() {
-                kept.was_member |= self.is_settled(&now);
-                for gone in kept.members.iter().filter(|name| !now.members.contains_key(*name)) {
-                    farewells.push((Instant::now() + Duration::from_millis(FAREWELL_MS), gone.clone()));
+                last_check.was_member |= self.is_registered(&now);
+                for gone in last_check.members.iter().filter(|name| !now.members.contains_key(*name)) {
+                    lingering.push((Instant::now() + Duration::from_millis(REMOVED_LINGER_MS), gone.clone()));
                 }
-                kept.members = now.members.keys().cloned().collect();
-                self.base.side.look_at(&now, self.is_settled(&now) && !self.is_behind());
-                self.hint(&now);
+                last_check.members = now.members.keys().cloned().collect();
+                self.context.handler.observe_placement(&now, self.is_registered(&now) && !self.is_behind());
+                self.update_leader_hints(&now);
             }
-            farewells.retain(|(until, name)| {
+            lingering.retain(|(until, name)| {
                 let is_over = *until <= Instant::now() || now.members.contains_key(name);
                 if is_over {
-                    self.base.side.forget(name);
+                    self.context.handler.forget(name);
                 }
                 !is_over
             });
-            self.know_members();
-            let done = self.keep_once(&now, fresh, &mut kept).await;
+            self.update_peers();
+            let done = self.sync_replicas(&now, fresh, &mut last_check).await;
             self.restart_repaired(&now).await;
-            let patience = if done && farewells.is_empty() { Duration::MAX } else { Duration::from_millis(SWEEP_MS) };
+            let max_wait = if done && lingering.is_empty() { Duration::MAX } else { Duration::from_millis(SWEEP_MS) };
             let changed = async {
                 tokio::select! {
                     _ = placement.changed() => {}
-                    _ = confirmed.changed(), if !kept.closed.is_empty() => {}
+                    _ = confirmed.changed(), if !last_check.closed.is_empty() => {}
                     _ = removed.changed() => {}
                 }
             };
-            let _ = timeout(patience, changed).await;
+            let _ = timeout(max_wait, changed).await;
         }
     }
 
     /// Opens, closes and drops replicas. Returns whether all of them are as they should be.
-    async fn keep_once(&self, now: &Placement, fresh: Option<Confirmed>, kept: &mut LastCheck) -> bool {
+    async fn sync_replicas(&self, now: &Placement, fresh: Option<Confirmed>, last_check: &mut LastCheck) -> bool {
         if !now.is_bootstrapped() {
             return true;
         }
-        let hosting = &self.base.hosting;
+        let replica_set = &self.context.replica_set;
         let runs: BTreeSet<PartitionId> = now.partitions_hosted_by(self.me()).collect();
-        let held: BTreeSet<PartitionId> = hosting.held().into_iter().collect();
+        let held: BTreeSet<PartitionId> = replica_set.held().into_iter().collect();
         let mut done = true;
         for id in runs.difference(&held) {
-            match hosting.open(*id).await {
-                Ok(()) => drop(kept.closed.remove(id)),
+            match replica_set.open(*id).await {
+                Ok(()) => drop(last_check.closed.remove(id)),
                 Err(error) => {
                     tracing::warn!(%error, "failed to open a replica");
                     done = false;
                 }
             }
         }
-        for id in runs.intersection(&held).filter(|id| kept.closed.remove(id).is_some()) {
-            self.close(*id, false);
+        for id in runs.intersection(&held).filter(|id| last_check.closed.remove(id).is_some()) {
+            self.set_closed(*id, false);
         }
         // A replica whose group did not end in time is no longer held, but must still be dropped.
-        let left: BTreeSet<PartitionId> = held.iter().chain(kept.closed.keys()).copied().collect();
+        let left: BTreeSet<PartitionId> = held.iter().chain(last_check.closed.keys()).copied().collect();
         for id in left.difference(&runs) {
-            let Some(since) = kept.closed.get(id).copied() else {
-                self.close(*id, true);
-                kept.closed.insert(*id, Instant::now());
+            let Some(since) = last_check.closed.get(id).copied() else {
+                self.set_closed(*id, true);
+                last_check.closed.insert(*id, Instant::now());
                 self.heartbeat_now.notify_one();
                 continue;
             };
-            if !fresh.is_some_and(|fresh| fresh.asked_at > since && now.epoch >= fresh.epoch) {
+            if !fresh.is_some_and(|fresh| fresh.sent_at > since && now.epoch >= fresh.epoch) {
                 continue;
             }
-            match hosting.drop_replica(*id).await {
+            match replica_set.drop_replica(*id).await {
                 Ok(()) => {
-                    kept.closed.remove(id);
+                    last_check.closed.remove(id);
                 }
                 Err(error) => {
                     tracing::warn!(group = name_of(*id), %error, "failed to drop a replica");
@@ -122,43 +122,43 @@ impl Control {
         done
     }
 
-    fn close(&self, id: PartitionId, closed: bool) {
-        if let Some(replica) = self.base.hosting.replica(id) {
-            replica.close(closed);
+    fn set_closed(&self, id: PartitionId, closed: bool) {
+        if let Some(replica) = self.context.replica_set.replica(id) {
+            replica.set_closed(closed);
         }
     }
 
-    fn hint(&self, placement: &Placement) {
-        for partition in self.base.hosting.partitions() {
+    fn update_leader_hints(&self, placement: &Placement) {
+        for partition in self.context.replica_set.partitions() {
             let leader = placement.assignment(partition.id()).and_then(|at| at.leader.clone());
-            partition.heard_hint(leader.filter(|leader| leader != self.me()));
+            partition.set_leader_hint(leader.filter(|leader| leader != self.me()));
         }
     }
 
     /// Sets the nodes that the links connect to.
-    pub(crate) fn know_members(&self) {
-        let placement = self.placement_now();
-        let mut members: BTreeMap<NodeName, String> = self.base.side.guests();
-        members.extend(self.base.side.members(&placement).into_iter().map(|member| (member.name, member.peer)));
+    pub(crate) fn update_peers(&self) {
+        let placement = self.current_placement();
+        let mut members: BTreeMap<NodeName, String> = self.context.handler.extra_peers();
+        members.extend(self.context.handler.members(&placement).into_iter().map(|member| (member.name, member.peer)));
         members.remove(self.me());
         if members.is_empty() && !placement.is_bootstrapped() {
             return;
         }
-        let members = members.into_iter().map(|(name, address)| PeerAt { name, address }).collect();
-        self.base.link.know(&self.base.cluster_id, members);
+        let members = members.into_iter().map(|(name, address)| PeerAddress { name, address }).collect();
+        self.context.link.set_members(&self.context.cluster_id, members);
     }
 
-    async fn end_for_good(&self) {
+    async fn stop_after_removal(&self) {
         tracing::error!(
             "this node was removed from the cluster and has stopped serving. To reuse the machine, move its data \
              directory away and start it with the address of a member in cluster.join"
         );
-        self.note_removal();
-        self.stand_alone();
-        self.base.hosting.stop().await;
+        self.record_removal();
+        self.mark_isolated();
+        self.context.replica_set.stop().await;
         // The replicas are of no use anymore. The data stays on disk.
-        for partition in self.base.hosting.partitions() {
-            partition.unseat();
+        for partition in self.context.replica_set.partitions() {
+            partition.detach();
         }
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct Heartbeat {
 
 /// The response to a heartbeat, given once a quorum has confirmed that the responding node leads the placement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct HeartbeatAnswer {
+pub(crate) struct HeartbeatResponse {
     /// The placement leader's term.
     pub term: u64,
     /// The epoch of its placement.
@@ -36,17 +36,17 @@ pub(crate) struct HeartbeatAnswer {
     pub median_unix_ms: u64,
 }
 
-impl HeartbeatAnswer {
+impl HeartbeatResponse {
     /// What the median clock shows, if that is known. Under an older protocol version the leader may run an older release, which responds
     /// without a majority of the clocks, and uses measurements from before its own clock was set.
-    pub(crate) fn middle_clock(self, rules: u16) -> Option<UnixMs> {
-        Some(self.median_unix_ms).filter(|shown| *shown > 0 && rules >= PROTOCOL_WITH_CORRECTION)
+    pub(crate) fn median_time(self, protocol: u16) -> Option<UnixMs> {
+        Some(self.median_unix_ms).filter(|shown| *shown > 0 && protocol >= PROTOCOL_WITH_CORRECTION)
     }
 }
 
 /// A request.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum MembershipQuestion {
+pub(crate) enum MembershipRequest {
     /// A request to join the cluster.
     Join {
         /// The cluster of a node that was admitted before.
@@ -77,12 +77,12 @@ pub(crate) enum MembershipQuestion {
         heartbeat: Heartbeat,
     },
     /// Checks whether a node belongs to this cluster. Every node responds, and nothing changes.
-    Greet {
+    CheckCluster {
         /// The sender's cluster.
         cluster_id: String,
     },
     /// Checks whether a node is waiting to join a cluster. Only such a node responds.
-    Waits,
+    Waiting,
     /// Requests the identity of a running process. Sent only on the join lane, where nodes before protocol version 5 ignore it.
     Identify,
     /// Requests a survivor's report for a repair. Older versions ignore it, which is how a repair detects them.
@@ -129,7 +129,7 @@ pub(crate) struct WaitingNode {
 
 /// A member, as a node needs to know it that does not have the placement yet.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Introduced {
+pub(crate) struct MemberInfo {
     /// Its name.
     pub name: NodeName,
     /// Its Raft id.
@@ -142,7 +142,7 @@ pub(crate) struct Introduced {
 
 /// What a node learns when it is admitted.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct JoinWelcome {
+pub(crate) struct JoinAccepted {
     /// The cluster.
     pub cluster_id: String,
     /// How many partitions it has.
@@ -150,12 +150,12 @@ pub(crate) struct JoinWelcome {
     /// Replicas wanted.
     pub replication: u8,
     /// Its members, including the newcomer.
-    pub members: Vec<Introduced>,
+    pub members: Vec<MemberInfo>,
 }
 
 /// Why a node is not admitted. Nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum JoinRefusal {
+pub(crate) enum JoinRejection {
     /// It belongs to another cluster.
     WrongCluster {
         /// The responding node's cluster.
@@ -179,15 +179,15 @@ pub(crate) enum JoinRefusal {
     },
 }
 
-/// The first protocol version whose nodes can read [`JoinRefusal::Unadvertised`].
-const RULES_WITH_UNADVERTISED: u16 = 4;
+/// The first protocol version whose nodes can read [`JoinRejection::Unadvertised`].
+const PROTOCOL_WITH_UNADVERTISED: u16 = 4;
 
-impl JoinRefusal {
+impl JoinRejection {
     /// Says that `newcomer` and the node `name` at `peer` could not reach each other, in a form that the newcomer's version can read.
     pub(crate) fn unadvertised(newcomer: &JoiningNode, name: NodeName, peer: String) -> Self {
-        if newcomer.protocol_version < RULES_WITH_UNADVERTISED {
-            let why = format!("{peer}, which no other machine can reach: set peer.advertise on {name}");
-            return Self::Placement(PlacementRejection::BadAddress(why));
+        if newcomer.protocol_version < PROTOCOL_WITH_UNADVERTISED {
+            let reason = format!("{peer}, which no other machine can reach: set peer.advertise on {name}");
+            return Self::Placement(PlacementRejection::BadAddress(reason));
         }
         Self::Unadvertised { name, peer }
     }
@@ -195,14 +195,14 @@ impl JoinRefusal {
 
 /// A response.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub(crate) enum MembershipAnswer {
-    /// To [`MembershipQuestion::Join`] and [`MembershipQuestion::Announce`].
-    Welcome(JoinWelcome),
+pub(crate) enum MembershipResponse {
+    /// To [`MembershipRequest::Join`] and [`MembershipRequest::Announce`].
+    Accepted(JoinAccepted),
     /// To the same requests, if the node is not admitted.
-    NotWelcome(JoinRefusal),
-    /// To [`MembershipQuestion::Heartbeat`].
-    HeartbeatAnswer(HeartbeatAnswer),
-    /// To [`MembershipQuestion::Propose`]: committed and applied, or rejected.
+    Rejected(JoinRejection),
+    /// To [`MembershipRequest::Heartbeat`].
+    HeartbeatResponse(HeartbeatResponse),
+    /// To [`MembershipRequest::Propose`]: committed and applied, or rejected.
     Done(Result<Applied, PlacementRejection>),
     /// This node does not lead the placement; nothing was changed.
     NotLeader {
@@ -210,42 +210,42 @@ pub(crate) enum MembershipAnswer {
         leader: Option<NodeName>,
     },
     /// It is not known whether it was committed.
-    Unsure,
+    OutcomeUnknown,
     /// Too many requests at once; nothing was changed.
     Busy,
-    /// To [`MembershipQuestion::Waits`].
-    Waits(WaitingNode),
-    /// To [`MembershipQuestion::Identify`].
+    /// To [`MembershipRequest::Waiting`].
+    Waiting(WaitingNode),
+    /// To [`MembershipRequest::Identify`].
     Identity(ProcessIdentity),
-    /// To [`MembershipQuestion::Survey`] and [`MembershipQuestion::RestartPlacement`].
+    /// To [`MembershipRequest::Survey`] and [`MembershipRequest::RestartPlacement`].
     Survey(Box<SurvivorReport>),
 }
 
-impl MembershipQuestion {
+impl MembershipRequest {
     /// The request in the form that is sent.
     #[must_use]
     pub(crate) fn sealed(&self) -> Vec<u8> {
-        envelope::seal(ContentKind::Question, &codec::encode(self))
+        envelope::seal(ContentKind::Request, &codec::encode(self))
     }
 
     /// Reads a received request; `None` if the bytes are not one.
     #[must_use]
     pub(crate) fn opened(bytes: &[u8]) -> Option<Self> {
-        codec::decode(envelope::open(ContentKind::Question, bytes).ok()?).ok()
+        codec::decode(envelope::open(ContentKind::Request, bytes).ok()?).ok()
     }
 }
 
-impl MembershipAnswer {
+impl MembershipResponse {
     /// The response in the form that is sent.
     #[must_use]
     pub(crate) fn sealed(&self) -> Vec<u8> {
-        envelope::seal(ContentKind::Answer, &codec::encode(self))
+        envelope::seal(ContentKind::Response, &codec::encode(self))
     }
 
     /// Decodes a received response; `None` if the bytes are not one.
     #[must_use]
     pub(crate) fn opened(bytes: &[u8]) -> Option<Self> {
-        codec::decode(envelope::open(ContentKind::Answer, bytes).ok()?).ok()
+        codec::decode(envelope::open(ContentKind::Response, bytes).ok()?).ok()
     }
 }
 
@@ -255,10 +255,10 @@ mod tests {
 
     #[test]
     fn a_leader_that_may_be_older_is_not_asked_for_the_time() {
-        let leased = |median_unix_ms| HeartbeatAnswer { term: 1, epoch: 1, median_unix_ms };
-        assert_eq!(leased(7).middle_clock(PROTOCOL_WITH_CORRECTION), Some(7));
-        assert_eq!(leased(7).middle_clock(PROTOCOL_WITH_CORRECTION - 1), None);
-        assert_eq!(leased(0).middle_clock(PROTOCOL_WITH_CORRECTION), None);
+        let leased = |median_unix_ms| HeartbeatResponse { term: 1, epoch: 1, median_unix_ms };
+        assert_eq!(leased(7).median_time(PROTOCOL_WITH_CORRECTION), Some(7));
+        assert_eq!(leased(7).median_time(PROTOCOL_WITH_CORRECTION - 1), None);
+        assert_eq!(leased(0).median_time(PROTOCOL_WITH_CORRECTION), None);
     }
 
     fn newcomer() -> JoiningNode {
@@ -276,85 +276,84 @@ mod tests {
     #[test]
     fn questions_and_answers_open_as_they_were_sealed_and_nothing_else_opens() {
         let name = NodeName::new("n2").unwrap();
-        let questions = [
-            MembershipQuestion::Join { cluster_id: None, partitions: 32, newcomer: newcomer() },
-            MembershipQuestion::Announce { cluster_id: "c".into(), newcomer: newcomer() },
-            MembershipQuestion::Heartbeat(Heartbeat { generation: 1, unix_ms: 2, epoch: 3, leads: vec![4, 5] }),
-            MembershipQuestion::Propose(PlacementCommand::Drain { name: name.clone() }),
-            MembershipQuestion::Relayed {
+        let requests = [
+            MembershipRequest::Join { cluster_id: None, partitions: 32, newcomer: newcomer() },
+            MembershipRequest::Announce { cluster_id: "c".into(), newcomer: newcomer() },
+            MembershipRequest::Heartbeat(Heartbeat { generation: 1, unix_ms: 2, epoch: 3, leads: vec![4, 5] }),
+            MembershipRequest::Propose(PlacementCommand::Drain { name: name.clone() }),
+            MembershipRequest::Relayed {
                 name: name.clone(),
                 raft_id: 7,
                 heartbeat: Heartbeat { generation: 1, unix_ms: 2, epoch: 3, leads: Vec::new() },
             },
-            MembershipQuestion::Greet { cluster_id: "c".into() },
-            MembershipQuestion::Waits,
+            MembershipRequest::CheckCluster { cluster_id: "c".into() },
+            MembershipRequest::Waiting,
         ];
-        for question in questions {
-            let sealed = question.sealed();
-            assert_eq!(MembershipQuestion::opened(&sealed), Some(question));
-            assert_eq!(MembershipQuestion::opened(&sealed[..sealed.len() - 1]), None);
-            assert_eq!(MembershipAnswer::opened(&sealed), None);
+        for request in requests {
+            let sealed = request.sealed();
+            assert_eq!(MembershipRequest::opened(&sealed), Some(request));
+            assert_eq!(MembershipRequest::opened(&sealed[..sealed.len() - 1]), None);
+            assert_eq!(MembershipResponse::opened(&sealed), None);
         }
-        let introduced = Introduced { name, raft_id: 7, generation: 1, peer: "p:2".into() };
-        let answers = [
-            MembershipAnswer::Welcome(JoinWelcome {
+        let introduced = MemberInfo { name, raft_id: 7, generation: 1, peer: "p:2".into() };
+        let responses = [
+            MembershipResponse::Accepted(JoinAccepted {
                 cluster_id: "c".into(),
                 partitions: 32,
                 replication: 3,
                 members: vec![introduced],
             }),
-            MembershipAnswer::NotWelcome(JoinRefusal::Placement(PlacementRejection::NotBootstrapped)),
-            MembershipAnswer::NotWelcome(JoinRefusal::Unadvertised {
+            MembershipResponse::Rejected(JoinRejection::Placement(PlacementRejection::NotBootstrapped)),
+            MembershipResponse::Rejected(JoinRejection::Unadvertised {
                 name: NodeName::new("n1").unwrap(),
                 peer: "0.0.0.0:1".into(),
             }),
-            MembershipAnswer::Done(Ok(Applied::Changed)),
-            MembershipAnswer::NotLeader { leader: None },
-            MembershipAnswer::Waits(WaitingNode { raft_id: 7, join: vec!["p:2".into()] }),
+            MembershipResponse::Done(Ok(Applied::Changed)),
+            MembershipResponse::NotLeader { leader: None },
+            MembershipResponse::Waiting(WaitingNode { raft_id: 7, join: vec!["p:2".into()] }),
         ];
-        for answer in answers {
-            assert_eq!(MembershipAnswer::opened(&answer.sealed()), Some(answer));
+        for response in responses {
+            assert_eq!(MembershipResponse::opened(&response.sealed()), Some(response));
         }
     }
 
     #[test]
     fn an_older_newcomer_gets_a_refusal_that_it_knows() {
-        let refusal = |rules| {
-            let newcomer = JoiningNode { protocol_version: rules, ..newcomer() };
-            JoinRefusal::unadvertised(&newcomer, NodeName::new("n1").unwrap(), "0.0.0.0:1".into())
+        let rejection = |protocol| {
+            let newcomer = JoiningNode { protocol_version: protocol, ..newcomer() };
+            JoinRejection::unadvertised(&newcomer, NodeName::new("n1").unwrap(), "0.0.0.0:1".into())
         };
-        let JoinRefusal::Placement(why) = refusal(3) else { panic!("the last one that it knows") };
-        assert!(why.to_string().contains("set peer.advertise on n1"), "{why}");
-        assert!(matches!(refusal(4), JoinRefusal::Unadvertised { .. }));
+        let JoinRejection::Placement(reason) = rejection(3) else { panic!("the last one that it knows") };
+        assert!(reason.to_string().contains("set peer.advertise on n1"), "{reason}");
+        assert!(matches!(rejection(4), JoinRejection::Unadvertised { .. }));
     }
 
     #[test]
     fn golden_bytes() {
-        let heartbeat =
-            MembershipQuestion::Heartbeat(Heartbeat { generation: 1, unix_ms: 2, epoch: 3, leads: vec![4] });
+        let heartbeat = MembershipRequest::Heartbeat(Heartbeat { generation: 1, unix_ms: 2, epoch: 3, leads: vec![4] });
         assert_eq!(heartbeat.sealed()[envelope::HEADER_BYTES..], [2, 1, 2, 3, 1, 4]);
-        let join = MembershipQuestion::Join { cluster_id: None, partitions: 32, newcomer: newcomer() };
+        let join = MembershipRequest::Join { cluster_id: None, partitions: 32, newcomer: newcomer() };
         let wanted = [&[0, 0, 32][..], b"\x02n2\x07\x01\x03h:1\x03p:2\x010\x01"].concat();
         assert_eq!(join.sealed()[envelope::HEADER_BYTES..], wanted);
-        let leased = MembershipAnswer::HeartbeatAnswer(HeartbeatAnswer { term: 1, epoch: 2, median_unix_ms: 3 });
+        let leased = MembershipResponse::HeartbeatResponse(HeartbeatResponse { term: 1, epoch: 2, median_unix_ms: 3 });
         assert_eq!(leased.sealed()[envelope::HEADER_BYTES..], [2, 1, 2, 3]);
-        let unadvertised = JoinRefusal::Unadvertised { name: NodeName::new("n1").unwrap(), peer: "h:1".into() };
+        let unadvertised = JoinRejection::Unadvertised { name: NodeName::new("n1").unwrap(), peer: "h:1".into() };
         let wanted = [&[1, 4][..], b"\x02n1\x03h:1"].concat();
-        assert_eq!(MembershipAnswer::NotWelcome(unadvertised).sealed()[envelope::HEADER_BYTES..], wanted);
-        assert_eq!(MembershipAnswer::Busy.sealed()[envelope::HEADER_BYTES..], [6]);
-        assert_eq!(MembershipQuestion::Waits.sealed()[envelope::HEADER_BYTES..], [6]);
-        assert_eq!(MembershipQuestion::Identify.sealed()[envelope::HEADER_BYTES..], [7]);
+        assert_eq!(MembershipResponse::Rejected(unadvertised).sealed()[envelope::HEADER_BYTES..], wanted);
+        assert_eq!(MembershipResponse::Busy.sealed()[envelope::HEADER_BYTES..], [6]);
+        assert_eq!(MembershipRequest::Waiting.sealed()[envelope::HEADER_BYTES..], [6]);
+        assert_eq!(MembershipRequest::Identify.sealed()[envelope::HEADER_BYTES..], [7]);
         let process =
             ProcessIdentity { cluster_id: "c".into(), raft_id: 7, generation: 2, nonce: 9, is_admitted: true };
-        assert_eq!(MembershipAnswer::Identity(process).sealed()[envelope::HEADER_BYTES..], [8, 1, b'c', 7, 2, 9, 1]);
-        assert_eq!(MembershipQuestion::Survey.sealed()[envelope::HEADER_BYTES..], [8]);
-        let restart = MembershipQuestion::RestartPlacement { last_term: 2, term: 3, lost: vec![4] };
+        assert_eq!(MembershipResponse::Identity(process).sealed()[envelope::HEADER_BYTES..], [8, 1, b'c', 7, 2, 9, 1]);
+        assert_eq!(MembershipRequest::Survey.sealed()[envelope::HEADER_BYTES..], [8]);
+        let restart = MembershipRequest::RestartPlacement { last_term: 2, term: 3, lost: vec![4] };
         assert_eq!(restart.sealed()[envelope::HEADER_BYTES..], [9, 2, 3, 1, 4]);
-        assert_eq!(MembershipQuestion::IsFenced { raft_id: 4 }.sealed()[envelope::HEADER_BYTES..], [10, 4]);
+        assert_eq!(MembershipRequest::IsFenced { raft_id: 4 }.sealed()[envelope::HEADER_BYTES..], [10, 4]);
         let (placement, reaches, replicas) = Default::default();
-        let survey = MembershipAnswer::Survey(Box::new(SurvivorReport { placement, reaches, replicas }));
+        let survey = MembershipResponse::Survey(Box::new(SurvivorReport { placement, reaches, replicas }));
         assert_eq!(survey.sealed()[envelope::HEADER_BYTES..], [9, 0, 0, 0, 0, 0, 0, 0, 0]);
-        let waits = MembershipAnswer::Waits(WaitingNode { raft_id: 7, join: vec!["p:2".into()] });
+        let waits = MembershipResponse::Waiting(WaitingNode { raft_id: 7, join: vec!["p:2".into()] });
         assert_eq!(waits.sealed()[envelope::HEADER_BYTES..], [&[7, 7, 1][..], b"\x03p:2"].concat());
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct DesiredGroup {
     /// The wanted learners.
     pub learners: BTreeSet<u64>,
     /// The wanted replicas that existed before. They are not waited for.
-    pub arrived: BTreeSet<u64>,
+    pub existing: BTreeSet<u64>,
     /// Whether the replicas should change. If not, only the leader matters.
     pub changing: bool,
     /// The voter that should lead, if it lives.
@@ -32,7 +32,7 @@ pub(crate) struct ObservedGroup {
     /// All voters and learners.
     pub nodes: BTreeSet<u64>,
     /// Whether this membership is committed.
-    pub settled: bool,
+    pub is_committed: bool,
     /// The last entry known to be committed.
     pub committed: u64,
     /// By node: the last entry known to be on its disk.
@@ -40,14 +40,14 @@ pub(crate) struct ObservedGroup {
     /// By new replica: the last entry that was committed when it was added. It must have that entry to count as caught up.
     pub catch_up_goals: BTreeMap<u64, u64>,
     /// The nodes that have responded to the leader recently.
-    pub heard: BTreeSet<u64>,
+    pub responsive: BTreeSet<u64>,
 }
 
 /// One step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
     /// Nothing to do.
-    Rest,
+    Idle,
     /// Add this node as a learner.
     AddLearner(u64),
     /// Wait until this node has caught up.
@@ -59,7 +59,7 @@ pub(crate) enum Step {
     /// Remove these learners.
     Remove(BTreeSet<u64>),
     /// Transfer the leadership to this node.
-    HandOver(u64),
+    TransferLeader(u64),
     /// Report that the desired state is reached.
     Report,
 }
@@ -75,8 +75,8 @@ impl ObservedGroup {
 
     /// Whether `node` has what was committed when it was added, and is not far behind now.
     fn has_caught_up(&self, node: u64) -> bool {
-        let (matched, bar) = (self.matched.get(&node), self.catch_up_goals.get(&node));
-        matched.zip(bar).is_some_and(|(matched, bar)| matched >= bar) && self.is_near(node)
+        let (matched, goal) = (self.matched.get(&node), self.catch_up_goals.get(&node));
+        matched.zip(goal).is_some_and(|(matched, goal)| matched >= goal) && self.is_near(node)
     }
 
     fn is_near(&self, node: u64) -> bool {
@@ -91,17 +91,17 @@ pub(crate) fn next_step(desired: &DesiredGroup, observed: &ObservedGroup) -> Ste
     if let Some(to) = desired.leader.filter(|to| *to != desired.me)
         && (!desired.changing || desired.voters.contains(&to))
         && observed.is_uniform()
-        && observed.settled
+        && observed.is_committed
         && observed.votes(to)
         && observed.is_near(to)
     {
-        return Step::HandOver(to);
+        return Step::TransferLeader(to);
     }
-    if desired.changing { next_change(desired, observed) } else { Step::Rest }
+    if desired.changing { next_change(desired, observed) } else { Step::Idle }
 }
 
 fn next_change(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
-    if !observed.settled {
+    if !observed.is_committed {
         return Step::AwaitCommit;
     }
     let wanted = || desired.voters.iter().chain(&desired.learners).copied();
@@ -110,7 +110,7 @@ fn next_change(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
         return if observed.is_uniform() { Step::AddLearner(missing) } else { Step::Voters(last_config(observed)) };
     }
     let is_awaited =
-        |node: &u64| !observed.votes(*node) && !desired.arrived.contains(node) && !observed.has_caught_up(*node);
+        |node: &u64| !observed.votes(*node) && !desired.existing.contains(node) && !observed.has_caught_up(*node);
     if let Some(late) = desired.voters.iter().find(|node| is_awaited(node)) {
         return Step::AwaitCatchUp(*late);
     }
@@ -133,11 +133,13 @@ fn next_voters(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
     if !observed.is_uniform() {
         return Step::Voters(last_config(observed));
     }
-    let mut heirs = desired.voters.iter().copied().filter(|node| observed.votes(*node)).peekable();
-    if heirs.peek().is_some() {
-        let living = heirs.filter(|node| observed.heard.contains(node));
+    let mut successors = desired.voters.iter().copied().filter(|node| observed.votes(*node)).peekable();
+    if successors.peek().is_some() {
+        let alive = successors.filter(|node| observed.responsive.contains(node));
         // While no successor responds, a leadership transfer would only stop writes.
-        return living.max_by_key(|node| observed.matched.get(node).copied()).map_or(Step::AwaitCommit, Step::HandOver);
+        return alive
+            .max_by_key(|node| observed.matched.get(node).copied())
+            .map_or(Step::AwaitCommit, Step::TransferLeader);
     }
     let mut with_me = desired.voters.clone();
     with_me.insert(desired.me);
@@ -164,7 +166,7 @@ mod tests {
             learners: set(learners),
             changing: true,
             leader: None,
-            arrived: BTreeSet::new(),
+            existing: BTreeSet::new(),
         }
     }
 
@@ -174,9 +176,9 @@ mod tests {
             configs: vec![set(voters)],
             matched: nodes.iter().map(|node| (*node, 100)).collect(),
             catch_up_goals: nodes.iter().map(|node| (*node, 100)).collect(),
-            heard: nodes.clone(),
+            responsive: nodes.clone(),
             nodes,
-            settled: true,
+            is_committed: true,
             committed: 100,
         }
     }
@@ -190,16 +192,16 @@ mod tests {
                 Step::AddLearner(node) => {
                     at.nodes.insert(*node);
                     at.catch_up_goals.insert(*node, at.committed);
-                    at.heard.insert(*node);
+                    at.responsive.insert(*node);
                 }
                 Step::AwaitCatchUp(node) => {
                     at.matched.insert(*node, at.committed);
                 }
-                Step::AwaitCommit => at.settled = true,
+                Step::AwaitCommit => at.is_committed = true,
                 Step::Voters(voters) => at.configs = vec![voters.clone()],
                 Step::Remove(gone) => at.nodes.retain(|node| !gone.contains(node)),
-                Step::HandOver(to) => desired.me = *to,
-                Step::Rest | Step::Report => {
+                Step::TransferLeader(to) => desired.me = *to,
+                Step::Idle | Step::Report => {
                     steps.push(step);
                     return steps;
                 }
@@ -220,7 +222,7 @@ mod tests {
     #[test]
     fn a_leader_that_loses_its_vote_hands_over_first() {
         let steps = carried_out(desired(1, &[2, 3, 4], &[]), observed(&[1, 2, 3], &[]));
-        let [Step::AddLearner(4), Step::AwaitCatchUp(4), Step::HandOver(heir), rest @ ..] = &steps[..] else {
+        let [Step::AddLearner(4), Step::AwaitCatchUp(4), Step::TransferLeader(heir), rest @ ..] = &steps[..] else {
             panic!("{steps:?}")
         };
         assert!([2, 3].contains(heir));
@@ -228,7 +230,7 @@ mod tests {
         let steps = carried_out(desired(1, &[2], &[]), observed(&[1], &[2]));
         let wanted = [
             Step::Voters(set(&[1, 2])),
-            Step::HandOver(2),
+            Step::TransferLeader(2),
             Step::Voters(set(&[2])),
             Step::Remove(set(&[1])),
             Step::Report,
@@ -239,14 +241,14 @@ mod tests {
     #[test]
     fn a_leader_that_loses_its_vote_hands_over_to_nobody_who_is_silent() {
         let mut at = observed(&[1, 2, 3], &[]);
-        at.heard.remove(&3);
+        at.responsive.remove(&3);
         at.matched.insert(2, 90);
         assert_eq!(
             next_step(&desired(1, &[2, 3], &[]), &at),
-            Step::HandOver(2),
+            Step::TransferLeader(2),
             "the other one has more, and is silent"
         );
-        at.heard.clear();
+        at.responsive.clear();
         assert_eq!(next_step(&desired(1, &[2, 3], &[]), &at), Step::AwaitCommit);
     }
 
@@ -255,14 +257,14 @@ mod tests {
         let mut swap = desired(1, &[2], &[1]);
         swap.leader = Some(1);
         let steps = carried_out(swap, observed(&[1], &[2]));
-        assert_eq!(steps, [Step::Voters(set(&[1, 2])), Step::HandOver(2), Step::Voters(set(&[2])), Step::Report]);
+        assert_eq!(steps, [Step::Voters(set(&[1, 2])), Step::TransferLeader(2), Step::Voters(set(&[2])), Step::Report]);
     }
 
     #[test]
     fn a_change_that_broke_off_half_way_is_finished_from_what_the_group_says() {
         let mut half = observed(&[1, 2, 3], &[]);
         half.configs = vec![set(&[1]), set(&[1, 2, 3])];
-        half.settled = false;
+        half.is_committed = false;
         let steps = carried_out(desired(2, &[1, 2, 3], &[]), half.clone());
         assert_eq!(steps, [Step::AwaitCommit, Step::Voters(set(&[1, 2, 3])), Step::Report]);
         // The change is given up, under another leader: the group goes back to its old voters.
@@ -280,7 +282,7 @@ mod tests {
         assert_eq!(next_step(&desired(1, &[1, 2, 3], &[]), &late), Step::AwaitCatchUp(3), "nobody measured it");
         // A replica that existed before is not waited for: it may be dead, and the others have the majority.
         let mut back = desired(1, &[1, 2, 3], &[]);
-        back.arrived = set(&[1, 2, 3]);
+        back.existing = set(&[1, 2, 3]);
         assert_eq!(next_step(&back, &late), Step::Voters(set(&[1, 2, 3])));
     }
 
@@ -289,10 +291,10 @@ mod tests {
         let mut lead = desired(1, &[1, 2, 3], &[]);
         (lead.changing, lead.leader) = (false, Some(2));
         let mut at = observed(&[1, 2, 3], &[]);
-        assert_eq!(next_step(&lead, &at), Step::HandOver(2));
+        assert_eq!(next_step(&lead, &at), Step::TransferLeader(2));
         at.matched.insert(2, 0);
-        assert_eq!(next_step(&lead, &at), Step::Rest, "it would have to catch up first");
+        assert_eq!(next_step(&lead, &at), Step::Idle, "it would have to catch up first");
         lead.leader = Some(1);
-        assert_eq!(next_step(&lead, &at), Step::Rest, "never to oneself");
+        assert_eq!(next_step(&lead, &at), Step::Idle, "never to oneself");
     }
 }

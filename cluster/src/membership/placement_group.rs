@@ -35,8 +35,8 @@ impl PlacementGroup {
     }
 
     /// Whether this node still leads the group. What is applied here is then as new as this call.
-    pub(crate) async fn leads_still(&self) -> bool {
-        self.replica.leads_still().await
+    pub(crate) async fn confirm_leadership(&self) -> bool {
+        self.replica.confirm_leadership().await
     }
 
     /// The latest term that this node knows.

@@ -3,7 +3,7 @@
 //! It keeps nothing but leases, so the next leader computes the same from the committed placement. It wakes when something
 //! changes or a lease may have run out, and plans at most every 100 ms.
 
-use super::{Control, leases::LeaseTable, message::MembershipAnswer};
+use super::{Controller, leases::LeaseTable, message::MembershipResponse};
 use crate::{
     group_ids::PLACEMENT,
     limits::{AWAKE_EVERY_MS, PLAN_EVERY_MS, SWEEP_MS},
@@ -17,14 +17,14 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, sleep_until, timeout},
 };
 
-impl Control {
+impl Controller {
     /// Does the leader's work whenever this node leads the placement.
     pub(crate) async fn lead(self: Arc<Self>) {
-        let mut role = self.base.hosting.placement_role_watch();
+        let mut role = self.context.replica_set.placement_role_watch();
         let mut placement = self.placement();
         loop {
             role.borrow_and_update();
-            let Some(term) = self.leads_in(PLACEMENT) else {
+            let Some(term) = self.leader_term(PLACEMENT) else {
                 if role.changed().await.is_err() {
                     return;
                 }
@@ -36,19 +36,19 @@ impl Control {
             self.heartbeat_now.notify_one();
             tracing::info!(node = %self.me(), term, "this node became the placement leader");
             tokio::select! {
-                () = self.lead_in(term, &mut role, &mut placement) => {}
-                () = self.stay_awake() => {}
+                () = self.lead_term(term, &mut role, &mut placement) => {}
+                () = self.detect_pauses() => {}
             }
         }
     }
 
-    async fn lead_in(
+    async fn lead_term(
         &self,
         term: u64,
         role: &mut watch::Receiver<Role>,
         placement: &mut watch::Receiver<Arc<Placement>>,
     ) {
-        while self.leads_in(PLACEMENT) == Some(term) {
+        while self.leader_term(PLACEMENT) == Some(term) {
             let begun = Instant::now();
             let now = placement.borrow_and_update().clone();
             let due = self.lead_once(term, now).await;
@@ -57,7 +57,7 @@ impl Control {
                 tokio::select! {
                     _ = placement.changed() => {}
                     _ = role.changed() => {}
-                    () = self.lease_news.notified() => {}
+                    () = self.lease_changed.notified() => {}
                 }
             };
             let _ = timeout(due, changed).await;
@@ -66,19 +66,19 @@ impl Control {
 
     /// Records at intervals that this process is awake, even while other work waits. That shows when the process was suspended. Never
     /// returns.
-    async fn stay_awake(&self) {
+    async fn detect_pauses(&self) {
         let mut tick = interval(Duration::from_millis(AWAKE_EVERY_MS));
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tick.tick().await;
-            self.leases.lock().awake(self.now_ms());
+            self.leases.lock().record_awake(self.now_ms());
         }
     }
 
     fn verdicts(&self, placement: &Placement) -> Vec<PlacementCommand> {
         let (mut leases, now_ms) = (self.leases.lock(), self.now_ms());
-        leases.look_at(placement, now_ms);
-        leases.verdicts(placement, now_ms, self.base.replace_after_ms)
+        leases.sync_members(placement, now_ms);
+        leases.verdicts(placement, now_ms, self.context.replace_after_ms)
     }
 
     /// Does one round of the leader's work. Returns when the next round is due if nothing happens before.
@@ -88,7 +88,7 @@ impl Control {
         }
         for verdict in self.verdicts(&placement) {
             // The last commit took time. The node may have sent a heartbeat since, or another node may lead.
-            if self.leads_in(PLACEMENT) != Some(term) || !self.verdicts(&placement).contains(&verdict) {
+            if self.leader_term(PLACEMENT) != Some(term) || !self.verdicts(&placement).contains(&verdict) {
                 return Duration::from_millis(PLAN_EVERY_MS);
             }
             if !self.commit_if_it_changes(&mut placement, verdict).await {
@@ -101,7 +101,7 @@ impl Control {
             let view = ObservedNodes { live: &live, trusted: &trusted, leading: &leases.leading(&placement) };
             let moves = plan_moves(&placement, view);
             // Until the clocks are known, a living leader keeps its partitions: they might go to a node whose clock is wrong.
-            (moves, if leases.knows_clocks(&placement, now_ms) { BTreeSet::new() } else { live })
+            (moves, if leases.has_clock_verdicts(&placement, now_ms) { BTreeSet::new() } else { live })
         };
         let mut is_held_back = false;
         for step in moves {
@@ -126,7 +126,7 @@ impl Control {
             return Duration::from_millis(PLAN_EVERY_MS);
         }
         let (leases, now_ms) = (self.leases.lock(), self.now_ms());
-        let due = leases.next_due_ms(&placement, self.base.replace_after_ms).unwrap_or(u64::MAX);
+        let due = leases.next_due_ms(&placement, self.context.replace_after_ms).unwrap_or(u64::MAX);
         // If something was due and did not happen, there is no reason to hurry.
         let rest_ms = if due <= now_ms { SWEEP_MS } else { due - now_ms };
         Duration::from_millis(rest_ms.clamp(PLAN_EVERY_MS, 60 * SWEEP_MS))
@@ -135,7 +135,7 @@ impl Control {
     /// Whether the placement group counts on a member's vote, in its latest or its committed membership.
     fn votes_on_placement(&self, placement: &Placement, name: &NodeName) -> bool {
         let Some(member) = placement.members.get(name) else { return false };
-        let Some(group) = self.base.hosting.group(PLACEMENT) else { return true };
+        let Some(group) = self.context.replica_set.group(PLACEMENT) else { return true };
         let metrics = group.metrics();
         let metrics = metrics.borrow_watched();
         let known = [&metrics.membership_config, &metrics.committed_membership_config];
@@ -149,29 +149,29 @@ impl Control {
         match apply_placement(&mut copy, &command) {
             Ok(rollcall_presence::Applied::Changed) => {}
             Ok(rollcall_presence::Applied::Unchanged) => return true,
-            Err(refusal) => {
-                tracing::debug!(?command, %refusal, "skipping a placement change that would be rejected");
+            Err(rejection) => {
+                tracing::debug!(?command, %rejection, "skipping a placement change that would be rejected");
                 return true;
             }
         }
-        let answer = self.commit(command.clone()).await;
-        *placement = self.placement_now();
-        match answer {
-            MembershipAnswer::Done(Ok(_)) => {
+        let response = self.commit(command.clone()).await;
+        *placement = self.current_placement();
+        match response {
+            MembershipResponse::Done(Ok(_)) => {
                 tracing::debug!(?command, epoch = placement.epoch, "placement changed");
                 true
             }
             // Its successor does it. Until there is one, this comes repeatedly.
-            MembershipAnswer::NotLeader { .. } => {
+            MembershipResponse::NotLeader { .. } => {
                 tracing::debug!(
                     ?command,
                     "placement change not committed: this node is no longer the placement leader"
                 );
                 false
             }
-            answer => {
-                tracing::info!(?command, ?answer, "placement change not applied");
-                matches!(answer, MembershipAnswer::Done(_))
+            response => {
+                tracing::info!(?command, ?response, "placement change not applied");
+                matches!(response, MembershipResponse::Done(_))
             }
         }
     }

@@ -20,7 +20,7 @@ pub struct QuorumContact {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Confirmed {
     /// When the heartbeat was sent.
-    pub asked_at: Instant,
+    pub sent_at: Instant,
     /// The epoch of the leader's placement. A placement of this epoch or later has everything that was committed before the
     /// heartbeat.
     pub epoch: u64,

@@ -2,19 +2,19 @@
 //!
 //! This needs no placement leader. Without one no node joins, moves or is declared dead, but homes, watches and connections continue.
 
-use super::Control;
-use crate::limits::{REACH_LOOK_MS, REACH_LOST_MS};
+use super::Controller;
+use crate::limits::{REACH_CHECK_MS, REACH_LOST_MS};
 use rollcall_presence::{Member, NodeName, Placement};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
 /// Whether the node `me` reaches a majority of `placement`'s members, itself included. Members that were never up, are being removed, or
-/// were replaced after a long absence do not count. Exactly half is enough where the placement leader has a quorum (`is_led`). Otherwise
+/// were replaced after a long absence do not count. Exactly half is enough where the placement leader has a quorum (`has_leader`). Otherwise
 /// a cluster of two nodes could not survive the loss of the one that has no vote on the placement.
 fn is_majority(
     placement: &Placement,
     me: &NodeName,
-    is_led: bool,
+    has_leader: bool,
     reaches: impl Fn(&NodeName, &Member) -> bool,
 ) -> bool {
     if !placement.members.contains_key(me) {
@@ -26,12 +26,12 @@ fn is_majority(
         all += 1;
         reached += usize::from(name == me || reaches(name, member));
     }
-    reached * 2 > all || (reached * 2 == all && is_led)
+    reached * 2 > all || (reached * 2 == all && has_leader)
 }
 
-impl Control {
+impl Controller {
     /// Runs until the task is aborted.
-    pub(crate) async fn watch_reach(self: Arc<Self>) {
+    pub(crate) async fn monitor_reachability(self: Arc<Self>) {
         let (mut placement, mut quorum_contact) = (self.placement(), self.quorum_contact());
         let mut reached_at = None;
         loop {
@@ -39,9 +39,9 @@ impl Control {
             quorum_contact.mark_unchanged();
             if self.reaches_majority() {
                 reached_at = Some(Instant::now());
-                self.say(|quorum_contact| quorum_contact.reaches_majority = true);
+                self.update_quorum_contact(|quorum_contact| quorum_contact.reaches_majority = true);
             } else if reached_at.is_none_or(|at| at.elapsed() >= Duration::from_millis(REACH_LOST_MS)) {
-                self.say(|quorum_contact| quorum_contact.reaches_majority = false);
+                self.update_quorum_contact(|quorum_contact| quorum_contact.reaches_majority = false);
             }
             // A change of the placement or of the contact is checked at once, so that a node that has just bootstrapped, joined or found
             // its leader does not wait.
@@ -51,14 +51,14 @@ impl Control {
                     _ = quorum_contact.changed() => {}
                 }
             };
-            let _ = timeout(Duration::from_millis(REACH_LOOK_MS), changed).await;
+            let _ = timeout(Duration::from_millis(REACH_CHECK_MS), changed).await;
         }
     }
 
     fn reaches_majority(&self) -> bool {
-        let is_led = self.quorum_contact.borrow().confirmed;
-        let reaches = |name: &NodeName, member: &Member| self.base.link.reaches(name, member.raft_id);
-        !self.is_removed() && is_majority(&self.placement_now(), self.me(), is_led, reaches)
+        let has_leader = self.quorum_contact.borrow().confirmed;
+        let reaches = |name: &NodeName, member: &Member| self.context.link.reaches(name, member.raft_id);
+        !self.is_removed() && is_majority(&self.current_placement(), self.me(), has_leader, reaches)
     }
 }
 
@@ -95,16 +95,16 @@ mod tests {
     }
 
     /// Whether n1 is in touch with the cluster while it reaches the nodes `reached`.
-    fn is_in_touch(placement: &Placement, is_led: bool, reached: &[u64]) -> bool {
-        is_majority(placement, &name(1), is_led, |_, member| reached.contains(&member.raft_id))
+    fn is_in_touch(placement: &Placement, has_leader: bool, reached: &[u64]) -> bool {
+        is_majority(placement, &name(1), has_leader, |_, member| reached.contains(&member.raft_id))
     }
 
     #[test]
     fn a_majority_is_enough_whoever_leads_the_placement_and_less_is_not() {
         let five = cluster(5);
-        for is_led in [false, true] {
-            assert!(is_in_touch(&five, is_led, &[2, 3]));
-            assert!(!is_in_touch(&five, is_led, &[2]));
+        for has_leader in [false, true] {
+            assert!(is_in_touch(&five, has_leader, &[2, 3]));
+            assert!(!is_in_touch(&five, has_leader, &[2]));
         }
         assert!(is_in_touch(&cluster(1), false, &[]), "a node by itself has lost nobody");
         assert!(!is_in_touch(&Placement::default(), true, &[2, 3]), "it belongs to no cluster yet");

@@ -5,16 +5,16 @@
 //! group: an earlier leader may have applied a later change already.
 
 use super::{
-    Control,
-    fence::{Fence, Freshness},
-    message::{MembershipAnswer, MembershipQuestion},
+    Controller,
+    fence::{EpochFence, Freshness},
+    message::{MembershipRequest, MembershipResponse},
     next_step::{DesiredGroup, ObservedGroup, Step, next_step},
 };
 use crate::{
     group_ids::{PLACEMENT, name_of},
-    limits::{ASK_LEADER_MS, FAREWELL_HEARD_MS, HANDING_OVER_MS, STEP_MS, SWEEP_MS},
+    limits::{LEADER_REQUEST_TIMEOUT_MS, REMOVAL_ACK_TIMEOUT_MS, STEP_MS, SWEEP_MS, TRANSFER_HOOK_TIMEOUT_MS},
     raft::{
-        transfer::{is_heard_lately, matched, transfer},
+        transfer::{is_responsive, matched, transfer},
         types::{GroupMember, TypeConfig},
     },
     replicas::{proposer::Group, role::Role},
@@ -37,7 +37,7 @@ use tokio::{
 #[derive(Default)]
 pub(crate) struct Reconciler {
     busy: Mutex<BTreeMap<PartitionId, AbortHandle>>,
-    pub(crate) fence: Mutex<Fence>,
+    pub(crate) fence: Mutex<EpochFence>,
 }
 
 impl Reconciler {
@@ -49,9 +49,9 @@ impl Reconciler {
 }
 
 /// Lets the next task of a group begin, however the current one ends.
-struct Free<'a>(&'a Reconciler, PartitionId);
+struct BusyGuard<'a>(&'a Reconciler, PartitionId);
 
-impl Drop for Free<'_> {
+impl Drop for BusyGuard<'_> {
     fn drop(&mut self) {
         self.0.busy.lock().remove(&self.1);
     }
@@ -63,25 +63,25 @@ struct GroupTask {
     group: Group,
     catch_up_goals: BTreeMap<u64, u64>,
     /// No leadership transfer is tried before this time, because the last one failed.
-    stays_until: Instant,
+    transfer_backoff_until: Instant,
     /// Since when nodes wait for their removal, and the entry that they should have received by then.
-    farewell: Option<(Instant, u64)>,
+    pending_removal: Option<(Instant, u64)>,
 }
 
-impl Control {
+impl Controller {
     /// Starts the tasks of the groups. Runs until it is aborted.
-    pub(crate) async fn carry_out(self: Arc<Self>) {
+    pub(crate) async fn run_reconciler(self: Arc<Self>) {
         let mut roles: FuturesUnordered<_> = FuturesUnordered::new();
         let next =
             |mut role: tokio::sync::watch::Receiver<Role>| async move { role.changed().await.ok().map(|()| role) };
-        roles.extend(self.base.hosting.partitions().iter().map(|partition| next(partition.role())));
-        roles.push(next(self.base.hosting.placement_role_watch()));
+        roles.extend(self.context.replica_set.partitions().iter().map(|partition| next(partition.role())));
+        roles.push(next(self.context.replica_set.placement_role_watch()));
         let mut placement = self.placement();
         let mut sweep = interval(Duration::from_millis(SWEEP_MS));
         sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let now = placement.borrow_and_update().clone();
-            self.look_at_all(&now);
+            self.start_pending_tasks(&now);
             tokio::select! {
                 Some(Some(role)) = roles.next() => roles.push(next(role)),
                 _ = placement.changed() => {}
@@ -91,57 +91,62 @@ impl Control {
     }
 
     /// Starts a task for each group that has something to do and no task yet.
-    fn look_at_all(self: &Arc<Self>, placement: &Placement) {
+    fn start_pending_tasks(self: &Arc<Self>, placement: &Placement) {
         if !placement.is_bootstrapped() {
             return;
         }
-        let all = self.base.hosting.partitions().iter().map(|partition| partition.id()).chain([PLACEMENT]);
+        let all = self.context.replica_set.partitions().iter().map(|partition| partition.id()).chain([PLACEMENT]);
         for id in all {
-            let Some(term) = self.leads_in(id) else {
+            let Some(term) = self.leader_term(id) else {
                 self.reconciler.fence.lock().lost(id);
                 continue;
             };
             self.reconciler.fence.lock().leads(id, term, Instant::now());
-            let Some(group) = self.base.hosting.group(id) else { continue };
+            let Some(group) = self.context.replica_set.group(id) else { continue };
             let desired = self.desired(placement, id, &group);
             if desired
                 .is_some_and(|desired| desired.changing || desired.leader.is_some_and(|leader| leader != desired.me))
             {
-                self.begin(id, group);
+                self.start_task(id, group);
             }
         }
     }
 
-    fn begin(self: &Arc<Self>, id: PartitionId, group: Group) {
+    fn start_task(self: &Arc<Self>, id: PartitionId, group: Group) {
         let mut busy = self.reconciler.busy.lock();
         if busy.contains_key(&id) {
             return;
         }
         let control = Arc::clone(self);
         let task = tokio::spawn(async move {
-            let group_task =
-                GroupTask { id, group, catch_up_goals: BTreeMap::new(), stays_until: Instant::now(), farewell: None };
-            let _free = Free(&control.reconciler, id);
-            control.carry(group_task).await;
+            let group_task = GroupTask {
+                id,
+                group,
+                catch_up_goals: BTreeMap::new(),
+                transfer_backoff_until: Instant::now(),
+                pending_removal: None,
+            };
+            let _guard = BusyGuard(&control.reconciler, id);
+            control.reconcile(group_task).await;
         });
         busy.insert(id, task.abort_handle());
     }
 
     /// The term in which this node leads a group, if it does.
-    pub(crate) fn leads_in(&self, id: PartitionId) -> Option<u64> {
-        match self.base.hosting.role_of(id)? {
+    pub(crate) fn leader_term(&self, id: PartitionId) -> Option<u64> {
+        match self.context.replica_set.role_of(id)? {
             Role::Leader { term } => Some(term),
             Role::Follower { .. } => None,
         }
     }
 
     /// Takes steps until there is nothing to do, or another node leads.
-    async fn carry(&self, mut group_task: GroupTask) {
+    async fn reconcile(&self, mut group_task: GroupTask) {
         let mut placement = self.placement();
         let mut metrics = group_task.group.metrics();
         loop {
             let now = placement.borrow_and_update().clone();
-            let Some(term) = self.leads_in(group_task.id) else { return };
+            let Some(term) = self.leader_term(group_task.id) else { return };
             if metrics.borrow_watched().running_state.is_err() {
                 return; // a repair has replaced this replica
             }
@@ -169,23 +174,23 @@ impl Control {
             }
             let observed =
                 observed(&metrics.borrow_watched(), &group_task.group, &desired, &mut group_task.catch_up_goals);
-            if group_task.stays_until > Instant::now()
-                || desired.leader.is_some_and(|leader| !observed.heard.contains(&leader))
+            if group_task.transfer_backoff_until > Instant::now()
+                || desired.leader.is_some_and(|leader| !observed.responsive.contains(&leader))
             {
                 desired.leader = None;
             }
             let step = next_step(&desired, &observed);
             tracing::debug!(group = name_of(group_task.id), ?step, ?desired, ?observed, "next reconciliation step");
-            if step == Step::Rest || (step == Step::Report && group_task.id == PLACEMENT) {
-                if group_task.stays_until > Instant::now() {
+            if step == Step::Idle || (step == Step::Report && group_task.id == PLACEMENT) {
+                if group_task.transfer_backoff_until > Instant::now() {
                     let _ = timeout(Duration::from_millis(SWEEP_MS), placement.changed()).await;
                     continue;
                 }
                 return;
             }
             let newcomers = newcomers(&step, &desired, &observed, &now);
-            let may_take = self.all_vote(group_task.id, &group_task.group, &newcomers).await;
-            if !may_take || !self.take(&mut group_task, step, &observed, &now).await {
+            let may_execute = self.all_vote(group_task.id, &group_task.group, &newcomers).await;
+            if !may_execute || !self.execute_step(&mut group_task, step, &observed, &now).await {
                 let changed = async {
                     tokio::select! {
                         _ = placement.changed() => {}
@@ -198,7 +203,7 @@ impl Control {
     }
 
     /// Takes one step. Returns whether it was taken, so that the next one can follow at once.
-    async fn take(
+    async fn execute_step(
         &self,
         group_task: &mut GroupTask,
         step: Step,
@@ -207,32 +212,33 @@ impl Control {
     ) -> bool {
         let group = &group_task.group;
         let done = match step {
-            Step::Rest | Step::AwaitCatchUp(_) | Step::AwaitCommit => return false,
+            Step::Idle | Step::AwaitCatchUp(_) | Step::AwaitCommit => return false,
             Step::Report => return self.report(group_task.id, placement).await,
-            Step::HandOver(to) => {
-                let done = self.hand_over(group_task.id, group, to, placement).await;
+            Step::TransferLeader(to) => {
+                let done = self.transfer_leadership(group_task.id, group, to, placement).await;
                 if !done {
-                    group_task.stays_until = Instant::now() + Duration::from_millis(SWEEP_MS);
+                    group_task.transfer_backoff_until = Instant::now() + Duration::from_millis(SWEEP_MS);
                 }
                 return done;
             }
             Step::AddLearner(id) => {
                 let Some(name) = name_by_id(placement, id) else { return false };
                 let added = group.add_learner(id, GroupMember { name }, false);
-                within(added).await
+                with_step_timeout(added).await
             }
             Step::Voters(voters) => {
-                within(group.change_membership(ChangeMembers::ReplaceAllVoters(voters), true)).await
+                with_step_timeout(group.change_membership(ChangeMembers::ReplaceAllVoters(voters), true)).await
             }
             Step::Remove(gone) => {
-                if group_task.id == PLACEMENT && !said_farewell(&mut group_task.farewell, &gone, observed) {
+                if group_task.id == PLACEMENT && !is_removal_delivered(&mut group_task.pending_removal, &gone, observed)
+                {
                     return false;
                 }
-                within(group.change_membership(ChangeMembers::RemoveNodes(gone), true)).await
+                with_step_timeout(group.change_membership(ChangeMembers::RemoveNodes(gone), true)).await
             }
         };
-        if let Err(why) = done {
-            tracing::debug!(group = name_of(group_task.id), why, "reconciliation step failed");
+        if let Err(reason) = done {
+            tracing::debug!(group = name_of(group_task.id), reason, "reconciliation step failed");
             tokio::time::sleep(Duration::from_millis(SWEEP_MS / 10)).await;
             return false;
         }
@@ -247,21 +253,21 @@ impl Control {
             voters: target.voters,
             learners: target.learners,
         };
-        let question = MembershipQuestion::Propose(reached);
-        let answer = self.ask_leader(&question, Duration::from_millis(ASK_LEADER_MS)).await;
-        match answer {
-            Ok(MembershipAnswer::Done(Ok(_))) => {}
-            answer => tracing::debug!(partition = %id, ?answer, "failed to report a completed membership change"),
+        let request = MembershipRequest::Propose(reached);
+        let response = self.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await;
+        match response {
+            Ok(MembershipResponse::Done(Ok(_))) => {}
+            response => tracing::debug!(partition = %id, ?response, "failed to report a completed membership change"),
         }
         // Whether the report was taken or not, the placement as applied here will show it soon.
         false
     }
 
-    async fn hand_over(&self, id: PartitionId, group: &Group, to: u64, placement: &Placement) -> bool {
+    async fn transfer_leadership(&self, id: PartitionId, group: &Group, to: u64, placement: &Placement) -> bool {
         let Some(name) = name_by_id(placement, to) else { return false };
-        if let Some(hook) = self.base.handing_over.as_ref().filter(|_| id != PLACEMENT) {
+        if let Some(hook) = self.context.before_transfer.as_ref().filter(|_| id != PLACEMENT) {
             let prepared = hook(id, name.clone());
-            if timeout(Duration::from_millis(HANDING_OVER_MS), prepared).await.is_err() {
+            if timeout(Duration::from_millis(TRANSFER_HOOK_TIMEOUT_MS), prepared).await.is_err() {
                 tracing::warn!(group = name_of(id), "timed out sending the sessions' last-seen times to the next home");
             }
         }
@@ -295,7 +301,7 @@ impl Control {
             return Some(self.desired_placement_group(placement, group, &metrics));
         }
         let at = placement.assignment(id)?;
-        let ids = Self::ids(placement);
+        let ids = Self::raft_ids(placement);
         let all =
             |names: &[NodeName]| names.iter().map(|name| ids.get(name).copied()).collect::<Option<BTreeSet<u64>>>();
         let wanted = at.wanted();
@@ -303,10 +309,10 @@ impl Control {
         let may_lead =
             |name: &&NodeName| placement.members.get(*name).is_some_and(rollcall_presence::Member::accepts_replicas);
         Some(DesiredGroup {
-            me: self.base.about.raft_id,
+            me: self.context.this_node.raft_id,
             voters: all(wanted.voters)?,
             learners: all(wanted.learners)?,
-            arrived: known.filter_map(|name| ids.get(name).copied()).collect(),
+            existing: known.filter_map(|name| ids.get(name).copied()).collect(),
             changing: at.target.is_some(),
             leader: at.leader.as_ref().filter(may_lead).and_then(|name| ids.get(name).copied()),
         })
@@ -318,8 +324,8 @@ impl Control {
         raft: &Group,
         metrics: &RaftMetrics<TypeConfig>,
     ) -> DesiredGroup {
-        let me = self.base.about.raft_id;
-        let ids = Self::ids(placement);
+        let me = self.context.this_node.raft_id;
+        let ids = Self::raft_ids(placement);
         let group = &metrics.membership_config;
         let is_current =
             |name: &&NodeName| ids.get(*name).is_some_and(|id| group.voter_ids().any(|voter| voter == *id));
@@ -335,22 +341,26 @@ impl Control {
         // If no member could vote, the group is left as it is.
         let changing =
             !voters.is_empty() && (configs.len() != 1 || configs.first() != Some(&voters) || nodes != wanted);
-        let takes =
+        let can_lead =
             |name: &NodeName| placement.members.get(name).is_some_and(rollcall_presence::Member::accepts_replicas);
-        let heirs = current.iter().filter(|name| takes(name)).filter_map(|name| ids.get(name).copied());
-        let heirs = heirs.filter(|id| is_heard_lately(metrics, raft, *id));
-        let leader = if takes(self.me()) { None } else { heirs.max_by_key(|id| matched(metrics, *id)) };
-        DesiredGroup { me, voters, arrived: learners.clone(), learners, changing, leader }
+        let successors = current.iter().filter(|name| can_lead(name)).filter_map(|name| ids.get(name).copied());
+        let successors = successors.filter(|id| is_responsive(metrics, raft, *id));
+        let leader = if can_lead(self.me()) { None } else { successors.max_by_key(|id| matched(metrics, *id)) };
+        DesiredGroup { me, voters, existing: learners.clone(), learners, changing, leader }
     }
 }
 
 /// Whether all removed nodes have received their removal, or had enough time for it.
-fn said_farewell(farewell: &mut Option<(Instant, u64)>, gone: &BTreeSet<u64>, observed: &ObservedGroup) -> bool {
-    let (since, bar) = *farewell.get_or_insert((Instant::now(), observed.committed));
-    let has_heard = |id: &u64| observed.matched.get(id).is_some_and(|matched| *matched >= bar);
-    let is_over = since.elapsed() >= Duration::from_millis(FAREWELL_HEARD_MS);
-    if is_over || gone.iter().all(has_heard) {
-        *farewell = None;
+fn is_removal_delivered(
+    pending_removal: &mut Option<(Instant, u64)>,
+    gone: &BTreeSet<u64>,
+    observed: &ObservedGroup,
+) -> bool {
+    let (since, goal) = *pending_removal.get_or_insert((Instant::now(), observed.committed));
+    let has_received = |id: &u64| observed.matched.get(id).is_some_and(|matched| *matched >= goal);
+    let is_over = since.elapsed() >= Duration::from_millis(REMOVAL_ACK_TIMEOUT_MS);
+    if is_over || gone.iter().all(has_received) {
+        *pending_removal = None;
         return true;
     }
     false
@@ -366,7 +376,7 @@ fn newcomers(
 ) -> Vec<(NodeName, u64)> {
     let Step::Voters(voters) = step else { return Vec::new() };
     let votes = |id: &u64| observed.configs.iter().any(|config| config.contains(id));
-    let is_new = |id: &&u64| !votes(id) && (observed.heard.contains(*id) || !desired.arrived.contains(*id));
+    let is_new = |id: &&u64| !votes(id) && (observed.responsive.contains(*id) || !desired.existing.contains(*id));
     voters.iter().filter(is_new).filter_map(|id| Some((name_by_id(placement, *id)?, *id))).collect()
 }
 
@@ -389,17 +399,17 @@ fn observed(
     catch_up_goals.retain(|id, _| nodes.contains(id));
     ObservedGroup {
         configs: group.membership().get_joint_config().clone(),
-        settled: metrics.committed_membership_config.log_id() == group.log_id(),
+        is_committed: metrics.committed_membership_config.log_id() == group.log_id(),
         committed,
         matched: nodes.iter().filter_map(|id| Some((*id, matched(metrics, *id)?))).collect(),
         catch_up_goals: catch_up_goals.clone(),
-        heard: nodes.iter().copied().filter(|id| is_heard_lately(metrics, raft, *id)).collect(),
+        responsive: nodes.iter().copied().filter(|id| is_responsive(metrics, raft, *id)).collect(),
         nodes,
     }
 }
 
 /// Waits for a membership change, for as long as a step may take.
-async fn within<T, E: std::fmt::Display>(change: impl Future<Output = Result<T, E>>) -> Result<(), String> {
+async fn with_step_timeout<T, E: std::fmt::Display>(change: impl Future<Output = Result<T, E>>) -> Result<(), String> {
     match timeout(Duration::from_millis(STEP_MS), change).await {
         Ok(Ok(_)) => Ok(()),
         Ok(Err(error)) => Err(error.to_string()),

@@ -4,10 +4,10 @@
 //! each other.
 
 use super::{
-    Control,
-    message::{JoinRefusal, JoinWelcome, MembershipAnswer, MembershipQuestion},
+    Controller,
+    message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse},
 };
-use crate::limits::{ASK_LEADER_MS, JOIN_PAUSE_MS, LOST_MS};
+use crate::limits::{JOIN_BACKOFF_MS, LEADER_REQUEST_TIMEOUT_MS, REDISCOVER_AFTER_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
 use rollcall_presence::{JoiningNode, PROTOCOL_WITH_ZONES, Placement, PlacementCommand};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 /// The protocol version that a node announces if it supports up to `newest`. A cluster of several members admits at most the version
 /// after its own, so a node that skipped a release takes one step with each restart.
-fn offered_rules(placement: &Placement, newest: u16) -> u16 {
+fn offered_protocol(placement: &Placement, newest: u16) -> u16 {
     if placement.members.len() > 1 { newest.min(placement.protocol_version.saturating_add(1)) } else { newest }
 }
 
@@ -29,141 +29,145 @@ enum AnnounceOutcome {
     Pending,
 }
 
-impl Control {
+impl Controller {
     /// Registers this start, and keeps it registered until the node is removed.
     pub(crate) async fn register(self: Arc<Self>) {
         let mut placement = self.placement();
-        let mut pause_ms = JOIN_PAUSE_MS.0;
-        let mut met = Instant::now();
+        let mut pause_ms = JOIN_BACKOFF_MS.0;
+        let mut last_contact = Instant::now();
         let mut is_address_known = false;
         loop {
             let now = placement.borrow_and_update().clone();
-            if self.base.founder && !now.is_bootstrapped() {
-                self.found().await;
-            } else if !self.is_settled(&now) || met.elapsed() > Duration::from_millis(LOST_MS) {
+            if self.context.bootstraps && !now.is_bootstrapped() {
+                self.bootstrap().await;
+            } else if !self.is_registered(&now) || last_contact.elapsed() > Duration::from_millis(REDISCOVER_AFTER_MS) {
                 if !is_address_known && self.exit_if_previous_address_is_in_use(&now).await {
                     return;
                 }
-                match self.announce(pause_ms > JOIN_PAUSE_MS.0).await {
+                match self.announce(pause_ms > JOIN_BACKOFF_MS.0).await {
                     AnnounceOutcome::Removed => return,
                     AnnounceOutcome::Accepted => is_address_known = true,
                     AnnounceOutcome::Pending => {}
                 }
             } else {
-                pause_ms = JOIN_PAUSE_MS.0;
-                self.tell_zone(&now).await;
+                pause_ms = JOIN_BACKOFF_MS.0;
+                self.register_zone(&now).await;
                 // The start is known. Check again when the placement changes, or when no placement leader responds for too long.
-                let _ = timeout(Duration::from_millis(LOST_MS / 2), placement.changed()).await;
+                let _ = timeout(Duration::from_millis(REDISCOVER_AFTER_MS / 2), placement.changed()).await;
                 if self.quorum_contact.borrow().confirmed && !self.is_behind() {
-                    met = Instant::now();
+                    last_contact = Instant::now();
                 }
                 continue;
             }
             let _ = timeout(Duration::from_millis(pause_ms), placement.changed()).await;
-            pause_ms = (pause_ms * 2).min(JOIN_PAUSE_MS.1);
+            pause_ms = (pause_ms * 2).min(JOIN_BACKOFF_MS.1);
         }
     }
 
     /// Has the placement record the zone of this node, if it has another one. Older nodes know of no zones.
-    async fn tell_zone(&self, placement: &Placement) {
-        let zone = self.base.zone.clone();
+    async fn register_zone(&self, placement: &Placement) {
+        let zone = self.context.zone.clone();
         if placement.protocol_version < PROTOCOL_WITH_ZONES || placement.zones.get(self.me()) == zone.as_ref() {
             return;
         }
-        let question = MembershipQuestion::Propose(PlacementCommand::SetZone { name: self.me().clone(), zone });
-        let answer = self.ask_leader(&question, Duration::from_millis(ASK_LEADER_MS)).await;
-        if !matches!(answer, Ok(MembershipAnswer::Done(Ok(_)))) {
-            tracing::debug!(?answer, "this node's zone is not recorded yet");
+        let request = MembershipRequest::Propose(PlacementCommand::SetZone { name: self.me().clone(), zone });
+        let response = self.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await;
+        if !matches!(response, Ok(MembershipResponse::Done(Ok(_)))) {
+            tracing::debug!(?response, "this node's zone is not recorded yet");
         }
     }
 
     /// Whether the placement here is older than the one by which this node was last confirmed. That lasts if the placement leader
     /// joined while this node was cut off: the two do not link until a third node introduces them.
     pub(crate) fn is_behind(&self) -> bool {
-        let epoch = self.placement_now().epoch;
+        let epoch = self.current_placement().epoch;
         self.confirmed.borrow().is_some_and(|confirmed| confirmed.epoch > epoch)
     }
 
-    async fn found(&self) {
+    async fn bootstrap(&self) {
         if !self.leads_placement() {
-            let mut role = self.base.hosting.placement_role_watch();
-            let _ = timeout(Duration::from_millis(JOIN_PAUSE_MS.1), role.changed()).await;
+            let mut role = self.context.replica_set.placement_role_watch();
+            let _ = timeout(Duration::from_millis(JOIN_BACKOFF_MS.1), role.changed()).await;
         }
         if !self.leads_placement() {
             return;
         }
         let command = PlacementCommand::Bootstrap {
-            cluster_id: self.base.cluster_id.clone(),
-            partitions: self.base.partitions,
-            replication: self.base.replication,
-            first: self.base.about.clone(),
+            cluster_id: self.context.cluster_id.clone(),
+            partitions: self.context.partitions,
+            replication: self.context.replication,
+            first: self.context.this_node.clone(),
         };
         match self.commit(command).await {
-            MembershipAnswer::Done(Ok(_)) => {
-                tracing::info!(cluster = self.base.cluster_id, "bootstrapped a new cluster")
+            MembershipResponse::Done(Ok(_)) => {
+                tracing::info!(cluster = self.context.cluster_id, "bootstrapped a new cluster")
             }
-            answer => tracing::warn!(?answer, "cluster bootstrap has not completed yet"),
+            response => tracing::warn!(?response, "cluster bootstrap has not completed yet"),
         }
     }
 
     /// Announces this start.
     async fn announce(&self, by_address: bool) -> AnnounceOutcome {
-        let rules = offered_rules(&self.placement_now(), self.base.about.protocol_version);
-        let question = MembershipQuestion::Announce {
-            cluster_id: self.base.cluster_id.clone(),
-            newcomer: JoiningNode { protocol_version: rules, ..self.base.about.clone() },
+        let protocol = offered_protocol(&self.current_placement(), self.context.this_node.protocol_version);
+        let request = MembershipRequest::Announce {
+            cluster_id: self.context.cluster_id.clone(),
+            newcomer: JoiningNode { protocol_version: protocol, ..self.context.this_node.clone() },
         };
-        let patience = Duration::from_millis(if by_address { ASK_LEADER_MS / 5 } else { ASK_LEADER_MS / 2 });
-        let mut answer = self.ask_leader(&question, patience).await.ok();
-        if answer.is_none() {
-            answer = self.ask_by_address(&question).await;
+        let max_wait = Duration::from_millis(if by_address {
+            LEADER_REQUEST_TIMEOUT_MS / 5
+        } else {
+            LEADER_REQUEST_TIMEOUT_MS / 2
+        });
+        let mut response = self.request_leader(&request, max_wait).await.ok();
+        if response.is_none() {
+            response = self.request_by_address(&request).await;
         }
-        match answer {
-            Some(MembershipAnswer::Welcome(welcome)) => {
-                if rules < self.base.about.protocol_version {
+        match response {
+            Some(MembershipResponse::Accepted(welcome)) => {
+                if protocol < self.context.this_node.protocol_version {
                     tracing::warn!(
-                        "the cluster advances one protocol version at a time, so this node runs version {rules} for now: once all \
+                        "the cluster advances one protocol version at a time, so this node runs version {protocol} for now: once all \
                          nodes are upgraded, restart them again one by one"
                     );
                 }
-                self.be_welcome(&welcome);
+                self.apply_join_accepted(&welcome);
                 return AnnounceOutcome::Accepted;
             }
-            Some(MembershipAnswer::NotWelcome(JoinRefusal::Removed)) => {
-                self.note_removal();
+            Some(MembershipResponse::Rejected(JoinRejection::Removed)) => {
+                self.record_removal();
                 return AnnounceOutcome::Removed;
             }
-            Some(MembershipAnswer::NotWelcome(refusal)) => {
+            Some(MembershipResponse::Rejected(rejection)) => {
                 tracing::error!(
-                    ?refusal,
+                    ?rejection,
                     "the cluster rejected this node's registration; its Raft groups keep running, but it gets no \
                      new assignments"
                 );
             }
-            answer => tracing::debug!(?answer, "this node's restart is not registered yet"),
+            response => tracing::debug!(?response, "this node's restart is not registered yet"),
         }
         AnnounceOutcome::Pending
     }
 
     /// Sends the request to all known addresses in parallel. Any member passes the request on to the placement leader. If there is none, it
     /// records this node's new address.
-    async fn ask_by_address(&self, question: &MembershipQuestion) -> Option<MembershipAnswer> {
+    async fn request_by_address(&self, request: &MembershipRequest) -> Option<MembershipResponse> {
         // Members that have moved count with their new addresses. The placement here learns of those only once this node is reached.
-        let members = self.base.side.members(&self.placement_now());
+        let members = self.context.handler.members(&self.current_placement());
         let known = members.iter().filter(|member| member.name != *self.me()).map(|member| member.peer.as_str());
-        let addresses: BTreeSet<&str> = known.chain(self.base.join.iter().map(String::as_str)).collect();
-        let ask = |address| async move {
-            let asked = self.base.link.join(address, question.sealed());
-            (address, timeout(Duration::from_millis(ASK_LEADER_MS), asked).await)
+        let addresses: BTreeSet<&str> = known.chain(self.context.join.iter().map(String::as_str)).collect();
+        let send = |address| async move {
+            let pending = self.context.link.join(address, request.sealed());
+            (address, timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), pending).await)
         };
-        let mut answers: FuturesUnordered<_> = addresses.into_iter().map(ask).collect();
-        while let Some((address, answer)) = answers.next().await {
-            match answer {
-                Ok(Ok(bytes)) => match MembershipAnswer::opened(&bytes) {
-                    Some(answer @ (MembershipAnswer::Welcome(_) | MembershipAnswer::NotWelcome(_))) => {
-                        return Some(answer);
+        let mut responses: FuturesUnordered<_> = addresses.into_iter().map(send).collect();
+        while let Some((address, response)) = responses.next().await {
+            match response {
+                Ok(Ok(bytes)) => match MembershipResponse::opened(&bytes) {
+                    Some(response @ (MembershipResponse::Accepted(_) | MembershipResponse::Rejected(_))) => {
+                        return Some(response);
                     }
-                    answer => tracing::debug!(address, ?answer, "no response from the placement leader"),
+                    response => tracing::debug!(address, ?response, "no response from the placement leader"),
                 },
                 Ok(Err(error)) => tracing::debug!(%error, "no response from a known address"),
                 Err(_) => {}
@@ -172,13 +176,13 @@ impl Control {
         None
     }
 
-    fn be_welcome(&self, welcome: &JoinWelcome) {
-        let placement = self.placement_now();
+    fn apply_join_accepted(&self, welcome: &JoinAccepted) {
+        let placement = self.current_placement();
         for member in welcome.members.iter().filter(|member| member.name != *self.me()) {
-            self.base.side.has_moved(&placement, member);
+            self.context.handler.has_moved(&placement, member);
         }
-        self.base.side.introduce(&welcome.members);
-        self.know_members();
+        self.context.handler.introduce(&welcome.members);
+        self.update_peers();
     }
 }
 
@@ -189,24 +193,24 @@ mod tests {
 
     #[test]
     fn a_cluster_that_skipped_a_release_advances_one_version_per_round_of_restarts() {
-        let node = |raft_id: u64, generation, rules| JoiningNode {
+        let node = |raft_id: u64, generation, protocol| JoiningNode {
             name: NodeName::new(&format!("n{raft_id}")).unwrap(),
             raft_id,
             generation,
             http: format!("h:{raft_id}"),
             peer: format!("p:{raft_id}"),
             version: "0".into(),
-            protocol_version: rules,
+            protocol_version: protocol,
         };
         let mut placement = Placement::default();
-        let found =
+        let bootstrap =
             PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 1, replication: 3, first: node(1, 1, 3) };
-        for command in [found, PlacementCommand::Admit(node(2, 1, 3))] {
+        for command in [bootstrap, PlacementCommand::Admit(node(2, 1, 3))] {
             apply_placement(&mut placement, &command).unwrap();
         }
         for (generation, expected) in [(2, 4), (3, 5)] {
             for raft_id in [1, 2] {
-                let restarted = node(raft_id, generation, offered_rules(&placement, 5));
+                let restarted = node(raft_id, generation, offered_protocol(&placement, 5));
                 apply_placement(&mut placement, &PlacementCommand::Admit(restarted)).unwrap();
             }
             assert_eq!(placement.protocol_version, expected);

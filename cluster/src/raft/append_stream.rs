@@ -18,7 +18,7 @@ use openraft::{
 
 /// What the follower is known to have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Known {
+enum FollowerState {
     /// Nothing yet: the next append finds it out.
     Nothing,
     /// Its log matches up to this entry.
@@ -27,33 +27,33 @@ enum Known {
     Ended,
 }
 
-impl Known {
+impl FollowerState {
     /// Whether `request` only advances the commit index.
-    fn tells_only_commit(self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
+    fn is_commit_only(self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         request.entries.is_empty() && self == Self::Matches(request.prev_log_id)
     }
 }
 
-/// Sends `requests` over `link`. Requests that only advance the commit index are left out unless `tells_commits`.
+/// Sends `requests` over `link`. Requests that only advance the commit index are left out unless `sends_commits`.
 pub(super) fn append_stream<'s, S>(
     link: &'s mut MemberLink,
     requests: S,
     option: RPCOption,
-    tells_commits: bool,
+    sends_commits: bool,
 ) -> stream::BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
 {
-    let state = (link, requests, Known::Nothing);
+    let state = (link, requests, FollowerState::Nothing);
     stream::unfold(state, move |(link, mut requests, known)| {
         let option = option.clone();
         async move {
-            if known == Known::Ended {
+            if known == FollowerState::Ended {
                 return None;
             }
             let request = loop {
                 let request = requests.next().await?;
-                if tells_commits || !known.tells_only_commit(&request) {
+                if sends_commits || !known.is_commit_only(&request) {
                     break request;
                 }
             };
@@ -67,12 +67,12 @@ where
                     };
                     let result = response.into_stream_result(before, last);
                     let known = match &result {
-                        Ok(matching) if is_whole => Known::Matches(*matching),
-                        _ => Known::Ended,
+                        Ok(matching) if is_whole => FollowerState::Matches(*matching),
+                        _ => FollowerState::Ended,
                     };
                     (Ok(result), known)
                 }
-                Err(error) => (Err(error), Known::Ended),
+                Err(error) => (Err(error), FollowerState::Ended),
             };
             Some((result, (link, requests, known)))
         }
@@ -101,10 +101,10 @@ mod tests {
             entries,
             leader_commit: Some(id(before)),
         };
-        let known = Known::Matches(Some(id(7)));
-        assert!(known.tells_only_commit(&request(7, Vec::new())));
-        assert!(!known.tells_only_commit(&request(7, vec![RaftEntry::new_blank(id(8))])), "it has an entry");
-        assert!(!known.tells_only_commit(&request(6, Vec::new())), "it finds out where the logs match");
-        assert!(!Known::Nothing.tells_only_commit(&request(7, Vec::new())), "it may be the first heartbeat");
+        let known = FollowerState::Matches(Some(id(7)));
+        assert!(known.is_commit_only(&request(7, Vec::new())));
+        assert!(!known.is_commit_only(&request(7, vec![RaftEntry::new_blank(id(8))])), "it has an entry");
+        assert!(!known.is_commit_only(&request(6, Vec::new())), "it finds out where the logs match");
+        assert!(!FollowerState::Nothing.is_commit_only(&request(7, Vec::new())), "it may be the first heartbeat");
     }
 }

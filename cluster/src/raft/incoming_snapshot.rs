@@ -5,13 +5,13 @@
 
 use crate::{
     state::{
-        cell::StateCell,
-        stream::{Chunk, ChunkSource, Received, SnapshotStream},
+        shared_state::SharedState,
+        stream::{Chunk, ChunkSource, ReceivedDigest, SnapshotStream},
     },
     store::{
         key,
-        ledger::StateHeader,
-        work::{BulkWork, Change, promise},
+        metadata::StateHeader,
+        work::{BulkWork, Change, completion},
         writer::Writer,
     },
 };
@@ -19,15 +19,15 @@ use futures::future::BoxFuture;
 use std::{io, sync::Arc};
 
 /// A snapshot with all its rows on this disk.
-struct Landed(StateHeader);
+struct StagedSnapshot(StateHeader);
 
-impl ChunkSource for Landed {
+impl ChunkSource for StagedSnapshot {
     /// No chunks are left to receive.
     fn next(&mut self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>> {
         Box::pin(std::future::ready(Ok(None)))
     }
 
-    fn landed(&self) -> Option<&StateHeader> {
+    fn staged(&self) -> Option<&StateHeader> {
         Some(&self.0)
     }
 }
@@ -38,50 +38,54 @@ impl ChunkSource for Landed {
 /// # Errors
 /// When the stream is interrupted or corrupt, or the writer has ended. The state is unchanged. The next staged snapshot or the next start
 /// removes the rows that arrived.
-pub(crate) async fn land(cell: &StateCell, writer: &Writer, mut stream: SnapshotStream) -> io::Result<SnapshotStream> {
-    let damaged = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
+pub(crate) async fn stage(
+    cell: &SharedState,
+    writer: &Writer,
+    mut stream: SnapshotStream,
+) -> io::Result<SnapshotStream> {
+    let corrupt = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
     let epoch = cell.header().epoch.wrapping_add(1);
     let prefix = key::state_prefix(cell.partition(), epoch);
     // Rows left by an interrupted transfer would make the digest wrong at the next start.
-    sweep(writer, prefix.clone(), key::after(&prefix)).await?;
-    let first = stream.next().await?.ok_or_else(|| damaged("the snapshot is empty"))?;
+    delete_range(writer, prefix.clone(), key::after(&prefix)).await?;
+    let first = stream.next().await?.ok_or_else(|| corrupt("the snapshot is empty"))?;
     let Chunk::Header(header) = Chunk::opened(&first)? else {
-        return Err(damaged("the snapshot does not begin with a header"));
+        return Err(corrupt("the snapshot does not begin with a header"));
     };
-    let mut received = Received::default();
+    let mut received = ReceivedDigest::default();
     while let Some(chunk) = stream.next().await? {
         let Chunk::Rows(rows) = Chunk::opened(&chunk)? else {
-            return Err(damaged("the snapshot has two headers"));
+            return Err(corrupt("the snapshot has two headers"));
         };
         received.add(&rows);
         let absolute = |(key, value): (Vec<u8>, Vec<u8>)| ([prefix.as_slice(), &key].concat(), Some(value));
         write(writer, rows.into_iter().map(absolute).collect()).await?;
     }
     if received.digest != header.digest {
-        return Err(damaged("the snapshot's rows do not match the digest in its header"));
+        return Err(corrupt("the snapshot's rows do not match the digest in its header"));
     }
     // openraft says which entry and members the snapshot belongs to.
-    Ok(Box::new(Landed(StateHeader { epoch, applied: None, members: Arc::default(), ..header })))
+    Ok(Box::new(StagedSnapshot(StateHeader { epoch, applied: None, members: Arc::default(), ..header })))
 }
 
 /// Waits until `rows` are durable.
 async fn write(writer: &Writer, rows: Vec<Change>) -> io::Result<()> {
-    let (done, wait) = promise();
+    let (done, wait) = completion();
     writer.queue().bulk(BulkWork::Rows(rows, done));
-    wait.await.map_err(|_| writer_ended())
+    wait.await.map_err(|_| writer_stopped())
 }
 
 /// Removes a range of rows, and waits until they are gone.
 ///
 /// # Errors
 /// When the writer has ended.
-pub(crate) async fn sweep(writer: &Writer, from: Vec<u8>, to: Vec<u8>) -> io::Result<()> {
-    let (done, swept) = promise();
-    writer.queue().bulk(BulkWork::Sweep(from, to, done));
-    swept.await.map_err(|_| writer_ended())
+pub(crate) async fn delete_range(writer: &Writer, from: Vec<u8>, to: Vec<u8>) -> io::Result<()> {
+    let (done, swept) = completion();
+    writer.queue().bulk(BulkWork::DeleteRange(from, to, done));
+    swept.await.map_err(|_| writer_stopped())
 }
 
 /// The error of a task that waited for a writer which has ended.
-pub(super) fn writer_ended() -> io::Error {
+pub(super) fn writer_stopped() -> io::Error {
     io::Error::new(io::ErrorKind::BrokenPipe, "the store's writer has stopped")
 }

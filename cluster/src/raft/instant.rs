@@ -12,10 +12,10 @@ use std::{
 
 /// The monotonic clock of a simulated machine. It lives as long as the process.
 #[derive(Debug, Default)]
-pub struct MachineClock(Mutex<Stood>);
+pub struct MachineClock(Mutex<Suspension>);
 
 #[derive(Debug, Default)]
-struct Stood {
+struct Suspension {
     /// For how long the machine has been suspended, without the current pause.
     before: Duration,
     since: Option<TokioInstant>,
@@ -27,32 +27,32 @@ tokio::task_local! {
 }
 
 impl MachineClock {
-    fn stood(&self) -> MutexGuard<'_, Stood> {
+    fn suspension(&self) -> MutexGuard<'_, Suspension> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Suspends the machine, or resumes it.
-    pub fn stand_still(&self, is: bool) {
-        let mut stood = self.stood();
-        let last = stood.since.take().map_or(Duration::ZERO, |since| since.elapsed());
-        stood.before += last;
-        stood.since = is.then(TokioInstant::now);
+    pub fn set_suspended(&self, is: bool) {
+        let mut suspension = self.suspension();
+        let last = suspension.since.take().map_or(Duration::ZERO, |since| since.elapsed());
+        suspension.before += last;
+        suspension.since = is.then(TokioInstant::now);
     }
 
     /// The current time on this clock. It does not change while the machine is suspended.
     fn now(&self) -> TokioInstant {
-        let stood = self.stood();
-        stood.since.unwrap_or_else(TokioInstant::now) - stood.before
+        let suspension = self.suspension();
+        suspension.since.unwrap_or_else(TokioInstant::now) - suspension.before
     }
 
     /// How far this clock is behind one that never stopped.
-    pub(crate) fn behind(&self) -> Duration {
-        let stood = self.stood();
-        stood.before + stood.since.map_or(Duration::ZERO, |since| since.elapsed())
+    pub(crate) fn lag(&self) -> Duration {
+        let suspension = self.suspension();
+        suspension.before + suspension.since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Runs `future` by this clock. The groups that it starts stay on this clock afterwards.
-    pub(crate) async fn time<T>(machine: Option<&'static Self>, future: impl Future<Output = T>) -> T {
+    pub(crate) async fn scope<T>(machine: Option<&'static Self>, future: impl Future<Output = T>) -> T {
         match machine {
             Some(clock) => CLOCK.scope(clock, future).await,
             None => future.await,
@@ -60,7 +60,7 @@ impl MachineClock {
     }
 
     /// The clock of the machine that this task belongs to; `None` means tokio's.
-    pub(super) fn here() -> Option<&'static Self> {
+    pub(super) fn current() -> Option<&'static Self> {
         CLOCK.try_with(|clock| *clock).ok()
     }
 }
@@ -75,7 +75,7 @@ pub struct MachineInstant {
 impl MachineInstant {
     /// The same moment on tokio's clock, if the machine does not stand still before it.
     pub(super) fn real(self) -> TokioInstant {
-        self.clock.map_or(self.at, |clock| self.at + clock.behind())
+        self.clock.map_or(self.at, |clock| self.at + clock.lag())
     }
 
     fn now_by(clock: Option<&'static MachineClock>) -> Self {
@@ -85,7 +85,7 @@ impl MachineInstant {
 
 impl Instant for MachineInstant {
     fn now() -> Self {
-        Self::now_by(MachineClock::here())
+        Self::now_by(MachineClock::current())
     }
 
     fn elapsed(&self) -> Duration {
@@ -157,14 +157,14 @@ mod tests {
     async fn the_clock_of_a_machine_that_stands_still_stands_still_too() {
         const PAUSE: Duration = Duration::from_millis(5);
         let clock: &'static MachineClock = Box::leak(Box::default());
-        let begun = MachineClock::time(Some(clock), async { MachineInstant::now() }).await;
-        clock.stand_still(true);
-        let stood = begun.elapsed();
+        let begun = MachineClock::scope(Some(clock), async { MachineInstant::now() }).await;
+        clock.set_suspended(true);
+        let suspension = begun.elapsed();
         let others = MachineInstant::now();
         while others.elapsed() < PAUSE {}
-        assert_eq!(begun.elapsed(), stood);
-        clock.stand_still(false);
-        while begun.elapsed() == stood {}
+        assert_eq!(begun.elapsed(), suspension);
+        clock.set_suspended(false);
+        while begun.elapsed() == suspension {}
         let own = begun.elapsed();
         assert!(MachineInstant::now() - begun >= own + PAUSE, "all others went on");
         assert!(begun.real() - begun.at >= PAUSE, "what is waited for comes as much later");

@@ -5,13 +5,13 @@
 
 use super::{
     append_stream::append_stream,
-    leadership::{Leadership, Promise},
+    read_lease::{ReadLease, VotePromise},
     types::{GroupMember, TypeConfig, Vote},
 };
 use crate::{
     group_ids::PLACEMENT,
+    injected::{self, InjectedClusterBug},
     links::interface::PeerLink,
-    planted::{self, PlantedClusterFault},
     state::stream::SnapshotStream,
 };
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
@@ -65,21 +65,21 @@ pub enum RaftResponse {
 type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// Makes a group's links to its members.
-pub(crate) struct GroupLinks {
+pub(crate) struct GroupNetwork {
     partition: PartitionId,
     link: Arc<dyn PeerLink>,
-    leadership: Arc<Leadership>,
+    lease: Arc<ReadLease>,
 }
 
-impl GroupLinks {
-    /// The links of the group of `partition`, over `link`. Promises and leadership transfers are recorded in `leadership`.
+impl GroupNetwork {
+    /// The links of the group of `partition`, over `link`. Promises and leadership transfers are recorded in `lease`.
     #[must_use]
-    pub(crate) fn new(partition: PartitionId, link: Arc<dyn PeerLink>, leadership: Arc<Leadership>) -> Self {
-        Self { partition, link, leadership }
+    pub(crate) fn new(partition: PartitionId, link: Arc<dyn PeerLink>, lease: Arc<ReadLease>) -> Self {
+        Self { partition, link, lease }
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for GroupLinks {
+impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
     type Network = MemberLink;
 
     async fn new_client(&mut self, target: u64, node: &GroupMember) -> MemberLink {
@@ -88,7 +88,7 @@ impl RaftNetworkFactory<TypeConfig> for GroupLinks {
             peer: node.name.clone(),
             raft_id: target,
             link: Arc::clone(&self.link),
-            leadership: Arc::clone(&self.leadership),
+            lease: Arc::clone(&self.lease),
         }
     }
 }
@@ -99,7 +99,7 @@ pub(crate) struct MemberLink {
     peer: NodeName,
     raft_id: u64,
     link: Arc<dyn PeerLink>,
-    leadership: Arc<Leadership>,
+    lease: Arc<ReadLease>,
 }
 
 fn unreachable(text: impl std::fmt::Display) -> Unreachable<TypeConfig> {
@@ -116,17 +116,17 @@ impl MemberLink {
         }
     }
 
-    async fn ask(&self, ask: RaftRequest, patience: Duration) -> Result<RaftResponse, RPCError<TypeConfig>> {
+    async fn request(&self, request: RaftRequest, max_wait: Duration) -> Result<RaftResponse, RPCError<TypeConfig>> {
         self.check().map_err(RPCError::Unreachable)?;
-        let asked = self.link.ask(&self.peer, self.partition, ask);
-        match tokio::time::timeout(patience, asked).await {
-            Ok(Ok(told)) => Ok(told),
+        let pending = self.link.request(&self.peer, self.partition, request);
+        match tokio::time::timeout(max_wait, pending).await {
+            Ok(Ok(response)) => Ok(response),
             Ok(Err(error)) => Err(RPCError::Unreachable(unreachable(error))),
             Err(_) => Err(RPCError::Unreachable(unreachable(format_args!("request to {} timed out", self.peer)))),
         }
     }
 
-    fn confused(&self) -> RPCError<TypeConfig> {
+    fn unexpected_response(&self) -> RPCError<TypeConfig> {
         RPCError::Unreachable(unreachable(format_args!("unexpected response type from {}", self.peer)))
     }
 }
@@ -139,18 +139,18 @@ impl RaftNetworkV2<TypeConfig> for MemberLink {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let (term, sent) = (rpc.vote.leader_id.term, self.leadership.now());
-        let withheld_ms = match self.ask(RaftRequest::Append(rpc), option.hard_ttl() * APPEND_HEARTBEATS).await? {
+        let (term, sent) = (rpc.vote.leader_id.term, self.lease.now());
+        let withheld_ms = match self.request(RaftRequest::Append(rpc), option.hard_ttl() * APPEND_HEARTBEATS).await? {
             RaftResponse::Promised { withheld_ms } => u64::from(withheld_ms),
             RaftResponse::Append(AppendEntriesResponse::Success)
-                if planted::is(PlantedClusterFault::PromiseAssumed) =>
+                if injected::is_active(InjectedClusterBug::PromiseAssumed) =>
             {
-                self.leadership.own_promise_ms()
+                self.lease.own_promise_ms()
             }
             RaftResponse::Append(response) => return Ok(response),
-            _ => return Err(self.confused()),
+            _ => return Err(self.unexpected_response()),
         };
-        self.leadership.record(self.raft_id, Promise { term, sent, withheld_ms });
+        self.lease.record(self.raft_id, VotePromise { term, sent, withheld_ms });
         Ok(AppendEntriesResponse::Success)
     }
 
@@ -163,8 +163,8 @@ impl RaftNetworkV2<TypeConfig> for MemberLink {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         // Every node waits for each step of the placement, so its followers learn of commits at once.
-        let tells_commits = self.partition == PLACEMENT;
-        Box::pin(async move { Ok(append_stream(self, requests, option, tells_commits)) })
+        let sends_commits = self.partition == PLACEMENT;
+        Box::pin(async move { Ok(append_stream(self, requests, option, sends_commits)) })
     }
 
     async fn vote(
@@ -172,9 +172,9 @@ impl RaftNetworkV2<TypeConfig> for MemberLink {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(RaftRequest::Vote(rpc), option.soft_ttl()).await? {
-            RaftResponse::Vote(told) => Ok(told),
-            _ => Err(self.confused()),
+        match self.request(RaftRequest::Vote(rpc), option.soft_ttl()).await? {
+            RaftResponse::Vote(response) => Ok(response),
+            _ => Err(self.unexpected_response()),
         }
     }
 
@@ -183,9 +183,9 @@ impl RaftNetworkV2<TypeConfig> for MemberLink {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        match self.ask(RaftRequest::PreVote(rpc), option.soft_ttl()).await? {
-            RaftResponse::Vote(told) => Ok(told),
-            _ => Err(self.confused()),
+        match self.request(RaftRequest::PreVote(rpc), option.soft_ttl()).await? {
+            RaftResponse::Vote(response) => Ok(response),
+            _ => Err(self.unexpected_response()),
         }
     }
 
@@ -211,10 +211,10 @@ impl RaftNetworkV2<TypeConfig> for MemberLink {
         rpc: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.leadership.hands_over(rpc.from_leader().leader_id.term);
-        match self.ask(RaftRequest::TransferLeader(rpc), option.soft_ttl()).await? {
-            RaftResponse::TransferLeader(told) => Ok(told),
-            _ => Err(self.confused()),
+        self.lease.record_transfer(rpc.from_leader().leader_id.term);
+        match self.request(RaftRequest::TransferLeader(rpc), option.soft_ttl()).await? {
+            RaftResponse::TransferLeader(response) => Ok(response),
+            _ => Err(self.unexpected_response()),
         }
     }
 }

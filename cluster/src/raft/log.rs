@@ -12,12 +12,12 @@ use super::{
 use crate::{
     limits::{LOG_READ_MAX_BYTES, RECENT_MAX_ENTRIES},
     store::{
-        checks::Extent,
+        checks::LogSummary,
         disk::Disk,
         envelope::{self, ContentKind},
         key,
-        ledger::LogLedger,
-        work::{Done, LogWork, SealedEntry, promise},
+        metadata::LogMetadata,
+        work::{Done, LogWork, SealedEntry, completion},
         writer::Writer,
     },
 };
@@ -41,13 +41,13 @@ use std::{
 use tokio::time::Instant;
 
 #[derive(Debug, Clone)]
-struct Recent {
+struct CachedEntry {
     entry: RaftEntry,
     bytes: usize,
 }
 
 #[derive(Debug, Default)]
-struct Ends {
+struct LogBounds {
     vote: Option<StoredVote>,
     committed: Option<StoredLogId>,
     purged: Option<StoredLogId>,
@@ -56,15 +56,15 @@ struct Ends {
     durable: u64,
     /// The last applied entry.
     applied: u64,
-    recent: BTreeMap<u64, Recent>,
+    recent: BTreeMap<u64, CachedEntry>,
     /// What was appended since the last snapshot was requested.
     grown_bytes: u64,
     grown_entries: u64,
 }
 
-impl Ends {
+impl LogBounds {
     /// Drops entries from memory that can be read from disk and are not about to be applied.
-    fn forget(&mut self) {
+    fn evict(&mut self) {
         while let Some((&index, _)) = self.recent.first_key_value() {
             let wanted = index > self.applied && self.recent.len() <= RECENT_MAX_ENTRIES;
             if index > self.durable || wanted {
@@ -76,20 +76,25 @@ impl Ends {
 }
 
 /// The ends of a log and its latest entries, shared by the tasks that write, read and apply.
-pub(crate) struct LogCell {
+pub(crate) struct SharedLog {
     partition: PartitionId,
     disk: Arc<dyn Disk>,
-    ends: Mutex<Ends>,
+    ends: Mutex<LogBounds>,
     erasure: Mutex<Erasure>,
     /// The latest term in which this node has voted, or begun to.
     voted_in: AtomicU64,
 }
 
-impl LogCell {
+impl SharedLog {
     /// The log of `partition` on `disk`. `ledger` describes it, and `extent` is what a start found in it.
     #[must_use]
-    pub(crate) fn new(partition: PartitionId, disk: Arc<dyn Disk>, ledger: &LogLedger, extent: Extent) -> Arc<Self> {
-        let ends = Ends {
+    pub(crate) fn new(
+        partition: PartitionId,
+        disk: Arc<dyn Disk>,
+        ledger: &LogMetadata,
+        extent: LogSummary,
+    ) -> Arc<Self> {
+        let ends = LogBounds {
             vote: ledger.vote,
             committed: ledger.committed,
             purged: ledger.purged,
@@ -99,7 +104,7 @@ impl LogCell {
             applied: ledger.last.map_or(0, |id| id.index),
             grown_bytes: extent.bytes,
             grown_entries: ledger.last.map_or(0, |id| id.index) - ledger.purged.map_or(0, |id| id.index),
-            ..Ends::default()
+            ..LogBounds::default()
         };
         let erasure = Mutex::new(Erasure::found(extent.last_deletion));
         let voted_in = AtomicU64::new(ledger.vote.map_or(0, |vote| vote.term));
@@ -107,12 +112,12 @@ impl LogCell {
     }
 
     /// The log as a start would find it once all queued work is written, for reopening it. Only the writer knows its digest.
-    pub(crate) fn on_disk(&self) -> (LogLedger, Extent) {
+    pub(crate) fn on_disk(&self) -> (LogMetadata, LogSummary) {
         let last_deletion = self.erasure.lock().last_deletion();
         let ends = self.ends.lock();
         let (vote, committed, purged, last) = (ends.vote, ends.committed, ends.purged, ends.last);
-        let ledger = LogLedger { vote, committed, purged, last, ..LogLedger::default() };
-        (ledger, Extent { bytes: ends.grown_bytes, last_deletion, on_probation: false })
+        let ledger = LogMetadata { vote, committed, purged, last, ..LogMetadata::default() };
+        (ledger, LogSummary { bytes: ends.grown_bytes, last_deletion, on_probation: false })
     }
 
     /// The last entry of each term, from the index `first` on.
@@ -150,11 +155,11 @@ impl LogCell {
     pub(crate) fn applied(&self, index: u64) {
         let mut ends = self.ends.lock();
         ends.applied = index;
-        ends.forget();
+        ends.evict();
     }
 
     /// Records a deletion in an entry that was just applied.
-    pub(crate) fn note_applied(&self, entry: &RaftEntry) {
+    pub(crate) fn record_deletion(&self, entry: &RaftEntry) {
         if deletes(entry) {
             self.erasure.lock().deleted(entry.log_id.index, Instant::now());
         }
@@ -169,7 +174,7 @@ impl LogCell {
     fn durable(&self, index: u64) {
         let mut ends = self.ends.lock();
         ends.durable = ends.durable.max(index);
-        ends.forget();
+        ends.evict();
     }
 
     /// How much was appended since the last [`reset_growth`](Self::reset_growth), bytes and entries.
@@ -192,7 +197,7 @@ impl LogCell {
             let first = first.max(ends.purged.map_or(0, |id| id.index + 1));
             let Some(end) = ends.last.filter(|end| end.index >= first && last >= first) else { return Ok(Vec::new()) };
             let last = last.min(end.index);
-            let recent: Vec<Recent> = ends.recent.range(first..=last).map(|(_, recent)| recent.clone()).collect();
+            let recent: Vec<CachedEntry> = ends.recent.range(first..=last).map(|(_, recent)| recent.clone()).collect();
             (first, last, recent)
         };
         let memory_first = recent.first().map_or(last + 1, |recent| recent.entry.log_id.index);
@@ -217,9 +222,9 @@ impl LogCell {
             && let Some(row) = rows.next()
         {
             sealed.extend_from_slice(&row?.1);
-            let len = envelope::sealed_len(&sealed).map_err(|e| self.damaged(&e))?;
+            let len = envelope::sealed_len(&sealed).map_err(|e| self.corrupt(&e))?;
             if sealed.len() >= len {
-                entries.push(open_entry(&sealed).map_err(|e| self.damaged(&e))?);
+                entries.push(open_entry(&sealed).map_err(|e| self.corrupt(&e))?);
                 *bytes = bytes.saturating_sub(sealed.len());
                 sealed.clear();
             }
@@ -227,8 +232,8 @@ impl LogCell {
         Ok(())
     }
 
-    fn damaged(&self, why: &dyn std::fmt::Display) -> io::Error {
-        let text = format!("corrupt log entry in partition {}: {why}", self.partition);
+    fn corrupt(&self, reason: &dyn std::fmt::Display) -> io::Error {
+        let text = format!("corrupt log entry in partition {}: {reason}", self.partition);
         io::Error::new(io::ErrorKind::InvalidData, text)
     }
 }
@@ -245,7 +250,7 @@ pub(crate) fn open_entry(sealed: &[u8]) -> Result<RaftEntry, String> {
 /// The part through which openraft writes a group's log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
-    pub(super) cell: Arc<LogCell>,
+    pub(super) cell: Arc<SharedLog>,
     writer: Arc<Writer>,
     _guard: WriterGuard,
 }
@@ -253,7 +258,7 @@ pub(crate) struct LogStore {
 impl LogStore {
     /// Writes the log of `cell` through `writer`.
     #[must_use]
-    pub(crate) fn new(cell: Arc<LogCell>, writer: Arc<Writer>, guard: WriterGuard) -> Self {
+    pub(crate) fn new(cell: Arc<SharedLog>, writer: Arc<Writer>, guard: WriterGuard) -> Self {
         Self { cell, writer, _guard: guard }
     }
 
@@ -264,8 +269,8 @@ impl LogStore {
         self.cell.ends.lock().durable
     }
 
-    async fn durably(&self, work: impl FnOnce(Done) -> LogWork) -> io::Result<()> {
-        let (done, wait) = promise();
+    async fn write_durably(&self, work: impl FnOnce(Done) -> LogWork) -> io::Result<()> {
+        let (done, wait) = completion();
         self.writer.queue().log(work(done));
         wait.await.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the store's writer has stopped"))
     }
@@ -273,7 +278,7 @@ impl LogStore {
 
 /// The part through which openraft reads a group's log.
 #[derive(Clone)]
-pub(crate) struct LogReader(Arc<LogCell>);
+pub(crate) struct LogReader(Arc<SharedLog>);
 
 impl RaftLogReader<TypeConfig> for LogReader {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
@@ -317,7 +322,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let vote = StoredVote::from(*vote);
         self.cell.voted_in.fetch_max(vote.term, Ordering::SeqCst);
-        self.durably(|done| LogWork::Vote(self.cell.partition, vote, done)).await?;
+        self.write_durably(|done| LogWork::Vote(self.cell.partition, vote, done)).await?;
         self.cell.ends.lock().vote = Some(vote);
         Ok(())
     }
@@ -345,7 +350,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         };
         let entries: Vec<(SealedEntry, RaftEntry)> = entries.into_iter().map(seal).collect();
         let bytes = entries.iter().map(|(sealed, _)| sealed.sealed.len()).sum();
-        let room = self.writer.append_room(bytes).await;
+        let permit = self.writer.append_room(bytes).await;
         let mut sealed = Vec::with_capacity(entries.len());
         {
             let mut ends = self.cell.ends.lock();
@@ -353,7 +358,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             ends.grown_entries += entries.len() as u64;
             for (stored, entry) in entries {
                 ends.last = Some(stored.id);
-                ends.recent.insert(stored.id.index, Recent { entry, bytes: stored.sealed.len() });
+                ends.recent.insert(stored.id.index, CachedEntry { entry, bytes: stored.sealed.len() });
                 sealed.push(stored);
             }
         }
@@ -363,7 +368,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             callback.io_completed(Ok(()));
         });
         let partition = self.cell.partition;
-        self.writer.queue().log(LogWork::Append { partition, entries: sealed, room, done });
+        self.writer.queue().log(LogWork::Append { partition, entries: sealed, permit, done });
         Ok(())
     }
 
@@ -379,7 +384,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             ends.last = after.max(ends.purged);
             ends.durable = ends.durable.min(first.saturating_sub(1));
         }
-        self.durably(|done| LogWork::Truncate(self.cell.partition, after, done)).await?;
+        self.write_durably(|done| LogWork::Truncate(self.cell.partition, after, done)).await?;
         // Appends that ended meanwhile have raised this mark, but the entries that replace theirs are not durable yet.
         let mut ends = self.cell.ends.lock();
         ends.durable = ends.durable.min(after.map_or(0, |id| id.index));

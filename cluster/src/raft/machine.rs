@@ -4,28 +4,28 @@
 //! applied entry, after its rows are readable and before any proposer gets its result.
 
 use super::{
-    incoming_snapshot::{land, writer_ended},
-    log::LogCell,
+    incoming_snapshot::{stage, writer_stopped},
+    log::SharedLog,
     types::{EntryResult, LogId, Proposal, SnapshotMeta, StoredMembership, TypeConfig},
     wire::{StoredLogId, StoredMembers},
     writer_guard::WriterGuard,
 };
 use crate::{
+    injected::{self, InjectedClusterBug},
     limits::RECOVER_STEP_USERS,
-    membership::placement_board::PlacementBoard,
+    membership::placement_watch::PlacementWatch,
     observer::Observer,
-    planted::{self, PlantedClusterFault},
     state::{
-        apply_placement::{Placed, place, placement},
-        cell::{State, StateCell, StepChanges},
+        apply_placement::{PlacementOutcome, apply_placement_command, placement},
         republish::republish,
+        shared_state::{SharedState, State, StepChanges},
         step::apply_entry,
         stream::SnapshotStream,
     },
     store::{
         key,
-        ledger::StateHeader,
-        work::{BulkWork, StateWork, promise},
+        metadata::StateHeader,
+        work::{BulkWork, StateWork, completion},
         writer::Writer,
     },
 };
@@ -41,7 +41,7 @@ use std::{io, sync::Arc};
 /// The result of applying an entry.
 enum Effect {
     Presence(Vec<Arc<Outcome>>),
-    Placement(Placed),
+    Placement(PlacementOutcome),
 }
 
 type Payload = openraft::type_config::alias::EntryPayloadOf<TypeConfig>;
@@ -49,11 +49,11 @@ type StreamedSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, Sna
 
 /// The state machine of one group.
 #[derive(Clone)]
-pub(crate) struct Machine {
-    state: Arc<StateCell>,
-    log: Arc<LogCell>,
+pub(crate) struct StateMachine {
+    state: Arc<SharedState>,
+    log: Arc<SharedLog>,
     writer: Arc<Writer>,
-    audience: ApplyReceiver,
+    receiver: ApplyReceiver,
     _guard: WriterGuard,
 }
 
@@ -63,40 +63,40 @@ pub(crate) enum ApplyReceiver {
     /// For a partition: the layer above.
     Observer(Arc<dyn Observer>),
     /// For the placement group: the board that shows the placement.
-    Placement(PlacementBoard),
+    Placement(PlacementWatch),
 }
 
 impl ApplyReceiver {
     /// Reports that the whole state was replaced.
-    fn anew(&self, state: &StateCell) -> io::Result<()> {
+    fn state_replaced(&self, state: &SharedState) -> io::Result<()> {
         if let Self::Placement(board) = self {
-            board.show(Arc::new(state.with_rows(placement)?));
+            board.publish(Arc::new(state.with_rows(placement)?));
         }
         Ok(())
     }
 }
 
-impl Machine {
-    /// Makes the state machine that applies to `state` and reports to `audience`. The placement board gets the placement
+impl StateMachine {
+    /// Makes the state machine that applies to `state` and reports to `receiver`. The placement board gets the placement
     /// as applied so far at once.
     ///
     /// # Errors
     /// When the placement cannot be read.
     pub(crate) fn new(
-        state: Arc<StateCell>,
-        log: Arc<LogCell>,
+        state: Arc<SharedState>,
+        log: Arc<SharedLog>,
         writer: Arc<Writer>,
-        audience: ApplyReceiver,
+        receiver: ApplyReceiver,
         guard: WriterGuard,
     ) -> io::Result<Self> {
-        audience.anew(&state)?;
-        Ok(Self { state, log, writer, audience, _guard: guard })
+        receiver.state_replaced(&state)?;
+        Ok(Self { state, log, writer, receiver, _guard: guard })
     }
 
     async fn apply_one(&self, entry: super::types::RaftEntry) -> io::Result<EntryResult> {
         let id = StoredLogId::from(entry.log_id);
         if let EntryPayload::Normal(Proposal::RaiseVersions(revision)) = entry.payload
-            && !planted::is(PlantedClusterFault::RepairKeepsVersions)
+            && !injected::is_active(InjectedClusterBug::RepairKeepsVersions)
         {
             self.raise_versions(revision).await?;
         }
@@ -106,21 +106,21 @@ impl Machine {
                 .map(|membership| StoredMembers::from(&StoredMembership::new(Some(entry.log_id), membership))),
             _ => None,
         };
-        let (done, step) = self.state.step(id, members, |state| self.carry_out(state, id.term, &entry.payload))?;
+        let (done, step) = self.state.step(id, members, |state| self.apply_payload(state, id.term, &entry.payload))?;
         self.store(step).await;
         self.log.applied(id.index);
-        self.log.note_applied(&entry);
+        self.log.record_deletion(&entry);
         let mut reply = EntryResult::default();
         match done {
             Effect::Presence(outcomes) => reply.outcomes = outcomes,
             Effect::Placement((done, changed)) => {
-                if let (Some(changed), ApplyReceiver::Placement(board)) = (changed, &self.audience) {
-                    board.show(changed);
+                if let (Some(changed), ApplyReceiver::Placement(board)) = (changed, &self.receiver) {
+                    board.publish(changed);
                 }
                 reply.placement = Some(done);
             }
         }
-        if let ApplyReceiver::Observer(observer) = &self.audience {
+        if let ApplyReceiver::Observer(observer) = &self.receiver {
             observer.applied(self.state.partition(), id.term, &reply.outcomes);
         }
         self.state.applied_in(id.term);
@@ -146,15 +146,15 @@ impl Machine {
     }
 
     /// Applies one payload. A proposal for the other kind of group does nothing, on every replica alike.
-    fn carry_out(&self, state: &mut State, term: u64, payload: &Payload) -> io::Result<Effect> {
-        match (payload, &self.audience) {
+    fn apply_payload(&self, state: &mut State, term: u64, payload: &Payload) -> io::Result<Effect> {
+        match (payload, &self.receiver) {
             (EntryPayload::Normal(Proposal::Presence(entry)), ApplyReceiver::Observer(_)) => {
                 apply_entry(state, term, entry).map(Effect::Presence)
             }
             (EntryPayload::Normal(Proposal::Placement(command)), ApplyReceiver::Placement(_)) => {
-                Ok(Effect::Placement(place(state, command)?))
+                Ok(Effect::Placement(apply_placement_command(state, command)?))
             }
-            (EntryPayload::Blank, _) if planted::is(PlantedClusterFault::VersionResetAtTakeover) => {
+            (EntryPayload::Blank, _) if injected::is_active(InjectedClusterBug::VersionResetAtTakeover) => {
                 state.forget_revision();
                 Ok(Effect::Presence(Vec::new()))
             }
@@ -165,14 +165,14 @@ impl Machine {
     async fn store(&self, step: StepChanges) {
         let bytes =
             step.rows.iter().map(|(key, value)| key.len() + value.as_ref().map_or(0, |value| value.len())).sum();
-        let room = self.writer.overlay_room(bytes).await;
+        let permit = self.writer.overlay_room(bytes).await;
         let state = Arc::clone(&self.state);
         self.writer.queue().state(StateWork {
             partition: self.state.partition(),
             rows: step.rows,
             header: step.header,
             bytes,
-            room,
+            permit,
             done: Box::new(move || state.synced(step.seq)),
         });
     }
@@ -186,33 +186,33 @@ impl Machine {
     /// Replaces the state by a snapshot. Its rows are written to disk first, if that has not happened yet.
     async fn install(&self, meta: &SnapshotMeta, stream: SnapshotStream) -> io::Result<()> {
         let partition = self.state.partition();
-        let stream = match stream.landed() {
+        let stream = match stream.staged() {
             Some(_) => stream,
-            None => land(&self.state, &self.writer, stream).await?,
+            None => stage(&self.state, &self.writer, stream).await?,
         };
-        let landed = stream.landed().ok_or_else(writer_ended)?;
+        let staged = stream.staged().ok_or_else(writer_stopped)?;
         let header = StateHeader {
             applied: meta.last_log_id.map(Into::into),
             members: Arc::new(StoredMembers::from(&meta.last_membership)),
-            ..landed.clone()
+            ..staged.clone()
         };
-        let (done, wait) = promise();
+        let (done, wait) = completion();
         self.writer.queue().state(StateWork {
             partition,
             rows: Vec::new(),
             header: header.clone(),
             bytes: 0,
-            room: None,
+            permit: None,
             done,
         });
-        self.writer.queue().want_state();
-        wait.await.map_err(|_| writer_ended())?;
+        self.writer.queue().flush_state();
+        wait.await.map_err(|_| writer_stopped())?;
         self.log.applied(header.applied.map_or(0, |id| id.index));
         let old = key::state_prefix(partition, self.state.header().epoch);
         self.state.switch(header);
-        self.audience.anew(&self.state)?;
+        self.receiver.state_replaced(&self.state)?;
         let end = key::after(&old);
-        self.writer.queue().bulk(BulkWork::Sweep(old, end, Box::new(|| {})));
+        self.writer.queue().bulk(BulkWork::DeleteRange(old, end, Box::new(|| {})));
         Ok(())
     }
 }
@@ -221,7 +221,7 @@ fn meta(header: &StateHeader) -> SnapshotMeta {
     SnapshotMeta { last_log_id: header.applied.map(Into::into), last_membership: header.members.to_raft() }
 }
 
-impl RaftStateMachine<TypeConfig> for Machine {
+impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotStream;
     type SnapshotBuilder = Self;
 
@@ -256,16 +256,16 @@ impl RaftStateMachine<TypeConfig> for Machine {
     }
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Machine {
+impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotStream;
 
     /// The applied rows on disk are the snapshot, so building it means waiting until they are there.
     async fn build_snapshot(&mut self) -> io::Result<StreamedSnapshot> {
         let (snapshot, seq) = self.streamed();
-        self.writer.queue().want_state();
+        self.writer.queue().flush_state();
         tokio::select! {
             () = self.state.wait_synced(seq) => {}
-            () = self.writer.queue().died() => return Err(writer_ended()),
+            () = self.writer.queue().died() => return Err(writer_stopped()),
         }
         Ok(snapshot)
     }

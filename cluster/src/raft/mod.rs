@@ -4,10 +4,10 @@ mod append_stream;
 pub(crate) mod erasure;
 pub(crate) mod incoming_snapshot;
 pub(crate) mod instant;
-pub(crate) mod leadership;
 pub(crate) mod link;
 pub(crate) mod log;
 pub(crate) mod machine;
+pub(crate) mod read_lease;
 pub(crate) mod runtime;
 #[cfg(test)]
 pub(crate) mod storage_suite;

@@ -53,8 +53,8 @@ impl AsyncRuntime for GridRuntime {
         // openraft starts about forty kinds of tasks. Boxed, they are one type to the compiler.
         let future: Pin<Box<dyn Future<Output = T::Output> + Send>> = Box::pin(future);
         // A task belongs to the same machine as the task that starts it.
-        match MachineClock::here() {
-            Some(clock) => TokioRuntime::spawn(MachineClock::time(Some(clock), future)),
+        match MachineClock::current() {
+            Some(clock) => TokioRuntime::spawn(MachineClock::scope(Some(clock), future)),
             None => TokioRuntime::spawn(future),
         }
     }

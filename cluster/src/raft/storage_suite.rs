@@ -1,20 +1,20 @@
 //! openraft's own storage tests, run on this crate's store.
 
 use super::{
-    log::{LogCell, LogStore},
-    machine::{ApplyReceiver, Machine},
+    log::{LogStore, SharedLog},
+    machine::{ApplyReceiver, StateMachine},
     types::{GroupMember, TypeConfig},
     writer_guard::track_writers,
 };
 use crate::{
     observer::NoObserver,
-    state::cell::StateCell,
+    state::shared_state::SharedState,
     store::{
-        checks::Extent,
+        checks::LogSummary,
         disk::{Disk, SledDisk},
-        ledger::{LogLedger, StateHeader},
+        metadata::{LogMetadata, StateHeader},
         watermark::Watermark,
-        writer::{Position, Writer},
+        writer::{Writer, WriterState},
     },
 };
 use openraft::{
@@ -47,20 +47,20 @@ impl Drop for Guard {
     }
 }
 
-impl StoreBuilder<TypeConfig, LogStore, Machine, Guard> for Stores {
-    async fn build(&self) -> Result<(Guard, LogStore, Machine), StorageError<TypeConfig>> {
+impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for Stores {
+    async fn build(&self) -> Result<(Guard, LogStore, StateMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
         let disk: Arc<dyn Disk> = Arc::new(SledDisk::open(&dir.path().join("store"), 1 << 20).unwrap());
         let watermark = Watermark::create(&dir.path().join("watermark")).unwrap();
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
-        let writer = Writer::start(Arc::clone(&disk), watermark, Position::default(), on_fatal).unwrap();
+        let writer = Writer::start(Arc::clone(&disk), watermark, WriterState::default(), on_fatal).unwrap();
         let partition = PartitionId(3);
-        let log = LogCell::new(partition, Arc::clone(&disk), &LogLedger::default(), Extent::default());
-        let state = StateCell::new(partition, Arc::clone(&disk), StateHeader::default(), 0);
+        let log = SharedLog::new(partition, Arc::clone(&disk), &LogMetadata::default(), LogSummary::default());
+        let state = SharedState::new(partition, Arc::clone(&disk), StateHeader::default(), 0);
         let (guard, _) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&writer), guard.clone());
         let audience = ApplyReceiver::Observer(Arc::new(NoObserver));
-        let machine = Machine::new(state, log, Arc::clone(&writer), audience, guard).unwrap();
+        let machine = StateMachine::new(state, log, Arc::clone(&writer), audience, guard).unwrap();
         Ok((Guard { writer, disk, _dir: dir }, store, machine))
     }
 }

@@ -1,8 +1,8 @@
 //! Tests of state machine, log and snapshots together, without a Raft group around them.
 
 use super::{
-    log::{LogCell, LogStore},
-    machine::{ApplyReceiver, Machine},
+    log::{LogStore, SharedLog},
+    machine::{ApplyReceiver, StateMachine},
     types::{LogId, Proposal, RaftEntry, TypeConfig},
     wire::StoredLogId,
     writer_guard::track_writers,
@@ -10,13 +10,13 @@ use super::{
 use crate::{
     observer::NoObserver,
     state::{
-        cell::StateCell,
+        shared_state::SharedState,
         stream::{Chunk, ChunkSource},
     },
     store::{
         checks,
+        data_dir::{self, ExpectedNode, OpenedDir},
         disk::{Disk, SledDisk},
-        opening::{self, Expected, OpenedDir},
         work::{BulkWork, LogWork},
         writer::Writer,
     },
@@ -39,16 +39,16 @@ const PARTITION: PartitionId = PartitionId(0);
 struct TestReplica {
     disk: Arc<dyn Disk>,
     writer: Arc<Writer>,
-    state: Arc<StateCell>,
+    state: Arc<SharedState>,
     log: LogStore,
-    machine: Machine,
+    machine: StateMachine,
     _lock: crate::store::lock::DirectoryLock,
 }
 
 fn opened(path: &Path) -> OpenedDir {
-    let expected = Expected { node: NodeName::new("n1").unwrap(), partitions: 1 };
+    let expected = ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1 };
     let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
-    opening::open(path, Box::new(sled), Some(&expected)).unwrap()
+    data_dir::open(path, Box::new(sled), Some(&expected)).unwrap()
 }
 
 impl TestReplica {
@@ -58,31 +58,36 @@ impl TestReplica {
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
         let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal).unwrap();
         if identity.is_none() {
-            let identity = crate::store::ledger::StoredIdentity {
+            let identity = crate::store::metadata::StoredIdentity {
                 cluster_id: "c".into(),
                 node: NodeName::new("n1").unwrap(),
                 raft_id: 1,
                 generation: 1,
                 partitions: 1,
-                founder: true,
+                bootstraps: true,
             };
-            let sealed = crate::store::ledger::Described::sealed(&identity);
-            let (done, wait) = crate::store::work::promise();
-            writer.queue().log(LogWork::Describe(crate::store::key::IDENTITY.to_vec(), sealed, done));
+            let sealed = crate::store::metadata::MetadataRow::sealed(&identity);
+            let (done, wait) = crate::store::work::completion();
+            writer.queue().log(LogWork::PutMetadata(crate::store::key::IDENTITY.to_vec(), sealed, done));
             wait.await.unwrap();
         }
-        let log = LogCell::new(
+        let log = SharedLog::new(
             PARTITION,
             Arc::clone(&disk),
             &ledger,
             log_extents.get(&PARTITION).copied().unwrap_or_default(),
         );
-        let state =
-            StateCell::new(PARTITION, Arc::clone(&disk), states.get(&PARTITION).cloned().unwrap_or_default(), 1 << 20);
+        let state = SharedState::new(
+            PARTITION,
+            Arc::clone(&disk),
+            states.get(&PARTITION).cloned().unwrap_or_default(),
+            1 << 20,
+        );
         let (guard, _) = track_writers();
         let audience = ApplyReceiver::Observer(Arc::new(NoObserver));
         let machine =
-            Machine::new(Arc::clone(&state), Arc::clone(&log), Arc::clone(&writer), audience, guard.clone()).unwrap();
+            StateMachine::new(Arc::clone(&state), Arc::clone(&log), Arc::clone(&writer), audience, guard.clone())
+                .unwrap();
         let log = LogStore::new(log, Arc::clone(&writer), guard);
         Self { disk, writer, state, log, machine, _lock: lock }
     }
@@ -262,17 +267,17 @@ async fn a_log_is_not_given_up_before_its_state_is_durable() {
 
 #[tokio::test]
 async fn a_gap_in_a_log_and_an_old_vote_are_refused() {
-    let refused = |path: &Path| {
-        let expected = Expected { node: NodeName::new("n1").unwrap(), partitions: 1 };
+    let rejected = |path: &Path| {
+        let expected = ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1 };
         let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
-        opening::open(path, Box::new(sled), Some(&expected)).err().unwrap().to_string()
+        data_dir::open(path, Box::new(sled), Some(&expected)).err().unwrap().to_string()
     };
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
     replica.append(vec![RaftEntry::new_blank(id(0)), RaftEntry::new_blank(id(2))]).await;
     replica.close();
     drop(replica);
-    assert!(refused(dir.path()).contains("entry 1 is missing"), "{}", refused(dir.path()));
+    assert!(rejected(dir.path()).contains("entry 1 is missing"), "{}", rejected(dir.path()));
 
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
@@ -280,7 +285,7 @@ async fn a_gap_in_a_log_and_an_old_vote_are_refused() {
     replica.append(vec![RaftEntry::new_blank(id(0))]).await;
     replica.close();
     drop(replica);
-    assert!(refused(dir.path()).contains("its vote has term 0, but its last entry has term 1"));
+    assert!(rejected(dir.path()).contains("its vote has term 0, but its last entry has term 1"));
 }
 
 #[tokio::test]
@@ -331,7 +336,7 @@ async fn an_entry_behind_an_installed_snapshot_is_never_on_disk_without_the_purg
     }
     target.log.purge(id(60)).await.unwrap();
     target.append(vec![status(61, 1)]).await;
-    let rows = checks::read_described(&*target.disk).unwrap();
+    let rows = checks::read_metadata(&*target.disk).unwrap();
     let log = checks::read_groups(&*target.disk, &rows, 1).unwrap().logs.remove(&PARTITION).unwrap();
     assert_eq!((log.purged, log.last), (Some(id(60).into()), Some(id(61).into())));
     source.close();
@@ -346,7 +351,7 @@ async fn a_writer_that_panics_ends_the_process() {
     let on_fatal = Arc::new(move |reason: &str| fatal.send(reason.to_owned()).unwrap());
     let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal).unwrap();
     let answered_badly = Box::new(|| panic!("whoever waited cannot be told"));
-    writer.queue().log(LogWork::Describe(crate::store::key::IDENTITY.to_vec(), Vec::new(), answered_badly));
+    writer.queue().log(LogWork::PutMetadata(crate::store::key::IDENTITY.to_vec(), Vec::new(), answered_badly));
     let reason = reason.recv_timeout(std::time::Duration::from_secs(30)).unwrap();
     assert!(reason.contains("panicked"), "{reason}");
     writer.stop();
@@ -358,7 +363,7 @@ async fn a_snapshot_that_a_dead_writer_would_have_to_make_durable_is_not_waited_
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
     let answered_badly = Box::new(|| panic!("whoever waited cannot be told"));
-    replica.writer.queue().log(LogWork::Describe(crate::store::key::IDENTITY.to_vec(), Vec::new(), answered_badly));
+    replica.writer.queue().log(LogWork::PutMetadata(crate::store::key::IDENTITY.to_vec(), Vec::new(), answered_badly));
     replica.writer.queue().died().await;
     replica.apply(vec![status(0, 1)]).await;
     let built = tokio::time::timeout(std::time::Duration::from_secs(30), replica.machine.build_snapshot()).await;

@@ -5,7 +5,7 @@
 use super::types::TypeConfig;
 use crate::{
     limits::{HEARTBEAT_SLACK_MS, HEARTBEATS_MISSED_MAX, PROBE_DEADLINE_MS, TRANSFER_DEADLINE_MS},
-    replicas::{pacing::between_beats, proposer::Group},
+    replicas::{pacing::heartbeat_period, proposer::Group},
 };
 use openraft::{
     async_runtime::{Instant as _, watch::WatchReceiver},
@@ -15,7 +15,7 @@ use std::time::Duration;
 use thiserror::Error;
 use tokio::time::Instant;
 
-/// Why a leadership transfer failed. Except for [`Late`](Self::Late), nothing was changed.
+/// Why a leadership transfer failed. Except for [`TimedOut`](Self::TimedOut), nothing was changed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(crate) enum TransferError {
     /// This node does not lead the group.
@@ -26,13 +26,13 @@ pub(crate) enum TransferError {
     NotAnotherVoter,
     /// The group has ended here.
     #[error("the group has stopped")]
-    Ended,
+    Stopped,
     /// The target does not respond. Its group may not run yet, and writes would stop until the next election.
     #[error("the target voter is not responding")]
-    Silent,
+    Unresponsive,
     /// The target did not take over in time, but still may.
     #[error("timed out waiting for the target voter to become leader")]
-    Late,
+    TimedOut,
 }
 
 /// Transfers the leadership of `group` to the voter `to`, and waits until this node sees that voter lead.
@@ -50,25 +50,25 @@ pub(crate) async fn transfer(group: &Group, to: u64) -> Result<(), TransferError
             return Err(TransferError::NotAnotherVoter);
         }
     }
-    answers_now(group, to).await?;
-    group.trigger().transfer_leader(to).await.map_err(|_| TransferError::Ended)?;
+    probe(group, to).await?;
+    group.trigger().transfer_leader(to).await.map_err(|_| TransferError::Stopped)?;
     let taken_over = async {
         while metrics.borrow_watched().current_leader != Some(to) {
-            metrics.changed().await.map_err(|_| TransferError::Ended)?;
+            metrics.changed().await.map_err(|_| TransferError::Stopped)?;
         }
         Ok(())
     };
     let in_time = tokio::time::timeout(Duration::from_millis(TRANSFER_DEADLINE_MS), taken_over).await;
-    in_time.unwrap_or(Err(TransferError::Late))
+    in_time.unwrap_or(Err(TransferError::TimedOut))
 }
 
 /// Whether a node has responded to the leader within a few heartbeats. A leadership transfer to a dead node would stop writes until the
 /// next election.
-pub(crate) fn is_heard_lately(metrics: &RaftMetrics<TypeConfig>, group: &Group, id: u64) -> bool {
-    let heard = metrics.heartbeat.as_ref().and_then(|heard| heard.get(&id)).and_then(Option::as_ref);
-    let beat = between_beats(Duration::from_millis(group.config().heartbeat_interval));
+pub(crate) fn is_responsive(metrics: &RaftMetrics<TypeConfig>, group: &Group, id: u64) -> bool {
+    let last_ack = metrics.heartbeat.as_ref().and_then(|last_ack| last_ack.get(&id)).and_then(Option::as_ref);
+    let beat = heartbeat_period(Duration::from_millis(group.config().heartbeat_interval));
     let silence = beat * HEARTBEATS_MISSED_MAX + Duration::from_millis(HEARTBEAT_SLACK_MS);
-    heard.is_some_and(|heard| heard.elapsed() < silence)
+    last_ack.is_some_and(|last_ack| last_ack.elapsed() < silence)
 }
 
 /// The last entry that a member is known to have.
@@ -80,22 +80,22 @@ pub(crate) fn matched(metrics: &RaftMetrics<TypeConfig>, id: u64) -> Option<u64>
 }
 
 /// Makes sure that the voter `to` responds to this leader now. Its last known response may be from before a restart.
-async fn answers_now(group: &Group, to: u64) -> Result<(), TransferError> {
+async fn probe(group: &Group, to: u64) -> Result<(), TransferError> {
     let mut metrics = group.metrics();
-    let asked = Instant::now();
-    group.trigger().heartbeat().await.map_err(|_| TransferError::Ended)?;
-    let answered = async {
+    let sent_at = Instant::now();
+    group.trigger().heartbeat().await.map_err(|_| TransferError::Stopped)?;
+    let responded = async {
         loop {
             {
                 let now = metrics.borrow_watched();
-                let heard = now.heartbeat.as_ref().and_then(|heard| heard.get(&to)).and_then(Option::as_ref);
-                if heard.is_some_and(|heard| heard.elapsed() <= asked.elapsed()) {
+                let last_ack = now.heartbeat.as_ref().and_then(|last_ack| last_ack.get(&to)).and_then(Option::as_ref);
+                if last_ack.is_some_and(|last_ack| last_ack.elapsed() <= sent_at.elapsed()) {
                     return Ok(());
                 }
             }
-            metrics.changed().await.map_err(|_| TransferError::Ended)?;
+            metrics.changed().await.map_err(|_| TransferError::Stopped)?;
         }
     };
-    let in_time = tokio::time::timeout(Duration::from_millis(PROBE_DEADLINE_MS), answered).await;
-    in_time.unwrap_or(Err(TransferError::Silent))
+    let in_time = tokio::time::timeout(Duration::from_millis(PROBE_DEADLINE_MS), responded).await;
+    in_time.unwrap_or(Err(TransferError::Unresponsive))
 }

@@ -207,14 +207,14 @@ mod tests {
     /// Each side waits for the other, so one lost wake-up stops both.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn no_change_is_missed_between_threads() {
-        let ((ask, mut asked), (answer, mut answered)) = (SmallWatch::channel(0), SmallWatch::channel(0));
+        let ((request, mut asked), (response, mut answered)) = (SmallWatch::channel(0), SmallWatch::channel(0));
         tokio::spawn(async move {
             while asked.changed().await.is_ok() {
-                answer.send(*asked.borrow_watched()).unwrap();
+                response.send(*asked.borrow_watched()).unwrap();
             }
         });
         for n in 1..=10_000 {
-            ask.send(n).unwrap();
+            request.send(n).unwrap();
             assert_eq!(timeout(DEADLINE, answered.wait_until_ge(&n)).await.unwrap().unwrap(), n);
         }
     }

@@ -1,6 +1,6 @@
 //! Tracks whether any part of a group may still write: every part that does holds a guard.
 //!
-//! openraft's tasks end some time after the group was shut down. Once [`WriterTracker::all_gone`] has returned, no part of the group
+//! openraft's tasks end some time after the group was shut down. Once [`WriterTracker::all_dropped`] has returned, no part of the group
 //! queues any work, so its rows can be removed.
 
 use tokio::sync::watch;
@@ -27,7 +27,7 @@ impl WriterTracker {
     }
 
     /// Returns once no guard is held anymore.
-    pub(crate) async fn all_gone(&self) {
+    pub(crate) async fn all_dropped(&self) {
         self.0.closed().await;
     }
 }

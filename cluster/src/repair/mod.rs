@@ -57,7 +57,7 @@ pub enum RepairError {
         "{lost} is still responding (seen by {witness}), so it is not lost; use `rollcall remove {lost}`, or stop \
          it permanently first"
     )]
-    StillAnswers {
+    StillResponding {
         /// The node that is said to be lost.
         lost: NodeName,
         /// The survivor that reaches it.

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     group_ids::PLACEMENT,
+    injected::{self, InjectedClusterBug},
     limits::{REPAIR_REVISION_GAP, REPAIR_TERM_GAP},
-    planted::{self, PlantedClusterFault},
 };
 use rollcall_presence::{Assignment, NodeName, PartitionId, PartitionRepair, Placement, RepairMode, RestartPoint};
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,7 +102,7 @@ impl Survey {
         let mut replicas = self.replicas(partition);
         replicas.retain(|replica| at.is_hosted_by(replica.node));
         let repair = |node: &NodeName, mode| PartitionRepair { partition, node: node.clone(), mode };
-        let is_forced = planted::is(PlantedClusterFault::RepairOfEveryGroup) && !at.hosts().all(survives);
+        let is_forced = injected::is_active(InjectedClusterBug::RepairOfEveryGroup) && !at.hosts().all(survives);
         if let Some(leader) = electable(&replicas).filter(|_| !is_forced) {
             let has_majority =
                 |voters: &[NodeName]| voters.iter().filter(|node| survives(node)).count() * 2 > voters.len();
@@ -112,7 +112,7 @@ impl Survey {
             let is_stuck = has_diverged || !has_majority(&at.voters) || !has_majority(at.wanted().voters);
             return is_stuck.then(|| repair(leader.node, RepairMode::Reconfigure));
         }
-        if planted::is(PlantedClusterFault::RepairFromAnyReplica) {
+        if injected::is_active(InjectedClusterBug::RepairFromAnyReplica) {
             replicas = replicas.into_iter().min_by_key(|replica| rank(replica.state)).into_iter().collect();
         }
         match most_advanced(&replicas) {

@@ -53,7 +53,7 @@ impl ReplicaState {
             voters: metrics.membership_config.membership().get_joint_config().clone(),
             committed_voters: metrics.committed_membership_config.voter_ids().collect(),
             leads: replica.is_leader(),
-            complete: replica.takes_part(),
+            complete: replica.is_participating(),
             revision: header.ledger.revision,
             users: header.ledger.users,
         })

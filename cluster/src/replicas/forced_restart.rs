@@ -4,15 +4,15 @@
 //! that the group has used. Entries that the replica had not applied yet are committed with them.
 
 use super::{
-    hosting::ReplicaContext,
     replica::{OnDisk, Replica},
+    replica_set::ReplicaContext,
 };
 use crate::{
     raft::{
         types::{GroupMember, Membership, Proposal, RaftEntry},
         wire::{self, StoredLogId, StoredVote},
     },
-    store::work::{LogWork, SealedEntry, promise},
+    store::work::{LogWork, SealedEntry, completion},
 };
 use openraft::{EntryPayload, entry::RaftEntry as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +41,7 @@ impl ForcedRestart {
     pub(super) async fn write(self, replica: &Replica, context: &ReplicaContext) -> Result<OnDisk, String> {
         const DISK_FAILED: &str = "the disk failed";
         let (partition, queue) = (replica.id(), context.writer.queue());
-        queue.want_state();
+        queue.flush_state();
         tokio::select! {
             () = replica.state().wait_all_synced() => {}
             () = queue.died() => return Err(DISK_FAILED.into()),
@@ -63,10 +63,10 @@ impl ForcedRestart {
         }
         let vote = StoredVote { term, node: context.raft_id, committed: false };
         log.vote = Some(vote);
-        let (done, written) = promise();
+        let (done, written) = completion();
         queue.log(LogWork::Vote(partition, vote, Box::new(|| {})));
         queue.log(LogWork::Probation(partition, false, Box::new(|| {})));
-        queue.log(LogWork::Append { partition, entries, room: None, done });
+        queue.log(LogWork::Append { partition, entries, permit: None, done });
         written.await.map_err(|_| DISK_FAILED)?;
         Ok(OnDisk { state, log, log_extent })
     }

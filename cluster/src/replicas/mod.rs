@@ -1,9 +1,9 @@
 //! The replicas that this node keeps: opening, leading, proposing, reading and dropping.
 
+pub(crate) mod clock_jumps;
+mod deferred_commits;
+mod fast_failover;
 pub(crate) mod forced_restart;
-mod held_commits;
-pub(crate) mod hosting;
-pub(crate) mod leaps;
 pub(crate) mod on_disk;
 pub(crate) mod pacing;
 pub(crate) mod partition;
@@ -11,6 +11,6 @@ pub(crate) mod partition_time;
 pub(crate) mod probation;
 pub(crate) mod proposer;
 pub(crate) mod replica;
+pub(crate) mod replica_set;
 pub(crate) mod role;
-mod succession;
 pub(crate) mod vote_promise;

@@ -4,8 +4,8 @@ use super::replica::OnDisk;
 use crate::{
     raft::wire::StoredVote,
     store::{
-        checks::Extent,
-        ledger::{LogLedger, StateHeader},
+        checks::LogSummary,
+        metadata::{LogMetadata, StateHeader},
     },
 };
 use rollcall_presence::PartitionId;
@@ -13,15 +13,15 @@ use std::collections::BTreeMap;
 
 /// What a start found on disk of each group.
 #[derive(Default)]
-pub(crate) struct Found {
+pub(crate) struct StoredGroups {
     pub(crate) states: BTreeMap<PartitionId, StateHeader>,
-    pub(crate) logs: BTreeMap<PartitionId, LogLedger>,
-    pub(crate) log_extents: BTreeMap<PartitionId, Extent>,
+    pub(crate) logs: BTreeMap<PartitionId, LogMetadata>,
+    pub(crate) log_extents: BTreeMap<PartitionId, LogSummary>,
     /// The last votes of dropped replicas, from before this start or since.
     pub(crate) last_votes: BTreeMap<PartitionId, StoredVote>,
 }
 
-impl Found {
+impl StoredGroups {
     /// Takes what was found of one group. Of a group that is new here that is only the vote of an earlier replica.
     pub(crate) fn take(&mut self, id: PartitionId) -> OnDisk {
         let mut log = self.logs.remove(&id).unwrap_or_default();

@@ -6,7 +6,7 @@
 //! Heartbeats are most of what an idle cluster costs, and a leader's lease lasts for six of them. So they come half as long again apart as
 //! `cluster.heartbeat_ms` says: two may still be lost, and after the loss of a node the lease ends sooner.
 
-use super::{hosting::Hosting, replica::Replica, succession::succeed};
+use super::{fast_failover::campaign_if_due, replica::Replica, replica_set::ReplicaSet};
 use futures::FutureExt;
 use std::{
     sync::{
@@ -29,7 +29,7 @@ pub(crate) struct LastAppend {
     /// What `at_ms` was when the link to the leader's node was last found lost.
     lost_after: AtomicU64,
     /// What `at_ms` was when another replica's pre-vote was rejected, until this one has taken its turn for that.
-    refused_after: AtomicU64,
+    rejected_after: AtomicU64,
 }
 
 impl LastAppend {
@@ -40,7 +40,7 @@ impl LastAppend {
             origin: Instant::now(),
             at_ms: AtomicU64::new(0),
             lost_after: AtomicU64::new(0),
-            refused_after: AtomicU64::new(0),
+            rejected_after: AtomicU64::new(0),
         }
     }
 
@@ -60,20 +60,20 @@ impl LastAppend {
     }
 
     /// How long ago one was accepted.
-    pub(crate) fn silence(&self) -> Option<Duration> {
+    pub(crate) fn elapsed(&self) -> Option<Duration> {
         let at_ms = self.at_ms.load(Ordering::Relaxed);
         (at_ms > 0).then(|| Duration::from_millis((self.now_ms() + 1).saturating_sub(at_ms)))
     }
 
     /// Another replica's pre-vote is rejected now.
-    pub(crate) fn refused(&self) {
-        self.refused_after.store(self.at_ms.load(Ordering::Relaxed), Ordering::Relaxed);
+    pub(crate) fn record_rejection(&self) {
+        self.rejected_after.store(self.at_ms.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// Whether another replica's pre-vote was rejected since the last append; `true` once for each.
-    pub(crate) fn has_refused(&self) -> bool {
+    pub(crate) fn take_rejection(&self) -> bool {
         let at_ms = self.at_ms.load(Ordering::Relaxed);
-        at_ms > 0 && self.refused_after.swap(0, Ordering::Relaxed) == at_ms
+        at_ms > 0 && self.rejected_after.swap(0, Ordering::Relaxed) == at_ms
     }
 
     /// Whether the link to the leader's node was lost since the last one. `is_linked` says whether there is a link now: the node may have
@@ -88,44 +88,44 @@ impl LastAppend {
 }
 
 /// How many looks there are to a heartbeat. Two would be as often as the setting says.
-const LOOKS_PER_BEAT: u32 = 3;
+const TICKS_PER_HEARTBEAT: u32 = 3;
 
 /// The time between two heartbeats, where `heartbeat` is what the setting says.
 #[must_use]
-pub(crate) fn between_beats(heartbeat: Duration) -> Duration {
-    heartbeat / 2 * LOOKS_PER_BEAT
+pub(crate) fn heartbeat_period(heartbeat: Duration) -> Duration {
+    heartbeat / 2 * TICKS_PER_HEARTBEAT
 }
 
 /// Paces all groups for as long as the node runs. `heartbeat` is the time between heartbeats, `election` the shortest election timeout. The
 /// longest is twice that, and the lease of a leader.
-pub(crate) async fn pace_groups(hosting: Arc<Hosting>, heartbeat: Duration, election: Duration) {
-    let mut looks = interval(heartbeat / 2);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut look = 0;
+pub(crate) async fn pace_groups(replica_set: Arc<ReplicaSet>, heartbeat: Duration, election: Duration) {
+    let mut ticks = interval(heartbeat / 2);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut phase = 0;
     loop {
-        looks.tick().await;
-        look = (look + 1) % LOOKS_PER_BEAT;
-        for (_, replica) in hosting.replicas() {
+        ticks.tick().await;
+        phase = (phase + 1) % TICKS_PER_HEARTBEAT;
+        for (_, replica) in replica_set.replicas() {
             // A heartbeat arrives at least every half of the shortest election timeout.
-            if pace(&replica, look == 0, election * 3 / 4) {
-                succeed(&replica, hosting.link(), election * 2, heartbeat);
+            if pace(&replica, phase == 0, election * 3 / 4) {
+                campaign_if_due(&replica, replica_set.link(), election * 2, heartbeat);
             }
         }
     }
 }
 
 /// Sends a heartbeat if the replica leads its group and `is_beat`. Lets it tick unless it leads, or has heard from its leader within
-/// `lately`. Returns whether it ticks.
-fn pace(replica: &Replica, is_beat: bool, lately: Duration) -> bool {
+/// `recently`. Returns whether it ticks.
+fn pace(replica: &Replica, is_beat: bool, recently: Duration) -> bool {
     let leads = replica.is_leader();
-    let is_unled = !leads && !replica.last_append().is_within(lately);
-    replica.group().runtime_config().tick(is_unled);
+    let is_leaderless = !leads && !replica.last_append().is_within(recently);
+    replica.group().runtime_config().tick(is_leaderless);
     if leads && is_beat {
         // A group that has no room for this is busy, and its appends are as good as heartbeats. Unconstrained, because tokio's budget would
         // make a task that serves many groups wait for its next turn.
         let _ = unconstrained(replica.group().trigger().heartbeat()).now_or_never();
     }
-    is_unled
+    is_leaderless
 }
 
 #[cfg(test)]
@@ -135,15 +135,15 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_append_is_recent_for_as_long_as_asked() {
         let last = LastAppend::none();
-        let lately = Duration::from_millis(300);
-        assert!(!last.is_within(lately), "there was none");
+        let recently = Duration::from_millis(300);
+        assert!(!last.is_within(recently), "there was none");
         last.accepted();
         tokio::time::advance(Duration::from_millis(299)).await;
-        assert!(last.is_within(lately));
+        assert!(last.is_within(recently));
         tokio::time::advance(Duration::from_millis(1)).await;
-        assert!(!last.is_within(lately));
+        assert!(!last.is_within(recently));
         last.accepted();
-        assert!(last.is_within(lately));
+        assert!(last.is_within(recently));
     }
 
     #[tokio::test(start_paused = true)]
@@ -157,7 +157,7 @@ mod tests {
         tokio::time::advance(Duration::from_millis(1)).await;
         last.accepted();
         assert!(!last.has_lost_leader(true));
-        last.refused();
-        assert!(last.has_refused() && !last.has_refused(), "once");
+        last.record_rejection();
+        assert!(last.take_rejection() && !last.take_rejection(), "once");
     }
 }

@@ -5,14 +5,14 @@
 
 use super::{
     proposer::ProposeError,
-    replica::{Landing, Replica},
-    role::{self, Role, RoleBoard},
+    replica::{Replica, SnapshotInstall},
+    role::{self, Role, RoleWatch},
 };
 use crate::{
+    injected::{self, InjectedClusterBug},
     limits::PROPOSE_DEADLINE_MS,
-    planted::{self, PlantedClusterFault},
     raft::types::TypeConfig,
-    state::{cell::StateCell, read_error::NotHeld, view::View},
+    state::{read_error::NotHosted, shared_state::SharedState, view::View},
 };
 use futures::future::BoxFuture;
 use openraft::metrics::RaftMetrics;
@@ -76,7 +76,7 @@ pub struct PartitionReport {
 pub struct Partition {
     id: PartitionId,
     replica: RwLock<Option<Arc<Replica>>>,
-    board: Arc<RoleBoard>,
+    role_watch: Arc<RoleWatch>,
     proposed: AtomicU64,
     committed: AtomicU64,
 }
@@ -88,24 +88,24 @@ impl Partition {
         Self {
             id,
             replica: RwLock::new(None),
-            board: Arc::new(RoleBoard::new()),
+            role_watch: Arc::new(RoleWatch::new()),
             proposed: AtomicU64::new(0),
             committed: AtomicU64::new(0),
         }
     }
 
     /// Uses `replica` from now on. `health` says whether the disk keeps up; without that this node is not the home.
-    pub(crate) fn seat(&self, replica: Arc<Replica>, health: watch::Receiver<bool>) {
+    pub(crate) fn attach(&self, replica: Arc<Replica>, health: watch::Receiver<bool>) {
         let mut slot = self.replica.write();
-        role::follow(replica.group(), replica.state().term(), health, Arc::clone(&self.board));
+        role::follow(replica.group(), replica.state().term(), health, Arc::clone(&self.role_watch));
         *slot = Some(replica);
     }
 
     /// Stops using the replica, and returns it. All readers have finished by then.
-    pub(crate) fn unseat(&self) -> Option<Arc<Replica>> {
+    pub(crate) fn detach(&self) -> Option<Arc<Replica>> {
         let replica = self.replica.write().take();
         if replica.is_some() {
-            self.board.next_replica();
+            self.role_watch.next_replica();
         }
         replica
     }
@@ -116,10 +116,10 @@ impl Partition {
     }
 
     /// The permit to install a snapshot in the replica here; `None` if there is no replica, or another snapshot is being installed.
-    pub(crate) fn landing(&self) -> Option<Landing> {
+    pub(crate) fn begin_install(&self) -> Option<SnapshotInstall> {
         // Taken under the lock, so a caller that removes the replica also waits for this install.
         let slot = self.replica.read();
-        slot.as_ref().and_then(Replica::landing)
+        slot.as_ref().and_then(Replica::begin_install)
     }
 
     /// The number of the partition.
@@ -130,25 +130,25 @@ impl Partition {
 
     /// Whether a replica is kept here.
     #[must_use]
-    pub fn held(&self) -> bool {
+    pub fn is_hosted(&self) -> bool {
         self.replica.read().is_some()
     }
 
     /// The role of this node in the partition, as it changes, across all replicas of it that come and go here.
     #[must_use]
     pub fn role(&self) -> watch::Receiver<Role> {
-        self.board.role()
+        self.role_watch.role()
     }
 
     /// The role of this node in the partition at the moment.
     #[must_use]
-    pub(crate) fn role_now(&self) -> Role {
-        self.board.now()
+    pub(crate) fn current_role(&self) -> Role {
+        self.role_watch.now()
     }
 
     /// Records the leader that other nodes name. It counts while no replica here knows better.
-    pub fn heard_hint(&self, leader: Option<NodeName>) {
-        self.board.hint(leader);
+    pub fn set_leader_hint(&self, leader: Option<NodeName>) {
+        self.role_watch.hint(leader);
     }
 
     /// Proposes `command` and waits until it is applied here, for at most 5 s.
@@ -174,7 +174,7 @@ impl Partition {
     }
 
     async fn apply(&self, command: Command) -> Result<Arc<Outcome>, ProposeError> {
-        self.at_home().map_err(|NotLeader { leader }| ProposeError::NotLeader { leader })?;
+        self.home_term().map_err(|NotLeader { leader }| ProposeError::NotLeader { leader })?;
         let Some(replica) = self.replica() else { return Err(ProposeError::NotLeader { leader: None }) };
         self.proposed.fetch_add(1, Ordering::Relaxed);
         let outcome = replica.proposer().propose(command).await?;
@@ -184,9 +184,9 @@ impl Partition {
 
     /// Corrects the time of the partition if it is ahead of the current time and this node is the home. This works even if no client
     /// writes.
-    pub(crate) fn look_at_time(&self) {
-        if let (Role::Leader { .. }, Some(replica)) = (self.role_now(), self.replica()) {
-            replica.proposer().time().look();
+    pub(crate) fn check_time(&self) {
+        if let (Role::Leader { .. }, Some(replica)) = (self.current_role(), self.replica()) {
+            replica.proposer().time().check();
         }
     }
 
@@ -215,24 +215,24 @@ impl Partition {
     /// Confirms at once that this node is still the home, and returns its term. `None` means that [`confirm`](Self::confirm) may know more.
     #[must_use]
     pub fn confirmed(&self) -> Option<u64> {
-        let term = self.at_home().ok()?;
+        let term = self.home_term().ok()?;
         let holds_lease = self.replica.read().as_ref().is_some_and(|replica| replica.holds_lease(term));
-        (holds_lease || planted::is(PlantedClusterFault::LeaseReadsWhilePaused)).then_some(term)
+        (holds_lease || injected::is_active(InjectedClusterBug::LeaseReadsWhilePaused)).then_some(term)
     }
 
     async fn confirm_term(&self) -> Result<u64, NotLeader> {
         if let Some(term) = self.confirmed() {
             return Ok(term);
         }
-        let term = self.at_home()?;
+        let term = self.home_term()?;
         let Some(replica) = self.replica() else { return Err(NotLeader { leader: None }) };
-        let leads = replica.leads_still().await;
+        let leads = replica.confirm_leadership().await;
         // A term that began meanwhile belongs to another home, or its first entry has not reached the caller yet.
-        if leads && self.at_home() == Ok(term) { Ok(term) } else { Err(NotLeader { leader: None }) }
+        if leads && self.home_term() == Ok(term) { Ok(term) } else { Err(NotLeader { leader: None }) }
     }
 
-    fn at_home(&self) -> Result<u64, NotLeader> {
-        match self.board.now() {
+    fn home_term(&self) -> Result<u64, NotLeader> {
+        match self.role_watch.now() {
             Role::Leader { term } => Ok(term),
             Role::Follower { leader } => Err(NotLeader { leader }),
         }
@@ -241,20 +241,20 @@ impl Partition {
     /// Reads one consistent view. No entry is applied meanwhile, so `read` must be brief. It must not call this function again.
     ///
     /// # Errors
-    /// [`NotHeld`] when no replica is kept here.
-    pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> Result<T, NotHeld> {
+    /// [`NotHosted`] when no replica is kept here.
+    pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> Result<T, NotHosted> {
         // The lock is held while reading, because the rows of a dropped replica vanish one by one.
         let slot = self.replica.read();
-        Ok(slot.as_ref().ok_or(NotHeld)?.state().read(read))
+        Ok(slot.as_ref().ok_or(NotHosted)?.state().read(read))
     }
 
     /// Works on the state of the replica here. The replica cannot be dropped meanwhile, so `work` must be brief.
     ///
     /// # Errors
-    /// [`NotHeld`] when no replica is kept here.
-    pub(crate) fn with_state<T>(&self, work: impl FnOnce(&Arc<StateCell>) -> T) -> Result<T, NotHeld> {
+    /// [`NotHosted`] when no replica is kept here.
+    pub(crate) fn with_state<T>(&self, work: impl FnOnce(&Arc<SharedState>) -> T) -> Result<T, NotHosted> {
         let slot = self.replica.read();
-        Ok(work(slot.as_ref().ok_or(NotHeld)?.state()))
+        Ok(work(slot.as_ref().ok_or(NotHosted)?.state()))
     }
 
     /// The partition as the replica here sees it; `None` without a replica.

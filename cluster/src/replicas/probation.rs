@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProbationStage {
     /// No leader has said yet what is committed.
-    Unheard,
+    AwaitingLeader,
     /// Until the log holds this entry (the bar), or one that only a later leader can have written.
     Until(StoredLogId),
     /// The replica takes part in elections.
@@ -29,15 +29,15 @@ enum ProbationStage {
 pub(crate) struct Probation {
     stage: Mutex<ProbationStage>,
     /// Whether the probation was recorded on disk since this start.
-    noted: AtomicBool,
+    recorded: AtomicBool,
 }
 
 impl Probation {
     /// The probation of a replica that is `new`, or of one that has taken part before.
     pub(crate) fn new(new: bool) -> Self {
         Self {
-            stage: Mutex::new(if new { ProbationStage::Unheard } else { ProbationStage::Over }),
-            noted: AtomicBool::new(false),
+            stage: Mutex::new(if new { ProbationStage::AwaitingLeader } else { ProbationStage::Over }),
+            recorded: AtomicBool::new(false),
         }
     }
 
@@ -52,20 +52,20 @@ impl Probation {
     }
 
     /// Whether the probation still has to be recorded on disk; `true` once.
-    pub(crate) fn note(&self) -> bool {
-        !self.is_over() && !self.noted.swap(true, Ordering::Relaxed)
+    pub(crate) fn needs_recording(&self) -> bool {
+        !self.is_over() && !self.recorded.swap(true, Ordering::Relaxed)
     }
 
     /// A leader of `term` has committed entries up to `committed`, and the log here ends at `last`. Returns whether the probation may end
     /// now.
-    pub(crate) fn heard(&self, term: u64, committed: Option<StoredLogId>, last: Option<StoredLogId>) -> bool {
+    pub(crate) fn on_append(&self, term: u64, committed: Option<StoredLogId>, last: Option<StoredLogId>) -> bool {
         let mut stage = self.stage.lock();
-        if *stage == ProbationStage::Unheard
-            && let Some(bar) = committed.filter(|id| id.term == term)
+        if *stage == ProbationStage::AwaitingLeader
+            && let Some(goal) = committed.filter(|id| id.term == term)
         {
-            *stage = ProbationStage::Until(bar);
+            *stage = ProbationStage::Until(goal);
         }
-        matches!(*stage, ProbationStage::Until(bar) if last >= Some(bar))
+        matches!(*stage, ProbationStage::Until(goal) if last >= Some(goal))
     }
 }
 
@@ -80,26 +80,26 @@ mod tests {
     #[test]
     fn it_may_end_with_the_log_up_to_what_the_first_leader_had_committed() {
         let probation = Probation::new(true);
-        assert!(!probation.heard(4, id(4, 36), None));
-        assert!(!probation.heard(4, id(4, 50), id(4, 35)) && !probation.is_over());
-        assert!(probation.heard(4, id(4, 50), id(4, 36)));
+        assert!(!probation.on_append(4, id(4, 36), None));
+        assert!(!probation.on_append(4, id(4, 50), id(4, 35)) && !probation.is_over());
+        assert!(probation.on_append(4, id(4, 50), id(4, 36)));
         probation.end();
-        assert!(probation.is_over() && !probation.heard(4, id(4, 51), id(4, 51)), "over once");
+        assert!(probation.is_over() && !probation.on_append(4, id(4, 51), id(4, 51)), "over once");
     }
 
     #[test]
     fn what_was_committed_in_an_earlier_term_may_not_be_all() {
         let probation = Probation::new(true);
-        assert!(!probation.heard(5, id(4, 7), id(4, 7)) && !probation.heard(5, None, id(4, 7)));
-        assert!(!probation.heard(5, id(5, 9), id(4, 12)), "an earlier leader's end may be given up");
-        assert!(probation.heard(5, id(5, 9), id(5, 9)));
+        assert!(!probation.on_append(5, id(4, 7), id(4, 7)) && !probation.on_append(5, None, id(4, 7)));
+        assert!(!probation.on_append(5, id(5, 9), id(4, 12)), "an earlier leader's end may be given up");
+        assert!(probation.on_append(5, id(5, 9), id(5, 9)));
     }
 
     #[test]
     fn it_is_put_on_disk_once_and_only_while_it_lasts() {
         let probation = Probation::new(true);
-        assert!(probation.note() && !probation.note());
-        assert!(!Probation::new(false).note());
+        assert!(probation.needs_recording() && !probation.needs_recording());
+        assert!(!Probation::new(false).needs_recording());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use super::partition_time::PartitionTime;
 use crate::{
     limits::{ENTRIES_IN_FLIGHT, ENTRY_MAX_BYTES},
     raft::{
-        machine::Machine,
+        machine::StateMachine,
         types::{Proposal, TypeConfig},
     },
 };
@@ -24,7 +24,7 @@ use tokio::{
 };
 
 /// A Raft group.
-pub(crate) type Group = openraft::Raft<TypeConfig, Machine>;
+pub(crate) type Group = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Why a command has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -46,19 +46,19 @@ pub enum ProposeError {
 struct Pending {
     command: Command,
     bytes: usize,
-    answer: oneshot::Sender<Result<Arc<Outcome>, ProposeError>>,
+    reply: oneshot::Sender<Result<Arc<Outcome>, ProposeError>>,
     _admitted: OwnedSemaphorePermit,
 }
 
 /// What entries are proposed with, besides their commands.
-pub(crate) struct Terms {
+pub(crate) struct EntryContext {
     pub(crate) policy: watch::Receiver<Policy>,
     pub(crate) placement: watch::Receiver<Arc<Placement>>,
 }
 
-impl Terms {
+impl EntryContext {
     /// The protocol version that all members support, since some may run an older release.
-    fn rules(&self) -> u16 {
+    fn protocol(&self) -> u16 {
         PROTOCOL_VERSION.min(self.placement.borrow().protocol_version.max(1))
     }
 }
@@ -75,10 +75,15 @@ impl Proposer {
     /// Starts the task that proposes to `group`. The task ends when this value is dropped. `writes_in_flight` limits what is
     /// queued.
     #[must_use]
-    pub(crate) fn start(group: Group, terms: Terms, time: Arc<PartitionTime>, writes_in_flight: usize) -> Self {
+    pub(crate) fn start(
+        group: Group,
+        context: EntryContext,
+        time: Arc<PartitionTime>,
+        writes_in_flight: usize,
+    ) -> Self {
         // The channel has no limit of its own: each command takes a permit before it is queued.
         let (queue, pending) = mpsc::unbounded_channel();
-        let task = tokio::spawn(propose_all(group, terms, Arc::clone(&time), pending));
+        let task = tokio::spawn(propose_all(group, context, Arc::clone(&time), pending));
         Self { admission: Arc::new(Semaphore::new(writes_in_flight)), queue, time, task }
     }
 
@@ -104,9 +109,9 @@ impl Proposer {
     /// [`ProposeError`]; each variant says what may have happened.
     pub(crate) async fn propose(&self, command: Command) -> Result<Arc<Outcome>, ProposeError> {
         let admitted = Arc::clone(&self.admission).try_acquire_owned().map_err(|_| ProposeError::Busy)?;
-        let (answer, outcome) = oneshot::channel();
+        let (reply, outcome) = oneshot::channel();
         let bytes = size_of_command(&command);
-        let pending = Pending { command, bytes, answer, _admitted: admitted };
+        let pending = Pending { command, bytes, reply, _admitted: admitted };
         self.queue.send(pending).map_err(|_| ProposeError::NotLeader { leader: None })?;
         outcome.await.unwrap_or(Err(ProposeError::Unknown))
     }
@@ -132,7 +137,7 @@ fn size_of_command(command: &Command) -> usize {
 
 async fn propose_all(
     group: Group,
-    terms: Terms,
+    context: EntryContext,
     time: Arc<PartitionTime>,
     mut queue: mpsc::UnboundedReceiver<Pending>,
 ) {
@@ -149,14 +154,14 @@ async fn propose_all(
                     None => return,
                 },
                 () = time.due() => {
-                    submit(&group, &terms, &time, Vec::new(), slot).await;
+                    submit(&group, &context, &time, Vec::new(), slot).await;
                     continue;
                 }
             },
         };
         let mut bytes = first.bytes;
-        let mut gathered = vec![first];
-        while gathered.len() < ENTRY_MAX_COMMANDS
+        let mut batch = vec![first];
+        while batch.len() < ENTRY_MAX_COMMANDS
             && let Ok(next) = queue.try_recv()
         {
             if bytes + next.bytes > ENTRY_MAX_BYTES {
@@ -164,46 +169,47 @@ async fn propose_all(
                 break;
             }
             bytes += next.bytes;
-            gathered.push(next);
+            batch.push(next);
         }
-        submit(&group, &terms, &time, gathered, slot).await;
+        submit(&group, &context, &time, batch, slot).await;
     }
 }
 
-type AnswerSender = (oneshot::Sender<Result<Arc<Outcome>, ProposeError>>, OwnedSemaphorePermit);
+type OutcomeSender = (oneshot::Sender<Result<Arc<Outcome>, ProposeError>>, OwnedSemaphorePermit);
 
-/// The commands that an entry may hold under `rules`, with their waiting callers. A command that some member could not decode is rejected
+/// The commands that an entry may hold under `protocol`, with their waiting callers. A command that some member could not decode is rejected
 /// as busy. Its caller tries again later, when all members may have been updated.
-fn readable(rules: u16, gathered: Vec<Pending>) -> (Vec<Command>, Vec<AnswerSender>) {
-    let mut commands = Vec::with_capacity(gathered.len());
-    let mut answers = Vec::with_capacity(gathered.len());
-    for Pending { command, answer, _admitted, .. } in gathered {
-        if command.intent.min_protocol_version() <= rules {
+fn filter_supported(protocol: u16, batch: Vec<Pending>) -> (Vec<Command>, Vec<OutcomeSender>) {
+    let mut commands = Vec::with_capacity(batch.len());
+    let mut replies = Vec::with_capacity(batch.len());
+    for Pending { command, reply, _admitted, .. } in batch {
+        if command.intent.min_protocol_version() <= protocol {
             commands.push(command);
-            answers.push((answer, _admitted));
+            replies.push((reply, _admitted));
         } else {
-            let _ = answer.send(Err(ProposeError::Busy));
+            let _ = reply.send(Err(ProposeError::Busy));
         }
     }
-    (commands, answers)
+    (commands, replies)
 }
 
 /// Hands an entry to Raft in its turn, unless there is nothing to propose. A task of its own waits for the outcome.
 async fn submit(
     group: &Group,
-    terms: &Terms,
+    context: &EntryContext,
     time: &PartitionTime,
-    gathered: Vec<Pending>,
+    batch: Vec<Pending>,
     slot: OwnedSemaphorePermit,
 ) {
-    let rules = terms.rules();
-    let (mut commands, answers) = readable(rules, gathered);
-    let correction = if rules < PROTOCOL_WITH_CORRECTION { Correction::None } else { time.correction(&mut commands) };
+    let protocol = context.protocol();
+    let (mut commands, replies) = filter_supported(protocol, batch);
+    let correction =
+        if protocol < PROTOCOL_WITH_CORRECTION { Correction::None } else { time.correction(&mut commands) };
     if commands.is_empty() && correction == Correction::None {
         return;
     }
-    let policy = terms.policy.borrow().for_protocol_version(rules);
-    let entry = Entry { protocol_version: rules, policy, correction, commands };
+    let policy = context.policy.borrow().for_protocol_version(protocol);
+    let entry = Entry { protocol_version: protocol, policy, correction, commands };
     let (responder, written) = ProgressResponder::complete_only();
     let sent = group.client_write_ff(Proposal::Presence(Arc::new(entry)), Some(responder)).await;
     tokio::spawn(async move {
@@ -214,14 +220,14 @@ async fn submit(
         drop(slot);
         match outcome {
             Ok(outcomes) => {
-                for ((answer, _admitted), outcome) in answers.into_iter().zip(outcomes) {
+                for ((reply, _admitted), outcome) in replies.into_iter().zip(outcomes) {
                     // A proposer may have stopped waiting; that is not an error.
-                    let _ = answer.send(Ok(outcome));
+                    let _ = reply.send(Ok(outcome));
                 }
             }
             Err(error) => {
-                for (answer, _admitted) in answers {
-                    let _ = answer.send(Err(error.clone()));
+                for (reply, _admitted) in replies {
+                    let _ = reply.send(Err(error.clone()));
                 }
             }
         }
@@ -245,32 +251,33 @@ mod tests {
     #[test]
     fn entries_carry_the_rules_that_all_members_know() {
         let (placement, seen) = watch::channel(Arc::new(Placement::default()));
-        let terms = Terms { policy: watch::channel(Policy::default()).1, placement: seen };
-        assert_eq!(terms.rules(), 1, "there were never older ones");
-        let at =
-            |rules| placement.send_replace(Arc::new(Placement { protocol_version: rules, ..Placement::default() }));
+        let context = EntryContext { policy: watch::channel(Policy::default()).1, placement: seen };
+        assert_eq!(context.protocol(), 1, "there were never older ones");
+        let at = |protocol| {
+            placement.send_replace(Arc::new(Placement { protocol_version: protocol, ..Placement::default() }))
+        };
         at(PROTOCOL_VERSION);
-        assert_eq!(terms.rules(), PROTOCOL_VERSION);
+        assert_eq!(context.protocol(), PROTOCOL_VERSION);
         at(PROTOCOL_VERSION + 1);
-        assert_eq!(terms.rules(), PROTOCOL_VERSION, "never newer than this program's");
+        assert_eq!(context.protocol(), PROTOCOL_VERSION, "never newer than this program's");
     }
 
     #[tokio::test]
     async fn what_some_member_cannot_read_is_not_proposed() {
         let permits = Arc::new(Semaphore::new(3));
         let pending = |intent| {
-            let (answer, outcome) = oneshot::channel();
+            let (reply, outcome) = oneshot::channel();
             let user = rollcall_presence::UserId::new("alice").unwrap();
             let command = Command { user, term: 1, at: 1, key: None, intent };
             let _admitted = Arc::clone(&permits).try_acquire_owned().unwrap();
-            (Pending { command, bytes: 1, answer, _admitted }, outcome)
+            (Pending { command, bytes: 1, reply, _admitted }, outcome)
         };
-        let ((newer, refused), (older, _waits)) = (pending(Intent::DropExpired), pending(Intent::ClearStatus));
-        let (commands, answers) = readable(1, vec![newer, older]);
-        assert_eq!((commands.len(), answers.len()), (1, 1));
+        let ((newer, rejected), (older, _waits)) = (pending(Intent::DropExpired), pending(Intent::ClearStatus));
+        let (commands, replies) = filter_supported(1, vec![newer, older]);
+        assert_eq!((commands.len(), replies.len()), (1, 1));
         assert_eq!(commands[0].intent, Intent::ClearStatus);
-        assert_eq!(refused.await.unwrap(), Err(ProposeError::Busy));
+        assert_eq!(rejected.await.unwrap(), Err(ProposeError::Busy));
         let (newer, _waits) = pending(Intent::DropExpired);
-        assert_eq!(readable(rollcall_presence::PROTOCOL_WITH_HISTORY_AGE, vec![newer]).0.len(), 1);
+        assert_eq!(filter_supported(rollcall_presence::PROTOCOL_WITH_HISTORY_AGE, vec![newer]).0.len(), 1);
     }
 }

@@ -1,33 +1,33 @@
 //! One replica of a group on this node: its Raft group, its state and its log.
 //!
-//! [`Hosting`](crate::replicas::hosting::Hosting) makes and ends it. Callers must not hold a replica across its end.
+//! [`ReplicaSet`](crate::replicas::replica_set::ReplicaSet) makes and ends it. Callers must not hold a replica across its end.
 
 use super::{
-    held_commits::HeldCommits,
-    hosting::ReplicaContext,
+    deferred_commits::DeferredCommits,
     pacing::LastAppend,
     partition_time::PartitionTime,
     probation::Probation,
-    proposer::{Group, Proposer, Terms},
+    proposer::{EntryContext, Group, Proposer},
+    replica_set::ReplicaContext,
     vote_promise,
 };
 use crate::{
     group_ids::PLACEMENT,
     raft::{
         instant::MachineClock,
-        leadership::Leadership,
-        link::GroupLinks,
-        log::{LogCell, LogStore},
-        machine::{ApplyReceiver, Machine},
+        link::GroupNetwork,
+        log::{LogStore, SharedLog},
+        machine::{ApplyReceiver, StateMachine},
+        read_lease::ReadLease,
         types::{GroupMember, TypeConfig},
         wire::StoredLogId,
         writer_guard::{WriterGuard, WriterTracker, track_writers},
     },
-    state::cell::StateCell,
+    state::shared_state::SharedState,
     store::{
-        checks::Extent,
-        ledger::{LogLedger, StateHeader},
-        work::{LogWork, promise},
+        checks::LogSummary,
+        metadata::{LogMetadata, StateHeader},
+        work::{LogWork, completion},
         writer::Writer,
     },
 };
@@ -57,33 +57,33 @@ use tokio::{
 #[derive(Default)]
 pub(crate) struct OnDisk {
     pub(crate) state: StateHeader,
-    pub(crate) log: LogLedger,
-    pub(crate) log_extent: Extent,
+    pub(crate) log: LogMetadata,
+    pub(crate) log_extent: LogSummary,
 }
 
 /// One replica.
 pub(crate) struct Replica {
     id: PartitionId,
     group: Group,
-    state: Arc<StateCell>,
-    log: Arc<LogCell>,
+    state: Arc<SharedState>,
+    log: Arc<SharedLog>,
     writer: Arc<Writer>,
     proposer: Proposer,
     writers: WriterTracker,
     ending: watch::Sender<bool>,
-    lands: Arc<Semaphore>,
+    install_permit: Arc<Semaphore>,
     /// Whether peers get no responses.
     closed: AtomicBool,
     probation: Arc<Probation>,
-    held_commits: HeldCommits,
+    deferred_commits: DeferredCommits,
     /// The replica votes for no other node before this time.
-    bound_until: Option<Instant>,
+    withhold_vote_until: Option<Instant>,
     last_append: LastAppend,
-    leadership: Arc<Leadership>,
+    lease: Arc<ReadLease>,
 }
 
 /// The permit to install a snapshot in a replica. The replica does not end while this exists.
-pub(crate) struct Landing {
+pub(crate) struct SnapshotInstall {
     pub(crate) replica: Arc<Replica>,
     _turn: OwnedSemaphorePermit,
     _guard: WriterGuard,
@@ -97,7 +97,7 @@ impl Replica {
     pub(crate) async fn start(
         id: PartitionId,
         on_disk: OnDisk,
-        audience: ApplyReceiver,
+        receiver: ApplyReceiver,
         placement: watch::Receiver<Arc<Placement>>,
         context: &ReplicaContext,
     ) -> Result<Self, String> {
@@ -107,47 +107,48 @@ impl Replica {
         // Before the restart this node may have confirmed a leader, which reads under its lease without another round trip. Until that
         // lease has run out, this replica must not vote for another leader.
         let withheld = vote_promise::withheld_at_start(&*context.disk, &context.config).map_err(|e| e.to_string())?;
-        let mut bound_until = log.vote.map(|_| Instant::now() + withheld);
-        let state = StateCell::new(id, Arc::clone(&context.disk), state, context.cache_bytes);
-        let log = LogCell::new(id, Arc::clone(&context.disk), &log, log_extent);
+        let mut withhold_vote_until = log.vote.map(|_| Instant::now() + withheld);
+        let state = SharedState::new(id, Arc::clone(&context.disk), state, context.cache_bytes);
+        let log = SharedLog::new(id, Arc::clone(&context.disk), &log, log_extent);
         let (guard, writers) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&context.writer), guard.clone());
-        let machine = Machine::new(Arc::clone(&state), Arc::clone(&log), Arc::clone(&context.writer), audience, guard)
-            .map_err(|e| e.to_string())?;
+        let machine =
+            StateMachine::new(Arc::clone(&state), Arc::clone(&log), Arc::clone(&context.writer), receiver, guard)
+                .map_err(|e| e.to_string())?;
         let promised_ms = vote_promise::promised_ms(&context.config);
-        let leadership = Arc::new(Leadership::new(context.raft_id, promised_ms, Arc::clone(&context.leaps)));
-        let links = GroupLinks::new(id, Arc::clone(&context.link), Arc::clone(&leadership));
+        let lease = Arc::new(ReadLease::new(context.raft_id, promised_ms, Arc::clone(&context.clock_jumps)));
+        let links = GroupNetwork::new(id, Arc::clone(&context.link), Arc::clone(&lease));
         // Set before the group starts, so that it holds from the first tick on.
-        let enable_elect = probation.is_over() && bound_until.is_none();
+        let enable_elect = probation.is_over() && withhold_vote_until.is_none();
         let config = Config { enable_elect, ..Config::clone(&context.config) };
         let group = Raft::new(context.raft_id, Arc::new(config), links, store, machine);
-        let group = MachineClock::time(context.leaps.machine(), group).await;
+        let group = MachineClock::scope(context.clock_jumps.machine(), group).await;
         let group: Group = group.map_err(|e| e.to_string())?;
         // The metrics are empty until the group has read its log. It responds after that.
         group.is_initialized().await.map_err(|e| e.to_string())?;
         // The only voter of a group has no other leader's lease to wait for.
         let alone = group.metrics().borrow_watched().membership_config.voter_ids().eq([context.raft_id]);
         if alone && probation.is_over() {
-            bound_until = None;
+            withhold_vote_until = None;
             group.runtime_config().elect(true);
             group.trigger().elect(false).await.map_err(|e| e.to_string())?;
         }
-        if let Some(until) = bound_until {
+        if let Some(until) = withhold_vote_until {
             let (group, probation) = (group.clone(), Arc::clone(&probation));
             // Spread out, so that replicas which start together do not start an election together.
-            let stands_at =
-                until + Duration::from_millis(spread(context.raft_id, id, context.config.election_timeout_min));
+            let campaign_at =
+                until + Duration::from_millis(jitter(context.raft_id, id, context.config.election_timeout_min));
             tokio::spawn(async move {
-                tokio::time::sleep_until(stands_at).await;
+                tokio::time::sleep_until(campaign_at).await;
                 if probation.is_over() {
                     group.runtime_config().elect(true);
                 }
             });
         }
-        let terms = Terms { policy: context.policy.clone(), placement };
-        let time = PartitionTime::new(Arc::clone(&context.present), Arc::clone(&state));
-        let proposer = Proposer::start(group.clone(), terms, time, context.writes_in_flight);
-        let lands = Arc::new(Semaphore::new(1));
+        let entry_context = EntryContext { policy: context.policy.clone(), placement };
+        let time = PartitionTime::new(Arc::clone(&context.cluster_time), Arc::clone(&state));
+        let proposer = Proposer::start(group.clone(), entry_context, time, context.writes_in_flight);
+        let install_permit = Arc::new(Semaphore::new(1));
         let (ending, closed) = (watch::Sender::new(false), AtomicBool::new(false));
         let writer = Arc::clone(&context.writer);
         let replica = Self {
@@ -159,28 +160,28 @@ impl Replica {
             proposer,
             writers,
             ending,
-            lands,
+            install_permit,
             closed,
             probation,
-            bound_until,
-            held_commits: HeldCommits::default(),
+            withhold_vote_until,
+            deferred_commits: DeferredCommits::default(),
             last_append: LastAppend::none(),
-            leadership,
+            lease,
         };
         if log_extent.on_probation {
-            replica.note_probation();
+            replica.record_probation();
         }
         Ok(replica)
     }
 
     /// Whether the replica takes part in elections. A new replica does so once it holds what its group had committed when it came.
-    pub(crate) fn takes_part(&self) -> bool {
+    pub(crate) fn is_participating(&self) -> bool {
         self.probation.is_over()
     }
 
     /// Whether the replica may vote now. After a restart it waits until the lease of a leader that it had confirmed has run out.
-    pub(crate) fn votes(&self) -> bool {
-        self.takes_part() && self.bound_until.is_none_or(|until| until <= Instant::now())
+    pub(crate) fn may_vote(&self) -> bool {
+        self.is_participating() && self.withhold_vote_until.is_none_or(|until| until <= Instant::now())
     }
 
     /// Makes this node the only voter of its group, unless the group has members already. The first replica of a group has forgotten
@@ -188,15 +189,15 @@ impl Replica {
     ///
     /// # Errors
     /// With the reason, when the group has ended.
-    pub(crate) async fn found(&self, raft_id: u64, member: GroupMember) -> Result<(), String> {
+    pub(crate) async fn bootstrap(&self, raft_id: u64, member: GroupMember) -> Result<(), String> {
         if self.group.is_initialized().await.map_err(|e| e.to_string())? {
             return Ok(());
         }
         if !self.end_probation().await {
             return Err("the disk failed".into());
         }
-        let founded = self.group.initialize(BTreeMap::from([(raft_id, member)])).await;
-        founded.map_err(|e| e.to_string())
+        let initialized = self.group.initialize(BTreeMap::from([(raft_id, member)])).await;
+        initialized.map_err(|e| e.to_string())
     }
 
     /// Handles an append from a leader. It may end the probation. The leader gets its response once that is on disk, so that no group
@@ -205,41 +206,41 @@ impl Replica {
         &self,
         mut append: AppendEntriesRequest<TypeConfig>,
     ) -> Option<AppendEntriesResponse<TypeConfig>> {
-        if self.takes_part() {
+        if self.is_participating() {
             // Every node waits for each step of the placement.
             if self.id != PLACEMENT {
-                self.held_commits.hold(&mut append);
+                self.deferred_commits.defer(&mut append);
             }
-            let answer = self.group.append_entries(append).await.ok()?;
-            self.note_append(&answer);
-            return Some(answer);
+            let response = self.group.append_entries(append).await.ok()?;
+            self.record_append(&response);
+            return Some(response);
         }
-        self.note_probation();
+        self.record_probation();
         let (term, committed) = (append.vote.leader_id.term, append.leader_commit.map(StoredLogId::from));
-        let answer = self.group.append_entries(append).await.ok()?;
-        if self.note_append(&answer) && self.probation.heard(term, committed, self.log.durable_end()) {
+        let response = self.group.append_entries(append).await.ok()?;
+        if self.record_append(&response) && self.probation.on_append(term, committed, self.log.durable_end()) {
             self.end_probation().await.then_some(())?;
         }
-        Some(answer)
+        Some(response)
     }
 
     /// Records the response to an append. Returns whether the sender leads the group.
-    fn note_append(&self, answer: &AppendEntriesResponse<TypeConfig>) -> bool {
-        let is_led = !matches!(answer, AppendEntriesResponse::HigherVote(_));
-        if is_led {
+    fn record_append(&self, response: &AppendEntriesResponse<TypeConfig>) -> bool {
+        let from_leader = !matches!(response, AppendEntriesResponse::HigherVote(_));
+        if from_leader {
             self.last_append.accepted();
         }
-        is_led
+        from_leader
     }
 
     /// Ends the probation permanently; `false` when that could not be written.
     async fn end_probation(&self) -> bool {
-        let (done, wait) = promise();
+        let (done, wait) = completion();
         self.writer.queue().log(LogWork::Probation(self.id, false, done));
         let written = wait.await.is_ok();
         if written {
             self.probation.end();
-            if self.votes() {
+            if self.may_vote() {
                 self.group.runtime_config().elect(true);
             }
         }
@@ -247,14 +248,14 @@ impl Replica {
     }
 
     /// Records on disk that the replica is on probation, if it is. Later writes come after that record.
-    pub(crate) fn note_probation(&self) {
-        if self.probation.note() {
+    pub(crate) fn record_probation(&self) {
+        if self.probation.needs_recording() {
             self.writer.queue().log(LogWork::Probation(self.id, true, Box::new(|| {})));
         }
     }
 
     /// Stops or resumes responding to peers. While a replica is closed, no group counts on it.
-    pub(crate) fn close(&self, closed: bool) {
+    pub(crate) fn set_closed(&self, closed: bool) {
         self.closed.store(closed, Ordering::SeqCst);
     }
 
@@ -276,13 +277,13 @@ impl Replica {
         let server = self.group.server_metrics();
         let server = server.borrow_watched();
         server.state == ServerState::Leader
-            && self.leadership.has_lease(term, server.membership_config.membership().get_joint_config())
+            && self.lease.has_lease(term, server.membership_config.membership().get_joint_config())
             && self.log.last_voted_in(term)
     }
 
     /// Whether this replica still leads, so that reads from now on see every acknowledged write. Without a valid lease, a round trip to a
     /// quorum confirms it.
-    pub(crate) async fn leads_still(&self) -> bool {
+    pub(crate) async fn confirm_leadership(&self) -> bool {
         let term = self.group.server_metrics().borrow_watched().vote.leader_id.term;
         let holds_lease = self.holds_lease(term);
         // openraft's lease assumes this node's timeout for all voters, so it proves nothing. This call waits until committed entries
@@ -307,12 +308,12 @@ impl Replica {
     }
 
     /// The state.
-    pub(crate) fn state(&self) -> &Arc<StateCell> {
+    pub(crate) fn state(&self) -> &Arc<SharedState> {
         &self.state
     }
 
     /// The log.
-    pub(crate) fn log(&self) -> &LogCell {
+    pub(crate) fn log(&self) -> &SharedLog {
         &self.log
     }
 
@@ -327,9 +328,9 @@ impl Replica {
     }
 
     /// The permit to install a snapshot; `None` while another one is being installed.
-    pub(crate) fn landing(self: &Arc<Self>) -> Option<Landing> {
-        let turn = Arc::clone(&self.lands).try_acquire_owned().ok()?;
-        Some(Landing { replica: Arc::clone(self), _turn: turn, _guard: self.writers.guard() })
+    pub(crate) fn begin_install(self: &Arc<Self>) -> Option<SnapshotInstall> {
+        let turn = Arc::clone(&self.install_permit).try_acquire_owned().ok()?;
+        Some(SnapshotInstall { replica: Arc::clone(self), _turn: turn, _guard: self.writers.guard() })
     }
 
     /// Returns once the replica is about to end.
@@ -339,17 +340,17 @@ impl Replica {
     }
 
     /// Ends the group, and returns once no part of it can write anymore.
-    pub(crate) async fn end(&self) {
+    pub(crate) async fn shutdown(&self) {
         self.ending.send_replace(true);
         if let Err(error) = self.group.shutdown().await {
             tracing::warn!(%error, "a Raft group did not shut down cleanly");
         }
-        self.writers.all_gone().await;
+        self.writers.all_dropped().await;
     }
 }
 
 /// A number below `below` that differs between nodes and partitions.
-pub(super) fn spread(raft_id: u64, id: PartitionId, below: u64) -> u64 {
+pub(super) fn jitter(raft_id: u64, id: PartitionId, below: u64) -> u64 {
     let mut hasher = SipHasher13::new();
     (raft_id, id.0).hash(&mut hasher);
     hasher.finish() % below.max(1)

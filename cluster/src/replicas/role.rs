@@ -41,7 +41,7 @@ impl Role {
 }
 
 /// The role of this node in a partition, across all replicas of it that come and go here.
-pub(crate) struct RoleBoard {
+pub(crate) struct RoleWatch {
     known: Mutex<KnownRole>,
     role: watch::Sender<Role>,
 }
@@ -55,7 +55,7 @@ struct KnownRole {
     hint: Option<NodeName>,
 }
 
-impl RoleBoard {
+impl RoleWatch {
     /// The board of a partition of which nothing is known yet.
     #[must_use]
     pub(crate) fn new() -> Self {
@@ -99,39 +99,39 @@ impl RoleBoard {
 
     fn change<T>(&self, change: impl FnOnce(&mut KnownRole) -> T) -> T {
         let mut known = self.known.lock();
-        let answer = change(&mut known);
+        let result = change(&mut known);
         let now = match &known.own {
             Some(Role::Follower { leader: None }) | None => Role::Follower { leader: known.hint.clone() },
             Some(own) => own.clone(),
         };
         self.role.send_if_modified(|role| (*role != now).then(|| *role = now).is_some());
-        answer
+        result
     }
 }
 
-/// Reports a group's role on `board` until the group ends. The reports are ignored once a later replica has the board. `applied_term` is
+/// Reports a group's role on `role_watch` until the group ends. The reports are ignored once a later replica has the board. `applied_term` is
 /// the term of the last applied entry.
 pub(crate) fn follow(
     group: &Group,
     mut applied_term: watch::Receiver<u64>,
     mut healthy: watch::Receiver<bool>,
-    board: Arc<RoleBoard>,
+    role_watch: Arc<RoleWatch>,
 ) {
     let mut metrics = group.server_metrics();
-    let replica = board.next_replica();
+    let replica = role_watch.next_replica();
     tokio::spawn(async move {
         loop {
             let applied = *applied_term.borrow_and_update();
-            let well = *healthy.borrow_and_update();
-            let now = Role::of(&metrics.borrow_watched(), applied, well);
-            board.set(replica, Some(now));
+            let is_healthy = *healthy.borrow_and_update();
+            let now = Role::of(&metrics.borrow_watched(), applied, is_healthy);
+            role_watch.set(replica, Some(now));
             let alive = tokio::select! {
                 changed = metrics.changed() => changed.is_ok(),
                 changed = applied_term.changed() => changed.is_ok(),
                 changed = healthy.changed() => changed.is_ok(),
             };
             if !alive {
-                board.set(replica, None);
+                role_watch.set(replica, None);
                 return;
             }
         }
@@ -144,20 +144,20 @@ mod tests {
 
     #[test]
     fn an_earlier_replica_has_no_say_and_the_hint_fills_what_none_knows() {
-        let board = RoleBoard::new();
-        let role = board.role();
+        let role_watch = RoleWatch::new();
+        let role = role_watch.role();
         let name = |text: &str| Some(NodeName::new(text).unwrap());
-        let first = board.next_replica();
-        board.set(first, Some(Role::Leader { term: 1 }));
+        let first = role_watch.next_replica();
+        role_watch.set(first, Some(Role::Leader { term: 1 }));
         assert_eq!(*role.borrow(), Role::Leader { term: 1 });
-        board.hint(name("n2"));
+        role_watch.hint(name("n2"));
         assert_eq!(*role.borrow(), Role::Leader { term: 1 }, "the replica knows better");
-        let second = board.next_replica();
-        board.set(first, Some(Role::Leader { term: 1 }));
+        let second = role_watch.next_replica();
+        role_watch.set(first, Some(Role::Leader { term: 1 }));
         assert_eq!(*role.borrow(), Role::Follower { leader: name("n2") });
-        board.set(second, Some(Role::Follower { leader: name("n3") }));
+        role_watch.set(second, Some(Role::Follower { leader: name("n3") }));
         assert_eq!(*role.borrow(), Role::Follower { leader: name("n3") });
-        board.set(second, Some(Role::Follower { leader: None }));
+        role_watch.set(second, Some(Role::Follower { leader: None }));
         assert_eq!(*role.borrow(), Role::Follower { leader: name("n2") });
     }
 }

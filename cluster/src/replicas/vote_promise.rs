@@ -4,14 +4,14 @@
 //! timeout, so the promise is stored before it is first sent. The stored value is lowered only after the longer promise has expired.
 
 use crate::{
+    injected::{self, InjectedClusterBug},
     links::interface::Peer,
-    planted::{self, PlantedClusterFault},
     store::{
         disk::Disk,
         envelope::ContentKind,
         key,
-        ledger::Described,
-        work::{LogWork, promise},
+        metadata::MetadataRow,
+        work::{LogWork, completion},
         writer::Writer,
     },
 };
@@ -21,7 +21,7 @@ use rollcall_presence::Placement;
 use std::{io, sync::Arc, time::Duration};
 
 /// The first protocol version whose leaders can decode a promise.
-const RULES_WITH_VOTE_PROMISES: u16 = 5;
+const PROTOCOL_WITH_VOTE_PROMISES: u16 = 5;
 
 /// The longest promise that may still be in force. Earlier releases ignore this row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -29,7 +29,7 @@ struct PromiseRow {
     withheld_ms: u64,
 }
 
-impl Described for PromiseRow {
+impl MetadataRow for PromiseRow {
     const KIND: ContentKind = ContentKind::VotePromise;
 }
 
@@ -40,11 +40,11 @@ pub(crate) fn promised_ms(config: &Config) -> u64 {
 
 /// Whether `leader` can decode a promise. A member may be rolled back until all are upgraded, so its version counts only for the
 /// generation that reported it.
-pub(crate) fn is_understood_by(leader: &Peer, placement: &Placement) -> bool {
-    placement.protocol_version >= RULES_WITH_VOTE_PROMISES
+pub(crate) fn is_supported_by(leader: &Peer, placement: &Placement) -> bool {
+    placement.protocol_version >= PROTOCOL_WITH_VOTE_PROMISES
         || placement.members.get(&leader.name).is_some_and(|member| {
             (member.raft_id, member.generation) == (leader.raft_id, leader.generation)
-                && member.protocol_version >= RULES_WITH_VOTE_PROMISES
+                && member.protocol_version >= PROTOCOL_WITH_VOTE_PROMISES
         })
 }
 
@@ -53,7 +53,8 @@ pub(crate) fn is_understood_by(leader: &Peer, placement: &Placement) -> bool {
 /// # Errors
 /// When the stored promise cannot be read.
 pub(crate) fn withheld_at_start(disk: &dyn Disk, config: &Config) -> io::Result<Duration> {
-    let earlier_ms = if planted::is(PlantedClusterFault::PromiseForgottenAtRestart) { 0 } else { stored_ms(disk)? };
+    let earlier_ms =
+        if injected::is_active(InjectedClusterBug::PromiseForgottenAtRestart) { 0 } else { stored_ms(disk)? };
     Ok(Duration::from_millis(earlier_ms.max(promised_ms(config))))
 }
 
@@ -86,8 +87,8 @@ fn stored_ms(disk: &dyn Disk) -> io::Result<u64> {
 }
 
 async fn store(writer: &Writer, withheld_ms: u64) -> io::Result<()> {
-    let (done, durable) = promise();
-    writer.queue().log(LogWork::Describe(key::VOTE_PROMISE.to_vec(), PromiseRow { withheld_ms }.sealed(), done));
+    let (done, durable) = completion();
+    writer.queue().log(LogWork::PutMetadata(key::VOTE_PROMISE.to_vec(), PromiseRow { withheld_ms }.sealed(), done));
     durable.await.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the disk failed"))
 }
 
@@ -107,14 +108,14 @@ mod tests {
     #[test]
     fn only_a_leader_that_is_known_to_decode_promises_gets_them() {
         let name = |n: u64| NodeName::new(&format!("n{n}")).unwrap();
-        let node = |n, generation, rules| JoiningNode {
+        let node = |n, generation, protocol| JoiningNode {
             name: name(n),
             raft_id: n,
             generation,
             http: "h:1".into(),
             peer: "p:1".into(),
             version: "0".into(),
-            protocol_version: rules,
+            protocol_version: protocol,
         };
         let leader = |n, generation| Peer { name: name(n), raft_id: n, generation };
         let mut placement = Placement::default();
@@ -122,10 +123,10 @@ mod tests {
         let found = PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 1, replication: 3, first };
         apply_placement(&mut placement, &found).unwrap();
         apply_placement(&mut placement, &PlacementCommand::Admit(node(2, 1, 5))).unwrap();
-        assert!(!is_understood_by(&leader(1, 1), &placement));
-        assert!(is_understood_by(&leader(2, 1), &placement));
-        assert!(!is_understood_by(&leader(2, 2), &placement), "it may have been rolled back");
+        assert!(!is_supported_by(&leader(1, 1), &placement));
+        assert!(is_supported_by(&leader(2, 1), &placement));
+        assert!(!is_supported_by(&leader(2, 2), &placement), "it may have been rolled back");
         apply_placement(&mut placement, &PlacementCommand::Admit(node(1, 2, 5))).unwrap();
-        assert!(is_understood_by(&leader(2, 2), &placement));
+        assert!(is_supported_by(&leader(2, 2), &placement));
     }
 }

@@ -2,19 +2,22 @@
 //!
 //! `presence::apply_placement` decides what a command does. Every replica stores the same row, and a rejected command writes nothing.
 
-use super::{cell::State, read_error::ReadError, rows::Rows};
+use super::{read_error::ReadError, rows::Rows, shared_state::State};
 use crate::store::key;
 use rollcall_presence::{Applied, Placement, PlacementCommand, PlacementRejection, apply_placement};
 use std::sync::Arc;
 
 /// The result of a placement command, and the new placement if it changed.
-pub(crate) type Placed = (Result<Applied, PlacementRejection>, Option<Arc<Placement>>);
+pub(crate) type PlacementOutcome = (Result<Applied, PlacementRejection>, Option<Arc<Placement>>);
 
 /// Applies `command`.
 ///
 /// # Errors
 /// When the placement cannot be read. The state must not be used anymore then.
-pub(crate) fn place(state: &mut State, command: &PlacementCommand) -> Result<Placed, ReadError> {
+pub(crate) fn apply_placement_command(
+    state: &mut State,
+    command: &PlacementCommand,
+) -> Result<PlacementOutcome, ReadError> {
     let key = key::placement();
     let (before, pieces) = state.rows.load_long::<Placement>(&key)?;
     let mut placement = before.unwrap_or_default();

@@ -2,13 +2,13 @@
 //!
 //! A row from the database costs a search in three trees, a checksum and a decoding. A new connection needs two rows for each friend.
 //!
-//! Every change of a row passes [`UserCache::forget`] while readers wait. So the cache never has an outdated value, and no response depends
+//! Every change of a row passes [`UserCache::invalidate`] while readers wait. So the cache never has an outdated value, and no response depends
 //! on what it has.
 
 use super::{packed_ids::PackedIds, pieces::Pieces};
 use crate::{
     limits::CACHE_ENTRY_BYTES,
-    store::key::{self, Cell},
+    store::key::{self, UserRowKind},
 };
 use parking_lot::Mutex;
 use quick_cache::{Weighter, unsync::Cache};
@@ -112,13 +112,13 @@ impl UserCache {
     }
 
     /// Drops what depends on the row at `key`, which changes. `is_new` says that there was no such row.
-    pub(super) fn forget(&mut self, key: &[u8], is_new: bool) {
+    pub(super) fn invalidate(&mut self, key: &[u8], is_new: bool) {
         let Some((user, cell)) = key::cell_of(key) else { return };
-        if cell == Cell::Record as u8 {
+        if cell == UserRowKind::Record as u8 {
             self.records.remove(user);
-        } else if cell == Cell::Contact as u8 {
+        } else if cell == UserRowKind::Contact as u8 {
             self.contacts.remove(user);
-        } else if cell == Cell::History as u8 && !is_new {
+        } else if cell == UserRowKind::History as u8 && !is_new {
             self.history_times.remove(user);
         }
     }

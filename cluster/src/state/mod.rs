@@ -2,13 +2,13 @@
 
 pub(crate) mod apply_placement;
 mod cache;
-pub(crate) mod cell;
 mod merge;
 mod packed_ids;
 pub(crate) mod pieces;
 pub(crate) mod read_error;
 pub(crate) mod republish;
 pub(crate) mod rows;
+pub(crate) mod shared_state;
 pub(crate) mod step;
 pub(crate) mod stream;
 mod user_rows;

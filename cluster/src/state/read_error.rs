@@ -8,7 +8,7 @@ use thiserror::Error;
 /// No replica of the partition is kept on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("this node holds no replica of the partition")]
-pub struct NotHeld;
+pub struct NotHosted;
 
 /// Why a row cannot be read.
 #[derive(Debug, Error)]
@@ -18,25 +18,27 @@ pub enum ReadError {
     Disk(#[from] io::Error),
     /// This node has no replica of the partition, or no longer.
     #[error(transparent)]
-    NotHeld(#[from] NotHeld),
+    NotHosted(#[from] NotHosted),
     /// The envelope is corrupt or not the right one.
     #[error(
-        "a row of partition {partition} is corrupt: {why}; remove this node from the cluster and rejoin it with an \
+        "a row of partition {partition} is corrupt: {reason}; remove this node from the cluster and rejoin it with an \
      empty data directory"
     )]
-    Damaged {
+    Corrupt {
         /// The partition of the row.
         partition: PartitionId,
         /// What is wrong with it.
-        why: EnvelopeError,
+        reason: EnvelopeError,
     },
     /// The content does not decode.
-    #[error("cannot decode a row of partition {partition}: {why}; it was written by a different version of Rollcall")]
+    #[error(
+        "cannot decode a row of partition {partition}: {reason}; it was written by a different version of Rollcall"
+    )]
     Undecodable {
         /// The partition of the row.
         partition: PartitionId,
         /// What is wrong with it.
-        why: codec::CodecError,
+        reason: codec::CodecError,
     },
 }
 

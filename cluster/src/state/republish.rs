@@ -3,8 +3,8 @@
 //! The lost replicas may have published higher versions than the remaining data has. Clients ignore versions that are lower than the one
 //! they have. So every presence needs a version above all that were published.
 
-use super::{cell::State, view::user_in};
-use crate::store::key::{self, Cell};
+use super::{shared_state::State, view::parse_user_id};
+use crate::store::key::{self, UserRowKind};
 use rollcall_presence::{UserId, UserRecord};
 use std::io;
 
@@ -25,8 +25,8 @@ pub(crate) fn republish(
     for _ in 0..most {
         let from = last.as_ref().map_or_else(key::users, |user| key::after(&key::user(user)));
         let Some(row) = state.rows.scan(&from, &end).next().transpose()? else { return Ok(None) };
-        let user = user_in(key::user_of(&row.0).unwrap_or_default())?;
-        let record_key = key::cell(&user, Cell::Record);
+        let user = parse_user_id(key::user_of(&row.0).unwrap_or_default())?;
+        let record_key = key::cell(&user, UserRowKind::Record);
         let (record, pieces) = state.rows.load_long::<UserRecord>(&record_key)?;
         if let Some(mut record) = record.filter(|record| record.shown.version > 0) {
             record.shown.version = state.ledger.revision;

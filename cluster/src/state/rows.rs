@@ -17,7 +17,7 @@ use crate::{
         disk::{Bytes, ChangedRow, Disk},
         envelope::{self, ContentKind, EnvelopeError},
         key,
-        ledger::Digest,
+        metadata::Digest,
     },
 };
 use rollcall_presence::{PartitionId, codec};
@@ -104,8 +104,8 @@ impl Rows {
         }
     }
 
-    fn damaged(&self, why: EnvelopeError) -> ReadError {
-        ReadError::Damaged { partition: self.partition, why }
+    fn corrupt(&self, reason: EnvelopeError) -> ReadError {
+        ReadError::Corrupt { partition: self.partition, reason }
     }
 
     /// Opens the envelope of a row and decodes the value.
@@ -113,8 +113,8 @@ impl Rows {
     /// # Errors
     /// When it is corrupt.
     pub(crate) fn decode<T: bincode::Decode<()>>(&self, sealed: &[u8]) -> Result<T, ReadError> {
-        let payload = envelope::open(ContentKind::StateRow, sealed).map_err(|why| self.damaged(why))?;
-        codec::decode(payload).map_err(|why| ReadError::Undecodable { partition: self.partition, why })
+        let payload = envelope::open(ContentKind::StateRow, sealed).map_err(|reason| self.corrupt(reason))?;
+        codec::decode(payload).map_err(|reason| ReadError::Undecodable { partition: self.partition, reason })
     }
 
     /// The value at `key`, if there is one.
@@ -149,11 +149,11 @@ impl Rows {
 
     fn pieces(&self, key: &[u8]) -> Result<Pieces, ReadError> {
         let Some(first) = self.raw(&piece_key(key, 0))? else { return Ok(Pieces::default()) };
-        let count = pieces_of(&first).map_err(|why| self.damaged(why))?;
+        let count = pieces_of(&first).map_err(|reason| self.corrupt(reason))?;
         let mut pieces = vec![first];
         for piece in 1..count {
             let more = self.raw(&piece_key(key, piece))?;
-            pieces.push(more.ok_or_else(|| self.damaged(EnvelopeError::Malformed))?);
+            pieces.push(more.ok_or_else(|| self.corrupt(EnvelopeError::Malformed))?);
         }
         Ok(Pieces(pieces))
     }
@@ -245,9 +245,9 @@ impl Rows {
         if old == value.as_deref() {
             return;
         }
-        self.cache.forget(key, old.is_none());
+        self.cache.invalidate(key, old.is_none());
         if let Some(old) = old {
-            self.digest.take(key, old);
+            self.digest.remove(key, old);
         }
         if let Some(new) = &value {
             self.digest.add(key, new);
@@ -306,7 +306,7 @@ impl Rows {
     /// Switches to the rows of another epoch, which are all on disk.
     pub(crate) fn switch(&mut self, epoch: u32, digest: Digest) {
         for kept in self.streams.drain(..).filter_map(|s| s.upgrade()) {
-            kept.break_off();
+            kept.abort();
         }
         self.epoch = epoch;
         self.digest = digest;
@@ -336,7 +336,7 @@ mod tests {
     fn sync(disk: &Arc<dyn Disk>, rows: &mut Rows, seq: u64) {
         let mut batch = Batch::default();
         for (key, value) in rows.end_step(seq) {
-            batch.share((key, value));
+            batch.push((key, value));
         }
         disk.apply(batch).unwrap();
     }

@@ -3,11 +3,11 @@
 //! `presence::apply` decides what a command does; this module stores the outcome as rows. Every replica stores the same
 //! rows.
 
-use super::{cache::StoredRecord, cell::State, pieces::Pieces, read_error::ReadError, webhooks};
+use super::{cache::StoredRecord, pieces::Pieces, read_error::ReadError, shared_state::State, webhooks};
 use crate::{
-    limits::{DELETION_KEPT_MS, DELETIONS_DROPPED_MAX},
-    planted::{self, PlantedClusterFault},
-    store::key::{self, Cell},
+    injected::{self, InjectedClusterBug},
+    limits::{DELETION_RETENTION_MS, DELETIONS_DROPPED_MAX},
+    store::key::{self, UserRowKind},
 };
 use rollcall_presence::{
     ChangedRow, Command, Entry, HistoryEntry, Intent, KeyTable, ListKind, Outcome, PROTOCOL_VERSION,
@@ -32,19 +32,19 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
     if entry.protocol_version > PROTOCOL_VERSION {
         // If this node went on, it would silently miss changes that the other replicas have.
         let (needed, known) = (entry.protocol_version, PROTOCOL_VERSION);
-        let why = format!(
+        let reason = format!(
             "the cluster uses protocol version {needed}, but this binary supports up to {known}; upgrade this node"
         );
-        return Err(io::Error::new(io::ErrorKind::Unsupported, why));
+        return Err(io::Error::new(io::ErrorKind::Unsupported, reason));
     }
     state.correct(entry.correction)?;
     let mut outcomes = Vec::with_capacity(entry.commands.len());
     for command in &entry.commands {
-        let term = if planted::is(PlantedClusterFault::NoTermFence) { command.term } else { term };
+        let term = if injected::is_active(InjectedClusterBug::NoTermFence) { command.term } else { term };
         let outcome = apply_command(state, term, &entry.policy.for_protocol_version(entry.protocol_version), command)?;
         if entry.protocol_version >= PROTOCOL_WITH_DELETIONS {
-            remember_deletion(state, command, &outcome)?;
-            note_progress(state, command)?;
+            record_deletion(state, command, &outcome)?;
+            record_progress(state, command)?;
         }
         if entry.protocol_version >= PROTOCOL_WITH_WEBHOOK_STATE {
             webhooks::apply(state, command, &outcome)?;
@@ -94,7 +94,7 @@ impl Relations for Lists<'_> {
     }
 
     fn restoring(&self) -> Option<RestoreProgress> {
-        self.unless_failed(self.state.rows.get(&key::cell(self.user, Cell::Restoring)))
+        self.unless_failed(self.state.rows.get(&key::cell(self.user, UserRowKind::Restoring)))
     }
 
     fn part(&self, part: u32) -> Option<RestorePart> {
@@ -104,7 +104,7 @@ impl Relations for Lists<'_> {
 
 fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Command) -> Result<Outcome, ReadError> {
     let user = &command.user;
-    let keys_key = key::cell(user, Cell::Keys);
+    let keys_key = key::cell(user, UserRowKind::Keys);
     let StoredRecord { record: before, pieces: record_pieces } = state.rows.record(user)?;
     let (keys, keys_pieces) = match command.key.is_some() || command.intent == Intent::DropExpired {
         true => state.rows.load_long::<KeyTable>(&keys_key)?,
@@ -141,18 +141,18 @@ fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Comman
 
 /// Keeps the id of a deleted user for a day. A consumer of the change feed learns of the deletion even after a disconnect. Older ids are
 /// dropped.
-fn remember_deletion(state: &mut State, command: &Command, outcome: &Outcome) -> Result<(), ReadError> {
+fn record_deletion(state: &mut State, command: &Command, outcome: &Outcome) -> Result<(), ReadError> {
     if !matches!(command.intent, Intent::DeleteUser | Intent::DropExpired) {
         return Ok(());
     }
     let prefix = key::deleted_rows();
     for row in state.rows.scan(&prefix, &key::after(&prefix)).take(DELETIONS_DROPPED_MAX).collect::<Vec<_>>() {
         let (key, sealed) = row?;
-        if state.rows.decode::<DeletedUser>(&sealed)?.at.saturating_add(DELETION_KEPT_MS) > state.ledger.now {
+        if state.rows.decode::<DeletedUser>(&sealed)?.at.saturating_add(DELETION_RETENTION_MS) > state.ledger.now {
             break; // all later ones are younger
         }
         state.rows.remove(&key)?;
-        state.rows.set(&key::forgotten_deletion(), &key::deletion_of(&key).unwrap_or_default())?;
+        state.rows.set(&key::pruned_deletion(), &key::deletion_of(&key).unwrap_or_default())?;
     }
     // If this user's presence was never published, no client needs to learn of the deletion.
     if outcome.deleted && outcome.presence.is_some() {
@@ -163,7 +163,7 @@ fn remember_deletion(state: &mut State, command: &Command, outcome: &Outcome) ->
 }
 
 /// Stores a webhook's delivery progress. It never falls: a home that was replaced may report late.
-fn note_progress(state: &mut State, command: &Command) -> Result<(), ReadError> {
+fn record_progress(state: &mut State, command: &Command) -> Result<(), ReadError> {
     let Intent::SaveWebhookProgress { webhook, revision } = &command.intent else { return Ok(()) };
     let key = key::progress(webhook);
     match state.rows.get::<u64>(&key)? {
@@ -189,10 +189,10 @@ fn store_row(state: &mut State, user: &UserId, row: &ChangedRow) -> Result<(), R
         ChangedRow::HistoryDropped { from, first } => {
             (*from..*first).try_for_each(|seq| state.rows.remove(&key::history(user, seq)))
         }
-        ChangedRow::Restoring(Some(mark)) => state.rows.set(&key::cell(user, Cell::Restoring), mark),
-        ChangedRow::Restoring(None) => state.rows.remove(&key::cell(user, Cell::Restoring)),
+        ChangedRow::Restoring(Some(mark)) => state.rows.set(&key::cell(user, UserRowKind::Restoring), mark),
+        ChangedRow::Restoring(None) => state.rows.remove(&key::cell(user, UserRowKind::Restoring)),
         ChangedRow::Part { part, kept } => state.rows.set_long(&key::part(user, *part), kept.as_deref()),
-        ChangedRow::Profile(profile) => state.rows.set_long(&key::cell(user, Cell::Profile), profile.as_ref()),
+        ChangedRow::Profile(profile) => state.rows.set_long(&key::cell(user, UserRowKind::Profile), profile.as_ref()),
     }
 }
 

@@ -3,12 +3,12 @@
 //! This is copy on write: if a row changes before the stream has reached it, its old value is kept. If too many old
 //! values have to be kept, the stream fails, and the receiver has to start again.
 
-use super::cell::StateCell;
+use super::shared_state::SharedState;
 use crate::{
-    limits::{SNAPSHOT_CHUNK_BYTES, STREAM_KEPT_MAX_BYTES},
+    limits::{SNAPSHOT_CHUNK_BYTES, STREAM_RETAINED_MAX_BYTES},
     store::{
         envelope::{self, ContentKind},
-        ledger::{Digest, StateHeader},
+        metadata::{Digest, StateHeader},
     },
 };
 use bincode::{Decode, Encode};
@@ -41,7 +41,7 @@ impl Chunk {
     /// # Errors
     /// When it is corrupt or not of this kind.
     pub(crate) fn opened(sealed: &[u8]) -> io::Result<Self> {
-        let damaged = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
+        let damaged = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
         let payload = envelope::open(ContentKind::SnapshotChunk, sealed).map_err(|e| damaged(e.to_string()))?;
         codec::decode(payload).map_err(|e| damaged(e.to_string()))
     }
@@ -54,7 +54,7 @@ pub trait ChunkSource: Send {
 
     /// The header of the rows, if all of them are on this disk already and no chunks are left.
     #[allow(private_interfaces, reason = "only this crate's local snapshots override it")]
-    fn landed(&self) -> Option<&StateHeader> {
+    fn staged(&self) -> Option<&StateHeader> {
         None
     }
 }
@@ -63,7 +63,7 @@ pub trait ChunkSource: Send {
 pub(crate) type SnapshotStream = Box<dyn ChunkSource>;
 
 #[derive(Debug, Default)]
-struct KeptRows {
+struct RetainedRows {
     /// The stream has passed all rows before this key.
     next: Vec<u8>,
     ended: bool,
@@ -74,7 +74,7 @@ struct KeptRows {
 
 /// The old values of rows that changed after the stream began.
 #[derive(Debug, Default)]
-pub(crate) struct OldRows(Mutex<KeptRows>);
+pub(crate) struct OldRows(Mutex<RetainedRows>);
 
 impl OldRows {
     /// Keeps the old value of `key`, if the stream has not passed it yet and this is the row's first change.
@@ -85,21 +85,21 @@ impl OldRows {
         }
         kept.bytes += key.len() + old.map_or(0, <[u8]>::len);
         kept.rows.insert(key.to_vec(), old.map(<[u8]>::to_vec));
-        if kept.bytes > STREAM_KEPT_MAX_BYTES {
+        if kept.bytes > STREAM_RETAINED_MAX_BYTES {
             kept.rows.clear();
             kept.broken = true;
         }
     }
 
     /// Makes the stream fail.
-    pub(crate) fn break_off(&self) {
+    pub(crate) fn abort(&self) {
         self.0.lock().broken = true;
     }
 }
 
 /// Streams this node's state.
 pub(crate) struct StateStream {
-    cell: Arc<StateCell>,
+    cell: Arc<SharedState>,
     header: Option<StateHeader>,
     kept: Arc<OldRows>,
 }
@@ -107,7 +107,7 @@ pub(crate) struct StateStream {
 impl StateStream {
     /// Streams the state of `cell`, which has this `header`. `kept` must have been registered at the same moment.
     #[must_use]
-    pub(crate) fn new(cell: Arc<StateCell>, header: StateHeader, kept: Arc<OldRows>) -> Self {
+    pub(crate) fn new(cell: Arc<SharedState>, header: StateHeader, kept: Arc<OldRows>) -> Self {
         Self { cell, header: Some(header), kept }
     }
 
@@ -119,7 +119,7 @@ impl StateStream {
     }
 
     /// Whether it streams the state of `cell`.
-    pub(crate) fn is_of(&self, cell: &Arc<StateCell>) -> bool {
+    pub(crate) fn is_for(&self, cell: &Arc<SharedState>) -> bool {
         Arc::ptr_eq(&self.cell, cell)
     }
 
@@ -188,12 +188,12 @@ impl ChunkSource for StateStream {
 
 /// Adds up received rows, to compare them with the digest in their header.
 #[derive(Debug, Default)]
-pub(crate) struct Received {
+pub(crate) struct ReceivedDigest {
     /// The digest of the rows so far.
     pub digest: Digest,
 }
 
-impl Received {
+impl ReceivedDigest {
     /// Adds rows to the digest.
     pub(crate) fn add(&mut self, rows: &[(Vec<u8>, Vec<u8>)]) {
         for (key, value) in rows {

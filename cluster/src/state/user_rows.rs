@@ -8,16 +8,16 @@ use super::{
     pieces::Pieces,
     read_error::ReadError,
     rows::Rows,
-    view::user_in,
+    view::parse_user_id,
 };
-use crate::store::key::{self, Cell};
+use crate::store::key::{self, UserRowKind};
 use rollcall_presence::{HistoryEntry, ListKind, UnixMs, UserId, UserRecord};
 use std::sync::Arc;
 
 impl Rows {
     /// Sets or removes the user's record. `old` has the pieces of the current one.
     pub(super) fn store_record(&mut self, user: &UserId, old: &Pieces, record: Option<UserRecord>) {
-        let pieces = self.store_long(&key::cell(user, Cell::Record), old, record.as_ref());
+        let pieces = self.store_long(&key::cell(user, UserRowKind::Record), old, record.as_ref());
         if let Some(mut record) = record {
             record.sessions.shrink_to_fit();
             self.cache.records.insert(user, StoredRecord { record: Some(Arc::new(record)), pieces });
@@ -26,7 +26,7 @@ impl Rows {
 
     /// The user's record.
     pub(super) fn record(&self, user: &UserId) -> Result<StoredRecord, ReadError> {
-        let load = || self.load_long::<UserRecord>(&key::cell(user, Cell::Record));
+        let load = || self.load_long::<UserRecord>(&key::cell(user, UserRowKind::Record));
         if let Some(cached) = self.cache.records.get(user) {
             if cfg!(debug_assertions) {
                 let (record, pieces) = load()?;
@@ -45,7 +45,7 @@ impl Rows {
         let prefix = key::list_rows(user, list);
         let other = |(key, sealed): (Vec<u8>, Vec<u8>)| {
             self.decode::<UnixMs>(&sealed)?; // a corrupt row must not count
-            user_in(&key[prefix.len()..])
+            parse_user_id(&key[prefix.len()..])
         };
         self.scan(&prefix, &key::after(&prefix)).take(limit).map(|row| other(row?)).collect()
     }
@@ -56,7 +56,7 @@ impl Rows {
             debug_assert!(
                 cached.iter().eq(self.listed(user, ListKind::Contacts, usize::MAX)?.iter().map(UserId::as_str))
             );
-            return cached.iter().take(limit).map(|id| user_in(id.as_bytes())).collect();
+            return cached.iter().take(limit).map(|id| parse_user_id(id.as_bytes())).collect();
         }
         let contacts = self.listed(user, ListKind::Contacts, limit)?;
         let is_whole = contacts.len() < limit;
@@ -80,7 +80,7 @@ impl Rows {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{disk::SledDisk, ledger::Digest};
+    use crate::store::{disk::SledDisk, metadata::Digest};
     use rollcall_presence::{PartitionId, history::Reason, status::TrueStatus};
 
     fn id(name: &str) -> UserId {
@@ -129,7 +129,7 @@ mod tests {
     fn changed_and_deleted_rows_are_not_read_from_the_cache() {
         let dir = tempfile::tempdir().unwrap();
         let (mut rows, alice) = (cached(&dir), id("alice"));
-        rows.set_long(&key::cell(&alice, Cell::Record), Some(&UserRecord::unknown())).unwrap();
+        rows.set_long(&key::cell(&alice, UserRowKind::Record), Some(&UserRecord::unknown())).unwrap();
         rows.remove(&contact("bob")).unwrap();
         rows.set(&key::history(&alice, 0), &entry(4)).unwrap();
         assert_eq!(read(&rows), (Some(0), vec![], Some(4)));

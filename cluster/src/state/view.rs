@@ -1,9 +1,9 @@
 //! Reads a partition's state from one consistent view.
 
-use super::{cell::State, read_error::ReadError, rows::ScannedRow, step::DeletedUser};
+use super::{read_error::ReadError, rows::ScannedRow, shared_state::State, step::DeletedUser};
 use crate::{
-    limits::{CONTACTS_READ_AHEAD_MAX, DELETION_KEPT_MS, LISTED_PER_LOOK},
-    store::key::{self, Cell},
+    limits::{CONTACTS_READ_AHEAD_MAX, DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
+    store::key::{self, UserRowKind},
 };
 use rollcall_presence::{
     HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserId, UserRecord,
@@ -59,7 +59,7 @@ impl<'a> View<'a> {
     /// # Errors
     /// When it cannot be read.
     pub fn record(&self, user: &UserId) -> Result<Option<UserRecord>, ReadError> {
-        self.state.rows.get_long(&key::cell(user, Cell::Record))
+        self.state.rows.get_long(&key::cell(user, UserRowKind::Record))
     }
 
     /// The record of a user who is likely to be read again, if there is one.
@@ -127,7 +127,7 @@ impl<'a> View<'a> {
         let mut listed = Vec::new();
         for row in rows.scan(&from, &key::after(&prefix)).take(limit) {
             let (key, sealed) = row?;
-            listed.push((user_in(&key[prefix.len()..])?, rows.decode(&sealed)?));
+            listed.push((parse_user_id(&key[prefix.len()..])?, rows.decode(&sealed)?));
         }
         Ok(listed)
     }
@@ -145,7 +145,7 @@ impl<'a> View<'a> {
         before_seq: Option<u64>,
         limit: usize,
     ) -> Result<Vec<HistoryEntry>, ReadError> {
-        let prefix = key::cell(user, Cell::History);
+        let prefix = key::cell(user, UserRowKind::History);
         let end = before_seq.map_or_else(|| key::after(&prefix), |seq| key::history(user, seq));
         let end = self.history_before(user, to, end)?;
         let rows = &self.state.rows;
@@ -166,7 +166,7 @@ impl<'a> View<'a> {
     /// The key up to which the user's history before `end` is older than `to`. Looks at few entries, however many are newer.
     fn history_before(&self, user: &UserId, to: UnixMs, end: Vec<u8>) -> Result<Vec<u8>, ReadError> {
         let rows = &self.state.rows;
-        let prefix = key::cell(user, Cell::History);
+        let prefix = key::cell(user, UserRowKind::History);
         let decoded = |row: Option<ScannedRow>| -> Result<Option<HistoryEntry>, ReadError> {
             row.map(|row| rows.decode(&row?.1)).transpose()
         };
@@ -200,12 +200,12 @@ impl<'a> View<'a> {
         if self.record(user)?.is_some_and(is_ahead) {
             return Ok(true);
         }
-        let history = key::cell(user, Cell::History);
+        let history = key::cell(user, UserRowKind::History);
         let newest = self.state.rows.scan_back(&history, &key::after(&history)).next().transpose()?;
         if newest.map(|row| self.state.rows.decode::<HistoryEntry>(&row.1)).transpose()?.is_some_and(|e| e.at > now) {
             return Ok(true);
         }
-        let keys: Option<KeyTable> = self.state.rows.get_long(&key::cell(user, Cell::Keys))?;
+        let keys: Option<KeyTable> = self.state.rows.get_long(&key::cell(user, UserRowKind::Keys))?;
         if keys.is_some_and(|keys| keys.is_ahead(now)) {
             return Ok(true);
         }
@@ -238,22 +238,22 @@ impl<'a> View<'a> {
         let time = self.ledger().now;
         let (may_be_ahead, mut listed) = (self.ahead_until() > time, 0);
         // A command for any user also removes what is left of users that were deleted a day ago.
-        found.users.extend(self.long_deleted(now)?);
+        found.users.extend(self.expired_deletion(now)?);
         for _ in 0..limit {
-            if listed >= LISTED_PER_LOOK {
+            if listed >= LIST_ENTRIES_PER_SCAN {
                 break;
             }
             let from = found.last.as_ref().map_or_else(key::users, |user| key::after(&key::user(user)));
             let Some(row) = rows.scan(&from, &end).next().transpose()? else { return Ok(found) };
-            let user = user_in(key::user_of(&row.0).unwrap_or_default())?;
-            let history = key::cell(&user, Cell::History);
+            let user = parse_user_id(key::user_of(&row.0).unwrap_or_default())?;
+            let history = key::cell(&user, UserRowKind::History);
             let oldest = rows.scan(&history, &key::after(&history)).next().transpose()?;
             let oldest = oldest.map(|row| rows.decode::<HistoryEntry>(&row.1)).transpose()?;
             // The record is a user's first row. A user without one was deleted with an idempotency key, which has to be dropped. Other
             // users' keys are dropped when they use a new key or their history expires.
-            let keys: Option<KeyTable> = match row.0.starts_with(&key::cell(&user, Cell::Record)) {
+            let keys: Option<KeyTable> = match row.0.starts_with(&key::cell(&user, UserRowKind::Record)) {
                 true => None,
-                false => rows.get_long(&key::cell(&user, Cell::Keys))?,
+                false => rows.get_long(&key::cell(&user, UserRowKind::Keys))?,
             };
             let is_ahead = may_be_ahead && self.is_ahead(&user, time, &mut listed)?;
             found.is_ahead |= is_ahead;
@@ -269,17 +269,22 @@ impl<'a> View<'a> {
         Ok(Expired { is_end: false, ..found })
     }
 
-    /// The users after `after`, in byte order, whose presence has a version above `since`. Looks at up to `looks` users.
+    /// The users after `after`, in byte order, whose presence has a version above `since`. Looks at up to `scan_limit` users.
     ///
     /// # Errors
     /// When rows cannot be read.
-    pub fn changed_users(&self, since: u64, after: Option<&UserId>, looks: usize) -> Result<ChangedUsers, ReadError> {
+    pub fn changed_users(
+        &self,
+        since: u64,
+        after: Option<&UserId>,
+        scan_limit: usize,
+    ) -> Result<ChangedUsers, ReadError> {
         let end = key::after(&key::users());
         let mut found = ChangedUsers { presences: Vec::new(), last: after.cloned(), is_end: true };
-        for _ in 0..looks {
+        for _ in 0..scan_limit {
             let from = found.last.as_ref().map_or_else(key::users, |user| key::after(&key::user(user)));
             let Some(row) = self.state.rows.scan(&from, &end).next().transpose()? else { return Ok(found) };
-            let user = user_in(key::user_of(&row.0).unwrap_or_default())?;
+            let user = parse_user_id(key::user_of(&row.0).unwrap_or_default())?;
             if let Some(record) = self.record(&user)?.filter(|record| record.shown.version > since) {
                 found.presences.push(PublicPresence::of(&user, &record));
             }
@@ -307,8 +312,8 @@ impl<'a> View<'a> {
     ///
     /// # Errors
     /// When it cannot be read.
-    pub fn forgotten_deletion(&self) -> Result<u64, ReadError> {
-        Ok(self.state.rows.get(&key::forgotten_deletion())?.unwrap_or_default())
+    pub fn pruned_deletion(&self) -> Result<u64, ReadError> {
+        Ok(self.state.rows.get(&key::pruned_deletion())?.unwrap_or_default())
     }
 
     /// The revision up to which everything was delivered to the receiver of a webhook; `None` if the webhook is new.
@@ -336,11 +341,11 @@ impl<'a> View<'a> {
     }
 
     /// A user that was deleted over a day before `now`, and that is still named.
-    fn long_deleted(&self, now: UnixMs) -> Result<Option<UserId>, ReadError> {
+    fn expired_deletion(&self, now: UnixMs) -> Result<Option<UserId>, ReadError> {
         let (rows, prefix) = (&self.state.rows, key::deleted_rows());
         let Some(oldest) = rows.scan(&prefix, &key::after(&prefix)).next().transpose()? else { return Ok(None) };
         let oldest: DeletedUser = rows.decode(&oldest.1)?;
-        Ok((oldest.at.saturating_add(DELETION_KEPT_MS) <= now).then_some(oldest.user))
+        Ok((oldest.at.saturating_add(DELETION_RETENTION_MS) <= now).then_some(oldest.user))
     }
 
     /// The user's profile, if there is one.
@@ -348,7 +353,7 @@ impl<'a> View<'a> {
     /// # Errors
     /// When it cannot be read.
     pub fn profile(&self, user: &UserId) -> Result<Option<Profile>, ReadError> {
-        self.state.rows.get_long(&key::cell(user, Cell::Profile))
+        self.state.rows.get_long(&key::cell(user, UserRowKind::Profile))
     }
 
     /// At most `limit` users after `after`, in byte order, that have a live session or a manual status that expires. A new home has to
@@ -360,7 +365,7 @@ impl<'a> View<'a> {
         let prefix = key::live_rows();
         let from = after.map_or_else(|| prefix.clone(), |user| just_after(key::live(user)));
         let to = key::after(&prefix);
-        self.state.rows.scan(&from, &to).take(limit).map(|row| user_in(&row?.0[prefix.len()..])).collect()
+        self.state.rows.scan(&from, &to).take(limit).map(|row| parse_user_id(&row?.0[prefix.len()..])).collect()
     }
 }
 
@@ -370,7 +375,7 @@ fn just_after(mut key: Vec<u8>) -> Vec<u8> {
     key
 }
 
-pub(super) fn user_in(key: &[u8]) -> Result<UserId, ReadError> {
+pub(super) fn parse_user_id(key: &[u8]) -> Result<UserId, ReadError> {
     let text = str::from_utf8(key).ok().and_then(|text| UserId::new(text).ok());
     text.ok_or_else(|| {
         ReadError::Disk(std::io::Error::new(std::io::ErrorKind::InvalidData, "invalid user id in a key"))

@@ -4,13 +4,14 @@
 //! state may end before its log begins. All digests must match.
 
 use super::{
+    data_dir::{ExpectedNode, StartError},
     disk::Disk,
     envelope::{self, EnvelopeError},
     key,
-    ledger::{
-        Described, Digest, LastVoteRow, LedgerError, LogLedger, ProbationRow, StateHeader, StoredIdentity, generation,
+    metadata::{
+        Digest, LastVoteRow, LogMetadata, MetadataError, MetadataRow, ProbationRow, StateHeader, StoredIdentity,
+        generation,
     },
-    opening::{Expected, StartError},
 };
 use crate::{
     group_ids::{PLACEMENT, name_of},
@@ -25,16 +26,16 @@ use std::{collections::BTreeMap, io};
 
 /// Why a store is rejected.
 #[derive(Debug)]
-pub(crate) enum StoreRefusal {
+pub(crate) enum StoreRejection {
     /// Rows that were acknowledged are missing or corrupt.
-    Damaged(String),
+    Corrupt(String),
     /// A newer release wrote it.
     Newer(String),
     /// Another reason to reject a start.
     Other(StartError),
 }
 
-impl From<io::Error> for StoreRefusal {
+impl From<io::Error> for StoreRejection {
     fn from(error: io::Error) -> Self {
         unreadable(&error)
     }
@@ -42,16 +43,16 @@ impl From<io::Error> for StoreRefusal {
 
 /// The rejection for a disk that cannot be read.
 #[must_use]
-pub(crate) fn unreadable(error: &io::Error) -> StoreRefusal {
-    StoreRefusal::Damaged(format!("read failed: {error}"))
+pub(crate) fn unreadable(error: &io::Error) -> StoreRejection {
+    StoreRejection::Corrupt(format!("read failed: {error}"))
 }
 
 /// The rejection for a metadata row that cannot be read. `what` names the row.
 #[must_use]
-pub(crate) fn described(what: &str, error: &LedgerError) -> StoreRefusal {
+pub(crate) fn metadata_error(what: &str, error: &MetadataError) -> StoreRejection {
     match error {
-        LedgerError::Envelope(EnvelopeError::Newer { .. }) => StoreRefusal::Newer(format!("{what}: {error}")),
-        _ => StoreRefusal::Damaged(format!("{what}: {error}")),
+        MetadataError::Envelope(EnvelopeError::Newer { .. }) => StoreRejection::Newer(format!("{what}: {error}")),
+        _ => StoreRejection::Corrupt(format!("{what}: {error}")),
     }
 }
 
@@ -59,19 +60,19 @@ pub(crate) fn described(what: &str, error: &LedgerError) -> StoreRefusal {
 ///
 /// # Errors
 /// When it does not, naming both values.
-pub(crate) fn identity(found: &StoredIdentity, expected: &Expected) -> Result<(), StoreRefusal> {
+pub(crate) fn identity(found: &StoredIdentity, expected: &ExpectedNode) -> Result<(), StoreRejection> {
     if found.cluster_id.is_empty() {
         return Ok(());
     }
     if found.node != expected.node {
-        return Err(StoreRefusal::Other(StartError::Name {
+        return Err(StoreRejection::Other(StartError::Name {
             founded: found.node.clone(),
             asked: expected.node.clone(),
         }));
     }
     if found.partitions != expected.partitions {
         let (founded, asked) = (found.partitions, expected.partitions);
-        return Err(StoreRefusal::Other(StartError::Partitions { founded, asked }));
+        return Err(StoreRejection::Other(StartError::Partitions { founded, asked }));
     }
     Ok(())
 }
@@ -80,11 +81,11 @@ pub(crate) fn identity(found: &StoredIdentity, expected: &Expected) -> Result<()
 ///
 /// # Errors
 /// When the disk fails.
-pub(crate) fn read_described(disk: &dyn Disk) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, StoreRefusal> {
+pub(crate) fn read_metadata(disk: &dyn Disk) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, StoreRejection> {
     let mut rows = BTreeMap::new();
     for row in disk.scan(&[0], &[1]) {
         let (key, sealed) = row?;
-        if key != key::ROUND {
+        if key != key::LAST_BATCH {
             rows.insert(key.to_vec(), sealed.to_vec());
         }
     }
@@ -93,7 +94,7 @@ pub(crate) fn read_described(disk: &dyn Disk) -> Result<BTreeMap<Vec<u8>, Vec<u8
 
 /// What reading a whole log shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct Extent {
+pub(crate) struct LogSummary {
     /// The length of the log, bytes.
     pub bytes: u64,
     /// The index of the last entry that deletes a user.
@@ -106,11 +107,11 @@ pub(crate) struct Extent {
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
     /// The logs' ledgers.
-    pub logs: BTreeMap<PartitionId, LogLedger>,
+    pub logs: BTreeMap<PartitionId, LogMetadata>,
     /// The last votes of replicas that were dropped.
     pub last_votes: BTreeMap<PartitionId, StoredVote>,
     /// What reading the logs showed.
-    pub log_extents: BTreeMap<PartitionId, Extent>,
+    pub log_extents: BTreeMap<PartitionId, LogSummary>,
     /// The states' headers.
     pub states: BTreeMap<PartitionId, StateHeader>,
     /// Ranges of rows that belong to no current state: an install did not finish, or replaced the state.
@@ -129,12 +130,12 @@ pub(crate) fn read_groups(
     disk: &dyn Disk,
     rows: &BTreeMap<Vec<u8>, Vec<u8>>,
     partitions: u16,
-) -> Result<Groups, StoreRefusal> {
+) -> Result<Groups, StoreRejection> {
     let mut groups = Groups::default();
     for partition in (0..partitions).map(PartitionId).chain([PLACEMENT]) {
         let what = |part: &str| format!("the {part} of {}", name_of(partition));
         if let Some(sealed) = rows.get(&key::last_vote(partition)) {
-            let last = LastVoteRow::opened(sealed).map_err(|e| described(&what("last vote"), &e))?;
+            let last = LastVoteRow::opened(sealed).map_err(|e| metadata_error(&what("last vote"), &e))?;
             groups.last_votes.insert(partition, last.vote);
         }
         if !is_held(rows, partition) {
@@ -142,30 +143,30 @@ pub(crate) fn read_groups(
             continue;
         }
         let log = match rows.get(&key::log_ledger(partition)) {
-            Some(sealed) => LogLedger::opened(sealed).map_err(|e| described(&what("log"), &e))?,
-            None => LogLedger::default(),
+            Some(sealed) => LogMetadata::opened(sealed).map_err(|e| metadata_error(&what("log"), &e))?,
+            None => LogMetadata::default(),
         };
         let state = match rows.get(&key::state_header(partition)) {
-            Some(sealed) => StateHeader::opened(sealed).map_err(|e| described(&what("state"), &e))?,
+            Some(sealed) => StateHeader::opened(sealed).map_err(|e| metadata_error(&what("state"), &e))?,
             None => StateHeader::default(),
         };
         if let (Some(vote), Some(last)) = (log.vote, log.last)
             && vote.term < last.term
         {
             let text = format!("its vote has term {}, but its last entry has term {}", vote.term, last.term);
-            return Err(StoreRefusal::Damaged(format!("{}: {text}", what("log"))));
+            return Err(StoreRejection::Corrupt(format!("{}: {text}", what("log"))));
         }
         if state.applied.map(|id| id.index) < log.purged.map(|id| id.index) {
-            return Err(StoreRefusal::Damaged(format!("{} ends before the log begins", what("state"))));
+            return Err(StoreRejection::Corrupt(format!("{} ends before the log begins", what("state"))));
         }
         let mut extent = check_log(disk, partition, &log, &mut groups.row_bytes)
-            .map_err(|why| StoreRefusal::Damaged(format!("{}: {why}", what("log"))))?;
+            .map_err(|reason| StoreRejection::Corrupt(format!("{}: {reason}", what("log"))))?;
         let probation = rows.get(&key::probation(partition)).map(|sealed| ProbationRow::opened(sealed)).transpose();
-        let probation = probation.map_err(|e| described(&what("probation"), &e))?;
+        let probation = probation.map_err(|e| metadata_error(&what("probation"), &e))?;
         extent.on_probation = probation.is_some_and(|row| row.generation == generation(rows));
         groups.log_extents.insert(partition, extent);
         check_state(disk, partition, &state, &mut groups)
-            .map_err(|why| StoreRefusal::Damaged(format!("{}: {why}", what("state"))))?;
+            .map_err(|reason| StoreRejection::Corrupt(format!("{}: {reason}", what("state"))))?;
         groups.logs.insert(partition, log);
         groups.states.insert(partition, state);
     }
@@ -192,10 +193,10 @@ fn rows_left(disk: &dyn Disk, partition: PartitionId) -> io::Result<Vec<(Vec<u8>
 fn check_log(
     disk: &dyn Disk,
     partition: PartitionId,
-    ledger: &LogLedger,
+    ledger: &LogMetadata,
     row_bytes: &mut u64,
-) -> Result<Extent, String> {
-    let mut extent = Extent::default();
+) -> Result<LogSummary, String> {
+    let mut extent = LogSummary::default();
     let mut digest = Digest::default();
     let mut next = ledger.purged.map_or(0, |id| id.index + 1);
     let mut last = ledger.purged;

@@ -6,13 +6,14 @@
 //! open as well.
 
 use super::{
+    data_dir::{self, OpenedDir, StartError},
     disk::{Disk, SledDisk},
-    journaled,
-    opening::{self, OpenedDir, StartError},
-    uncached::read_anew,
+    page_cache::sync_and_evict,
+    wal_disk,
 };
 use crate::limits::{
-    COMPACTION_CHECK_BYTES, COMPACTION_JUDGED_MS, COMPACTION_MIN_BYTES, COMPACTION_SPARE_BYTES, SLED_OVERHEAD_PERCENT,
+    COMPACTION_CHECK_BYTES, COMPACTION_ESTIMATE_AFTER_MS, COMPACTION_MIN_BYTES, COMPACTION_SPARE_BYTES,
+    SLED_OVERHEAD_PERCENT,
 };
 use std::{
     fs::{self, File},
@@ -25,7 +26,7 @@ use std::{
 use thiserror::Error;
 
 /// The directory in which a copy is made, inside the store's directory.
-const COPY: &str = "compacting";
+const COPY_DIR: &str = "compacting";
 
 /// A step of a compaction that is done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,16 +60,16 @@ pub(crate) struct Compaction {
 
 /// Why a compaction was abandoned.
 #[derive(Debug, Error)]
-enum Kept {
+enum CompactionError {
     #[error("compaction needs {} MB of free disk space, but only {} MB are available; free up space, then restart this node", mb(*needed), mb(*free))]
-    NoRoom { needed: u64, free: u64 },
+    NoSpace { needed: u64, free: u64 },
     #[error("compaction would take about {} s, above the limit of {} s (the smaller of limits.compaction_s and half of \
      cluster.replace_after_ms)", .expected.as_secs(), .patience.as_secs())]
     TooSlow { expected: Duration, patience: Duration },
     #[error("the compacted copy is not smaller; set limits.compaction_s = 0 to skip the attempt")]
     NotSmaller,
     #[error("the compacted copy failed verification: {0}")]
-    NotWhole(String),
+    VerificationFailed(String),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -106,8 +107,8 @@ impl Compaction {
             mb(before),
             mb(after)
         );
-        if let Err(why) = self.copy(&store, &opened, after) {
-            tracing::warn!("compaction abandoned, the database stays at {} MB: {why}", mb(before));
+        if let Err(reason) = self.copy(&store, &opened, after) {
+            tracing::warn!("compaction abandoned, the database stays at {} MB: {reason}", mb(before));
             remove_unfinished(&store);
             return Ok(opened);
         }
@@ -116,7 +117,7 @@ impl Compaction {
             tracing::warn!("failed to replace the database with its compacted copy: {error}");
         }
         remove_unfinished(&store);
-        let disk = opening::open_database(path, &store, |path| journaled::open(path, self.cache_bytes))?;
+        let disk = data_dir::open_database(path, &store, |path| wal_disk::open(path, self.cache_bytes))?;
         let (after, took) = (mb(size_of(&store)), since.elapsed().as_millis());
         tracing::info!("compaction finished in {took} ms; the database size is {after} MB");
         Ok(OpenedDir { disk, ..opened })
@@ -129,66 +130,68 @@ impl Compaction {
     }
 
     /// Makes a copy, and checks it.
-    fn copy(&self, store: &Path, opened: &OpenedDir, size: u64) -> Result<(), Kept> {
-        self.check_room(store, size)?;
-        let folder = store.join(COPY);
-        opening::make_private(&folder)?;
-        self.copy_rows(opened, &folder)?;
-        keep_access(store, &folder)?;
-        read_anew(&folder)?;
+    fn copy(&self, store: &Path, opened: &OpenedDir, size: u64) -> Result<(), CompactionError> {
+        self.check_space(store, size)?;
+        let dir = store.join(COPY_DIR);
+        data_dir::create_private_dir(&dir)?;
+        self.copy_rows(opened, &dir)?;
+        copy_permissions(store, &dir)?;
+        sync_and_evict(&dir)?;
         self.done(CompactionStep::Copied);
-        if size_of(&folder) >= size_of(store) {
-            return Err(Kept::NotSmaller);
+        if size_of(&dir) >= size_of(store) {
+            return Err(CompactionError::NotSmaller);
         }
-        let copy = SledDisk::open(&folder, self.cache_bytes)?;
-        let round = opening::check_copy(&copy);
+        let copy = SledDisk::open(&dir, self.cache_bytes)?;
+        let last_batch = data_dir::check_copy(&copy);
         copy.close();
-        if round.map_err(Kept::NotWhole)? != opened.position.round {
-            return Err(Kept::NotWhole("its last batch differs from the original's".into()));
+        if last_batch.map_err(CompactionError::VerificationFailed)? != opened.position.last_batch {
+            return Err(CompactionError::VerificationFailed("its last batch differs from the original's".into()));
         }
         // Only the one file takes the place of the old one.
-        if !SledDisk::blobs(&folder)?.is_empty() {
-            return Err(Kept::NotWhole("it has pages in blob files".into()));
+        if !SledDisk::blobs(&dir)?.is_empty() {
+            return Err(CompactionError::VerificationFailed("it has pages in blob files".into()));
         }
         self.done(CompactionStep::Checked);
         Ok(())
     }
 
     /// Whether the disk takes `more` bytes and still has its spare room.
-    fn check_room(&self, folder: &Path, more: u64) -> Result<(), Kept> {
-        let (needed, free) = (more.saturating_add(self.spare_bytes), free_bytes(folder)?);
-        if free < needed { Err(Kept::NoRoom { needed, free }) } else { Ok(()) }
+    fn check_space(&self, dir: &Path, more: u64) -> Result<(), CompactionError> {
+        let (needed, free) = (more.saturating_add(self.spare_bytes), free_bytes(dir)?);
+        if free < needed { Err(CompactionError::NoSpace { needed, free }) } else { Ok(()) }
     }
 
-    fn copy_rows(&self, opened: &OpenedDir, folder: &Path) -> Result<(), Kept> {
-        let (since, mut copied, mut checked, mut given_up) = (Instant::now(), 0, 0, None);
+    fn copy_rows(&self, opened: &OpenedDir, dir: &Path) -> Result<(), CompactionError> {
+        let (since, mut copied, mut checked, mut abandoned) = (Instant::now(), 0, 0, None);
         let rows = opened.disk.scan(&[], &[u8::MAX]).map(|row| {
             let (key, value) = row?;
             copied += (key.len() + value.len()) as u64;
             if copied - checked >= COMPACTION_CHECK_BYTES {
                 checked = copied;
                 // The size of a copy was only estimated. Short rows with long keys take several times as much.
-                let has_room = self.check_room(folder, size_of_copy(opened.row_bytes.saturating_sub(copied)));
-                if let Err(why) = has_room.and_then(|()| self.check_pace(since.elapsed(), copied, opened.row_bytes)) {
-                    given_up = Some(why);
+                let has_space = self.check_space(dir, size_of_copy(opened.row_bytes.saturating_sub(copied)));
+                if let Err(reason) =
+                    has_space.and_then(|()| self.check_duration(since.elapsed(), copied, opened.row_bytes))
+                {
+                    abandoned = Some(reason);
                     return Err(io::ErrorKind::Other.into());
                 }
             }
             Ok((key, value))
         });
-        let created = SledDisk::create(folder, self.cache_bytes, rows);
-        match given_up {
-            Some(why) => Err(why),
+        let created = SledDisk::create(dir, self.cache_bytes, rows);
+        match abandoned {
+            Some(reason) => Err(reason),
             None => Ok(created?),
         }
     }
 
     /// Gives up early if the copy would take too long.
-    fn check_pace(&self, elapsed: Duration, copied: u64, whole: u64) -> Result<(), Kept> {
+    fn check_duration(&self, elapsed: Duration, copied: u64, whole: u64) -> Result<(), CompactionError> {
         let expected = elapsed.as_millis() * u128::from(whole.max(copied)) / u128::from(copied.max(1));
         let expected = Duration::from_millis(u64::try_from(expected).unwrap_or(u64::MAX));
-        if elapsed >= Duration::from_millis(COMPACTION_JUDGED_MS) && expected > self.patience {
-            return Err(Kept::TooSlow { expected, patience: self.patience });
+        if elapsed >= Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS) && expected > self.patience {
+            return Err(CompactionError::TooSlow { expected, patience: self.patience });
         }
         Ok(())
     }
@@ -196,15 +199,15 @@ impl Compaction {
     /// Puts the copy in the place of the old database. Both must be closed.
     fn replace(&self, store: &Path) -> io::Result<()> {
         // sled would trust an index that belongs to the other file. Without one it reads all pages.
-        opening::indexes(store)?.iter().try_for_each(fs::remove_file)?;
+        data_dir::indexes(store)?.iter().try_for_each(fs::remove_file)?;
         File::open(store)?.sync_all()?;
         self.done(CompactionStep::Unindexed);
-        let copy = store.join(COPY);
+        let copy = store.join(COPY_DIR);
         fs::rename(copy.join("db"), store.join("db"))?;
         File::open(store)?.sync_all()?;
         self.done(CompactionStep::Replaced);
         // The check made an index of the copy. With it, sled opens the database much sooner.
-        for index in opening::indexes(&copy)? {
+        for index in data_dir::indexes(&copy)? {
             if let Some(name) = index.file_name() {
                 fs::rename(&index, store.join(name))?;
             }
@@ -215,9 +218,12 @@ impl Compaction {
 
 /// Removes a copy that was not finished, and what is left of one that was.
 pub(crate) fn remove_unfinished(store: &Path) {
-    match fs::remove_dir_all(store.join(COPY)) {
+    match fs::remove_dir_all(store.join(COPY_DIR)) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::warn!("cannot remove the leftover compaction directory {}: {error}", store.join(COPY).display());
+            tracing::warn!(
+                "cannot remove the leftover compaction directory {}: {error}",
+                store.join(COPY_DIR).display()
+            );
         }
         _ => {}
     }
@@ -235,8 +241,8 @@ fn free_bytes(path: &Path) -> io::Result<u64> {
 }
 
 /// Gives the copy the owner and the permissions of the old database.
-fn keep_access(store: &Path, folder: &Path) -> io::Result<()> {
-    let (old, new) = (fs::metadata(store.join("db"))?, folder.join("db"));
+fn copy_permissions(store: &Path, dir: &Path) -> io::Result<()> {
+    let (old, new) = (fs::metadata(store.join("db"))?, dir.join("db"));
     let made = fs::metadata(&new)?;
     if (made.uid(), made.gid()) != (old.uid(), old.gid()) {
         chown(&new, Some(old.uid()), Some(old.gid()))?;

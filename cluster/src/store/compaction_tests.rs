@@ -5,7 +5,7 @@ use crate::{
     cluster::Cluster,
     links::interface::NoPresence,
     observer::NoObserver,
-    options::{Options, Surroundings},
+    options::{Environment, Options},
     store::disk::Batch,
 };
 use rollcall_presence::NodeName;
@@ -35,23 +35,23 @@ fn sled(path: &Path) -> io::Result<Arc<dyn Disk>> {
 async fn stopped(path: &Path) {
     let mut options = Options::new(path.to_owned(), NodeName::new("n1").unwrap());
     options.partitions = 1;
-    let (nobody, surroundings) = (Arc::new(NoObserver), Surroundings::default());
-    Cluster::start_within(options, nobody, Arc::new(NoPresence), surroundings).await.unwrap().stop().await;
+    let (nobody, environment) = (Arc::new(NoObserver), Environment::default());
+    Cluster::start_with(options, nobody, Arc::new(NoPresence), environment).await.unwrap().stop().await;
 }
 
 /// Runs a compaction, and returns what it logs.
 fn run(path: &Path, compaction: &Compaction) -> String {
-    let opened = opening::open(path, Box::new(sled), None).unwrap();
-    let (round, lines) = (opened.position.round, Lines::default());
+    let opened = data_dir::open(path, Box::new(sled), None).unwrap();
+    let (round, lines) = (opened.position.last_batch, Lines::default());
     // Free space. sled gives up what is at the end of its file when it opens it, so it is made afterwards.
     let file = File::options().write(true).open(path.join("store/db")).unwrap();
     file.set_len(file.metadata().unwrap().len() + FREE_BYTES).unwrap();
     let own = lines.clone();
     let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(move || own.clone()).finish();
     let left = tracing::subscriber::with_default(subscriber, || compaction.run(path, opened)).unwrap();
-    assert_eq!(opening::check_copy(&*left.disk).unwrap(), round);
+    assert_eq!(data_dir::check_copy(&*left.disk).unwrap(), round);
     left.disk.close();
-    assert!(!path.join("store").join(COPY).exists());
+    assert!(!path.join("store").join(COPY_DIR).exists());
     String::from_utf8(lines.0.lock().unwrap().clone()).unwrap()
 }
 
@@ -74,7 +74,7 @@ async fn a_copy_that_is_no_smaller_does_not_take_the_place_of_the_database() {
     stopped(dir.path()).await;
     let store = dir.path().join("store");
     let inode = || fs::metadata(store.join("db")).unwrap().ino();
-    let (before, copy) = (inode(), store.join(COPY).join("db"));
+    let (before, copy) = (inode(), store.join(COPY_DIR).join("db"));
     let lengthen = move |step| {
         if step == CompactionStep::Copied {
             File::options().write(true).open(&copy).unwrap().set_len(2 * FREE_BYTES).unwrap();
@@ -90,21 +90,22 @@ async fn a_copy_that_is_no_smaller_does_not_take_the_place_of_the_database() {
 async fn a_copy_ends_when_the_room_for_it_runs_out() {
     let dir = tempfile::tempdir().unwrap();
     stopped(dir.path()).await;
-    let opened = opening::open(dir.path(), Box::new(sled), None).unwrap();
+    let opened = data_dir::open(dir.path(), Box::new(sled), None).unwrap();
     let mut rows = Batch::default();
     (0..=COMPACTION_CHECK_BYTES / 1_024).for_each(|n| rows.set(n.to_be_bytes().to_vec(), Some(vec![0; 1_024])));
     opened.disk.apply(rows).unwrap();
     let compaction = Compaction { spare_bytes: u64::MAX, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
-    let copied = compaction.copy_rows(&opened, &dir.path().join(COPY));
-    assert!(matches!(copied, Err(Kept::NoRoom { .. })), "{copied:?}");
+    let copied = compaction.copy_rows(&opened, &dir.path().join(COPY_DIR));
+    assert!(matches!(copied, Err(CompactionError::NoSpace { .. })), "{copied:?}");
 }
 
 #[test]
 fn a_copy_that_would_take_too_long_is_given_up_early() {
     let compaction = Compaction::new(Duration::from_secs(10), 1 << 22);
-    let (soon, judged) = (Duration::from_millis(COMPACTION_JUDGED_MS - 1), Duration::from_millis(COMPACTION_JUDGED_MS));
-    assert!(compaction.check_pace(soon, 1, 1_000).is_ok());
-    assert!(compaction.check_pace(judged, 500, 1_000).is_ok());
-    let refused = compaction.check_pace(judged, 100, 1_000).unwrap_err().to_string();
-    assert!(refused.contains("about 20 s, above the limit of 10 s"), "{refused}");
+    let (soon, judged) =
+        (Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS - 1), Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS));
+    assert!(compaction.check_duration(soon, 1, 1_000).is_ok());
+    assert!(compaction.check_duration(judged, 500, 1_000).is_ok());
+    let rejected = compaction.check_duration(judged, 100, 1_000).unwrap_err().to_string();
+    assert!(rejected.contains("about 20 s, above the limit of 10 s"), "{rejected}");
 }

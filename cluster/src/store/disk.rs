@@ -3,7 +3,7 @@
 //! [`SledDisk`] uses sled and adds two things: a sync that survives a power cut (`sync_data` on a file handle of its
 //! own), and errors instead of panics. Tests that simulate power cuts use another [`Disk`].
 
-use crate::{limits::ROUND_BULK_MAX_BYTES, panics::panic_text};
+use crate::{limits::BATCH_BULK_MAX_BYTES, panics::panic_text};
 use std::{
     fs::File,
     io,
@@ -31,11 +31,11 @@ pub struct Batch {
 impl Batch {
     /// Sets the row at `key`, or removes it. The last change of a key wins.
     pub fn set(&mut self, key: Vec<u8>, value: Option<Vec<u8>>) {
-        self.share((key.into(), value.map(Bytes::from)));
+        self.push((key.into(), value.map(Bytes::from)));
     }
 
     /// Like [`set`](Self::set), without a copy of the bytes.
-    pub(crate) fn share(&mut self, row: ChangedRow) {
+    pub(crate) fn push(&mut self, row: ChangedRow) {
         self.rows.push(row);
     }
 
@@ -86,7 +86,7 @@ pub trait Disk: Send + Sync + 'static {
     fn close(&self);
 
     /// Whether an opening fails if a synced batch before the last one is missing.
-    fn notices_loss(&self) -> bool {
+    fn detects_loss(&self) -> bool {
         false
     }
 }
@@ -97,15 +97,15 @@ pub type OpenDisk = Box<dyn FnOnce(&Path) -> io::Result<Arc<dyn Disk>> + Send>;
 /// How long to wait for a database that is still open. sled's own threads keep it open for a moment after its last
 /// handle is dropped. Without the wait, a node that stops and starts within one process would sometimes find its own
 /// database locked.
-const HELD_WAIT: Duration = Duration::from_secs(1);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two tries.
-const HELD_PAUSE: Duration = Duration::from_millis(10);
+const LOCK_RETRY: Duration = Duration::from_millis(10);
 
 /// How often sled tidies up a database that is being filled, ms. Without that the file is nearly twice as long. sled also syncs each time.
-const TIDY_EVERY_MS: u64 = 20;
+const GC_INTERVAL_MS: u64 = 20;
 
 /// How many bytes of rows are inserted before sled's thread gets one such time to tidy up. Otherwise a fast machine fills a longer file.
-const TIDY_BYTES: usize = 512 * 1_024;
+const GC_BYTES: usize = 512 * 1_024;
 
 /// A sled 0.34 database.
 pub struct SledDisk {
@@ -118,7 +118,7 @@ struct OpenStore {
 }
 
 /// Runs `work`, and turns a panic in sled into an error.
-fn guarded<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+fn catch_panic<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let text = format!("the database panicked: {}", panic_text(&*panic));
         Err(io::Error::new(io::ErrorKind::InvalidData, text))
@@ -133,7 +133,7 @@ fn io_error(error: sled::Error) -> io::Error {
 }
 
 /// The message for a failed write batch, with what to do about it. sled passes errors on in their debug form, which is hard to read.
-pub(crate) fn failure(error: &io::Error) -> String {
+pub(crate) fn failure_message(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::StorageFull => "the disk is full: free up space, then restart this node".into(),
         _ => format!("the disk failed: {error}"),
@@ -158,7 +158,7 @@ impl SledDisk {
     /// [`io::ErrorKind::WouldBlock`] when another process has it open; others when it cannot be read. There is no error when sled cuts off
     /// a corrupt tail: the caller must compare what is there with what was acknowledged.
     pub fn open(path: &Path, cache_bytes: u64) -> io::Result<Self> {
-        Self::open_tidied(path, cache_bytes, None)
+        Self::open_with_gc(path, cache_bytes, None)
     }
 
     /// Creates a database of these rows under `path`, and closes it. It is not synced.
@@ -170,16 +170,16 @@ impl SledDisk {
         cache_bytes: u64,
         rows: impl Iterator<Item = io::Result<(Bytes, Bytes)>>,
     ) -> io::Result<()> {
-        let disk = Self::open_tidied(path, cache_bytes, Some(TIDY_EVERY_MS))?;
+        let disk = Self::open_with_gc(path, cache_bytes, Some(GC_INTERVAL_MS))?;
         let filled = disk.with(|open| {
-            let mut untidied = 0;
+            let mut bytes_since_gc = 0;
             for row in rows {
                 let (key, value) = row?;
-                untidied += key.len() + value.len();
+                bytes_since_gc += key.len() + value.len();
                 open.db.insert(key, value).map_err(io_error)?;
-                if untidied >= TIDY_BYTES {
-                    untidied = 0;
-                    std::thread::sleep(Duration::from_millis(TIDY_EVERY_MS));
+                if bytes_since_gc >= GC_BYTES {
+                    bytes_since_gc = 0;
+                    std::thread::sleep(Duration::from_millis(GC_INTERVAL_MS));
                 }
             }
             open.db.flush().map(drop).map_err(io_error)
@@ -188,16 +188,16 @@ impl SledDisk {
         filled
     }
 
-    /// Opens a database. With `tidy_every_ms`, a thread of sled's moves pages out of space that is mostly free.
-    fn open_tidied(path: &Path, cache_bytes: u64, tidy_every_ms: Option<u64>) -> io::Result<Self> {
+    /// Opens a database. With `gc_interval_ms`, a thread of sled's moves pages out of space that is mostly free.
+    fn open_with_gc(path: &Path, cache_bytes: u64, gc_interval_ms: Option<u64>) -> io::Result<Self> {
         let path: PathBuf = path.to_owned();
-        guarded(move || {
-            let config = sled::Config::new().path(&path).cache_capacity(cache_bytes).flush_every_ms(tidy_every_ms);
-            let deadline = Instant::now() + HELD_WAIT;
+        catch_panic(move || {
+            let config = sled::Config::new().path(&path).cache_capacity(cache_bytes).flush_every_ms(gc_interval_ms);
+            let deadline = Instant::now() + LOCK_TIMEOUT;
             let db = loop {
                 match config.open().map_err(open_error) {
                     Err(error) if error.kind() == io::ErrorKind::WouldBlock && Instant::now() < deadline => {
-                        std::thread::sleep(HELD_PAUSE);
+                        std::thread::sleep(LOCK_RETRY);
                     }
                     opened => break opened?,
                 }
@@ -222,7 +222,7 @@ impl SledDisk {
 
     fn with<T>(&self, work: impl FnOnce(&OpenStore) -> io::Result<T>) -> io::Result<T> {
         let open = self.open.read();
-        guarded(|| work(open.as_ref().ok_or_else(closed)?))
+        catch_panic(|| work(open.as_ref().ok_or_else(closed)?))
     }
 }
 
@@ -265,7 +265,7 @@ impl Disk for SledDisk {
     fn close(&self) {
         let open = self.open.write().take();
         // Dropping the database flushes once more, which may panic on a broken disk. Nothing can be lost by that anymore.
-        let _ = guarded(|| {
+        let _ = catch_panic(|| {
             drop(open);
             Ok(())
         });
@@ -283,7 +283,7 @@ impl GuardedScan {
         step: impl FnOnce(&mut sled::Iter) -> Option<sled::Result<(Bytes, Bytes)>>,
     ) -> Option<io::Result<(Bytes, Bytes)>> {
         let rows = self.rows.as_mut()?;
-        match guarded(|| step(rows).transpose().map_err(io_error)) {
+        match catch_panic(|| step(rows).transpose().map_err(io_error)) {
             Ok(row) => row.map(Ok),
             Err(error) => {
                 self.rows = None;
@@ -319,7 +319,7 @@ pub(crate) fn remove(
     let mut bytes = 0;
     for row in disk.scan(from, to) {
         let (key, value) = row?;
-        if bytes >= ROUND_BULK_MAX_BYTES {
+        if bytes >= BATCH_BULK_MAX_BYTES {
             return Ok(Some(key.to_vec()));
         }
         bytes += key.len() + value.len();

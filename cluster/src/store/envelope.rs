@@ -14,7 +14,7 @@ const VERSION: u8 = 1;
 /// Magic 2 bytes, kind 1, version 1, length 4, crc32c 4.
 pub(crate) const HEADER_BYTES: usize = 12;
 /// Room for a usual record or entry of the log, bytes. Longer ones grow.
-const USUAL_BYTES: usize = 256;
+const INITIAL_CAPACITY: usize = 256;
 
 /// What an envelope contains. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub(crate) enum ContentKind {
     /// The identity of the node.
     Identity = 1,
     /// The last batch, with the digest of the metadata rows.
-    Round = 2,
+    Batch = 2,
     /// A group's vote and where its log begins and ends.
     LogLedger = 3,
     /// A state's last applied entry, counts and digest.
@@ -37,9 +37,9 @@ pub(crate) enum ContentKind {
     /// A slot of the watermark file.
     Watermark = 7,
     /// A control request, as it is sent.
-    Question = 9,
+    Request = 9,
     /// The response to such a request.
-    Answer = 10,
+    Response = 10,
     /// A part of a backup.
     Backup = 11,
     /// The mark of a replica on probation.
@@ -47,7 +47,7 @@ pub(crate) enum ContentKind {
     /// The last vote of a replica that was dropped.
     LastVote = 13,
     /// The changes of one batch, in the WAL.
-    JournalRecord = 14,
+    WalRecord = 14,
     /// How long the node has promised to withhold its vote.
     VotePromise = 15,
 }
@@ -88,7 +88,7 @@ pub(crate) fn seal(kind: ContentKind, payload: &[u8]) -> Vec<u8> {
 /// Encodes `value` straight into an envelope.
 #[must_use]
 pub(crate) fn seal_value(kind: ContentKind, value: &impl Encode) -> Vec<u8> {
-    let mut sealed = Vec::with_capacity(USUAL_BYTES);
+    let mut sealed = Vec::with_capacity(INITIAL_CAPACITY);
     append(&mut sealed, kind, |sealed| codec::append(sealed, value));
     sealed
 }

@@ -15,7 +15,7 @@ const APP_MAIN: u16 = 0;
 /// The identity of the node.
 pub(crate) const IDENTITY: &[u8] = &[TAG_META, b'i'];
 /// The last batch.
-pub(crate) const ROUND: &[u8] = &[TAG_META, b'r'];
+pub(crate) const LAST_BATCH: &[u8] = &[TAG_META, b'r'];
 
 /// The longest promise of this node to withhold its vote that may still be in force.
 pub(crate) const VOTE_PROMISE: &[u8] = &[TAG_META, b'w'];
@@ -119,7 +119,7 @@ const FAMILY_LIVE: u8 = 2;
 const FAMILY_PLACEMENT: u8 = 3;
 const FAMILY_AHEAD: u8 = 4;
 const FAMILY_DELETED: u8 = 5;
-const FAMILY_FORGOTTEN: u8 = 6;
+const FAMILY_PRUNED: u8 = 6;
 const FAMILY_PROGRESS: u8 = 7;
 const FAMILY_WEBHOOK: u8 = 8;
 const FAMILY_REJECTED: u8 = 9;
@@ -127,7 +127,7 @@ const FAMILY_REJECTED: u8 = 9;
 /// The kinds of a user's rows. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(crate) enum Cell {
+pub(crate) enum UserRowKind {
     /// The record.
     Record = 1,
     /// A user in the contacts.
@@ -178,9 +178,9 @@ pub(crate) fn deleted(revision: u64) -> Vec<u8> {
 
 /// The revision of the last deletion that is not named anymore. Without one, this row does not exist.
 #[must_use]
-pub(crate) fn forgotten_deletion() -> Vec<u8> {
+pub(crate) fn pruned_deletion() -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();
-    vec![a, b, FAMILY_FORGOTTEN]
+    vec![a, b, FAMILY_PRUNED]
 }
 
 /// The delivery progress of a webhook.
@@ -224,7 +224,7 @@ pub(crate) fn user_of(key: &[u8]) -> Option<&[u8]> {
     key.strip_prefix(&USERS)?.split(|byte| *byte == 0).next()
 }
 
-/// The user id in the key of a user's row, and the number of its [`Cell`].
+/// The user id in the key of a user's row, and the number of its [`UserRowKind`].
 #[must_use]
 pub(crate) fn cell_of(key: &[u8]) -> Option<(&str, u8)> {
     let user = user_of(key)?;
@@ -244,7 +244,7 @@ pub(crate) fn user(user: &UserId) -> Vec<u8> {
 
 /// The prefix of one kind of rows of `user`.
 #[must_use]
-pub(crate) fn cell(user_id: &UserId, cell: Cell) -> Vec<u8> {
+pub(crate) fn cell(user_id: &UserId, cell: UserRowKind) -> Vec<u8> {
     let mut key = user(user_id);
     key.push(cell as u8);
     key
@@ -264,8 +264,8 @@ pub(crate) fn list_rows(user: &UserId, list: ListKind) -> Vec<u8> {
     cell(
         user,
         match list {
-            ListKind::Contacts => Cell::Contact,
-            ListKind::Blocks => Cell::Block,
+            ListKind::Contacts => UserRowKind::Contact,
+            ListKind::Blocks => UserRowKind::Block,
         },
     )
 }
@@ -273,7 +273,7 @@ pub(crate) fn list_rows(user: &UserId, list: ListKind) -> Vec<u8> {
 /// The prefix of a part of a restore of `user`. The number of the piece follows.
 #[must_use]
 pub(crate) fn part(user: &UserId, part: u32) -> Vec<u8> {
-    let mut key = cell(user, Cell::Part);
+    let mut key = cell(user, UserRowKind::Part);
     key.extend_from_slice(&part.to_be_bytes());
     key
 }
@@ -281,7 +281,7 @@ pub(crate) fn part(user: &UserId, part: u32) -> Vec<u8> {
 /// The row of a history entry of `user`.
 #[must_use]
 pub(crate) fn history(user: &UserId, seq: u64) -> Vec<u8> {
-    let mut key = cell(user, Cell::History);
+    let mut key = cell(user, UserRowKind::History);
     key.extend_from_slice(&seq.to_be_bytes());
     key
 }
@@ -318,7 +318,7 @@ mod tests {
         assert_eq!(ahead_until(), [0, 0, 4]);
         assert_eq!(deleted(258), [0, 0, 5, 0, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!(deletion_of(&deleted(258)), Some(258));
-        assert_eq!(forgotten_deletion(), [0, 0, 6]);
+        assert_eq!(pruned_deletion(), [0, 0, 6]);
         assert_eq!(progress("crm"), [0, 0, 7, b'c', b'r', b'm']);
         assert_eq!(webhook_state("w"), [0, 0, 8, b'w']);
         assert_eq!(rejected_users("w"), [0, 0, 9, b'w', 0]);
@@ -335,8 +335,8 @@ mod tests {
         let short = UserId::new("al").unwrap();
         let long = UserId::new("al+").unwrap();
         let prefix = user(&short);
-        assert!(!cell(&long, Cell::Record).starts_with(&prefix));
-        assert!(cell(&long, Cell::Record) > after(&prefix));
+        assert!(!cell(&long, UserRowKind::Record).starts_with(&prefix));
+        assert!(cell(&long, UserRowKind::Record) > after(&prefix));
         assert_eq!(after(&[1, 255, 255]), [2]);
     }
 }

@@ -17,7 +17,7 @@ impl DirectoryLock {
     ///
     /// # Errors
     /// When the lock file cannot be created.
-    pub(crate) fn take(path: &Path) -> io::Result<Option<Self>> {
+    pub(crate) fn acquire(path: &Path) -> io::Result<Option<Self>> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
         match file.try_lock() {
             Ok(()) => Ok(Some(Self { file })),
@@ -42,10 +42,10 @@ mod tests {
     fn a_directory_has_one_holder_at_a_time() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("lock");
-        let first = DirectoryLock::take(&path).unwrap();
+        let first = DirectoryLock::acquire(&path).unwrap();
         assert!(first.is_some());
-        assert!(DirectoryLock::take(&path).unwrap().is_none());
+        assert!(DirectoryLock::acquire(&path).unwrap().is_none());
         drop(first);
-        assert!(DirectoryLock::take(&path).unwrap().is_some());
+        assert!(DirectoryLock::acquire(&path).unwrap().is_some());
     }
 }

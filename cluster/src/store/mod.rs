@@ -3,21 +3,21 @@
 //! What was acknowledged survives a power cut. If acknowledged data is lost anyway, the next start notices. The store knows nothing of Raft
 //! but the stored forms of its data.
 
+mod batch_clock;
+mod batch_writer;
 pub(crate) mod checks;
 pub(crate) mod compaction;
+pub(crate) mod data_dir;
 pub mod disk;
 pub(crate) mod envelope;
-mod journal;
-pub(crate) mod journaled;
 pub(crate) mod key;
-pub(crate) mod ledger;
 pub(crate) mod lock;
 mod merged_scan;
-pub(crate) mod opening;
+pub(crate) mod metadata;
 mod paced;
-mod round_clock;
-mod rounds;
-mod uncached;
+mod page_cache;
+mod wal;
+pub(crate) mod wal_disk;
 pub(crate) mod watched_disk;
 pub(crate) mod watermark;
 pub(crate) mod work;

@@ -3,31 +3,31 @@
 //! This is for simulated disks, which never block. A whole cluster then runs on one thread, and a crash can come between any two parts of a
 //! batch.
 
-use super::{round_clock::RoundClock, rounds::Rounds, work::WorkQueue};
-use crate::options::{DiskPace, RoundPart};
+use super::{batch_clock::BatchClock, batch_writer::BatchWriter, work::WorkQueue};
+use crate::options::{BatchPhase, DiskPace};
 use std::io;
 use tokio::time::sleep;
 
-impl Rounds {
+impl BatchWriter {
     /// Writes batches until `queue` is closed and empty.
     ///
     /// # Errors
     /// When the disk fails, or `pace` simulates a failure.
-    pub(super) async fn run_paced(&mut self, queue: &WorkQueue, clock: &RoundClock, pace: &DiskPace) -> io::Result<()> {
-        while let Some(taken) = queue.next(self.has_bulk()).await {
+    pub(super) async fn run_paced(&mut self, queue: &WorkQueue, clock: &BatchClock, pace: &DiskPace) -> io::Result<()> {
+        while let Some(work) = queue.next(self.has_bulk()).await {
             clock.begin();
-            let mut round = self.gather(taken)?;
-            if !round.is_empty() {
-                sleep(pace(RoundPart::Apply)?).await;
-                self.apply(&mut round)?;
-                sleep(pace(RoundPart::Sync)?).await;
+            let mut batch = self.collect(work)?;
+            if !batch.is_empty() {
+                sleep(pace(BatchPhase::Apply)?).await;
+                self.apply(&mut batch)?;
+                sleep(pace(BatchPhase::Sync)?).await;
                 self.make_durable()?;
-                sleep(pace(RoundPart::Mark)?).await;
-                self.mark()?;
-                sleep(pace(RoundPart::Answer)?).await;
+                sleep(pace(BatchPhase::Watermark)?).await;
+                self.raise_watermark()?;
+                sleep(pace(BatchPhase::Acknowledge)?).await;
             }
             clock.end();
-            round.answer();
+            batch.acknowledge();
         }
         Ok(())
     }

@@ -59,7 +59,7 @@ impl Disk for WatchedDisk {
         self.disk.close();
     }
 
-    fn notices_loss(&self) -> bool {
-        self.disk.notices_loss()
+    fn detects_loss(&self) -> bool {
+        self.disk.detects_loss()
     }
 }

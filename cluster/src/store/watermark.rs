@@ -57,8 +57,8 @@ impl Watermark {
         watermark.file.sync_all()?;
         std::fs::rename(&unfinished, path)?;
         // Sync the directory too: after a power cut, a store without its watermark would be rejected.
-        if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-            File::open(folder)?.sync_all()?;
+        if let Some(dir) = path.parent().filter(|dir| !dir.as_os_str().is_empty()) {
+            File::open(dir)?.sync_all()?;
         }
         Ok(watermark)
     }
@@ -98,7 +98,7 @@ impl Watermark {
 }
 
 #[derive(Debug, Default)]
-struct Numbers {
+struct Progress {
     wanted: u64,
     written: u64,
     failed: Option<String>,
@@ -106,22 +106,22 @@ struct Numbers {
 }
 
 /// Writes the watermark after each batch: on a thread of its own, or directly if the disk never blocks.
-pub(crate) struct Marker {
+pub(crate) struct WatermarkWriter {
     watermark: Arc<Watermark>,
-    shared: Arc<(Mutex<Numbers>, Condvar)>,
+    shared: Arc<(Mutex<Progress>, Condvar)>,
     thread: Option<JoinHandle<()>>,
     /// How long a number may wait for its sync. With zero, the watermark is at most one batch behind on disk.
     lag: Duration,
 }
 
-impl Marker {
+impl WatermarkWriter {
     /// Starts the thread. First writes `number`, because after a crash the watermark may be behind.
     ///
     /// # Errors
     /// When the thread cannot be started, or the disk fails.
     pub(crate) fn start(watermark: Watermark, number: u64, lag: Duration) -> io::Result<Self> {
         watermark.raise(number)?;
-        let numbers = Numbers { wanted: number, written: number, ..Numbers::default() };
+        let numbers = Progress { wanted: number, written: number, ..Progress::default() };
         let shared = Arc::new((Mutex::new(numbers), Condvar::new()));
         let (own, watermark) = (Arc::clone(&shared), Arc::new(watermark));
         let file = Arc::clone(&watermark);
@@ -150,7 +150,7 @@ impl Marker {
 
     /// Works without a thread: [`raise`](Self::raise) writes the number directly.
     #[must_use]
-    pub(crate) fn here(watermark: Watermark) -> Self {
+    pub(crate) fn inline(watermark: Watermark) -> Self {
         Self { watermark: Arc::new(watermark), shared: Arc::default(), thread: None, lag: Duration::ZERO }
     }
 
@@ -187,7 +187,7 @@ impl Marker {
     }
 }
 
-impl Drop for Marker {
+impl Drop for WatermarkWriter {
     /// Writes the last number and ends the thread.
     fn drop(&mut self) {
         self.shared.0.lock().closing = true;
@@ -240,7 +240,7 @@ mod tests {
     fn the_marker_writes_the_last_number_before_it_ends() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("watermark");
-        let marker = Marker::start(Watermark::create(&path).unwrap(), 0, Duration::ZERO).unwrap();
+        let marker = WatermarkWriter::start(Watermark::create(&path).unwrap(), 0, Duration::ZERO).unwrap();
         marker.raise(1).unwrap();
         assert_eq!(Watermark::open(&path).unwrap().unwrap().1, 1, "the first one is waited for");
         for number in 2..=50 {
@@ -250,7 +250,7 @@ mod tests {
         drop(marker);
         assert_eq!(Watermark::open(&path).unwrap().unwrap().1, 50);
         let (watermark, _) = Watermark::open(&path).unwrap().unwrap();
-        let _marker = Marker::start(watermark, 51, Duration::ZERO).unwrap();
+        let _marker = WatermarkWriter::start(watermark, 51, Duration::ZERO).unwrap();
         assert_eq!(
             Watermark::open(&path).unwrap().unwrap().1,
             51,
@@ -263,7 +263,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("watermark");
         let number = || Watermark::open(&path).unwrap().unwrap().1;
-        let marker = Marker::start(Watermark::create(&path).unwrap(), 0, Duration::from_millis(1)).unwrap();
+        let marker = WatermarkWriter::start(Watermark::create(&path).unwrap(), 0, Duration::from_millis(1)).unwrap();
         (1..=50).for_each(|number| marker.raise(number).unwrap());
         let deadline = Instant::now() + Duration::from_secs(30);
         while number() < 50 {
@@ -272,7 +272,7 @@ mod tests {
         }
         drop(marker);
         let (watermark, _) = Watermark::open(&path).unwrap().unwrap();
-        let marker = Marker::start(watermark, 50, Duration::from_secs(3_600)).unwrap();
+        let marker = WatermarkWriter::start(watermark, 50, Duration::from_secs(3_600)).unwrap();
         (51..=60).for_each(|number| marker.raise(number).unwrap());
         drop(marker);
         assert_eq!(number(), 60, "the end does not wait for the lag");

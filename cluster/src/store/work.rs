@@ -5,10 +5,10 @@
 
 use crate::{
     limits::{
-        LAZY_GATHER_BYTES, LAZY_GATHER_MS, LAZY_MAX_BYTES, LAZY_MAX_MS, ROUND_APPEND_MAX_BYTES, ROUND_STATE_MAX_BYTES,
+        BATCH_APPEND_MAX_BYTES, BATCH_STATE_MAX_BYTES, LAZY_GATHER_BYTES, LAZY_GATHER_MS, LAZY_MAX_BYTES, LAZY_MAX_MS,
     },
     raft::wire::{StoredLogId, StoredVote},
-    store::{disk::ChangedRow, ledger::StateHeader},
+    store::{disk::ChangedRow, metadata::StateHeader},
 };
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rollcall_presence::PartitionId;
@@ -25,7 +25,7 @@ use tokio::{
 pub(crate) type Done = Box<dyn FnOnce() + Send>;
 
 /// A [`Done`], and a receiver that waits for it.
-pub(crate) fn promise() -> (Done, oneshot::Receiver<()>) {
+pub(crate) fn completion() -> (Done, oneshot::Receiver<()>) {
     let (done, wait) = oneshot::channel();
     // It does not matter if the receiver was dropped.
     let done = move || {
@@ -51,9 +51,9 @@ pub(crate) struct SealedEntry {
 pub(crate) enum LastVote {
     /// It stays for the next replica of the partition: this node must not vote again for a leader that it has
     /// abandoned.
-    Stays,
+    Keep,
     /// It is removed: no other node is left that could rely on it.
-    Goes,
+    Discard,
 }
 
 /// Work on a group's log, or on metadata rows.
@@ -67,7 +67,7 @@ pub(crate) enum LogWork {
         /// The entries.
         entries: Vec<SealedEntry>,
         /// The reserved room in the queue.
-        room: Option<OwnedSemaphorePermit>,
+        permit: Option<OwnedSemaphorePermit>,
         /// Called when the entries are durable.
         done: Done,
     },
@@ -78,12 +78,12 @@ pub(crate) enum LogWork {
     /// are removed later, as bulk work.
     Purge(PartitionId, StoredLogId),
     /// Drop a replica. No replica owns its rows afterwards; the caller removes them.
-    Forget(PartitionId, LastVote, Done),
+    DropReplica(PartitionId, LastVote, Done),
     /// Mark a replica as being on probation, or remove the mark. This keeps its order with appends, so that no entry is
     /// on disk without the mark.
     Probation(PartitionId, bool, Done),
     /// Set a metadata row.
-    Describe(Vec<u8>, Vec<u8>, Done),
+    PutMetadata(Vec<u8>, Vec<u8>, Done),
 }
 
 impl LogWork {
@@ -93,9 +93,9 @@ impl LogWork {
             | Self::Append { partition: p, .. }
             | Self::Truncate(p, ..)
             | Self::Purge(p, _)
-            | Self::Forget(p, ..)
+            | Self::DropReplica(p, ..)
             | Self::Probation(p, ..) => Some(*p),
-            Self::Describe(..) => None,
+            Self::PutMetadata(..) => None,
         }
     }
 
@@ -118,7 +118,7 @@ pub(crate) struct StateWork {
     /// The size of the rows.
     pub bytes: usize,
     /// The reserved room in the overlay.
-    pub room: Option<OwnedSemaphorePermit>,
+    pub permit: Option<OwnedSemaphorePermit>,
     /// Called when the rows are durable.
     pub done: Done,
 }
@@ -128,12 +128,12 @@ pub(crate) enum BulkWork {
     /// Write rows of a snapshot that is being installed. One chunk has at most half of a batch's bulk work.
     Rows(Vec<Change>, Done),
     /// Remove all rows of `from..to`.
-    Sweep(Vec<u8>, Vec<u8>, Done),
+    DeleteRange(Vec<u8>, Vec<u8>, Done),
 }
 
 /// The work that one batch takes.
 #[derive(Default)]
-pub(crate) struct RoundWork {
+pub(crate) struct BatchWork {
     /// Work on logs.
     pub log: Vec<LogWork>,
     /// The last committed entries.
@@ -187,7 +187,7 @@ impl WorkQueue {
     }
 
     /// Adds the end of a replica that is no longer used. Changes of its state that still wait are not written.
-    pub(crate) fn forget(&self, partition: PartitionId, vote: LastVote, done: Done) {
+    pub(crate) fn drop_replica(&self, partition: PartitionId, vote: LastVote, done: Done) {
         self.put(|w| {
             w.committed.remove(&partition);
             w.state.retain(|work| work.partition != partition);
@@ -195,7 +195,7 @@ impl WorkQueue {
             if w.state.is_empty() {
                 (w.state_since, w.state_wanted) = (None, false);
             }
-            w.log.push_back(LogWork::Forget(partition, vote, done));
+            w.log.push_back(LogWork::DropReplica(partition, vote, done));
         });
     }
 
@@ -209,7 +209,7 @@ impl WorkQueue {
     }
 
     /// Signals the writer to write the applied rows now.
-    pub(crate) fn want_state(&self) {
+    pub(crate) fn flush_state(&self) {
         self.put(|w| w.state_wanted = !w.state.is_empty());
     }
 
@@ -248,13 +248,13 @@ impl WorkQueue {
     }
 
     /// Waits until a batch is due and `not_before` has passed, and takes its work; `None` once the queue is closed and empty. With
-    /// `at_once`, a batch is due even if it is empty. Blocks.
-    pub(crate) fn take(&self, at_once: bool, not_before: std::time::Instant) -> Option<RoundWork> {
+    /// `immediately`, a batch is due even if it is empty. Blocks.
+    pub(crate) fn take(&self, immediately: bool, not_before: std::time::Instant) -> Option<BatchWork> {
         let mut waiting = self.waiting.lock();
-        while let Some(patience) = waiting.patience(at_once) {
-            match patience {
-                Patience::Left(left) => drop(self.wake.wait_for(&mut waiting, left)),
-                Patience::Endless => self.wake.wait(&mut waiting),
+        while let Some(wait_time) = waiting.wait_time(immediately) {
+            match wait_time {
+                Wait::For(left) => drop(self.wake.wait_for(&mut waiting, left)),
+                Wait::Forever => self.wake.wait(&mut waiting),
             }
         }
         let early = not_before.saturating_duration_since(std::time::Instant::now());
@@ -266,27 +266,27 @@ impl WorkQueue {
     }
 
     /// Like [`take`](Self::take), for a writer that is a task of the async runtime.
-    pub(crate) async fn next(&self, at_once: bool) -> Option<RoundWork> {
+    pub(crate) async fn next(&self, immediately: bool) -> Option<BatchWork> {
         loop {
-            let patience = {
+            let wait_time = {
                 let mut waiting = self.waiting.lock();
-                match waiting.patience(at_once) {
+                match waiting.wait_time(immediately) {
                     None => return waiting.next(),
-                    Some(patience) => patience,
+                    Some(wait_time) => wait_time,
                 }
             };
-            match patience {
-                Patience::Left(left) => drop(tokio::time::timeout(left, self.wake_task.notified()).await),
-                Patience::Endless => self.wake_task.notified().await,
+            match wait_time {
+                Wait::For(left) => drop(tokio::time::timeout(left, self.wake_task.notified()).await),
+                Wait::Forever => self.wake_task.notified().await,
             }
         }
     }
 }
 
 /// How long to wait for more work before the next batch.
-enum Patience {
-    Left(Duration),
-    Endless,
+enum Wait {
+    For(Duration),
+    Forever,
 }
 
 impl WaitingWork {
@@ -311,19 +311,19 @@ impl WaitingWork {
     }
 
     /// How long the next batch can wait; `None` when it is due.
-    fn patience(&self, at_once: bool) -> Option<Patience> {
+    fn wait_time(&self, immediately: bool) -> Option<Wait> {
         let lazy = self.state_since.map(|since| Duration::from_millis(LAZY_MAX_MS).saturating_sub(since.elapsed()));
-        let now = at_once || self.is_urgent() || lazy.is_some_and(|left| left.is_zero());
-        (!now).then(|| lazy.map_or(Patience::Endless, Patience::Left))
+        let now = immediately || self.is_urgent() || lazy.is_some_and(|left| left.is_zero());
+        (!now).then(|| lazy.map_or(Wait::Forever, Wait::For))
     }
 
-    fn next(&mut self) -> Option<RoundWork> {
+    fn next(&mut self) -> Option<BatchWork> {
         let empty = self.log.is_empty() && self.state.is_empty() && self.bulk.is_empty();
-        (!(self.closing && empty)).then(|| self.round())
+        (!(self.closing && empty)).then(|| self.take_batch())
     }
 
-    fn round(&mut self) -> RoundWork {
-        let mut taken = RoundWork { bulk: self.bulk.pop_front(), ..RoundWork::default() };
+    fn take_batch(&mut self) -> BatchWork {
+        let mut taken = BatchWork { bulk: self.bulk.pop_front(), ..BatchWork::default() };
         if !self.is_gathering() {
             taken.committed = std::mem::take(&mut self.committed);
             self.take_state(&mut taken.state);
@@ -334,7 +334,7 @@ impl WaitingWork {
 
     fn take_state(&mut self, taken: &mut Vec<StateWork>) {
         let mut bytes = 0;
-        while bytes < ROUND_STATE_MAX_BYTES
+        while bytes < BATCH_STATE_MAX_BYTES
             && let Some(work) = self.state.pop_front()
         {
             bytes += work.bytes;
@@ -350,7 +350,7 @@ impl WaitingWork {
     fn take_log(&mut self, taken: &mut Vec<LogWork>) {
         let mut bytes = 0;
         let mut appended = BTreeSet::new();
-        while bytes < ROUND_APPEND_MAX_BYTES {
+        while bytes < BATCH_APPEND_MAX_BYTES {
             // A truncation looks on the disk for the entries to remove. If this batch appends to the same log, the truncation waits for the
             // next batch.
             match self.log.front() {

@@ -6,7 +6,7 @@ fn append(partition: u16, index: u64, bytes: usize) -> LogWork {
     LogWork::Append {
         partition: PartitionId(partition),
         entries: vec![SealedEntry { id: StoredLogId { term: 1, index }, sealed: vec![0; bytes] }],
-        room: None,
+        permit: None,
         done: Box::new(|| {}),
     }
 }
@@ -16,15 +16,15 @@ fn vote(partition: u16) -> LogWork {
     LogWork::Vote(PartitionId(partition), vote, Box::new(|| {}))
 }
 
-fn shape(taken: &RoundWork) -> Vec<(char, u16)> {
+fn shape(taken: &BatchWork) -> Vec<(char, u16)> {
     let letter = |w: &LogWork| match w {
         LogWork::Vote(p, ..) => ('v', p.0),
         LogWork::Append { partition, .. } => ('a', partition.0),
         LogWork::Truncate(p, ..) => ('t', p.0),
         LogWork::Purge(p, _) => ('p', p.0),
-        LogWork::Forget(p, ..) => ('f', p.0),
+        LogWork::DropReplica(p, ..) => ('f', p.0),
         LogWork::Probation(p, ..) => ('n', p.0),
-        LogWork::Describe(..) => ('d', 0),
+        LogWork::PutMetadata(..) => ('d', 0),
     };
     taken.log.iter().map(letter).collect()
 }
@@ -32,7 +32,7 @@ fn shape(taken: &RoundWork) -> Vec<(char, u16)> {
 #[test]
 fn votes_overtake_other_groups_but_not_their_own() {
     let queue = WorkQueue::default();
-    queue.log(append(1, 1, ROUND_APPEND_MAX_BYTES));
+    queue.log(append(1, 1, BATCH_APPEND_MAX_BYTES));
     queue.log(append(2, 1, 10));
     queue.log(vote(2));
     queue.log(vote(3));
@@ -52,7 +52,14 @@ fn a_truncation_waits_until_what_it_removes_is_written() {
 
 fn state(partition: u16, bytes: usize) -> StateWork {
     let partition = PartitionId(partition);
-    StateWork { partition, rows: Vec::new(), header: StateHeader::default(), bytes, room: None, done: Box::new(|| {}) }
+    StateWork {
+        partition,
+        rows: Vec::new(),
+        header: StateHeader::default(),
+        bytes,
+        permit: None,
+        done: Box::new(|| {}),
+    }
 }
 
 #[test]
@@ -62,7 +69,7 @@ fn what_a_replica_still_had_to_write_of_its_state_goes_with_it() {
     queue.state(state(1, 10));
     queue.state(state(2, 20));
     queue.committed(PartitionId(1), StoredLogId { term: 1, index: 5 });
-    queue.forget(PartitionId(1), LastVote::Stays, Box::new(|| {}));
+    queue.drop_replica(PartitionId(1), LastVote::Keep, Box::new(|| {}));
     queue.log(append(1, 1, 10));
     let taken = queue.take(true, std::time::Instant::now()).unwrap();
     assert_eq!(shape(&taken), [('a', 1), ('f', 1), ('a', 1)], "in this order");
@@ -93,7 +100,7 @@ async fn applied_rows_gather_until_they_are_old_or_many_or_wanted() {
     assert_eq!(taken_after(10).await, 2, "old");
     assert_eq!(taken_after(LAZY_GATHER_BYTES).await, 1, "many");
     assert_eq!(taken_after(10).await, 0);
-    queue.want_state();
+    queue.flush_state();
     assert_eq!(taken_after(10).await, 2, "wanted");
 }
 

@@ -5,11 +5,11 @@
 //! async runtime instead of a thread.
 
 use super::{
+    batch_clock::BatchClock,
+    batch_writer::BatchWriter,
     disk::{self, Disk},
-    ledger::{LogLedger, RoundRow},
-    round_clock::RoundClock,
-    rounds::Rounds,
-    watermark::{Marker, Watermark},
+    metadata::{BatchRow, LogMetadata},
+    watermark::{Watermark, WatermarkWriter},
     work::WorkQueue,
 };
 use crate::{
@@ -34,13 +34,13 @@ pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// What the writer continues from.
 #[derive(Default)]
-pub(crate) struct Position {
+pub(crate) struct WriterState {
     /// The last batch.
-    pub round: RoundRow,
+    pub last_batch: BatchRow,
     /// The metadata rows by key, in their stored form.
-    pub described: BTreeMap<Vec<u8>, Vec<u8>>,
+    pub metadata: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The logs' ledgers, by partition.
-    pub logs: BTreeMap<PartitionId, LogLedger>,
+    pub logs: BTreeMap<PartitionId, LogMetadata>,
     /// The last entry that is durable in each state.
     pub applied: BTreeMap<PartitionId, StoredLogId>,
 }
@@ -48,7 +48,7 @@ pub(crate) struct Position {
 /// The handle to the writer.
 pub(crate) struct Writer {
     queue: Arc<WorkQueue>,
-    clock: Arc<RoundClock>,
+    clock: Arc<BatchClock>,
     append_room: Arc<Semaphore>,
     overlay_room: Arc<Semaphore>,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -64,20 +64,20 @@ impl Writer {
     pub(crate) fn start(
         disk: Arc<dyn Disk>,
         watermark: Watermark,
-        position: Position,
+        position: WriterState,
         on_fatal: OnFatal,
     ) -> io::Result<Arc<Self>> {
-        let lag = if disk.notices_loss() { WATERMARK_LAG_MS } else { 0 };
-        let marker = Marker::start(watermark, position.round.number, Duration::from_millis(lag))?;
+        let lag = if disk.detects_loss() { WATERMARK_LAG_MS } else { 0 };
+        let marker = WatermarkWriter::start(watermark, position.last_batch.number, Duration::from_millis(lag))?;
         let writer = Self::idle();
-        let mut rounds = Rounds::new(disk, marker, position);
+        let mut batches = BatchWriter::new(disk, marker, position);
         let (own_queue, own_clock) = (Arc::clone(&writer.queue), Arc::clone(&writer.clock));
         let thread = std::thread::Builder::new().name("rollcall-writer".into()).spawn(move || {
-            let ran = catch_unwind(AssertUnwindSafe(|| rounds.run(&own_queue, &own_clock)));
+            let ran = catch_unwind(AssertUnwindSafe(|| batches.run(&own_queue, &own_clock)));
             if let Err(error) = ran.unwrap_or_else(|_| Err(io::Error::other("the writer panicked"))) {
                 own_queue.kill();
-                own_clock.rest();
-                on_fatal(&format!("{}; unacknowledged writes may be lost", disk::failure(&error)));
+                own_clock.set_idle();
+                on_fatal(&format!("{}; unacknowledged writes may be lost", disk::failure_message(&error)));
             }
         })?;
         *writer.thread.lock() = Some(thread);
@@ -88,22 +88,22 @@ impl Writer {
     pub(crate) fn start_paced(
         disk: Arc<dyn Disk>,
         watermark: Watermark,
-        position: Position,
+        position: WriterState,
         on_fatal: OnFatal,
         pace: DiskPace,
     ) -> Arc<Self> {
-        let marker = Marker::here(watermark);
+        let marker = WatermarkWriter::inline(watermark);
         let (ended, ends) = watch::channel(false);
         let writer = Self { ended: Some(ends), ..Self::idle() };
-        let mut rounds = Rounds::new(disk, marker, position);
+        let mut batches = BatchWriter::new(disk, marker, position);
         let (queue, clock) = (Arc::clone(&writer.queue), Arc::clone(&writer.clock));
         tokio::spawn(async move {
-            if let Err(error) = rounds.run_paced(&queue, &clock, &pace).await {
+            if let Err(error) = batches.run_paced(&queue, &clock, &pace).await {
                 queue.kill();
-                clock.rest();
-                on_fatal(&format!("{}; unacknowledged writes may be lost", disk::failure(&error)));
+                clock.set_idle();
+                on_fatal(&format!("{}; unacknowledged writes may be lost", disk::failure_message(&error)));
             }
-            drop(rounds);
+            drop(batches);
             ended.send_replace(true);
         });
         Arc::new(writer)
@@ -113,7 +113,7 @@ impl Writer {
     fn idle() -> Self {
         Self {
             queue: Arc::default(),
-            clock: Arc::new(RoundClock::new()),
+            clock: Arc::new(BatchClock::new()),
             append_room: Arc::new(Semaphore::new(APPEND_QUEUE_MAX_BYTES)),
             overlay_room: Arc::new(Semaphore::new(OVERLAY_MAX_BYTES)),
             thread: Mutex::new(None),
@@ -129,12 +129,12 @@ impl Writer {
 
     /// Waits until there is room in the queue for `bytes` of appended entries.
     pub(crate) async fn append_room(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        room(&self.append_room, bytes, APPEND_QUEUE_MAX_BYTES).await
+        reserve(&self.append_room, bytes, APPEND_QUEUE_MAX_BYTES).await
     }
 
     /// Waits until there is room in the overlay for `bytes` of applied rows.
     pub(crate) async fn overlay_room(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        room(&self.overlay_room, bytes, OVERLAY_MAX_BYTES).await
+        reserve(&self.overlay_room, bytes, OVERLAY_MAX_BYTES).await
     }
 
     /// How long the current batch has been running, ms; 0 between batches.
@@ -145,8 +145,8 @@ impl Writer {
 
     /// How many batches were written.
     #[must_use]
-    pub(crate) fn rounds(&self) -> u64 {
-        self.clock.rounds()
+    pub(crate) fn batches(&self) -> u64 {
+        self.clock.batches()
     }
 
     /// Whether the writer is a task of the async runtime.
@@ -156,7 +156,7 @@ impl Writer {
     }
 
     /// Finishes the queued work and ends the task.
-    pub(crate) async fn end_paced(&self) {
+    pub(crate) async fn stop_paced(&self) {
         self.queue.close();
         if let Some(mut ended) = self.ended.clone() {
             // An error means that the sender is gone, so the task has ended as well.
@@ -175,7 +175,7 @@ impl Writer {
 }
 
 /// A request for more than the whole room takes the whole room. Otherwise it would wait forever.
-async fn room(semaphore: &Arc<Semaphore>, bytes: usize, most: usize) -> Option<OwnedSemaphorePermit> {
+async fn reserve(semaphore: &Arc<Semaphore>, bytes: usize, most: usize) -> Option<OwnedSemaphorePermit> {
     let permits = u32::try_from(bytes.min(most)).unwrap_or(u32::MAX);
     Arc::clone(semaphore).acquire_many_owned(permits).await.ok()
 }

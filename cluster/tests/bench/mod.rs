@@ -1,11 +1,11 @@
 //! Test helpers: a node with a few partitions in its own directory, and commands for it.
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
-pub mod plug;
-pub mod several;
-pub mod switchboard;
+pub mod endpoint;
+pub mod in_memory_network;
+pub mod test_cluster;
 
-use rollcall_cluster::{Cluster, NoPresence, Observer, Options, ProposeError, Role, StartError, Surroundings};
+use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, ProposeError, Role, StartError};
 use rollcall_presence::{
     Activity, Command, Device, Intent, ListChanges, ListKind, ManualStatus, Meta, NodeName, Outcome, PartitionId,
     SessionId, SessionKind, UserId, partition_of,
@@ -56,25 +56,25 @@ pub fn add_contacts(count: u64) -> Intent {
 
 /// Records what was published: partition, term, and number of outcomes.
 #[derive(Default)]
-pub struct Witness(pub Mutex<Vec<(PartitionId, u64, usize)>>);
+pub struct RecordingObserver(pub Mutex<Vec<(PartitionId, u64, usize)>>);
 
-impl Observer for Witness {
+impl Observer for RecordingObserver {
     fn applied(&self, partition: PartitionId, term: u64, outcomes: &[Arc<Outcome>]) {
         self.0.lock().unwrap().push((partition, term, outcomes.len()));
     }
 }
 
-pub struct Bench {
+pub struct TestNode {
     pub dir: tempfile::TempDir,
     pub partitions: u16,
-    pub witness: Arc<Witness>,
+    pub recorder: Arc<RecordingObserver>,
     clock: AtomicU64,
 }
 
-impl Bench {
+impl TestNode {
     pub fn new(partitions: u16) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self { dir, partitions, witness: Arc::default(), clock: AtomicU64::new(1_700_000_000_000) }
+        Self { dir, partitions, recorder: Arc::default(), clock: AtomicU64::new(1_700_000_000_000) }
     }
 
     pub fn options(&self) -> Options {
@@ -87,22 +87,22 @@ impl Bench {
     }
 
     pub async fn try_start(&self, options: Options) -> Result<Arc<Cluster>, StartError> {
-        self.start_within(options, Surroundings::default()).await
+        self.start_with(options, Environment::default()).await
     }
 
-    pub async fn start_within(&self, options: Options, surroundings: Surroundings) -> Result<Arc<Cluster>, StartError> {
-        let observer: Arc<dyn Observer> = self.witness.clone();
-        Cluster::start_within(options, observer, Arc::new(NoPresence), surroundings).await
+    pub async fn start_with(&self, options: Options, environment: Environment) -> Result<Arc<Cluster>, StartError> {
+        let observer: Arc<dyn Observer> = self.recorder.clone();
+        Cluster::start_with(options, observer, Arc::new(NoPresence), environment).await
     }
 
     /// Starts the node, and waits until it is the home of every partition.
     pub async fn start(&self) -> Arc<Cluster> {
         let cluster = self.try_start(self.options()).await.unwrap();
-        self.all_home(&cluster).await;
+        self.wait_for_all_homes(&cluster).await;
         cluster
     }
 
-    pub async fn all_home(&self, cluster: &Cluster) {
+    pub async fn wait_for_all_homes(&self, cluster: &Cluster) {
         for id in (0..self.partitions).map(PartitionId) {
             self.home(cluster, id).await;
         }
@@ -145,7 +145,7 @@ impl Bench {
     }
 
     /// Everything that can be read about the first `users` users and about the partitions.
-    pub fn everything(&self, cluster: &Cluster, users: u64) -> Vec<String> {
+    pub fn dump(&self, cluster: &Cluster, users: u64) -> Vec<String> {
         let mut all = Vec::new();
         for id in (0..self.partitions).map(PartitionId) {
             let (ledger, live) =

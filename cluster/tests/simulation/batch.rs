@@ -17,7 +17,7 @@ use std::{
 
 /// A run takes a second or two. After this time it is stuck.
 const RUN_MAX: Duration = Duration::from_secs(120);
-const LOOK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The results of several seeds.
 #[derive(Default)]
@@ -37,7 +37,7 @@ pub(crate) struct Batch {
 ///
 /// # Errors
 /// If the file cannot be read, or a line does not begin with a number.
-pub(crate) fn kept() -> io::Result<Vec<u64>> {
+pub(crate) fn regression_seeds() -> io::Result<Vec<u64>> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/kept_seeds.txt");
     let text = std::fs::read_to_string(&path)?;
     let lines = text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
@@ -54,43 +54,43 @@ pub(crate) fn seed_base() -> u64 {
 }
 
 /// The command that repeats one seed.
-pub(crate) fn usage(seed: u64, plant: Option<&str>) -> String {
-    let plant = plant.map_or_else(String::new, |plant| format!(" --plant {plant}"));
-    format!("cargo test -p rollcall-cluster --test simulation -- --seed {seed} --verbose{plant}")
+pub(crate) fn replay_command(seed: u64, bug: Option<&str>) -> String {
+    let bug = bug.map_or_else(String::new, |bug| format!(" --plant {bug}"));
+    format!("cargo test -p rollcall-cluster --test simulation -- --seed {seed} --verbose{bug}")
 }
 
-/// Runs each of `seeds` with the executable at `program`, until `enough` of them have failed.
+/// Runs each of `seeds` with the executable at `executable`, until `enough` of them have failed.
 ///
 /// # Errors
 /// If the executable cannot be run.
-pub(crate) fn batch(program: &Path, seeds: &[u64], plant: Option<&str>, enough: usize) -> io::Result<Batch> {
+pub(crate) fn batch(executable: &Path, seeds: &[u64], bug: Option<&str>, enough: usize) -> io::Result<Batch> {
     let (next, done) = (AtomicU64::new(0), Mutex::new(Batch::default()));
     let failure: Mutex<Option<io::Error>> = Mutex::default();
     let workers = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
         for _ in 0..workers {
             scope.spawn(|| {
-                while super::held(&done).failed.len() < enough && super::held(&failure).is_none() {
+                while super::lock(&done).failed.len() < enough && super::lock(&failure).is_none() {
                     let at = usize::try_from(next.fetch_add(1, Ordering::SeqCst)).unwrap_or(usize::MAX);
                     let Some(seed) = seeds.get(at) else { return };
-                    match run_apart(program, *seed, plant) {
-                        Ok((is_well, said)) => super::held(&done).add(*seed, is_well, said),
-                        Err(error) => *super::held(&failure) = Some(error),
+                    match run_in_subprocess(executable, *seed, bug) {
+                        Ok((passed, output_text)) => super::lock(&done).add(*seed, passed, output_text),
+                        Err(error) => *super::lock(&failure) = Some(error),
                     }
                 }
             });
         }
     });
-    if let Some(error) = super::held(&failure).take() {
+    if let Some(error) = super::lock(&failure).take() {
         return Err(error);
     }
-    Ok(std::mem::take(&mut *super::held(&done)))
+    Ok(std::mem::take(&mut *super::lock(&done)))
 }
 
 impl Batch {
-    fn add(&mut self, seed: u64, is_well: bool, said: String) {
+    fn add(&mut self, seed: u64, passed: bool, output_text: String) {
         self.run += 1;
-        for word in said.lines().last().unwrap_or_default().split_whitespace() {
+        for word in output_text.lines().last().unwrap_or_default().split_whitespace() {
             let Some((name, Ok(number))) = word.split_once('=').map(|(name, text)| (name, text.parse::<u64>())) else {
                 continue;
             };
@@ -102,8 +102,8 @@ impl Batch {
             }
             *self.sums.entry(name.to_owned()).or_default() += number;
         }
-        if !is_well {
-            self.failed.push((seed, said));
+        if !passed {
+            self.failed.push((seed, output_text));
         }
     }
 }
@@ -118,16 +118,16 @@ fn scratch() -> PathBuf {
 ///
 /// # Errors
 /// If the executable cannot be run.
-pub(crate) fn run_apart(program: &Path, seed: u64, plant: Option<&str>) -> io::Result<(bool, String)> {
+pub(crate) fn run_in_subprocess(executable: &Path, seed: u64, bug: Option<&str>) -> io::Result<(bool, String)> {
     let root = tempfile::tempdir_in(scratch())?;
-    let mut command = Command::new(program);
+    let mut command = Command::new(executable);
     command.arg("--here").arg(root.path()).arg("--seed").arg(seed.to_string());
-    command.args(plant.iter().flat_map(|plant| ["--plant", plant]));
+    command.args(bug.iter().flat_map(|bug| ["--plant", bug]));
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let mut output = child.stdout.take().ok_or_else(|| io::Error::other("no output"))?;
     let reading = thread::spawn(move || {
-        let mut said = String::new();
-        output.read_to_string(&mut said).map(|_| said)
+        let mut output_text = String::new();
+        output.read_to_string(&mut output_text).map(|_| output_text)
     });
     let began = Instant::now();
     let status = loop {
@@ -139,12 +139,12 @@ pub(crate) fn run_apart(program: &Path, seed: u64, plant: Option<&str>) -> io::R
             child.wait()?;
             break None;
         }
-        thread::sleep(LOOK);
+        thread::sleep(POLL_INTERVAL);
     };
-    let said = reading.join().map_err(|_| io::Error::other("the output reader panicked"))??;
+    let output_text = reading.join().map_err(|_| io::Error::other("the output reader panicked"))??;
     match status {
-        Some(status) => Ok((status.success(), said)),
-        None => Ok((false, format!("{said}\ntimed out after {} s", RUN_MAX.as_secs()))),
+        Some(status) => Ok((status.success(), output_text)),
+        None => Ok((false, format!("{output_text}\ntimed out after {} s", RUN_MAX.as_secs()))),
     }
 }
 
@@ -152,6 +152,6 @@ pub(crate) fn run_apart(program: &Path, seed: u64, plant: Option<&str>) -> io::R
 ///
 /// # Errors
 /// If it cannot be created.
-pub(crate) fn folder() -> io::Result<tempfile::TempDir> {
+pub(crate) fn temp_dir() -> io::Result<tempfile::TempDir> {
     tempfile::tempdir_in(scratch())
 }

@@ -4,9 +4,9 @@
 //! idempotency key.
 
 use super::{
-    held,
-    history::{Fate, Read, Write},
-    life::Life,
+    history::{Read, Write, WriteOutcome},
+    incarnation::Incarnation,
+    lock,
     world::World,
 };
 use rollcall_cluster::{Cluster, ProposeError, Role};
@@ -26,9 +26,9 @@ const USERS_EACH: usize = 2;
 /// How long a read waits until its home is confirmed. The real server waits less.
 const CONFIRM: Duration = Duration::from_secs(5);
 /// How often a client looks for a home or repeats an unanswered write. Each round takes at least 50 ms.
-const ROUNDS: usize = 60;
+const ATTEMPTS: usize = 60;
 /// The longest pause between finding a home and using it, in milliseconds. It is longer than an election takes.
-const HESITATION_MS: u64 = 4_000;
+const PAUSE_MAX_MS: u64 = 4_000;
 
 /// The users of all partitions, in the order of the partitions.
 pub(crate) fn users(partitions: u16) -> Vec<UserId> {
@@ -71,7 +71,7 @@ fn open_session(user: &UserId) -> Intent {
 /// A node that considers itself the home of a partition, and its term.
 struct Home {
     node: u64,
-    life: Arc<Life>,
+    incarnation: Arc<Incarnation>,
     cluster: Arc<Cluster>,
     id: PartitionId,
     term: u64,
@@ -94,40 +94,40 @@ impl Client {
 
     /// Brings every user online and sets a status, before the first fault. Returns whether everything was acknowledged.
     pub(crate) async fn settle(&mut self) -> bool {
-        let mut is_well = true;
+        let mut all_acknowledged = true;
         for user in self.users.clone() {
             let intents = [open_session(&user), put_status(&format!("first-{}", user.as_str()))];
             for (number, intent) in intents.into_iter().enumerate() {
                 let began = self.world.now();
                 let key = Some(format!("first-{}-{number}", user.as_str()));
-                let fate = self.insist(&user, key, |_| intent.clone()).await;
-                is_well &= matches!(fate, Fate::Acknowledged(_));
+                let write_outcome = self.propose_with_retry(&user, key, |_| intent.clone()).await;
+                all_acknowledged &= matches!(write_outcome, WriteOutcome::Acknowledged(_));
                 if number == 1 {
-                    self.wrote(&user, &format!("first-{}", user.as_str()), began, fate);
+                    self.record_write(&user, &format!("first-{}", user.as_str()), began, write_outcome);
                 }
             }
         }
-        is_well
+        all_acknowledged
     }
 
     /// Writes something for every user.
     pub(crate) async fn touch(&self) {
         for user in &self.users {
             let activity = Activity::Idle;
-            self.insist(user, None, |_| Intent::SetActivity { session: session(user), activity }).await;
+            self.propose_with_retry(user, None, |_| Intent::SetActivity { session: session(user), activity }).await;
         }
     }
 
     /// Performs this many random operations.
     pub(crate) async fn work(mut self, operations: u64) {
         for _ in 0..operations {
-            sleep(Duration::from_millis(self.world.chance.within(20..400))).await;
-            let Some(user) = self.world.chance.one(&self.users) else { return };
-            match self.world.chance.within(0..100) {
+            sleep(Duration::from_millis(self.world.rng.within(20..400))).await;
+            let Some(user) = self.world.rng.one(&self.users) else { return };
+            match self.world.rng.within(0..100) {
                 0..30 => self.write_once(&user).await,
-                30..45 => self.write_until_answered(&user).await,
+                30..45 => self.write_with_retry(&user).await,
                 45..52 => self.add_contact(&user).await,
-                52..60 => self.turn(&user).await,
+                52..60 => self.toggle_activity(&user).await,
                 _ => self.read(&user).await,
             }
         }
@@ -142,14 +142,14 @@ impl Client {
         let (text, began) = (self.text(), self.world.now());
         let Some(home) = self.home(user).await else { return };
         let text = format!("{text}@{}", home.term);
-        let fate = self.propose(&home, user, None, put_status(&text)).await;
-        self.wrote(user, &text, began, fate);
+        let write_outcome = self.propose(&home, user, None, put_status(&text)).await;
+        self.record_write(user, &text, began, write_outcome);
     }
 
-    async fn write_until_answered(&mut self, user: &UserId) {
+    async fn write_with_retry(&mut self, user: &UserId) {
         let (text, began) = (self.text(), self.world.now());
-        let fate = self.insist(user, Some(text.clone()), |_| put_status(&text)).await;
-        self.wrote(user, &text, began, fate);
+        let write_outcome = self.propose_with_retry(user, Some(text.clone()), |_| put_status(&text)).await;
+        self.record_write(user, &text, began, write_outcome);
     }
 
     #[allow(clippy::expect_used, reason = "the input is a valid constant format")]
@@ -157,14 +157,14 @@ impl Client {
         let friend = UserId::new(&self.text()).expect("a user id");
         let add = vec![friend.clone()];
         let changes = ListChanges { list: ListKind::Contacts, add, remove: Vec::new() };
-        let fate = self.insist(user, None, |_| Intent::ChangeList(changes.clone())).await;
-        if matches!(fate, Fate::Acknowledged(_)) {
-            held(&self.world.seen).contacts.entry(user.clone()).or_default().push(friend);
+        let write_outcome = self.propose_with_retry(user, None, |_| Intent::ChangeList(changes.clone())).await;
+        if matches!(write_outcome, WriteOutcome::Acknowledged(_)) {
+            lock(&self.world.seen).contacts.entry(user.clone()).or_default().push(friend);
         }
     }
 
-    async fn turn(&mut self, user: &UserId) {
-        let activity = if self.world.chance.percent(50) { Activity::Active } else { Activity::Idle };
+    async fn toggle_activity(&mut self, user: &UserId) {
+        let activity = if self.world.rng.percent(50) { Activity::Active } else { Activity::Idle };
         let Some(home) = self.home(user).await else { return };
         self.propose(&home, user, None, Intent::SetActivity { session: session(user), activity }).await;
     }
@@ -178,23 +178,23 @@ impl Client {
     /// `tried_term`, and returns the last term that was tried.
     pub(crate) async fn read_from_replaced_leaders(&mut self, user: &UserId, tried_term: u64) -> u64 {
         let id = partition_of(user, self.world.partitions);
-        let homes = self.world.running().into_iter().filter_map(|(node, life, cluster)| {
+        let homes = self.world.running().into_iter().filter_map(|(node, incarnation, cluster)| {
             let Role::Leader { term } = *cluster.partition(id).role().borrow() else { return None };
-            Some(Home { node, life, cluster, id, term })
+            Some(Home { node, incarnation, cluster, id, term })
         });
         let mut homes: Vec<Home> = homes.collect();
         homes.sort_by_key(|home| home.term);
         let Some(newest) = homes.pop().filter(|newest| newest.term > tried_term && !homes.is_empty()) else {
             return tried_term;
         };
-        newest.life.awake().await;
+        newest.incarnation.awake().await;
         let (text, began) = (self.text(), self.world.now());
-        let fate = self.propose(&newest, user, None, put_status(&text)).await;
-        self.wrote(user, &text, began, fate);
+        let write_outcome = self.propose(&newest, user, None, put_status(&text)).await;
+        self.record_write(user, &text, began, write_outcome);
         // The checker treats a read that begins at the instant of the acknowledgment as concurrent with the write.
         sleep(Duration::from_millis(1)).await;
         for replaced in &homes {
-            replaced.life.awake().await;
+            replaced.incarnation.awake().await;
             self.read_at(replaced, user).await;
         }
         newest.term
@@ -208,37 +208,37 @@ impl Client {
             return;
         }
         let read = partition.read(|view| view.record(user));
-        let (ended, is_alive) = (self.world.now(), home.life.is_alive());
+        let (ended, is_alive) = (self.world.now(), home.incarnation.is_alive());
         let text = match read {
             Ok(Ok(record)) if is_alive => record.and_then(|record| record.setting.text),
             _ => return,
         };
         let text = text.map_or_else(|| "nothing".to_owned(), |text| text.to_string());
         self.world.note(format_args!("c{} reads {text} of {user} at n{}", self.number, home.node));
-        held(&self.world.seen).reads.entry(user.clone()).or_default().push(Read { text, began, ended });
+        lock(&self.world.seen).reads.entry(user.clone()).or_default().push(Read { text, began, ended });
     }
 
-    fn wrote(&self, user: &UserId, text: &str, began: u64, fate: Fate) {
-        self.world.note(format_args!("c{} sets {text} of {user}: {fate:?}", self.number));
-        let write = Write { text: text.to_owned(), began, fate };
-        held(&self.world.seen).writes.entry(user.clone()).or_default().push(write);
+    fn record_write(&self, user: &UserId, text: &str, began: u64, write_outcome: WriteOutcome) {
+        self.world.note(format_args!("c{} sets {text} of {user}: {write_outcome:?}", self.number));
+        let write = Write { text: text.to_owned(), began, outcome: write_outcome };
+        lock(&self.world.seen).writes.entry(user.clone()).or_default().push(write);
     }
 
     /// A node that considers itself the home of the user.
     async fn home(&self, user: &UserId) -> Option<Home> {
         let id = partition_of(user, self.world.partitions);
-        for _ in 0..ROUNDS {
-            let homes = self.world.running().into_iter().filter_map(|(node, life, cluster)| {
+        for _ in 0..ATTEMPTS {
+            let homes = self.world.running().into_iter().filter_map(|(node, incarnation, cluster)| {
                 let Role::Leader { term } = *cluster.partition(id).role().borrow() else { return None };
-                Some((node, life, cluster, term))
+                Some((node, incarnation, cluster, term))
             });
-            if let Some((node, life, cluster, term)) = self.world.chance.one(&homes.collect::<Vec<_>>()) {
-                if self.world.chance.percent(15) {
-                    sleep(Duration::from_millis(self.world.chance.within(0..HESITATION_MS))).await;
+            if let Some((node, incarnation, cluster, term)) = self.world.rng.one(&homes.collect::<Vec<_>>()) {
+                if self.world.rng.percent(15) {
+                    sleep(Duration::from_millis(self.world.rng.within(0..PAUSE_MAX_MS))).await;
                 }
-                life.awake().await;
+                incarnation.awake().await;
                 let term = self.remembered(node, id, term);
-                return Some(Home { node, life, cluster, id, term });
+                return Some(Home { node, incarnation, cluster, id, term });
             }
             sleep(Duration::from_millis(100)).await;
         }
@@ -247,41 +247,46 @@ impl Client {
 
     /// Sometimes returns the earlier term in which this node was the home. Commands with that term must be rejected.
     fn remembered(&self, node: u64, id: PartitionId, term: u64) -> u64 {
-        let earlier = *held(&self.terms).entry((node, id)).or_insert(term);
-        if self.world.chance.percent(10) { earlier } else { term }
+        let earlier = *lock(&self.terms).entry((node, id)).or_insert(term);
+        if self.world.rng.percent(10) { earlier } else { term }
     }
 
-    async fn propose(&self, home: &Home, user: &UserId, key: Option<&str>, intent: Intent) -> Fate {
+    async fn propose(&self, home: &Home, user: &UserId, key: Option<&str>, intent: Intent) -> WriteOutcome {
         let key = key.map(|key| RequestKey { key: key.into(), digest: [7; 32] });
         let at = self.world.clock(home.node);
         let command = Command { user: user.clone(), term: home.term, at, key, intent };
         let answered = home.cluster.partition(home.id).propose(command).await;
-        if !home.life.is_alive() {
-            return Fate::Unknown;
+        if !home.incarnation.is_alive() {
+            return WriteOutcome::Unknown;
         }
         match answered {
             Ok(outcome) if outcome.reply.is_ok() => {
                 let now = self.world.now();
-                held(&self.world.seen).acknowledged(now, home.node, home.id, home.term);
-                Fate::Acknowledged(now)
+                lock(&self.world.seen).acknowledged(now, home.node, home.id, home.term);
+                WriteOutcome::Acknowledged(now)
             }
-            Ok(_) | Err(ProposeError::Busy | ProposeError::NotLeader { .. }) => Fate::Refused,
-            Err(ProposeError::Unknown) => Fate::Unknown,
+            Ok(_) | Err(ProposeError::Busy | ProposeError::NotLeader { .. }) => WriteOutcome::Rejected,
+            Err(ProposeError::Unknown) => WriteOutcome::Unknown,
         }
     }
 
     /// Repeats a command until it is acknowledged, or the client gives up.
-    async fn insist(&self, user: &UserId, key: Option<String>, intent: impl Fn(u64) -> Intent) -> Fate {
-        let mut fate = Fate::Refused;
-        for _ in 0..ROUNDS {
-            let Some(home) = self.home(user).await else { return fate };
+    async fn propose_with_retry(
+        &self,
+        user: &UserId,
+        key: Option<String>,
+        intent: impl Fn(u64) -> Intent,
+    ) -> WriteOutcome {
+        let mut write_outcome = WriteOutcome::Rejected;
+        for _ in 0..ATTEMPTS {
+            let Some(home) = self.home(user).await else { return write_outcome };
             match self.propose(&home, user, key.as_deref(), intent(home.term)).await {
-                Fate::Refused => {}
-                Fate::Unknown => fate = Fate::Unknown,
-                acknowledged @ Fate::Acknowledged(_) => return acknowledged,
+                WriteOutcome::Rejected => {}
+                WriteOutcome::Unknown => write_outcome = WriteOutcome::Unknown,
+                acknowledged @ WriteOutcome::Acknowledged(_) => return acknowledged,
             }
-            sleep(Duration::from_millis(self.world.chance.within(50..500))).await;
+            sleep(Duration::from_millis(self.world.rng.within(50..500))).await;
         }
-        fate
+        write_outcome
     }
 }

@@ -4,7 +4,7 @@
 
 use super::reach::{READY_WITHIN, Reach, SERVES_WITHIN};
 use super::{
-    net::Ill,
+    net::LinkFault,
     run::{placement, within},
     world::{World, name},
 };
@@ -24,9 +24,9 @@ const CONFIRM: Duration = Duration::from_secs(1);
 const NUMBER: u64 = 1_000;
 
 /// Cuts some links once or twice and checks which partitions are served. Returns how many links were cut.
-pub(crate) async fn wreak(world: &Arc<World>) -> u64 {
+pub(crate) async fn inject(world: &Arc<World>) -> u64 {
     let mut count = 0;
-    for number in NUMBER..=NUMBER + world.chance.within(0..2) {
+    for number in NUMBER..=NUMBER + world.rng.within(0..2) {
         count += one(world, number).await;
     }
     count
@@ -34,40 +34,40 @@ pub(crate) async fn wreak(world: &Arc<World>) -> u64 {
 
 async fn one(world: &Arc<World>, number: u64) -> u64 {
     let all = world.all();
-    let dead = if world.chance.percent(50) { world.chance.one(&all) } else { None };
+    let dead = if world.rng.percent(50) { world.rng.one(&all) } else { None };
     if let Some(dead) = dead {
         world.kill(dead, false);
-        sleep(Duration::from_millis(world.chance.within(DEAD_MS))).await;
+        sleep(Duration::from_millis(world.rng.within(DEAD_MS))).await;
     }
-    let reach = Reach::draw(&all, dead, |below| world.chance.within(0..below));
+    let reach = Reach::draw(&all, dead, |below| world.rng.within(0..below));
     world.note(format_args!("cut {number}: {reach:?}"));
-    let ill = Ill { lost_percent: 100, ..Ill::default() };
+    let ill = LinkFault { lost_percent: 100, ..LinkFault::default() };
     for (one, other) in &reach.cut {
-        world.net.harm(number, (name(*one), name(*other)), ill);
-        world.net.harm(number, (name(*other), name(*one)), ill);
+        world.net.inject(number, (name(*one), name(*other)), ill);
+        world.net.inject(number, (name(*other), name(*one)), ill);
     }
     sleep(SERVES_WITHIN).await;
-    judge(world, &reach).await;
-    sleep(Duration::from_millis(world.chance.within(LASTS_MS))).await;
+    check_availability(world, &reach).await;
+    sleep(Duration::from_millis(world.rng.within(LASTS_MS))).await;
     world.net.heal(number);
     all.iter().for_each(|n| world.start(*n));
     world.note(format_args!("cut {number} ended"));
     if within(READY_WITHIN, || unready(world).is_empty()).await.is_none() {
         let (unready, within_s) = (unready(world), READY_WITHIN.as_secs());
-        world.blame("heals-without-help", format!("{unready:?} are not ready {within_s} s after a cut"));
+        world.record_violation("heals-without-help", format!("{unready:?} are not ready {within_s} s after a cut"));
     }
     reach.cut.len() as u64
 }
 
 /// Checks that every group of voters with a majority has a confirmed leader, and that every node knows whether it reaches a majority.
-async fn judge(world: &World, reach: &Reach) {
+async fn check_availability(world: &World, reach: &Reach) {
     let placement = placement(world);
     // 0 stands for a node that does not exist.
     let number = |of: &NodeName| reach.nodes.iter().copied().find(|n| name(*n) == *of).unwrap_or(0);
     for (id, at) in placement.assignments() {
         let voters: Vec<u64> = at.voters.iter().map(number).collect();
         if reach.serves(&voters) && !is_served(world, id).await {
-            world.blame(
+            world.record_violation(
                 "serves-in-a-cut",
                 format!("{id} has no home although a majority of {voters:?} can reach each other"),
             );
@@ -75,7 +75,7 @@ async fn judge(world: &World, reach: &Reach) {
     }
     let running = world.running();
     if reach.leads_placement() && !running.iter().any(|(_, _, cluster)| cluster.quorum_contact().borrow().confirmed) {
-        world.blame(
+        world.record_violation(
             "serves-in-a-cut",
             "the placement group has no leader although a majority of its voters can reach each other".into(),
         );
@@ -83,7 +83,7 @@ async fn judge(world: &World, reach: &Reach) {
     for (n, _, cluster) in running {
         let knows = cluster.quorum_contact().borrow().reaches_majority;
         if reach.is_in_touch(n).is_some_and(|is| is != knows) {
-            world.blame("serves-in-a-cut", format!("n{n} is wrong about reaching a majority: {knows}"));
+            world.record_violation("serves-in-a-cut", format!("n{n} is wrong about reaching a majority: {knows}"));
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A power cut keeps the synced data and some of the first batches after it, each of them whole. A kill keeps everything that was written.
 
-use super::held;
+use super::lock;
 use rollcall_cluster::disk::{Batch, Bytes, ChangedRow, Disk, Scan};
 use std::{
     collections::BTreeMap,
@@ -14,13 +14,13 @@ type Rows = BTreeMap<Vec<u8>, Bytes>;
 
 /// The content of a disk that is not in use.
 #[derive(Clone, Default)]
-pub(crate) struct Platter(Rows);
+pub(crate) struct DiskImage(Rows);
 
 /// The rows of one batch.
 type Written = Vec<ChangedRow>;
 
 #[derive(Default)]
-struct Surface {
+struct DiskState {
     rows: Rows,
     synced: Rows,
     /// The batches since the last sync.
@@ -29,7 +29,7 @@ struct Surface {
 }
 
 /// A disk in use.
-pub(crate) struct SimDisk(Mutex<Surface>);
+pub(crate) struct SimDisk(Mutex<DiskState>);
 
 fn write(rows: &mut Rows, batch: Written) {
     for (key, value) in batch {
@@ -46,53 +46,53 @@ fn off() -> io::Error {
 
 impl SimDisk {
     /// Creates a disk with the content of `platter`.
-    pub(crate) fn new(Platter(rows): Platter) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(Surface { synced: rows.clone(), rows, ..Surface::default() })))
+    pub(crate) fn new(DiskImage(rows): DiskImage) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(DiskState { synced: rows.clone(), rows, ..DiskState::default() })))
     }
 
     /// Deletes everything on the disk.
     pub(crate) fn wipe(&self) {
-        *held(&self.0) = Surface::default();
+        *lock(&self.0) = DiskState::default();
     }
 
     /// How many batches a power cut could lose.
     pub(crate) fn unsynced(&self) -> usize {
-        held(&self.0).since.len()
+        lock(&self.0).since.len()
     }
 
     /// Ends the use of the disk by a killed process. Everything that was written stays.
-    pub(crate) fn kill(&self) -> Platter {
-        let mut surface = held(&self.0);
-        surface.is_off = true;
-        Platter(surface.rows.clone())
+    pub(crate) fn kill(&self) -> DiskImage {
+        let mut state = lock(&self.0);
+        state.is_off = true;
+        DiskImage(state.rows.clone())
     }
 
     /// Cuts the power. The synced data stays, and so do the first `kept` batches after it.
-    pub(crate) fn cut_power(&self, kept: usize) -> Platter {
-        let mut surface = held(&self.0);
-        surface.is_off = true;
-        let mut rows = surface.synced.clone();
-        for batch in surface.since.drain(..).take(kept) {
+    pub(crate) fn cut_power(&self, kept: usize) -> DiskImage {
+        let mut state = lock(&self.0);
+        state.is_off = true;
+        let mut rows = state.synced.clone();
+        for batch in state.since.drain(..).take(kept) {
             write(&mut rows, batch);
         }
-        Platter(rows)
+        DiskImage(rows)
     }
 
-    fn with<T>(&self, work: impl FnOnce(&mut Surface) -> T) -> io::Result<T> {
-        let mut surface = held(&self.0);
-        if surface.is_off { Err(off()) } else { Ok(work(&mut surface)) }
+    fn with<T>(&self, work: impl FnOnce(&mut DiskState) -> T) -> io::Result<T> {
+        let mut state = lock(&self.0);
+        if state.is_off { Err(off()) } else { Ok(work(&mut state)) }
     }
 }
 
 impl Disk for SimDisk {
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.with(|surface| surface.rows.get(key).cloned())
+        self.with(|state| state.rows.get(key).cloned())
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
         let range = from.to_vec()..to.to_vec();
-        let found = self.with(|surface| {
-            let rows = (from < to).then(|| surface.rows.range(range));
+        let found = self.with(|state| {
+            let rows = (from < to).then(|| state.rows.range(range));
             rows.into_iter()
                 .flatten()
                 .map(|(key, value)| Ok((key.as_slice().into(), value.clone())))
@@ -105,10 +105,10 @@ impl Disk for SimDisk {
     }
 
     fn apply(&self, batch: Batch) -> io::Result<()> {
-        self.with(|surface| {
+        self.with(|state| {
             let batch = batch.into_rows();
-            surface.since.push(batch.clone());
-            write(&mut surface.rows, batch);
+            state.since.push(batch.clone());
+            write(&mut state.rows, batch);
         })
     }
 
@@ -117,14 +117,14 @@ impl Disk for SimDisk {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.with(|surface| {
-            for batch in std::mem::take(&mut surface.since) {
-                write(&mut surface.synced, batch);
+        self.with(|state| {
+            for batch in std::mem::take(&mut state.since) {
+                write(&mut state.synced, batch);
             }
         })
     }
 
     fn close(&self) {
-        held(&self.0).is_off = true;
+        lock(&self.0).is_off = true;
     }
 }

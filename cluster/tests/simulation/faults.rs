@@ -1,11 +1,11 @@
 //! Injects random faults. They start one after the other and each lasts for a while.
 
 use super::{
-    life::Moment,
-    net::Ill,
+    incarnation::CrashPoint,
+    net::LinkFault,
     world::{World, name},
 };
-use rollcall_cluster::{AdminError, Role, RoundPart};
+use rollcall_cluster::{AdminError, BatchPhase, Role};
 use rollcall_presence::PartitionId;
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
@@ -33,11 +33,11 @@ enum Fault {
     Kill,
     PowerCut,
     PowerCutOfAll,
-    Doom,
+    CrashAtPoint,
     WrongClock,
     Join,
     Remove,
-    HandOver,
+    Drain,
     Suspend,
 }
 
@@ -55,123 +55,123 @@ const ALL: [Fault; 20] = [
     Fault::PowerCut,
     Fault::PowerCutOfAll,
     Fault::PowerCutOfAll,
-    Fault::Doom,
-    Fault::Doom,
-    Fault::Doom,
+    Fault::CrashAtPoint,
+    Fault::CrashAtPoint,
+    Fault::CrashAtPoint,
     Fault::WrongClock,
     Fault::Join,
     Fault::Remove,
-    Fault::HandOver,
+    Fault::Drain,
 ];
 
 /// The moments at which a node can be made to die.
-const MOMENTS: [Moment; 5] = [
-    Moment::Round(RoundPart::Apply),
-    Moment::Round(RoundPart::Sync),
-    Moment::Round(RoundPart::Mark),
-    Moment::Round(RoundPart::Answer),
-    Moment::Publish,
+const CRASH_POINTS: [CrashPoint; 5] = [
+    CrashPoint::Batch(BatchPhase::Apply),
+    CrashPoint::Batch(BatchPhase::Sync),
+    CrashPoint::Batch(BatchPhase::Watermark),
+    CrashPoint::Batch(BatchPhase::Acknowledge),
+    CrashPoint::Publish,
 ];
 
 /// Injects a few faults and waits until all are over and every node has been started again. Returns how many faults took effect.
-pub(crate) async fn wreak(world: &Arc<World>) -> u64 {
-    let count = world.chance.within(3..7);
+pub(crate) async fn inject(world: &Arc<World>) -> u64 {
+    let count = world.rng.within(3..7);
     let mut under_way = Vec::new();
     for number in 0..count {
-        sleep(Duration::from_millis(world.chance.within(PAUSE_MS))).await;
-        let suspends = world.suspends && world.chance.percent(50);
-        if let Some(fault) = if suspends { Some(Fault::Suspend) } else { world.chance.one(&ALL) } {
-            let lasts = Duration::from_millis(world.chance.within(LASTS_MS));
+        sleep(Duration::from_millis(world.rng.within(PAUSE_MS))).await;
+        let suspends = world.suspends && world.rng.percent(50);
+        if let Some(fault) = if suspends { Some(Fault::Suspend) } else { world.rng.one(&ALL) } {
+            let lasts = Duration::from_millis(world.rng.within(LASTS_MS));
             let world = Arc::clone(world);
             under_way.push(tokio::spawn(async move { one(&world, number, fault, lasts).await }));
         }
     }
-    let mut struck = 0;
+    let mut took_effect = 0;
     for fault in under_way {
         // If the task panicked, the panic hook has already recorded it.
-        struck += u64::from(fault.await.unwrap_or(true));
+        took_effect += u64::from(fault.await.unwrap_or(true));
     }
     // A node whose chosen moment never came must not die later.
     for n in world.all() {
-        if let Some(life) = world.life(n) {
-            life.doom(Moment::Publish, u64::MAX, false);
+        if let Some(incarnation) = world.incarnation(n) {
+            incarnation.crash_plan(CrashPoint::Publish, u64::MAX, false);
         }
         world.start(n);
     }
-    struck
+    took_effect
 }
 
 /// Injects one fault and ends it. Returns whether it took effect.
 async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> bool {
     let all = world.all();
-    let Some(n) = world.chance.one(&all) else { return false };
+    let Some(n) = world.rng.one(&all) else { return false };
     let victim = match fault {
         Fault::CutOffHome | Fault::Hold | Fault::Suspend => home(world).unwrap_or(n),
         _ => n,
     };
     world.note(format_args!("fault {number}: {fault:?} of n{victim} for {} ms", lasts.as_millis()));
-    let cut = Ill { lost_percent: 100, ..Ill::default() };
-    let (mut struck, doomed) = (true, world.life(victim));
+    let cut = LinkFault { lost_percent: 100, ..LinkFault::default() };
+    let (mut took_effect, doomed) = (true, world.incarnation(victim));
     match fault {
         Fault::CutOneWay => {
-            if let Some(other) = world.chance.one(&others(&all, victim)) {
-                world.net.harm(number, (name(victim), name(other)), cut);
+            if let Some(other) = world.rng.one(&others(&all, victim)) {
+                world.net.inject(number, (name(victim), name(other)), cut);
             }
         }
-        Fault::CutOffHome | Fault::CutOffOne => around(world, number, &all, victim, cut),
+        Fault::CutOffHome | Fault::CutOffOne => degrade_links(world, number, &all, victim, cut),
         Fault::Lossy => {
-            let lost_percent = world.chance.within(5..60);
-            around(world, number, &all, victim, Ill { lost_percent, ..Ill::default() });
+            let lost_percent = world.rng.within(5..60);
+            degrade_links(world, number, &all, victim, LinkFault { lost_percent, ..LinkFault::default() });
         }
         Fault::Slow => {
-            let slow_ms = world.chance.within(20..400);
-            around(world, number, &all, victim, Ill { slow_ms, ..Ill::default() });
+            let slow_ms = world.rng.within(20..400);
+            degrade_links(world, number, &all, victim, LinkFault { slow_ms, ..LinkFault::default() });
         }
         Fault::Hold => {
             let held_until_ms = world.now() / 1_000 + lasts.as_millis() as u64;
-            around(world, number, &all, victim, Ill { held_until_ms, ..Ill::default() });
+            degrade_links(world, number, &all, victim, LinkFault { held_until_ms, ..LinkFault::default() });
         }
         Fault::StallDisk => {
             let until = world.now() + lasts.as_micros() as u64;
-            struck = doomed.as_ref().map(|life| life.stall(until)).is_some();
+            took_effect = doomed.as_ref().map(|incarnation| incarnation.stall(until)).is_some();
         }
-        Fault::Kill => struck = world.kill(victim, false),
-        Fault::PowerCut => struck = world.kill(victim, true),
-        Fault::PowerCutOfAll => struck = all.iter().filter(|n| world.kill(**n, true)).count() > 0,
-        Fault::Doom => {
-            if let (Some(life), Some(moment)) = (world.life(victim), world.chance.one(&MOMENTS)) {
-                life.doom(moment, world.chance.within(1..30), world.chance.percent(60));
+        Fault::Kill => took_effect = world.kill(victim, false),
+        Fault::PowerCut => took_effect = world.kill(victim, true),
+        Fault::PowerCutOfAll => took_effect = all.iter().filter(|n| world.kill(**n, true)).count() > 0,
+        Fault::CrashAtPoint => {
+            if let (Some(incarnation), Some(moment)) = (world.incarnation(victim), world.rng.one(&CRASH_POINTS)) {
+                incarnation.crash_plan(moment, world.rng.within(1..30), world.rng.percent(60));
             }
         }
         Fault::WrongClock => {
-            world.skew(victim, world.chance.one(&SKEWS_MS).unwrap_or_default());
+            world.skew(victim, world.rng.one(&SKEWS_MS).unwrap_or_default());
         }
-        Fault::Join => struck = world.join(),
-        Fault::Remove => struck = remove(world, &all).await,
-        Fault::HandOver => struck = drain(world, victim).await,
+        Fault::Join => took_effect = world.join(),
+        Fault::Remove => took_effect = remove(world, &all).await,
+        Fault::Drain => took_effect = drain(world, victim).await,
         Fault::Suspend => {
-            around(world, number, &all, victim, cut);
-            struck = suspend(world, victim, lasts).await;
+            degrade_links(world, number, &all, victim, cut);
+            took_effect = suspend(world, victim, lasts).await;
         }
     }
     // After a suspended machine resumes, its links stay down a little longer.
-    sleep(if matches!(fault, Fault::Suspend) { Duration::from_millis(world.chance.within(RELINK_MS)) } else { lasts })
+    sleep(if matches!(fault, Fault::Suspend) { Duration::from_millis(world.rng.within(RELINK_MS)) } else { lasts })
         .await;
-    if let (Fault::Doom, Some(life)) = (fault, doomed) {
-        struck = life.met_its_doom();
+    if let (Fault::CrashAtPoint, Some(incarnation)) = (fault, doomed) {
+        took_effect = incarnation.crashed_as_planned();
     }
     world.net.heal(number);
     world.skew(victim, 0);
     if matches!(fault, Fault::PowerCutOfAll) {
         for n in all {
-            sleep(Duration::from_millis(world.chance.within(0..1_000))).await;
+            sleep(Duration::from_millis(world.rng.within(0..1_000))).await;
             world.start(n);
         }
     } else if world.all().contains(&victim) {
         world.start(victim);
     }
     world.note(format_args!("fault {number} ended"));
-    struck
+    took_effect
 }
 
 fn others(all: &[u64], but: u64) -> Vec<u64> {
@@ -179,16 +179,16 @@ fn others(all: &[u64], but: u64) -> Vec<u64> {
 }
 
 /// Harms both directions between `victim` and each other node.
-pub(crate) fn around(world: &Arc<World>, number: u64, all: &[u64], victim: u64, ill: Ill) {
+pub(crate) fn degrade_links(world: &Arc<World>, number: u64, all: &[u64], victim: u64, ill: LinkFault) {
     for other in others(all, victim) {
-        world.net.harm(number, (name(victim), name(other)), ill);
-        world.net.harm(number, (name(other), name(victim)), ill);
+        world.net.inject(number, (name(victim), name(other)), ill);
+        world.net.inject(number, (name(other), name(victim)), ill);
     }
 }
 
 /// A node that considers itself the home of a random partition.
 pub(crate) fn home(world: &Arc<World>) -> Option<u64> {
-    let id = PartitionId(u16::try_from(world.chance.within(0..u64::from(world.partitions))).ok()?);
+    let id = PartitionId(u16::try_from(world.rng.within(0..u64::from(world.partitions))).ok()?);
     let is_home =
         |cluster: &rollcall_cluster::Cluster| matches!(&*cluster.partition(id).role().borrow(), Role::Leader { .. });
     world.running().into_iter().find(|(_, _, cluster)| is_home(cluster)).map(|(n, ..)| n)
@@ -196,18 +196,18 @@ pub(crate) fn home(world: &Arc<World>) -> Option<u64> {
 
 /// Suspends a machine for a while, including its monotonic clock.
 async fn suspend(world: &Arc<World>, victim: u64, lasts: Duration) -> bool {
-    let Some(life) = world.life(victim) else { return false };
-    life.stall(world.now() + lasts.as_micros() as u64);
-    life.suspend(true);
+    let Some(incarnation) = world.incarnation(victim) else { return false };
+    incarnation.stall(world.now() + lasts.as_micros() as u64);
+    incarnation.suspend(true);
     sleep(lasts).await;
-    life.suspend(false);
+    incarnation.suspend(false);
     world.note(format_args!("n{victim} resumes"));
     true
 }
 
 /// Drains a node, and then kills it. Its next start cancels the drain.
 async fn drain(world: &Arc<World>, victim: u64) -> bool {
-    let Some((n, _, cluster)) = world.chance.one(&world.running()) else { return false };
+    let Some((n, _, cluster)) = world.rng.one(&world.running()) else { return false };
     let asked = cluster.drain(&name(victim)).await;
     world.note(format_args!("request to n{n} to drain n{victim}: {asked:?}"));
     sleep(Duration::from_secs(2)).await;
@@ -217,11 +217,11 @@ async fn drain(world: &Arc<World>, victim: u64) -> bool {
 
 /// Removes a node permanently if there are more than three. The first two always stay, since joining nodes connect to them.
 async fn remove(world: &Arc<World>, all: &[u64]) -> bool {
-    let Some(gone) = world.chance.one(&others(&others(all, 1), 2)).filter(|_| all.len() > 3) else { return false };
-    let Some((_, _, cluster)) = world.chance.one(&world.running()) else { return false };
+    let Some(gone) = world.rng.one(&others(&others(all, 1), 2)).filter(|_| all.len() > 3) else { return false };
+    let Some((_, _, cluster)) = world.rng.one(&world.running()) else { return false };
     match cluster.remove(&name(gone)).await {
         Ok(()) => world.note(format_args!("n{gone} was removed")),
-        Err(AdminError::Unsure) => world.note(format_args!("n{gone} may have been removed")),
+        Err(AdminError::OutcomeUnknown) => world.note(format_args!("n{gone} may have been removed")),
         Err(_) => return false,
     }
     world.leaving(gone);

@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 /// What a client knows about the outcome of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum WriteOutcome {
     /// It was acknowledged at this time, in microseconds.
     Acknowledged(u64),
     /// There was no response. It may have taken effect, or may still do so.
     Unknown,
     /// It was rejected and has no effect.
-    Refused,
+    Rejected,
 }
 
 /// A status that a client has tried to set.
@@ -22,7 +22,7 @@ pub(crate) struct Write {
     pub(crate) text: String,
     /// When it was first sent, in microseconds.
     pub(crate) began: u64,
-    pub(crate) fate: Fate,
+    pub(crate) outcome: WriteOutcome,
 }
 
 /// A read that was confirmed by the home.
@@ -34,42 +34,44 @@ pub(crate) struct Read {
 }
 
 /// A violation: the name of the check, and the details.
-pub(crate) type Wrong = (&'static str, String);
+pub(crate) type Violation = (&'static str, String);
 
 /// Checks `writes` and `reads` by `committed`, which lists the texts in the order in which they were committed.
-pub(crate) fn judge(committed: &[String], writes: &[Write], reads: &[Read]) -> Vec<Wrong> {
-    let mut wrong = Vec::new();
+pub(crate) fn check_history(committed: &[String], writes: &[Write], reads: &[Read]) -> Vec<Violation> {
+    let mut violations = Vec::new();
     let mut place: BTreeMap<&str, usize> = BTreeMap::new();
     for (at, text) in committed.iter().enumerate() {
         if place.insert(text, at).is_some() {
-            wrong.push(("once", format!("{text} was committed twice")));
+            violations.push(("once", format!("{text} was committed twice")));
         }
     }
     let by_text: BTreeMap<&str, &Write> = writes.iter().map(|write| (write.text.as_str(), write)).collect();
     for write in writes {
-        match (write.fate, place.get(write.text.as_str())) {
-            (Fate::Acknowledged(_), None) => {
-                wrong.push(("acknowledged-is-kept", format!("{} was acknowledged and is lost", write.text)));
+        match (write.outcome, place.get(write.text.as_str())) {
+            (WriteOutcome::Acknowledged(_), None) => {
+                violations.push(("acknowledged-is-kept", format!("{} was acknowledged and is lost", write.text)));
             }
-            (Fate::Refused, Some(_)) => wrong.push(("once", format!("{} was rejected but took effect", write.text))),
+            (WriteOutcome::Rejected, Some(_)) => {
+                violations.push(("once", format!("{} was rejected but took effect", write.text)))
+            }
             _ => {}
         }
     }
     for text in committed.iter().filter(|text| !by_text.contains_key(text.as_str())) {
-        wrong.push(("once", format!("{text} was committed but never requested")));
+        violations.push(("once", format!("{text} was committed but never requested")));
     }
     // For each time, the positions in the history that were certainly reached by then. Everything that starts later must not be at an
     // earlier position.
     let mut passed: Vec<(u64, usize, &str)> = Vec::new();
     for write in writes {
-        if let (Fate::Acknowledged(at), Some(place)) = (write.fate, place.get(write.text.as_str())) {
+        if let (WriteOutcome::Acknowledged(at), Some(place)) = (write.outcome, place.get(write.text.as_str())) {
             passed.push((at, *place, &write.text));
         }
     }
     for read in reads {
         match place.get(read.text.as_str()) {
             Some(place) => passed.push((read.ended, *place, &read.text)),
-            None => wrong.push(("published-is-committed", format!("{} was read and is not committed", read.text))),
+            None => violations.push(("published-is-committed", format!("{} was read and is not committed", read.text))),
         }
     }
     let latest = |before: u64| passed.iter().filter(|(at, ..)| *at < before).max_by_key(|(_, place, _)| *place);
@@ -78,7 +80,7 @@ pub(crate) fn judge(committed: &[String], writes: &[Write], reads: &[Read]) -> V
             && place < later
         {
             let text = format!("{} began at {} µs, after {text} was visible at {at} µs", write.text, write.began);
-            wrong.push(("linearizable", format!("{text}, and was committed before it")));
+            violations.push(("linearizable", format!("{text}, and was committed before it")));
         }
     }
     for read in reads {
@@ -87,25 +89,25 @@ pub(crate) fn judge(committed: &[String], writes: &[Write], reads: &[Read]) -> V
             && place < later
         {
             let seen = format!("{} was read from {} to {} µs", read.text, read.began, read.ended);
-            wrong.push(("linearizable", format!("{seen}, after {text} was visible at {at} µs")));
+            violations.push(("linearizable", format!("{seen}, after {text} was visible at {at} µs")));
         }
         if by_text.get(read.text.as_str()).is_some_and(|write| write.began > read.ended) {
-            wrong.push(("linearizable", format!("{} was read before its write began", read.text)));
+            violations.push(("linearizable", format!("{} was read before its write began", read.text)));
         }
     }
-    wrong
+    violations
 }
 
 /// Tests that every check finds the violations it is there for.
-pub(crate) fn prove() -> Result<(), String> {
-    let write = |text: &str, began, fate| Write { text: text.into(), began, fate };
+pub(crate) fn self_test() -> Result<(), String> {
+    let write = |text: &str, began, outcome| Write { text: text.into(), began, outcome };
     let read = |text: &str, began, ended| Read { text: text.into(), began, ended };
     let texts = |all: &[&str]| all.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
     let writes = [
-        write("a", 0, Fate::Acknowledged(10)),
-        write("b", 20, Fate::Acknowledged(30)),
-        write("c", 25, Fate::Unknown),
-        write("d", 40, Fate::Refused),
+        write("a", 0, WriteOutcome::Acknowledged(10)),
+        write("b", 20, WriteOutcome::Acknowledged(30)),
+        write("c", 25, WriteOutcome::Unknown),
+        write("d", 40, WriteOutcome::Rejected),
     ];
     let good = [read("a", 11, 19), read("b", 31, 32), read("a", 12, 50)];
     let cases: [(&str, Vec<String>, Vec<Read>); 8] = [
@@ -119,7 +121,7 @@ pub(crate) fn prove() -> Result<(), String> {
         ("published-is-committed", texts(&["a", "b"]), vec![read("c", 31, 32)]),
     ];
     for (wanted, committed, reads) in cases {
-        let found = judge(&committed, &writes, &reads);
+        let found = check_history(&committed, &writes, &reads);
         let fits = if wanted.is_empty() { found.is_empty() } else { found.iter().any(|(name, _)| *name == wanted) };
         if !fits {
             return Err(format!("{committed:?} {reads:?}: expected {wanted:?}, found {found:?}"));

@@ -9,34 +9,34 @@
 #![allow(clippy::print_stdout, reason = "the simulation prints its results")]
 
 mod batch;
-mod chance;
+mod checker;
+mod cli;
 mod clients;
 mod cuts;
 mod disk;
+#[path = "../bench/endpoint.rs"]
+#[allow(unreachable_pub, reason = "shared with the tests of whole nodes")]
+mod endpoint;
 mod faults;
 mod history;
-mod judge;
-mod life;
+mod incarnation;
 mod net;
-#[path = "../bench/plug.rs"]
-#[allow(unreachable_pub, reason = "shared with the tests of whole nodes")]
-mod plug;
-mod program;
 #[path = "../../../tests/src/reach.rs"]
 #[allow(dead_code, unreachable_pub, reason = "shared with the checker for real processes")]
 mod reach;
 mod repairs;
+mod rng;
 mod run;
 mod timeouts;
 mod world;
 
-use batch::{batch, folder, kept, run_apart, seed_base, usage};
+use batch::{batch, regression_seeds, replay_command, run_in_subprocess, seed_base, temp_dir};
 use run::run_here;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Locks a mutex, even after a panic. A panic already makes the run fail.
-fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -44,5 +44,5 @@ fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 const FRESH: u64 = 100;
 
 fn main() -> std::process::ExitCode {
-    program::test(FRESH)
+    cli::test(FRESH)
 }

@@ -7,15 +7,15 @@
 //! - `lost-stay-fenced`: lost nodes that come back together do not serve.
 
 use super::{
-    chance::Chance,
     clients::Client,
     cuts::is_served,
-    life::Moment,
-    net::Ill,
-    run::{SETTLING_MAX, conclude, differences, is_settled, placement, unrest, within},
+    incarnation::CrashPoint,
+    net::LinkFault,
+    rng::SeededRng,
+    run::{SETTLING_MAX, check_final_state, differences, is_settled, pending_changes, placement, within},
     world::{World, name},
 };
-use rollcall_cluster::{Cluster, RoundPart, repair::RepairStage};
+use rollcall_cluster::{BatchPhase, Cluster, repair::RepairStage};
 use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, limits::RESTORED_VERSION_GAP, partition_of};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -38,15 +38,15 @@ pub(crate) fn is_drawn(seed: u64) -> bool {
 
 struct Scenario<'a> {
     world: &'a Arc<World>,
-    chance: Chance,
+    rng: SeededRng,
     users: &'a [UserId],
 }
 
 /// Loses nodes, repairs the cluster, and checks the result.
 pub(crate) async fn lose_and_repair(world: &Arc<World>, seed: u64, users: &[UserId]) {
-    let scenario = Scenario { world, chance: Chance::new(seed ^ 0x7265_7061_6972), users };
-    let during_move = scenario.chance.percent(50);
-    while !during_move && scenario.chance.percent(70) && world.join() {
+    let scenario = Scenario { world, rng: SeededRng::new(seed ^ 0x7265_7061_6972), users };
+    let during_move = scenario.rng.percent(50);
+    while !during_move && scenario.rng.percent(70) && world.join() {
         within(SETTLING_MAX, || is_settled(world)).await;
     }
     let clients = [11, 12, 13].map(|n| tokio::spawn(Client::new(world, n, users.to_vec()).work(25)));
@@ -59,7 +59,7 @@ pub(crate) async fn lose_and_repair(world: &Arc<World>, seed: u64, users: &[User
     world.note(format_args!("permanently lost: {lost:?}"));
     sleep(ELECTION).await;
     let (held, spared) = (scenario.held_by_survivors(), scenario.with_quorum(&lost).await);
-    super::held(&world.seen).forked =
+    super::lock(&world.seen).forked =
         (0..world.partitions).map(PartitionId).filter(|id| !spared.contains(id)).collect();
     let restarted = scenario.repair(&lost).await;
     scenario.check_versions(&restarted, &spared, &published);
@@ -69,27 +69,27 @@ pub(crate) async fn lose_and_repair(world: &Arc<World>, seed: u64, users: &[User
     }
     scenario.bring_back(&lost).await;
     if within(SETTLING_MAX, || is_settled(world) && differences(world, users).is_none()).await.is_none() {
-        world.blame(
+        world.record_violation(
             "heals-without-help",
-            format!("after a repair: {:?} {:?}", unrest(world), differences(world, users)),
+            format!("after a repair: {:?} {:?}", pending_changes(world), differences(world, users)),
         );
     }
     for missing in held.difference(&scenario.held_by_all()) {
-        world.blame("repair-keeps-survivors-data", format!("{missing:?} is lost"));
+        world.record_violation("repair-keeps-survivors-data", format!("{missing:?} is lost"));
     }
     let is_spared = |user: &&UserId| spared.contains(&partition_of(user, world.partitions));
-    conclude(world, &users.iter().filter(is_spared).cloned().collect::<Vec<_>>());
+    check_final_state(world, &users.iter().filter(is_spared).cloned().collect::<Vec<_>>());
 }
 
 impl Scenario<'_> {
     async fn pause(&self, ms: std::ops::Range<u64>) {
-        sleep(Duration::from_millis(self.chance.within(ms))).await;
+        sleep(Duration::from_millis(self.rng.within(ms))).await;
     }
 
     fn cut(&self, one: u64, others: &[u64]) {
         for other in others {
             for way in [(name(one), name(*other)), (name(*other), name(one))] {
-                self.world.net.harm(FAULT, way, Ill { lost_percent: 100, ..Ill::default() });
+                self.world.net.inject(FAULT, way, LinkFault { lost_percent: 100, ..LinkFault::default() });
             }
         }
     }
@@ -100,13 +100,13 @@ impl Scenario<'_> {
         let moving = if during_move && self.world.join() { self.await_learner().await } else { None };
         let all = self.world.all();
         let (behind, mut candidates, count) = moving.map_or_else(
-            || (all[0], all.clone(), self.chance.within(1..all.len().max(2) as u64).max(2)),
+            || (all[0], all.clone(), self.rng.within(1..all.len().max(2) as u64).max(2)),
             |(learner, voters)| (learner, voters, 2),
         );
-        let behind = if during_move { behind } else { self.chance.one(&all).unwrap_or(behind) };
+        let behind = if during_move { behind } else { self.rng.one(&all).unwrap_or(behind) };
         candidates.retain(|n| *n != behind);
         let mut lost = Vec::new();
-        while let Some(n) = self.chance.one(&candidates).filter(|_| (lost.len() as u64) < count) {
+        while let Some(n) = self.rng.one(&candidates).filter(|_| (lost.len() as u64) < count) {
             candidates.retain(|other| *other != n);
             lost.push(n);
         }
@@ -190,31 +190,31 @@ impl Scenario<'_> {
     async fn repair(&self, lost: &[u64]) -> BTreeSet<PartitionId> {
         let survivors: Vec<u64> = self.world.all().into_iter().filter(|n| !lost.contains(n)).collect();
         let names: Arc<[NodeName]> = lost.iter().map(|n| name(*n)).collect();
-        let (deadline, mut interruptions) = (Instant::now() + SETTLING_MAX, self.chance.within(0..5));
+        let (deadline, mut interruptions) = (Instant::now() + SETTLING_MAX, self.rng.within(0..5));
         let mut restarted = BTreeSet::new();
         while Instant::now() < deadline {
             self.pause(10..300).await;
             survivors.iter().for_each(|n| self.world.start(*n));
-            let Some((n, life, cluster)) = self.chance.one(&self.world.running()) else { continue };
-            let mut patience = Duration::from_secs(30);
-            if interruptions > 0 && self.chance.percent(60) {
+            let Some((n, incarnation, cluster)) = self.rng.one(&self.world.running()) else { continue };
+            let mut max_wait = Duration::from_secs(30);
+            if interruptions > 0 && self.rng.percent(60) {
                 interruptions -= 1;
-                patience = self.interrupt(&names).unwrap_or(patience);
+                max_wait = self.interrupt(&names).unwrap_or(max_wait);
             }
-            let Ok(result) = timeout(patience, cluster.repair(&names, false)).await else { continue };
+            let Ok(result) = timeout(max_wait, cluster.repair(&names, false)).await else { continue };
             self.world.note(format_args!("n{n} repairs: {result:?}"));
-            let Some(plan) = result.ok().filter(|_| life.is_alive()) else { continue };
+            let Some(plan) = result.ok().filter(|_| incarnation.is_alive()) else { continue };
             restarted.extend(plan.partitions.iter().map(|partition| partition.id));
             if plan.stage == RepairStage::Done {
                 break;
             }
         }
         if Instant::now() >= deadline {
-            self.world.blame("heals-without-help", "the repair did not finish".into());
+            self.world.record_violation("heals-without-help", "the repair did not finish".into());
         }
         for n in survivors {
-            if let Some(life) = self.world.life(n) {
-                life.doom(Moment::Publish, u64::MAX, false);
+            if let Some(incarnation) = self.world.incarnation(n) {
+                incarnation.crash_plan(CrashPoint::Publish, u64::MAX, false);
             }
             self.world.start(n);
         }
@@ -223,16 +223,21 @@ impl Scenario<'_> {
 
     /// Disturbs the next step. Returns when its caller gives up, if that is the disturbance.
     fn interrupt(&self, lost: &Arc<[NodeName]>) -> Option<Duration> {
-        let (_, life, cluster) = self.chance.one(&self.world.running())?;
-        match self.chance.within(0..4) {
-            0 => return Some(Duration::from_millis(self.chance.within(240..290))),
+        let (_, incarnation, cluster) = self.rng.one(&self.world.running())?;
+        match self.rng.within(0..4) {
+            0 => return Some(Duration::from_millis(self.rng.within(240..290))),
             1 => {
                 let lost = Arc::clone(lost);
                 tokio::spawn(async move { cluster.repair(&lost, false).await });
             }
             _ => {
-                let part = self.chance.one(&[RoundPart::Apply, RoundPart::Sync, RoundPart::Mark, RoundPart::Answer])?;
-                life.doom(Moment::Round(part), self.chance.within(1..8), self.chance.percent(60));
+                let part = self.rng.one(&[
+                    BatchPhase::Apply,
+                    BatchPhase::Sync,
+                    BatchPhase::Watermark,
+                    BatchPhase::Acknowledge,
+                ])?;
+                incarnation.crash_plan(CrashPoint::Batch(part), self.rng.within(1..8), self.rng.percent(60));
             }
         }
         None
@@ -247,15 +252,18 @@ impl Scenario<'_> {
         for (user, now) in self.highest_versions() {
             let (id, before) = (partition_of(&user, self.world.partitions), before[&user]);
             if spared.contains(&id) && now >= RESTORED_VERSION_GAP {
-                self.world
-                    .blame("repair-spares-quorums", format!("{id} kept its quorum, but {user} has version {now}"));
+                self.world.record_violation(
+                    "repair-spares-quorums",
+                    format!("{id} kept its quorum, but {user} has version {now}"),
+                );
             }
             // A replica that is still being rebuilt may show old versions, so only the leader's counts.
             let is_led = self.world.running().iter().any(|(_, _, cluster)| cluster.partition(id).confirmed().is_some());
             // A plan may name a group with a quorum, if the second survey then drops it.
             let is_restarted = restarted.contains(&id) && !spared.contains(&id);
             if is_restarted && is_led && (1..before + RESTORED_VERSION_GAP).contains(&now) {
-                self.world.blame("repair-raises-versions", format!("{user} had version {before} and has {now}"));
+                self.world
+                    .record_violation("repair-raises-versions", format!("{user} had version {before} and has {now}"));
             }
         }
     }
@@ -263,7 +271,7 @@ impl Scenario<'_> {
     /// Starts all lost nodes again, sometimes out of reach of the survivors at first. They must stop serving.
     async fn bring_back(&self, lost: &[u64]) {
         let survivors: Vec<u64> = self.world.all().into_iter().filter(|n| !lost.contains(n)).collect();
-        let is_cut_off = self.chance.percent(50);
+        let is_cut_off = self.rng.percent(50);
         for n in lost {
             self.cut(*n, if is_cut_off { &survivors } else { &[] });
             self.world.leaving(*n);
@@ -275,7 +283,7 @@ impl Scenario<'_> {
         for (n, ..) in
             self.world.running().into_iter().filter(|(n, _, cluster)| lost.contains(n) && !cluster.is_removed())
         {
-            self.world.blame("lost-stay-fenced", format!("n{n} is running again"));
+            self.world.record_violation("lost-stay-fenced", format!("n{n} is running again"));
         }
     }
 }

@@ -1,12 +1,11 @@
 //! One run: forms a cluster, uses it while faults happen, lets it recover, and checks it.
 
 use super::{
-    chance,
+    checker::RunRecord,
     clients::{self, Client},
-    cuts, faults, held,
-    history::{self, Fate},
-    judge::Seen,
-    repairs, timeouts,
+    cuts, faults,
+    history::{self, WriteOutcome},
+    lock, repairs, rng, timeouts,
     world::{World, name},
 };
 use rollcall_cluster::{Cluster, Role};
@@ -29,7 +28,7 @@ const HEALING_MAX: Duration = Duration::from_secs(30);
 /// How long after that every replica must be in its place and have the same content.
 pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(120);
 /// How often conditions are checked.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long after the last wrong clock no partition's time may be ahead anymore.
 const CLOCKS_RIGHT_AFTER: Duration = Duration::from_secs(60);
 const CLIENTS: u64 = 4;
@@ -42,7 +41,7 @@ const ROWS_MAX: usize = 10_000;
 pub(crate) struct Report {
     /// One line with the statistics of the run. It is the same whenever the seed is run.
     pub(crate) line: String,
-    pub(crate) wrong: Vec<history::Wrong>,
+    pub(crate) violations: Vec<history::Violation>,
 }
 
 /// Runs `seed` in this process, which must not have used random numbers before. Files are created in `root`.
@@ -50,21 +49,21 @@ pub(crate) struct Report {
 /// # Errors
 /// If the async runtime cannot be created.
 pub(crate) fn run_here(seed: u64, root: &Path, verbose: bool) -> std::io::Result<Report> {
-    chance::seed_the_system(seed);
+    rng::seed_the_system(seed);
     let panicked = Arc::new(Mutex::new(Vec::new()));
-    let told = Arc::clone(&panicked);
-    std::panic::set_hook(Box::new(move |panic| held(&told).push(panic.to_string())));
+    let response = Arc::clone(&panicked);
+    std::panic::set_hook(Box::new(move |panic| lock(&response).push(panic.to_string())));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
     let mut report = runtime.block_on(one(seed, root, verbose));
     let _ = std::panic::take_hook();
-    report.wrong.extend(held(&panicked).drain(..).map(|panic| ("no-panic", panic)));
+    report.violations.extend(lock(&panicked).drain(..).map(|panic| ("no-panic", panic)));
     // Tasks of killed nodes may never end, so do not wait for them.
     runtime.shutdown_background();
     Ok(report)
 }
 
 async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
-    let world = World::new(seed, root, Seen::verbose(verbose));
+    let world = World::new(seed, root, RunRecord::verbose(verbose));
     let users = clients::users(world.partitions);
     let (partitions, nodes) = (world.partitions, world.nodes_at_first);
     world.note(format_args!("seed {seed}: {nodes} nodes, {partitions} partitions"));
@@ -72,15 +71,15 @@ async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
     let mut healed_ms = 0;
     let mut faults = 0;
     if within(FORMING_MAX, || is_settled(&world)).await.is_none() {
-        world.blame("forms", format!("{:?}", unrest(&world)));
+        world.record_violation("forms", format!("{:?}", pending_changes(&world)));
     } else {
         if !Client::new(&world, 0, users.clone()).settle().await {
-            world.blame("forms", "a write was not acknowledged before any fault was injected".into());
+            world.record_violation("forms", "a write was not acknowledged before any fault was injected".into());
         }
         let readers = timeouts::test_leases(&world, &users).await;
         let working: Vec<_> =
             (1..=CLIENTS).map(|n| tokio::spawn(Client::new(&world, n, users.clone()).work(OPERATIONS))).collect();
-        faults = if world.cuts_links { cuts::wreak(&world).await } else { faults::wreak(&world).await };
+        faults = if world.cuts_links { cuts::inject(&world).await } else { faults::inject(&world).await };
         let ended = Instant::now();
         heal(&world).await;
         healed_ms = ended.elapsed().as_millis();
@@ -90,25 +89,25 @@ async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
             let _ = client.await;
         }
         if within(SETTLING_MAX, || is_settled(&world) && differences(&world, &users).is_none()).await.is_none() {
-            let (unrest, differ) = (unrest(&world), differences(&world, &users));
+            let (pending_changes, differ) = (pending_changes(&world), differences(&world, &users));
             let check = if differ.is_some() { "replicas-equal" } else { "heals-without-help" };
-            world.blame(check, format!("{unrest:?} {differ:?}"));
+            world.record_violation(check, format!("{pending_changes:?} {differ:?}"));
         }
-        tell_time(&world, &users).await;
-        conclude(&world, &users);
+        check_time(&world, &users).await;
+        check_final_state(&world, &users);
         if repairs::is_drawn(seed) {
             repairs::lose_and_repair(&world, seed, &users).await;
         }
     }
     let simulated_ms = world.now() / 1_000;
-    let seen = held(&world.seen);
+    let seen = lock(&world.seen);
     let (writes, reads) = (seen.writes.values().flatten(), seen.reads.values().flatten().count());
     let (mut acknowledged, mut unknown) = (0, 0);
     for write in writes {
-        match write.fate {
-            Fate::Acknowledged(_) => acknowledged += 1,
-            Fate::Unknown => unknown += 1,
-            Fate::Refused => {}
+        match write.outcome {
+            WriteOutcome::Acknowledged(_) => acknowledged += 1,
+            WriteOutcome::Unknown => unknown += 1,
+            WriteOutcome::Rejected => {}
         }
     }
     let line = format!(
@@ -116,9 +115,9 @@ async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
          acknowledged={acknowledged} unknown={unknown} reads={reads} healed_ms={healed_ms} repairs={} wrong={}",
         seen.digest(),
         u8::from(repairs::is_drawn(seed)),
-        seen.wrong.len()
+        seen.violations.len()
     );
-    Report { line, wrong: seen.wrong.clone() }
+    Report { line, violations: seen.violations.clone() }
 }
 
 /// Waits until `condition` holds. Returns how long that took, or `None` if it took longer than `most`.
@@ -128,7 +127,7 @@ pub(crate) async fn within(most: Duration, condition: impl Fn() -> bool) -> Opti
         if began.elapsed() > most {
             return None;
         }
-        sleep(LOOK).await;
+        sleep(POLL_INTERVAL).await;
     }
     Some(began.elapsed())
 }
@@ -140,35 +139,35 @@ pub(crate) fn placement(world: &World) -> Arc<Placement> {
 }
 
 /// What still differs from the final state of an undisturbed cluster.
-pub(crate) fn unrest(world: &World) -> Vec<String> {
+pub(crate) fn pending_changes(world: &World) -> Vec<String> {
     let placement = placement(world);
     let members: BTreeSet<NodeName> = placement.members.keys().cloned().collect();
     if placement.is_bootstrapped() {
-        world.see_off(&members);
+        world.stop_removed(&members);
     }
-    let mut wrong = Vec::new();
+    let mut violations = Vec::new();
     let wanted: BTreeSet<NodeName> = world.all().into_iter().map(name).collect();
     let up = placement.members.iter().filter(|(_, member)| member.state == MemberState::Up);
     let up: BTreeSet<NodeName> = up.map(|(name, _)| name.clone()).collect();
     if up != wanted || members != wanted {
-        wrong.push(format!("{:?} instead of {wanted:?}", placement.members));
+        violations.push(format!("{:?} instead of {wanted:?}", placement.members));
     }
     // If only two members are left of more, each partition has a voter and a learner.
     let replicas = members.len().min(3);
     for (id, at) in placement.assignments() {
         let is_whole = at.voters.len() == placement.voters_wanted() && at.voters.len() + at.learners.len() == replicas;
         if at.target.is_some() || !is_whole {
-            wrong.push(format!("{id}: {at:?}"));
+            violations.push(format!("{id}: {at:?}"));
         }
         if homes(world, id).len() != 1 {
-            wrong.push(format!("{id} is led by {:?}", homes(world, id)));
+            violations.push(format!("{id} is led by {:?}", homes(world, id)));
         }
     }
-    wrong
+    violations
 }
 
 pub(crate) fn is_settled(world: &World) -> bool {
-    unrest(world).is_empty()
+    pending_changes(world).is_empty()
 }
 
 fn homes(world: &World, id: PartitionId) -> Vec<u64> {
@@ -190,16 +189,19 @@ async fn heal(world: &World) {
                 break;
             }
             if began.elapsed() > HEALING_MAX {
-                world.blame("heals-without-help", format!("{id} has no home after {} s", HEALING_MAX.as_secs()));
+                world.record_violation(
+                    "heals-without-help",
+                    format!("{id} has no home after {} s", HEALING_MAX.as_secs()),
+                );
                 return;
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }
 
 /// The whole content of a replica as text.
-fn everything(cluster: &Cluster, id: PartitionId, users: &[UserId]) -> Option<String> {
+fn dump(cluster: &Cluster, id: PartitionId, users: &[UserId]) -> Option<String> {
     let read = cluster.partition(id).read(|view| {
         let mut text = format!("{:?} {:?}", view.ledger(), view.live_users(None, ROWS_MAX));
         for user in users {
@@ -222,7 +224,7 @@ pub(crate) fn differences(world: &World, users: &[UserId]) -> Option<String> {
     for id in (0..world.partitions).map(PartitionId) {
         let users = of_partition(users, id, world.partitions);
         let held = world.running().into_iter();
-        let mut held = held.filter_map(|(n, _, cluster)| Some((n, everything(&cluster, id, &users)?)));
+        let mut held = held.filter_map(|(n, _, cluster)| Some((n, dump(&cluster, id, &users)?)));
         let Some((first, wanted)) = held.next() else { return Some(format!("no node holds {id}")) };
         if let Some((other, found)) = held.find(|(_, found)| *found != wanted) {
             return Some(format!("{id} at n{first} and n{other}:\n{wanted}\n{found}"));
@@ -232,7 +234,7 @@ pub(crate) fn differences(world: &World, users: &[UserId]) -> Option<String> {
 }
 
 /// Checks that no partition's time is ahead a minute after the last wrong clock, also after new writes.
-async fn tell_time(world: &Arc<World>, users: &[UserId]) {
+async fn check_time(world: &Arc<World>, users: &[UserId]) {
     sleep(CLOCKS_RIGHT_AFTER).await;
     Client::new(world, 0, users.to_vec()).touch().await;
     for (n, _, cluster) in world.running() {
@@ -240,17 +242,17 @@ async fn tell_time(world: &Arc<World>, users: &[UserId]) {
             let Ok(time) = cluster.partition(id).read(|view| view.ledger().now) else { continue };
             let ahead_ms = time.saturating_sub(world.clock(n));
             if ahead_ms > AHEAD_MAX_MS {
-                world.blame("time-is-put-right", format!("{id} at n{n} is {ahead_ms} ms ahead"));
+                world.record_violation("time-is-put-right", format!("{id} at n{n} is {ahead_ms} ms ahead"));
             }
         }
     }
 }
 
 /// Checks what clients saw by the final content of the replicas.
-pub(crate) fn conclude(world: &World, users: &[UserId]) {
+pub(crate) fn check_final_state(world: &World, users: &[UserId]) {
     for user in users {
         let id = partition_of(user, world.partitions);
-        let keeps = world.running().into_iter().find(|(_, _, cluster)| cluster.partition(id).held());
+        let keeps = world.running().into_iter().find(|(_, _, cluster)| cluster.partition(id).is_hosted());
         let Some((_, _, cluster)) = keeps else { continue };
         let read = cluster.partition(id).read(|view| {
             let history = view.history(user, 0, u64::MAX, None, ROWS_MAX).unwrap_or_default();
@@ -260,22 +262,25 @@ pub(crate) fn conclude(world: &World, users: &[UserId]) {
         let Ok((mut history, contacts)) = read else { continue };
         history.reverse();
         if let Some(pair) = history.windows(2).find(|pair| pair[0].version > pair[1].version) {
-            world.blame("versions-rise", format!("{user}: {pair:?}"));
+            world.record_violation("versions-rise", format!("{user}: {pair:?}"));
         }
         // Entries for a change of activity repeat the earlier text, so only changes of status count.
         let set = history.iter().filter(|entry| entry.reason == rollcall_presence::Reason::StatusSet);
         let committed: Vec<String> = set.filter_map(|entry| entry.text.as_deref().map(str::to_owned)).collect();
         let (writes, reads, added) = {
-            let seen = held(&world.seen);
+            let seen = lock(&world.seen);
             let writes = seen.writes.get(user).cloned().unwrap_or_default();
             let reads = seen.reads.get(user).cloned().unwrap_or_default();
             (writes, reads, seen.contacts.get(user).cloned().unwrap_or_default())
         };
-        for (check, why) in history::judge(&committed, &writes, &reads) {
-            world.blame(check, format!("{user}: {why}"));
+        for (check, reason) in history::check_history(&committed, &writes, &reads) {
+            world.record_violation(check, format!("{user}: {reason}"));
         }
         for friend in added.iter().filter(|friend| !contacts.iter().any(|(known, _)| known == *friend)) {
-            world.blame("acknowledged-is-kept", format!("{user}: the contact {friend} was acknowledged and is lost"));
+            world.record_violation(
+                "acknowledged-is-kept",
+                format!("{user}: the contact {friend} was acknowledged and is lost"),
+            );
         }
     }
 }

@@ -4,10 +4,10 @@
 //! timeout on every node.
 
 use super::{
-    chance::Chance,
     clients::Client,
-    faults::{around, home},
-    net::Ill,
+    faults::{degrade_links, home},
+    net::LinkFault,
+    rng::SeededRng,
     world::World,
 };
 use rollcall_presence::UserId;
@@ -29,7 +29,7 @@ const STREAM: u64 = 0x6c65_6173_6573;
 /// The fault number of the isolation of a leader.
 const FAULT: u64 = 2_000;
 /// How often a reader looks for a replaced leader.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The client number of the first such reader.
 const FIRST_READER: u64 = 100;
 
@@ -46,7 +46,7 @@ enum Initial {
 
 /// The election timeouts of a run in which they differ.
 pub(crate) struct Timeouts {
-    chance: Chance,
+    rng: SeededRng,
     initial: Initial,
     /// The nodes whose responses carry no promise, as those of protocol version 4. One bit for each node number.
     without_promises: u64,
@@ -56,11 +56,10 @@ impl Timeouts {
     /// The timeouts of `seed`, if it draws any. Seeds that cut single links do not: their deadlines assume the default timeout.
     pub(crate) fn of(seed: u64) -> Option<Self> {
         matches!(seed % 8, 0 | 1 | 6).then(|| {
-            let chance = Chance::new(seed ^ STREAM);
-            let initial =
-                chance.one(&[Initial::AllLong, Initial::FounderLong, Initial::Drawn]).unwrap_or(Initial::Drawn);
-            let without_promises = chance.one(&[0, 0, u64::MAX, chance.within(0..u64::MAX)]).unwrap_or(0);
-            Self { chance, initial, without_promises }
+            let rng = SeededRng::new(seed ^ STREAM);
+            let initial = rng.one(&[Initial::AllLong, Initial::FounderLong, Initial::Drawn]).unwrap_or(Initial::Drawn);
+            let without_promises = rng.one(&[0, 0, u64::MAX, rng.within(0..u64::MAX)]).unwrap_or(0);
+            Self { rng, initial, without_promises }
         })
     }
 
@@ -69,7 +68,7 @@ impl Timeouts {
         match if is_first_start { self.initial } else { Initial::Drawn } {
             Initial::FounderLong if n != 1 => SHORTEST_MS,
             Initial::AllLong | Initial::FounderLong => LONGEST_MS,
-            Initial::Drawn => self.chance.one(&ELECTION_MS).unwrap_or(LONGEST_MS),
+            Initial::Drawn => self.rng.one(&ELECTION_MS).unwrap_or(LONGEST_MS),
         }
     }
 
@@ -106,7 +105,7 @@ pub(crate) async fn test_leases(world: &Arc<World>, users: &[UserId]) -> Readers
         readers.tasks.spawn(async move {
             let mut tried_term = 0;
             while !is_over.load(Ordering::SeqCst) {
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
                 tried_term = client.read_from_replaced_leaders(&user, tried_term).await;
             }
         });
@@ -115,10 +114,10 @@ pub(crate) async fn test_leases(world: &Arc<World>, users: &[UserId]) -> Readers
     let Some(leader) = leader else { return readers };
     let all = world.all();
     world.note(format_args!("n{leader} is isolated for longer than any lease"));
-    around(world, FAULT, &all, leader, Ill { lost_percent: 100, ..Ill::default() });
-    if timeouts.initial == Initial::AllLong || timeouts.chance.percent(30) {
+    degrade_links(world, FAULT, &all, leader, LinkFault { lost_percent: 100, ..LinkFault::default() });
+    if timeouts.initial == Initial::AllLong || timeouts.rng.percent(30) {
         for n in all.into_iter().filter(|n| *n != leader) {
-            world.kill(n, timeouts.chance.percent(50));
+            world.kill(n, timeouts.rng.percent(50));
             world.start(n);
         }
     }

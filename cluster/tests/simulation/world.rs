@@ -1,16 +1,16 @@
 //! The nodes of a run. They can be killed at any moment and started again with what their disks have kept.
 
 use super::{
-    chance::Chance,
+    checker::{RecordingObserver, RunRecord},
     cuts,
-    disk::{Platter, SimDisk},
-    held,
-    judge::{Seen, Witness},
-    life::{Life, Moment},
+    disk::{DiskImage, SimDisk},
+    incarnation::{CrashPoint, Incarnation},
+    lock,
     net::Net,
+    rng::SeededRng,
     timeouts::Timeouts,
 };
-use rollcall_cluster::{Cluster, NoPresence, Options, StartError, Surroundings};
+use rollcall_cluster::{Cluster, Environment, NoPresence, Options, StartError};
 use rollcall_presence::NodeName;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,18 +33,18 @@ const PART_US: std::ops::Range<u64> = 20..2_500;
 
 /// A node, running or not.
 struct Host {
-    life: Option<Arc<Life>>,
+    incarnation: Option<Arc<Incarnation>>,
     cluster: Option<Arc<Cluster>>,
-    platter: Platter,
-    lives: u64,
+    disk_image: DiskImage,
+    incarnations: u64,
     skew_ms: i64,
 }
 
 /// All nodes of a run, and everything that they share.
 pub(crate) struct World {
-    pub(crate) chance: Arc<Chance>,
+    pub(crate) rng: Arc<SeededRng>,
     pub(crate) net: Arc<Net>,
-    pub(crate) seen: Arc<Mutex<Seen>>,
+    pub(crate) seen: Arc<Mutex<RunRecord>>,
     pub(crate) partitions: u16,
     pub(crate) nodes_at_first: u64,
     /// Whether the only faults of this run are cuts of single links and a dead node.
@@ -77,19 +77,19 @@ fn address(n: u64) -> String {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, root: &Path, seen: Seen) -> Arc<Self> {
-        let chance = Arc::new(Chance::new(seed));
+    pub(crate) fn new(seed: u64, root: &Path, seen: RunRecord) -> Arc<Self> {
+        let rng = Arc::new(SeededRng::new(seed));
         // Only one seed in eight cuts single links. These runs take ten times as long, since they have more nodes for a longer time.
         let cuts_links = seed % 8 == 2;
         let nodes_at_first = match cuts_links {
-            true => chance.within(cuts::NODES),
-            false => 3 + u64::from(chance.percent(20)),
+            true => rng.within(cuts::NODES),
+            false => 3 + u64::from(rng.percent(20)),
         };
-        let partitions = u16::try_from(chance.within(1..5)).unwrap_or(1);
-        let snapshot_entries = chance.within(SNAPSHOT_ENTRIES);
+        let partitions = u16::try_from(rng.within(1..5)).unwrap_or(1);
+        let snapshot_entries = rng.within(SNAPSHOT_ENTRIES);
         Arc::new(Self {
-            net: Net::new(Arc::clone(&chance)),
-            chance,
+            net: Net::new(Arc::clone(&rng)),
+            rng,
             seen: Arc::new(Mutex::new(seen)),
             partitions,
             nodes_at_first,
@@ -111,39 +111,39 @@ impl World {
     }
 
     pub(crate) fn note(&self, what: std::fmt::Arguments<'_>) {
-        held(&self.seen).note(self.now(), what);
+        lock(&self.seen).note(self.now(), what);
     }
 
-    pub(crate) fn blame(&self, check: &'static str, why: String) {
+    pub(crate) fn record_violation(&self, check: &'static str, reason: String) {
         // Paths are removed, since they differ between two runs of a seed.
-        let why = why.replace(&self.root.display().to_string(), "");
-        held(&self.seen).blame(self.now(), check, why);
+        let reason = reason.replace(&self.root.display().to_string(), "");
+        lock(&self.seen).record_violation(self.now(), check, reason);
     }
 
     /// The running nodes.
-    pub(crate) fn running(&self) -> Vec<(u64, Arc<Life>, Arc<Cluster>)> {
-        let hosts = held(&self.hosts);
-        let running = hosts.iter().filter_map(|(n, host)| Some((*n, host.life.clone()?, host.cluster.clone()?)));
+    pub(crate) fn running(&self) -> Vec<(u64, Arc<Incarnation>, Arc<Cluster>)> {
+        let hosts = lock(&self.hosts);
+        let running = hosts.iter().filter_map(|(n, host)| Some((*n, host.incarnation.clone()?, host.cluster.clone()?)));
         running.collect()
     }
 
     /// All nodes that were ever started and are not removed.
     pub(crate) fn all(&self) -> Vec<u64> {
-        held(&self.hosts).keys().copied().collect()
+        lock(&self.hosts).keys().copied().collect()
     }
 
-    pub(crate) fn life(&self, n: u64) -> Option<Arc<Life>> {
-        held(&self.hosts).get(&n)?.life.clone()
+    pub(crate) fn incarnation(&self, n: u64) -> Option<Arc<Incarnation>> {
+        lock(&self.hosts).get(&n)?.incarnation.clone()
     }
 
     /// The wall clock of node `n` in Unix milliseconds, including its error.
     pub(crate) fn clock(&self, n: u64) -> u64 {
-        let skew_ms = held(&self.hosts).get(&n).map_or(0, |host| host.skew_ms);
+        let skew_ms = lock(&self.hosts).get(&n).map_or(0, |host| host.skew_ms);
         (EPOCH_MS + self.now() / 1_000).saturating_add_signed(skew_ms)
     }
 
     pub(crate) fn skew(&self, n: u64, skew_ms: i64) {
-        if let Some(host) = held(&self.hosts).get_mut(&n) {
+        if let Some(host) = lock(&self.hosts).get_mut(&n) {
             host.skew_ms = skew_ms;
         }
     }
@@ -159,46 +159,46 @@ impl World {
 
     /// Marks node `n` as being removed. It ends after it has handed everything over.
     pub(crate) fn leaving(&self, n: u64) {
-        held(&self.leaving).insert(n);
+        lock(&self.leaving).insert(n);
     }
 
     /// Ends the nodes that were to be removed and are no longer members.
-    pub(crate) fn see_off(&self, members: &BTreeSet<NodeName>) {
-        let gone: Vec<u64> = held(&self.leaving).iter().copied().filter(|n| !members.contains(&name(*n))).collect();
+    pub(crate) fn stop_removed(&self, members: &BTreeSet<NodeName>) {
+        let gone: Vec<u64> = lock(&self.leaving).iter().copied().filter(|n| !members.contains(&name(*n))).collect();
         for n in gone {
             self.kill(n, false);
-            held(&self.leaving).remove(&n);
-            held(&self.hosts).remove(&n);
+            lock(&self.leaving).remove(&n);
+            lock(&self.hosts).remove(&n);
             self.note(format_args!("n{n} is no longer a member"));
         }
     }
 
     /// Starts node `n` with the content of its disk, without waiting for it. Tries again if the node could not join yet.
     pub(crate) fn start(self: &Arc<Self>, n: u64) {
-        let Some(life) = self.begin_life(n) else { return };
+        let Some(incarnation) = self.begin_incarnation(n) else { return };
         let world = Arc::clone(self);
         tokio::spawn(async move {
             world.note(format_args!("n{n} starts"));
-            let options = world.options(n, &life.dir);
-            let witness = world.witness(&life);
+            let options = world.options(n, &incarnation.dir);
+            let witness = world.witness(&incarnation);
             let started =
-                Cluster::start_within(options, witness, Arc::new(NoPresence), world.surroundings(&life)).await;
+                Cluster::start_with(options, witness, Arc::new(NoPresence), world.environment(&incarnation)).await;
             match started {
-                Ok(cluster) if life.is_alive() => {
+                Ok(cluster) if incarnation.is_alive() => {
                     world.note(format_args!("n{n} is running"));
-                    if let Some(host) = held(&world.hosts).get_mut(&n) {
+                    if let Some(host) = lock(&world.hosts).get_mut(&n) {
                         host.cluster = Some(cluster);
                     }
                 }
                 Ok(cluster) => cluster.stop().await,
-                Err(_) if !life.is_alive() => {}
+                Err(_) if !incarnation.is_alive() => {}
                 Err(error) => {
-                    let is_expected = matches!(error, StartError::NeverJoined { .. });
+                    let is_expected = matches!(error, StartError::JoinTimedOut { .. });
                     // A node that is being removed may be rejected when it starts.
-                    if !is_expected && !held(&world.leaving).contains(&n) {
-                        world.blame("starts-again", format!("n{n} failed to start: {error}"));
+                    if !is_expected && !lock(&world.leaving).contains(&n) {
+                        world.record_violation("starts-again", format!("n{n} failed to start: {error}"));
                     }
-                    world.end(n, &life, None);
+                    world.end(n, &incarnation, None);
                     sleep(Duration::from_secs(1)).await;
                     if is_expected {
                         world.start(n);
@@ -208,31 +208,32 @@ impl World {
         });
     }
 
-    fn begin_life(&self, n: u64) -> Option<Arc<Life>> {
-        let mut hosts = held(&self.hosts);
-        let fresh = || Host { life: None, cluster: None, platter: Platter::default(), lives: 0, skew_ms: 0 };
+    fn begin_incarnation(&self, n: u64) -> Option<Arc<Incarnation>> {
+        let mut hosts = lock(&self.hosts);
+        let fresh =
+            || Host { incarnation: None, cluster: None, disk_image: DiskImage::default(), incarnations: 0, skew_ms: 0 };
         let host = hosts.entry(n).or_insert_with(fresh);
-        if host.life.is_some() {
+        if host.incarnation.is_some() {
             return None;
         }
-        let dir = self.dir(n, host.lives);
-        let disk = SimDisk::new(host.platter.clone());
-        let life = Arc::new(Life {
+        let dir = self.dir(n, host.incarnations);
+        let disk = SimDisk::new(host.disk_image.clone());
+        let incarnation = Arc::new(Incarnation {
             number: n,
             alive: AtomicBool::new(true),
             disk,
             dir,
-            doom: Mutex::default(),
+            crash_plan: Mutex::default(),
             stalled_until: AtomicU64::new(0),
             clock: Box::leak(Box::default()),
             asleep: AtomicBool::new(false),
         });
-        host.life = Some(Arc::clone(&life));
-        Some(life)
+        host.incarnation = Some(Arc::clone(&incarnation));
+        Some(incarnation)
     }
 
-    fn dir(&self, n: u64, lives: u64) -> PathBuf {
-        self.root.join(format!("n{n}")).join(lives.to_string())
+    fn dir(&self, n: u64, incarnations: u64) -> PathBuf {
+        self.root.join(format!("n{n}")).join(incarnations.to_string())
     }
 
     fn options(&self, n: u64, dir: &Path) -> Options {
@@ -250,47 +251,47 @@ impl World {
         options
     }
 
-    fn witness(self: &Arc<Self>, life: &Arc<Life>) -> Arc<Witness> {
-        let (world, seen, node) = (Arc::clone(self), Arc::clone(&self.seen), life.number);
+    fn witness(self: &Arc<Self>, incarnation: &Arc<Incarnation>) -> Arc<RecordingObserver> {
+        let (world, seen, node) = (Arc::clone(self), Arc::clone(&self.seen), incarnation.number);
         let now = Arc::new(move || world.now());
-        let (world, own) = (Arc::clone(self), Arc::clone(life));
-        let alive = Arc::new(move || world.passes(&own, Moment::Publish));
-        Arc::new(Witness { node, seen, now, alive, versions: Mutex::default() })
+        let (world, own) = (Arc::clone(self), Arc::clone(incarnation));
+        let alive = Arc::new(move || world.survives(&own, CrashPoint::Publish));
+        Arc::new(RecordingObserver { node, seen, now, alive, versions: Mutex::default() })
     }
 
     /// Whether the node survives this moment.
-    fn passes(&self, life: &Arc<Life>, moment: Moment) -> bool {
-        if life.is_alive()
-            && let Some(power) = life.is_doomed(moment)
+    fn survives(&self, incarnation: &Arc<Incarnation>, moment: CrashPoint) -> bool {
+        if incarnation.is_alive()
+            && let Some(power) = incarnation.should_crash(moment)
         {
-            self.note(format_args!("n{} dies at {moment:?}", life.number));
-            self.end(life.number, life, Some(power));
+            self.note(format_args!("n{} dies at {moment:?}", incarnation.number));
+            self.end(incarnation.number, incarnation, Some(power));
         }
-        life.is_alive()
+        incarnation.is_alive()
     }
 
-    fn surroundings(self: &Arc<Self>, life: &Arc<Life>) -> Surroundings {
-        let n = life.number;
+    fn environment(self: &Arc<Self>, incarnation: &Arc<Incarnation>) -> Environment {
+        let n = incarnation.number;
         let net = Arc::clone(&self.net);
-        let disk = Arc::clone(&life.disk);
-        let (world, own) = (Arc::clone(self), Arc::clone(life));
+        let disk = Arc::clone(&incarnation.disk);
+        let (world, own) = (Arc::clone(self), Arc::clone(incarnation));
         let pace = move |part| {
-            if !world.passes(&own, Moment::Round(part)) {
+            if !world.survives(&own, CrashPoint::Batch(part)) {
                 return Err(io::Error::other("the simulated node is dead"));
             }
             let stall = own.stalled_until.load(Ordering::SeqCst).saturating_sub(world.now());
-            Ok(Duration::from_micros(stall.max(world.chance.within(PART_US))))
+            Ok(Duration::from_micros(stall.max(world.rng.within(PART_US))))
         };
         let (clock, dying) = (Arc::clone(self), Arc::clone(self));
-        let own = Arc::clone(life);
+        let own = Arc::clone(incarnation);
         let on_fatal = move |reason: &str| {
             if own.is_alive() {
-                dying.blame("runs-on", format!("n{n} exited with a fatal error: {reason}"));
+                dying.record_violation("runs-on", format!("n{n} exited with a fatal error: {reason}"));
                 dying.end(n, &own, Some(false));
             }
         };
-        Surroundings {
-            link: Some(Box::new(move |peer, side| net.plug(peer, address(n), side))),
+        Environment {
+            link: Some(Box::new(move |peer, side| net.endpoint(peer, address(n), side))),
             disk: Some(Box::new(move |path| {
                 if !path.join("db").exists() {
                     // The store is new, or the start has removed one that was never in use.
@@ -302,43 +303,43 @@ impl World {
             })),
             pace: Some(Arc::new(pace)),
             wall_clock: Some(Arc::new(move || clock.clock(n))),
-            machine: Some(life.clock),
+            machine: Some(incarnation.clock),
             snapshot_entries: Some(self.snapshot_entries),
             on_fatal: Some(Arc::new(on_fatal)),
-            ..Surroundings::default()
+            ..Environment::default()
         }
     }
 
     /// Kills node `n`. Nothing that it does afterwards has an effect. With `power` the disk also loses some or all of the data that was not
     /// synced. Returns whether the node was running.
     pub(crate) fn kill(&self, n: u64, power: bool) -> bool {
-        self.life(n).map(|life| self.end(n, &life, Some(power))).is_some()
+        self.incarnation(n).map(|incarnation| self.end(n, &incarnation, Some(power))).is_some()
     }
 
     /// Ends one start of a node. `power` is `None` if the node ended by itself.
-    fn end(&self, n: u64, life: &Arc<Life>, power: Option<bool>) {
-        if !life.alive.swap(false, Ordering::SeqCst) {
+    fn end(&self, n: u64, incarnation: &Arc<Incarnation>, power: Option<bool>) {
+        if !incarnation.alive.swap(false, Ordering::SeqCst) {
             return;
         }
-        self.net.unplug(&name(n));
-        let unsynced = life.disk.unsynced();
-        let kept = self.chance.within(0..unsynced as u64 + 1);
-        let platter = match power {
-            Some(true) => life.disk.cut_power(usize::try_from(kept).unwrap_or(0)),
-            Some(false) | None => life.disk.kill(),
+        self.net.remove_endpoint(&name(n));
+        let unsynced = incarnation.disk.unsynced();
+        let kept = self.rng.within(0..unsynced as u64 + 1);
+        let disk_image = match power {
+            Some(true) => incarnation.disk.cut_power(usize::try_from(kept).unwrap_or(0)),
+            Some(false) | None => incarnation.disk.kill(),
         };
         self.note(format_args!(
             "n{n} is dead, power cut: {power:?}, {unsynced} unsynced batches, {kept} would survive a power cut"
         ));
         let gone = {
-            let mut hosts = held(&self.hosts);
+            let mut hosts = lock(&self.hosts);
             let Some(host) = hosts.get_mut(&n) else { return };
-            host.lives += 1;
-            (host.platter, host.life) = (platter, None);
-            let next = self.dir(n, host.lives);
+            host.incarnations += 1;
+            (host.disk_image, host.incarnation) = (disk_image, None);
+            let next = self.dir(n, host.incarnations);
             let copied = std::fs::create_dir_all(next.join("store"))
                 .and_then(|()| std::fs::write(next.join("store").join("db"), []))
-                .and_then(|()| std::fs::copy(life.dir.join("watermark"), next.join("watermark")));
+                .and_then(|()| std::fs::copy(incarnation.dir.join("watermark"), next.join("watermark")));
             match copied {
                 Ok(_) => {}
                 // It died before the file existed.

@@ -104,7 +104,7 @@ async fn section(
         match section_once(homes, partition, backup, out).await {
             Err(BackupStop::Unreadable { begun }) => {
                 if begun {
-                    out.send(Item::Void.sealed().into()).await?;
+                    out.send(Item::CancelSection.sealed().into()).await?;
                 }
                 tokio::time::sleep(Duration::from_millis(BACKUP_AGAIN_MS)).await;
             }
@@ -125,7 +125,7 @@ async fn section_once(
     let mut held = BackupTotals::default();
     loop {
         let SectionPage { ticket, page } = next;
-        held = held.plus(page.held);
+        held = held.plus(page.totals);
         if !page.items.is_empty() {
             out.send(page.items.into()).await?;
         }

@@ -22,7 +22,7 @@ use crate::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use rollcall_api::warnings::WarningCode;
-use rollcall_cluster::spawn_restarted;
+use rollcall_cluster::spawn_supervised;
 use rollcall_config::Limits;
 use rollcall_presence::{NodeName, Policy, command::HISTORY_AGE_NEVER, limits::RESTORED_HISTORY_MAX};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -94,7 +94,7 @@ impl ClusterSettings {
     /// Starts the task that keeps the reports current. It runs until it is aborted.
     pub(crate) fn spawn(self: &Arc<Self>) -> JoinHandle<()> {
         let this = self.clone();
-        spawn_restarted("comparing settings", move || {
+        spawn_supervised("comparing settings", move || {
             let this = this.clone();
             async move {
                 tokio::join!(this.exchange_reports(), this.refresh_own_report());

@@ -81,7 +81,7 @@ impl BackupSections {
             Ok(page) => Ok((page, reader)),
             Err(error) => {
                 tracing::warn!(partition = %home.id(), %error, "failed to read a partition for a backup");
-                Err(if matches!(error, ReadBackupError::NotHeld(_)) {
+                Err(if matches!(error, ReadBackupError::NotHosted(_)) {
                     SectionFault::NoHome
                 } else {
                     SectionFault::Broken

@@ -165,7 +165,7 @@ impl HomePartition {
     /// Whether all changes since `revision` are known. Versions jump when a user is restored or lost replicas are given
     /// up, and deletions are forgotten after a day.
     fn is_known_since(&self, revision: u64) -> Result<bool, HomeError> {
-        let (is, forgotten) = self.group.read(|view| (view.ledger().revision, view.forgotten_deletion()))?;
+        let (is, forgotten) = self.group.read(|view| (view.ledger().revision, view.pruned_deletion()))?;
         Ok((forgotten?..=is).contains(&revision) && is - revision < RESTORED_VERSION_GAP)
     }
 

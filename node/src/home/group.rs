@@ -3,7 +3,7 @@
 use super::commit_times::CommitTimes;
 use futures::future::BoxFuture;
 use rollcall_cluster::{
-    NotHeld, NotLeader, Partition, PartitionReport, ProposeError, Role, View,
+    NotHosted, NotLeader, Partition, PartitionReport, ProposeError, Role, View,
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
 use rollcall_presence::{Command, NodeName, Outcome, PartitionId, UnixMs};
@@ -48,15 +48,15 @@ pub trait RaftGroup: Send + Sync + 'static {
     /// Calls `read` with one consistent view of the store.
     ///
     /// # Errors
-    /// [`NotHeld`] where there is no replica. `read` was not called then.
-    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHeld>;
+    /// [`NotHosted`] where there is no replica. `read` was not called then.
+    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHosted>;
 
     /// Begins to read the users as they are now, for the backup with this number. Users who are online now were online until
     /// `alive_until` at least.
     ///
     /// # Errors
-    /// [`NotHeld`] where there is no replica.
-    fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHeld>;
+    /// [`NotHosted`] where there is no replica.
+    fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHosted>;
 
     /// Reads the next page.
     ///
@@ -80,15 +80,15 @@ impl dyn RaftGroup {
     /// Reads one consistent view. No entry is applied during the read, so keep it short.
     ///
     /// # Errors
-    /// [`NotHeld`] where there is no replica.
-    pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> Result<T, NotHeld> {
+    /// [`NotHosted`] where there is no replica.
+    pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> Result<T, NotHosted> {
         let (mut read, mut result) = (Some(read), None);
         self.view(&mut |view| {
             if let Some(read) = read.take() {
                 result = Some(read(view));
             }
         })?;
-        result.ok_or(NotHeld)
+        result.ok_or(NotHosted)
     }
 }
 
@@ -102,7 +102,7 @@ impl RaftGroup for Partition {
     }
 
     fn heard_hint(&self, leader: Option<NodeName>) {
-        Self::heard_hint(self, leader);
+        Self::set_leader_hint(self, leader);
     }
 
     fn propose(self: Arc<Self>, command: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>> {
@@ -124,11 +124,11 @@ impl RaftGroup for Partition {
         Box::pin(Self::confirm(self))
     }
 
-    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHeld> {
+    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHosted> {
         Self::read(self, |view| read(view))
     }
 
-    fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHeld> {
+    fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHosted> {
         Self::begin_backup(self, backup, alive_until)
     }
 

@@ -2,7 +2,7 @@
 
 use super::partition::HomePartition;
 use crate::messages::request::{Grant, HomeError, HomeReply, HomeRequest, VettedUser};
-use rollcall_cluster::{NotHeld, ReadError, View};
+use rollcall_cluster::{NotHosted, ReadError, View};
 use rollcall_presence::{
     ListKind, NodeInstance, PublicPresence, UserId, UserRecord, Viewer,
     limits::CONTACTS_MAX,
@@ -10,8 +10,8 @@ use rollcall_presence::{
 };
 use std::sync::Arc;
 
-impl From<NotHeld> for HomeError {
-    fn from(_: NotHeld) -> Self {
+impl From<NotHosted> for HomeError {
+    fn from(_: NotHosted) -> Self {
         Self::NoHome
     }
 }

@@ -30,7 +30,7 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
 use rollcall_api::warnings::Warnings;
-use rollcall_cluster::{OnFatal, spawn_restarted, spawn_vital};
+use rollcall_cluster::{OnFatal, spawn_critical, spawn_supervised};
 use rollcall_presence::NodeInstance;
 use std::{
     sync::Arc,
@@ -145,19 +145,23 @@ impl AssembledNode {
         let looking_after_rooms = move || look_after_rooms(of_rooms.clone());
         let (for_grace, for_losses) = (node.clone(), node.clone());
         let tasks = vec![
-            spawn_vital("supervising partitions", &on_fatal, supervising),
-            spawn_vital("advancing timers", &on_fatal, tick(node.clone(), home_sync.clone())),
-            spawn_restarted("maintaining rooms", looking_after_rooms),
-            spawn_restarted("polling members in their grace period", move || for_grace.clone().poll_grace_members()),
-            spawn_restarted("tracking lost nodes", move || for_losses.clone().track_node_losses()),
-            spawn_vital("sampling statistics", &on_fatal, recent_figures::keep(node.clone())),
-            spawn_vital("checking leader leases", &on_fatal, look_for_quorums(node.clone())),
-            spawn_vital("watching the placement", &on_fatal, follow_placement(node.clone(), peers.clone())),
-            spawn_vital("watching quorum connectivity", &on_fatal, follow_majority(home_sync.clone(), peers.clone())),
-            spawn_vital("watching for isolation", &on_fatal, draining::watch_isolation(node.clone(), peers.clone())),
-            spawn_vital("watching for a drain", &on_fatal, draining::watch_drain(node.clone(), peers)),
-            spawn_vital("replicating last-seen times", &on_fatal, tell_heard(node.clone())),
-            spawn_vital("deleting expired data", &on_fatal, expiring::drop_expired(partitions)),
+            spawn_critical("supervising partitions", &on_fatal, supervising),
+            spawn_critical("advancing timers", &on_fatal, tick(node.clone(), home_sync.clone())),
+            spawn_supervised("maintaining rooms", looking_after_rooms),
+            spawn_supervised("polling members in their grace period", move || for_grace.clone().poll_grace_members()),
+            spawn_supervised("tracking lost nodes", move || for_losses.clone().track_node_losses()),
+            spawn_critical("sampling statistics", &on_fatal, recent_figures::keep(node.clone())),
+            spawn_critical("checking leader leases", &on_fatal, look_for_quorums(node.clone())),
+            spawn_critical("watching the placement", &on_fatal, follow_placement(node.clone(), peers.clone())),
+            spawn_critical(
+                "watching quorum connectivity",
+                &on_fatal,
+                follow_majority(home_sync.clone(), peers.clone()),
+            ),
+            spawn_critical("watching for isolation", &on_fatal, draining::watch_isolation(node.clone(), peers.clone())),
+            spawn_critical("watching for a drain", &on_fatal, draining::watch_drain(node.clone(), peers)),
+            spawn_critical("replicating last-seen times", &on_fatal, tell_heard(node.clone())),
+            spawn_critical("deleting expired data", &on_fatal, expiring::drop_expired(partitions)),
         ];
         Ok(Self { node, home_sync, nodes, on_fatal, supervisor, tasks: Mutex::new(tasks) })
     }

@@ -63,7 +63,7 @@ pub(crate) fn load_peer(settings: &Settings) -> Result<Option<Loaded<TlsPem>>, C
     let tls = TlsPem {
         certificate: read_pem(SETTINGS[0], &files.certificate)?,
         private_key: read_pem(SETTINGS[1], &files.private_key)?,
-        authorities: read_pem(SETTINGS[2], authorities)?,
+        ca_certificates: read_pem(SETTINGS[2], authorities)?,
     };
     Ok(Some(Loaded { tls, validity: vec![own, issuer] }))
 }

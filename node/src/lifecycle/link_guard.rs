@@ -3,7 +3,7 @@
 //! Guarantees that an empty key is never accepted, since anyone could use it, and that weak protection is reported once at the start.
 
 use super::key_file::{self, KeyFileError};
-use rollcall_cluster::stays_here;
+use rollcall_cluster::is_local_only;
 use rollcall_config::{Settings, text_file};
 use std::{
     net::SocketAddr,
@@ -142,7 +142,7 @@ pub(crate) fn key_weaknesses(settings: &Settings, keys: &ClusterSecrets) -> Vec<
 /// Warnings about weak protection of the links. `listen` is the address for other nodes.
 pub(crate) fn weaknesses(settings: &Settings, keys: &ClusterSecrets, listen: SocketAddr) -> Vec<String> {
     let mut weak = key_weaknesses(settings, keys);
-    let others = !listen.ip().to_canonical().is_loopback() || settings.cluster.join.iter().any(|at| !stays_here(at));
+    let others = !listen.ip().to_canonical().is_loopback() || settings.cluster.join.iter().any(|at| !is_local_only(at));
     if others && settings.peer.certificate.is_none() {
         weak.push(
             "peer connections to other machines are not encrypted, so their traffic can be read and modified in \

@@ -269,7 +269,7 @@ impl Reloader {
                     .into(),
             );
         }
-        self.cluster.take_keys(&now.all());
+        self.cluster.replace_keys(&now.all());
         self.cluster_settings.set_cluster_keys(now.all());
         self.cluster_keys = now;
         Ok(true)

@@ -31,7 +31,7 @@ use crate::{
 };
 use rollcall_api::{Api, ApiOptions, Certificates, CertificatesError, Connections, Keys, TokenClock, keys::KeysError};
 use rollcall_cluster::{
-    Cluster, Options, Role, StartError, Surroundings, TlsPem, end_process, spawn_restarted, spawn_vital,
+    Cluster, Environment, Options, Role, StartError, TlsPem, exit_process, spawn_critical, spawn_supervised,
 };
 use rollcall_config::Settings;
 use rollcall_presence::{InvalidId, NodeInstance, NodeName, PartitionId, ZoneName};
@@ -113,7 +113,7 @@ impl ServeError {
 pub async fn run(settings: Settings, source: SettingsSource) -> Result<(), ServeError> {
     let signals::Signals { mut stop, reload } = signals::listen().map_err(ServeError::Signals)?;
     let started = tokio::select! {
-        started = start_from(settings, source.asked_by(reload), Surroundings::default()) => started?,
+        started = start_from(settings, source.asked_by(reload), Environment::default()) => started?,
         _ = stop.changed() => return Ok(()),
     };
     tokio::select! {
@@ -149,14 +149,14 @@ pub struct RunningNode {
 /// # Errors
 /// [`ServeError`].
 pub async fn start(settings: Settings) -> Result<RunningNode, ServeError> {
-    start_within(settings, Surroundings::default()).await
+    start_within(settings, Environment::default()).await
 }
 
 /// The same, with links, disk and the end of the process passed in.
 ///
 /// # Errors
 /// [`ServeError`].
-pub async fn start_within(settings: Settings, surroundings: Surroundings) -> Result<RunningNode, ServeError> {
+pub async fn start_within(settings: Settings, surroundings: Environment) -> Result<RunningNode, ServeError> {
     let source = SettingsSource::fixed(settings.clone());
     start_from(settings, source, surroundings).await
 }
@@ -237,7 +237,7 @@ impl Secrets {
 async fn start_from(
     mut settings: Settings,
     source: SettingsSource,
-    surroundings: Surroundings,
+    surroundings: Environment,
 ) -> Result<RunningNode, ServeError> {
     let name = NodeName::new(&settings.node.name)?;
     let started = settings.clone();
@@ -270,9 +270,9 @@ async fn start_from(
     let (mut serving, vital) = (Vec::new(), &assembled.on_fatal);
     if let Some(ops) = ops {
         let answering = rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone()));
-        serving.push(spawn_vital("serving operators", vital, answering));
+        serving.push(spawn_critical("serving operators", vital, answering));
     }
-    serving.push(spawn_vital("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped))));
+    serving.push(spawn_critical("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped))));
     let config = source.file().map(ToOwned::to_owned);
     let reloading = Reloader {
         source,
@@ -288,7 +288,7 @@ async fn start_from(
         seen,
         warnings: node.warnings.clone(),
     };
-    let mut tending = vec![spawn_restarted("reloading keys and certificates", move || reloading.clone().run())];
+    let mut tending = vec![spawn_supervised("reloading keys and certificates", move || reloading.clone().run())];
     tending.push(cluster_settings.spawn());
     if !settled(&node, &cluster, &cluster_settings).await {
         tending.iter().for_each(JoinHandle::abort);
@@ -311,8 +311,8 @@ fn tend_data_dir(data_dir: &std::path::Path, node: &Node) -> [JoinHandle<()>; 2]
     let (alive, homes) = (data_dir.join(alive::FILE), node.homes.clone());
     let (data_dir, warnings) = (data_dir.to_owned(), node.warnings.clone());
     [
-        spawn_restarted("updating the alive-until file", move || alive::keep(alive.clone(), homes.clone())),
-        spawn_restarted("monitoring disk space", move || disk_space::monitor(data_dir.clone(), warnings.clone())),
+        spawn_supervised("updating the alive-until file", move || alive::keep(alive.clone(), homes.clone())),
+        spawn_supervised("monitoring disk space", move || disk_space::monitor(data_dir.clone(), warnings.clone())),
     ]
 }
 
@@ -359,16 +359,16 @@ async fn assemble(
     settings: &Settings,
     options: Options,
     keys: Keys,
-    surroundings: Surroundings,
+    surroundings: Environment,
 ) -> Result<(Arc<Cluster>, AssembledNode, Arc<Keys>, Arc<ClusterSettings>), ServeError> {
     let policy = watch::Sender::new(cluster_settings::initial_policy(&settings.limits));
     let cluster_keys = options.cluster_keys.clone();
     let options = Options { policy: policy.subscribe(), ..options };
     let (fanout, lane) = (Arc::new(Fanout::default()), Arc::new(LaneServer::default()));
-    let on_fatal = surroundings.on_fatal.clone().unwrap_or_else(end_process);
-    let (handing_over, fatal) = (Some(lane.handing_over()), Some(on_fatal.clone()));
-    let surroundings = Surroundings { handing_over, on_fatal: fatal, ..surroundings };
-    let cluster = Cluster::start_within(options, fanout.clone(), lane.clone(), surroundings).await?;
+    let on_fatal = surroundings.on_fatal.clone().unwrap_or_else(exit_process);
+    let (before_transfer, fatal) = (Some(lane.handing_over()), Some(on_fatal.clone()));
+    let surroundings = Environment { before_transfer, on_fatal: fatal, ..surroundings };
+    let cluster = Cluster::start_with(options, fanout.clone(), lane.clone(), surroundings).await?;
     let clock: Arc<dyn Clock> = Arc::new(ClusterClock::new(cluster.clone()));
     let identity = cluster.identity();
     let groups = (0..cluster.partitions()).map(|p| cluster.partition(PartitionId(p)).clone() as Arc<dyn RaftGroup>);
@@ -388,7 +388,7 @@ async fn assemble(
     };
     let assembled = AssembledNode::new(parts).await?;
     let present = cluster.clone();
-    let keys = Arc::new(keys.judged_by(TokenClock::new(move || present.even_unix_ms())));
+    let keys = Arc::new(keys.judged_by(TokenClock::new(move || present.steady_unix_ms())));
     let local = LocalSettings::new(settings.clone(), identity.clone(), keys.clone(), cluster_keys);
     let (node, home_sync) = (assembled.node.clone(), assembled.home_sync.clone());
     let cluster_settings = ClusterSettings::new(ClusterSettingsParts { local, node, home_sync, policy });

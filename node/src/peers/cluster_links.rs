@@ -45,11 +45,11 @@ impl PeerLinks for ClusterLinks {
         question: Vec<u8>,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
-        Box::pin(self.cluster.ask(peer, question, deadline))
+        Box::pin(self.cluster.request(peer, question, deadline))
     }
 
     fn tell(&self, peer: &NodeName, message: Vec<u8>) -> bool {
-        self.cluster.tell(peer, message)
+        self.cluster.notify(peer, message)
     }
 
     fn placement(&self) -> watch::Receiver<Arc<Placement>> {
@@ -73,7 +73,7 @@ impl PeerLinks for ClusterLinks {
     }
 
     fn deaths(&self) -> u64 {
-        self.cluster.deaths()
+        self.cluster.death_count()
     }
 
     fn catch_up(&self) -> BoxFuture<'_, bool> {
@@ -86,9 +86,9 @@ impl From<AdminError> for AdminRefusal {
         match error {
             AdminError::Unknown => Self::Unknown,
             AdminError::LastReplica => Self::LastReplica,
-            AdminError::Refused(why) => Self::Refused(why),
+            AdminError::Rejected(why) => Self::Refused(why),
             AdminError::NoLeader => Self::NoLeader,
-            AdminError::Unsure => Self::Unsure,
+            AdminError::OutcomeUnknown => Self::Unsure,
         }
     }
 }

@@ -136,7 +136,7 @@ impl PeerNodes {
         match answer {
             Ok(bytes) => peer::open_reply(&bytes).ok_or(PeerError::Unanswered),
             Err(LinkError::Unreachable(_)) => Err(PeerError::Unreachable),
-            Err(LinkError::Unanswered(_)) => Err(PeerError::Unanswered),
+            Err(LinkError::NoResponse(_)) => Err(PeerError::Unanswered),
         }
     }
 

@@ -7,7 +7,7 @@ use crate::lifecycle::data_dir;
 use clap::Args;
 use rollcall_cluster::{
     StartError,
-    recover::{self, Completeness, PartitionRemains, Remains},
+    recover::{self, Completeness, SurvivingData, SurvivingPartition},
 };
 use rollcall_presence::NodeName;
 use std::{
@@ -40,7 +40,7 @@ trait Recovery {
     type Error: std::fmt::Display;
 
     /// Reads what data is left, and changes nothing.
-    fn inspect(&self, data_dir: &Path) -> Result<Remains, Self::Error>;
+    fn inspect(&self, data_dir: &Path) -> Result<SurvivingData, Self::Error>;
 
     /// Makes this node the only one of the cluster, with the data that is left.
     fn force(&self, data_dir: &Path) -> Result<(), Self::Error>;
@@ -52,7 +52,7 @@ struct ClusterRecovery(tokio::runtime::Runtime);
 impl Recovery for ClusterRecovery {
     type Error = StartError;
 
-    fn inspect(&self, data_dir: &Path) -> Result<Remains, StartError> {
+    fn inspect(&self, data_dir: &Path) -> Result<SurvivingData, StartError> {
         self.0.block_on(recover::inspect(data_dir))
     }
 
@@ -129,17 +129,18 @@ fn talk<R: Recovery>(
 }
 
 /// Describes what is left and what may be lost.
-fn account(remains: &Remains) -> String {
-    let Remains { cluster_id, node, others, users, partitions } = remains;
+fn account(remains: &SurvivingData) -> String {
+    let SurvivingData { cluster_id, node, others, users, partitions } = remains;
     let others: Vec<&str> = others.iter().map(NodeName::as_str).collect();
     let gone = if others.is_empty() { "none".into() } else { others.join(", ") };
     let mut text = format!(
         "This is node {node} of cluster {cluster_id}.\n\
          {node} becomes the only node. Permanently removed: {gone}. Never start a removed node with its existing data.\n\n"
     );
-    let of = |wanted: fn(&Completeness) -> bool| partitions.iter().filter(|p| wanted(&p.kept)).collect::<Vec<_>>();
-    let whole = of(|k| matches!(k, Completeness::Upto(_)));
-    let partly = of(|k| matches!(k, Completeness::Partly(_)));
+    let of =
+        |wanted: fn(&Completeness) -> bool| partitions.iter().filter(|p| wanted(&p.completeness)).collect::<Vec<_>>();
+    let whole = of(|k| matches!(k, Completeness::UpTo(_)));
+    let partly = of(|k| matches!(k, Completeness::Partial(_)));
     let nothing = of(|k| matches!(k, Completeness::Nothing));
     text.push_str(&format!(
         "Remaining data: {users} users in {} of {} partitions.\n",
@@ -172,7 +173,7 @@ fn account(remains: &Remains) -> String {
 }
 
 /// Lists partitions: `0, 4, 7 and 12 more`.
-fn named(partitions: &[&PartitionRemains]) -> String {
+fn named(partitions: &[&SurvivingPartition]) -> String {
     let ids: Vec<String> = partitions.iter().take(NAMED_MAX).map(|p| p.id.to_string()).collect();
     match partitions.len().saturating_sub(NAMED_MAX) {
         0 => ids.join(", "),
@@ -180,7 +181,7 @@ fn named(partitions: &[&PartitionRemains]) -> String {
     }
 }
 
-fn next(remains: &Remains, data_dir: &Path) -> String {
+fn next(remains: &SurvivingData, data_dir: &Path) -> String {
     format!(
         "Done. Start the node as before; it runs as a single-node cluster. Then start other nodes with empty data \
          directories and --join; they replicate everything from it.\nKeep a copy of {} until you have verified \
@@ -202,13 +203,13 @@ mod tests {
 
     struct Plain {
         forced: Cell<bool>,
-        remains: Result<Remains, &'static str>,
+        remains: Result<SurvivingData, &'static str>,
     }
 
     impl Recovery for Plain {
         type Error = &'static str;
 
-        fn inspect(&self, _: &Path) -> Result<Remains, &'static str> {
+        fn inspect(&self, _: &Path) -> Result<SurvivingData, &'static str> {
             self.remains.clone()
         }
 
@@ -219,11 +220,15 @@ mod tests {
     }
 
     fn plain() -> Plain {
-        let kept = [Completeness::Upto(12), Completeness::Partly(3), Completeness::Nothing];
-        let partitions = (0..).map(PartitionId).zip(kept).map(|(id, kept)| PartitionRemains { id, kept }).collect();
+        let kept = [Completeness::UpTo(12), Completeness::Partial(3), Completeness::Nothing];
+        let partitions = (0..)
+            .map(PartitionId)
+            .zip(kept)
+            .map(|(id, completeness)| SurvivingPartition { id, completeness })
+            .collect();
         let name = |name| NodeName::new(name).unwrap();
         let others = vec![name("n1"), name("n2")];
-        let remains = Remains { cluster_id: "c".into(), node: name("n3"), others, users: 7, partitions };
+        let remains = SurvivingData { cluster_id: "c".into(), node: name("n3"), others, users: 7, partitions };
         Plain { forced: Cell::new(false), remains: Ok(remains) }
     }
 
@@ -276,8 +281,8 @@ mod tests {
 
     #[test]
     fn many_partitions_are_counted() {
-        let partitions: Vec<PartitionRemains> =
-            (0..25).map(PartitionId).map(|id| PartitionRemains { id, kept: Completeness::Nothing }).collect();
+        let partitions: Vec<SurvivingPartition> =
+            (0..25).map(PartitionId).map(|id| SurvivingPartition { id, completeness: Completeness::Nothing }).collect();
         assert!(named(&partitions.iter().collect::<Vec<_>>()).ends_with("18, 19 and 5 more"));
     }
 }

@@ -25,7 +25,7 @@ use receiver::Receiver;
 use registration::Registration;
 use reset::ResetSender;
 use rollcall_api::figures::WebhookFigures;
-use rollcall_cluster::spawn_restarted;
+use rollcall_cluster::spawn_supervised;
 use rollcall_config::Webhook;
 use rollcall_presence::{
     PartitionId,
@@ -128,16 +128,16 @@ impl Webhooks {
         let registrations = self.receivers.iter().map(|receiver| Registration::start(node, &receiver.settings.name));
         for (receiver, registration) in self.receivers.iter().zip(join_all(registrations).await) {
             let resets = ResetSender::new(node, receiver, registration.is_new_cluster);
-            tasks.push(spawn_restarted("resetting a webhook", move || resets.clone().run()));
-            tasks.push(spawn_restarted("registering a webhook", move || registration.clone().run()));
+            tasks.push(spawn_supervised("resetting a webhook", move || resets.clone().run()));
+            tasks.push(spawn_supervised("registering a webhook", move || registration.clone().run()));
             for home in node.homes.partitions() {
                 let (node, home, receiver) = (node.clone(), home.clone(), receiver.clone());
                 let run = move || PartitionSender::run(node.clone(), home.clone(), receiver.clone());
-                tasks.push(spawn_restarted("posting to a webhook", run));
+                tasks.push(spawn_supervised("posting to a webhook", run));
             }
         }
         let (node, receivers) = (node.clone(), self.receivers.clone());
-        tasks.push(spawn_restarted("monitoring webhooks", move || monitor::run(node.clone(), receivers.clone())));
+        tasks.push(spawn_supervised("monitoring webhooks", move || monitor::run(node.clone(), receivers.clone())));
         tasks
     }
 

@@ -5,18 +5,18 @@
 mod client;
 mod clustered;
 mod ending;
+#[path = "../../../cluster/tests/bench/endpoint.rs"]
+mod endpoint;
 mod failing;
 mod forwarding;
+#[path = "../../../cluster/tests/bench/in_memory_network.rs"]
+mod in_memory_network;
 mod net;
 mod operating;
-#[path = "../../../cluster/tests/bench/plug.rs"]
-mod plug;
 mod real;
 mod room_grace;
 mod rooms;
 mod settings;
 mod stage;
-#[path = "../../../cluster/tests/bench/switchboard.rs"]
-mod switchboard;
 mod users_by_status;
 mod watching;

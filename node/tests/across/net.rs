@@ -62,7 +62,7 @@ impl Net {
         let lanes = self.lanes.lock().unwrap();
         for (at, of) in [(one, other), (other, one)] {
             let ((_, lane), (of, _)) = (&lanes[at], &lanes[of]);
-            if is { lane.linked(&peer(of)) } else { lane.unlinked(&peer(of)) }
+            if is { lane.on_linked(&peer(of)) } else { lane.on_unlinked(&peer(of)) }
         }
     }
 
@@ -84,11 +84,11 @@ impl Net {
         tokio::spawn(async move {
             while let Some(item) = items.recv().await {
                 match item {
-                    Item::Tell(message) => lane.told(&from, message),
+                    Item::Tell(message) => lane.on_notification(&from, message),
                     Item::Question(question, answer) => {
                         let (lane, net, from, to) = (lane.clone(), net.clone(), from.clone(), to.clone());
                         tokio::spawn(async move {
-                            if let Some(reply) = lane.asked(&from, question).await
+                            if let Some(reply) = lane.on_request(&from, question).await
                                 && !net.is_cut(&to, &from.name)
                             {
                                 let _ = answer.send(reply);
@@ -128,7 +128,7 @@ impl PeerLinks for NetLinks {
             }
             match tokio::time::timeout(wait, answered).await {
                 Ok(Ok(reply)) => Ok(reply),
-                _ => Err(LinkError::Unanswered(to.clone())),
+                _ => Err(LinkError::NoResponse(to.clone())),
             }
         })
     }

@@ -2,10 +2,10 @@
 
 use super::{
     client::Services,
+    in_memory_network::InMemoryNetwork,
     stage::{DEADLINE, node_name},
-    switchboard::Switchboard,
 };
-use rollcall_cluster::{Cluster, Options, Role, Surroundings};
+use rollcall_cluster::{Cluster, Environment, Options, Role};
 use rollcall_config::Settings;
 use rollcall_node::{
     clock::SystemClock,
@@ -29,7 +29,7 @@ pub struct RealNode {
 }
 
 pub struct Real {
-    pub board: Arc<Switchboard>,
+    pub board: Arc<InMemoryNetwork>,
     pub nodes: Vec<Option<RealNode>>,
     dir: tempfile::TempDir,
     settings: Settings,
@@ -45,7 +45,7 @@ impl Real {
         let mut settings = Settings::default();
         settings.presence.grace_ms = grace_ms;
         let mut real =
-            Self { board: Switchboard::new(), nodes: Vec::new(), dir: tempfile::tempdir().unwrap(), settings };
+            Self { board: InMemoryNetwork::new(), nodes: Vec::new(), dir: tempfile::tempdir().unwrap(), settings };
         for index in 0..3 {
             let node = real.start(index).await;
             real.nodes.push(Some(node));
@@ -66,12 +66,12 @@ impl Real {
             ..Options::new(self.dir.path().join(name.as_str()), name)
         };
         let (lane, fanout) = (Arc::<LaneServer>::default(), Arc::<Fanout>::default());
-        let surroundings = Surroundings {
+        let surroundings = Environment {
             link: Some(self.board.make_link(&address(index), b"key")),
-            handing_over: Some(lane.handing_over()),
-            ..Surroundings::default()
+            before_transfer: Some(lane.handing_over()),
+            ..Environment::default()
         };
-        let cluster = Cluster::start_within(options, fanout.clone(), lane.clone(), surroundings).await.unwrap();
+        let cluster = Cluster::start_with(options, fanout.clone(), lane.clone(), surroundings).await.unwrap();
         let groups = (0..PARTITIONS).map(|p| cluster.partition(PartitionId(p)).clone() as Arc<dyn RaftGroup>);
         let instance =
             NodeInstance { node: cluster.identity().node.clone(), generation: cluster.identity().generation };
@@ -149,7 +149,7 @@ impl Real {
 
     /// Ends a node without notifying the others.
     pub async fn kill(&mut self, index: usize) {
-        self.board.unplug(&node_name(index));
+        self.board.remove_endpoint(&node_name(index));
         let gone = self.nodes[index].take().unwrap();
         gone.assembled.stop();
         gone.cluster.stop().await;

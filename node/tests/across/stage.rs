@@ -4,7 +4,7 @@ use super::net::{Net, NetLinks};
 use crate::alone::OnlyNode;
 use futures::future::BoxFuture;
 use rollcall_cluster::{
-    Cluster, NotHeld, NotLeader, Observer, Options, Partition, PartitionReport, ProposeError, Role, View,
+    Cluster, NotHosted, NotLeader, Observer, Options, Partition, PartitionReport, ProposeError, Role, View,
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
 use rollcall_config::Settings;
@@ -113,14 +113,14 @@ impl RaftGroup for Shared {
         })
     }
 
-    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHeld> {
+    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHosted> {
         let breaks = self.breaks.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
         assert!(breaks.is_err(), "planned");
-        if self.held.load(Ordering::Relaxed) { self.inner.read(|view| read(view)) } else { Err(NotHeld) }
+        if self.held.load(Ordering::Relaxed) { self.inner.read(|view| read(view)) } else { Err(NotHosted) }
     }
 
-    fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHeld> {
-        if self.held.load(Ordering::Relaxed) { self.inner.begin_backup(backup, alive_until) } else { Err(NotHeld) }
+    fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHosted> {
+        if self.held.load(Ordering::Relaxed) { self.inner.begin_backup(backup, alive_until) } else { Err(NotHosted) }
     }
 
     fn read_backup(&self, reader: &mut BackupReader) -> Result<BackupPage, ReadBackupError> {

@@ -2,7 +2,7 @@
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
 use ractor::{Actor, ActorRef};
-use rollcall_cluster::{Cluster, NoPresence, Options, Surroundings};
+use rollcall_cluster::{Cluster, Environment, NoPresence, Options};
 use rollcall_node::{
     clock::Clock,
     home::{
@@ -113,7 +113,7 @@ pub struct SingleHome {
 impl SingleHome {
     /// Starts a home with these rules. The cluster keeps history for the same time.
     pub async fn start(rules: HomeRules) -> Self {
-        Self::start_within(rules, Arc::default(), Surroundings::default()).await
+        Self::start_within(rules, Arc::default(), Environment::default()).await
     }
 
     /// The same, but the cluster uses the same clock as the home.
@@ -121,18 +121,18 @@ impl SingleHome {
         let hands: Arc<Hands> = Arc::default();
         let shown = hands.clone();
         let surroundings =
-            Surroundings { wall_clock: Some(Arc::new(move || shown.unix_ms())), ..Surroundings::default() };
+            Environment { wall_clock: Some(Arc::new(move || shown.unix_ms())), ..Environment::default() };
         Self::start_within(rules, hands, surroundings).await
     }
 
-    async fn start_within(rules: HomeRules, hands: Arc<Hands>, surroundings: Surroundings) -> Self {
+    async fn start_within(rules: HomeRules, hands: Arc<Hands>, surroundings: Environment) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let mut options = Options::new(folder.path().join("data"), NodeName::new("n1").unwrap());
         options.partitions = 1;
         let policy = rollcall_presence::Policy { history_age_ms: rules.history_age_ms, ..Default::default() };
         options.policy = tokio::sync::watch::channel(policy).1;
         let observer = Arc::new(Fanout::default());
-        let cluster = Cluster::start_within(options, observer, Arc::new(NoPresence), surroundings).await.unwrap();
+        let cluster = Cluster::start_with(options, observer, Arc::new(NoPresence), surroundings).await.unwrap();
         let group = cluster.partition(PartitionId(0)).clone();
         let home = HomePartition::new(group, rules, hands.clone(), nobody());
         let (actor, _) = PartitionActor::spawn(None, PartitionActor, home.clone()).await.unwrap();

@@ -1,13 +1,13 @@
 //! Tests that bytes from strangers and broken peers do no harm.
 
-use super::bench::{BenchNode, DEADLINE, With, linked, name, two, until};
+use super::support::{DEADLINE, NodeOptions, TestNode, linked, name, two, until};
 use crate::links::{
     KeepAlive,
-    bounds::{FRAME_MAX_BYTES, HANDSHAKE_MAX_MS, PROTOCOL, STRANGERS_MAX},
-    dial::{DialFailure, greet, next_greeting},
-    handshake::{Challenge, ClusterKey, Greeting, HandshakeRefusal, Hello, Lane},
-    interface::{JoinFailure, NoPresence, Peer, PeerAt, PeerSide, PresenceLane},
+    dial::{DialFailure, handshake, next_handshake_message},
+    handshake::{Challenge, ClusterKey, HandshakeMessage, HandshakeRejection, Hello, Lane},
+    interface::{JoinFailure, NoPresence, Peer, PeerAddress, PeerHandler, PresenceLane},
     keys::ClusterKeys,
+    limits::{FRAME_MAX_BYTES, HANDSHAKE_MAX_MS, HANDSHAKES_MAX, PROTOCOL},
     link_context::LinkContext,
     outbox::{Incoming, LaneOutbox, OutboxStream},
     transport::{self, Acceptor, ConnectionOrigin, LaneService, Transport, connections},
@@ -34,7 +34,7 @@ fn transport() -> Transport {
     Transport { keep_alive: KeepAlive::default(), tls: None }
 }
 
-async fn channel(to: &BenchNode) -> Channel {
+async fn channel(to: &TestNode) -> Channel {
     let address = to.address.to_string();
     transport().endpoint(&address, &address).unwrap().connect().await.unwrap()
 }
@@ -48,11 +48,11 @@ async fn noise_on_the_port_does_no_harm() {
             stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
         }
         let _ = stream.write_all(&noise(seed, 3_000)).await; // the node may have hung up already
-        let mut answer = Vec::new();
-        let _ = tokio::time::timeout(Duration::from_millis(20), stream.read_to_end(&mut answer)).await;
+        let mut response = Vec::new();
+        let _ = tokio::time::timeout(Duration::from_millis(20), stream.read_to_end(&mut response)).await;
     }
     assert_eq!(b.control(&a, b"x").await.unwrap(), b"control: x");
-    assert_eq!(*b.heard.events.lock(), ["+a"]);
+    assert_eq!(*b.received.events.lock(), ["+a"]);
 }
 
 #[tokio::test]
@@ -61,8 +61,8 @@ async fn a_connection_that_does_not_begin_is_hung_up_on() {
     for beginning in [&b""[..], b"PRI * HTTP/2.0"] {
         let mut stream = TcpStream::connect(a.address).await.unwrap();
         stream.write_all(beginning).await.unwrap();
-        let mut answer = Vec::new();
-        let hung_up = tokio::time::timeout(DEADLINE, stream.read_to_end(&mut answer)).await;
+        let mut response = Vec::new();
+        let hung_up = tokio::time::timeout(DEADLINE, stream.read_to_end(&mut response)).await;
         let _ = hung_up.expect("in time"); // cleanly or not
     }
     assert_eq!(b.control(&a, b"x").await.unwrap(), b"control: x");
@@ -77,7 +77,7 @@ async fn a_stranger_that_greets_with_noise_or_with_too_much_is_hung_up_on() {
     greetings.push([&[0, 1, 0, 253][..], &[255; 8]].concat());
     for greeting in greetings {
         let (outbox, body) = LaneOutbox::new(10, 1_000);
-        outbox.greet(greeting);
+        outbox.push_handshake(greeting);
         let opened = transport::open(channel(&a).await, body).await;
         let Ok(mut incoming) = opened else { continue };
         let ended = tokio::time::timeout(DEADLINE, incoming.message()).await.expect("it is hung up on");
@@ -88,10 +88,10 @@ async fn a_stranger_that_greets_with_noise_or_with_too_much_is_hung_up_on() {
 
 #[tokio::test]
 async fn strangers_that_say_nothing_are_few_and_make_room_again() {
-    let a = BenchNode::start("a", With::default()).await;
+    let a = TestNode::start("a", NodeOptions::default()).await;
     let mut held = Vec::new();
-    let mut refused = 0;
-    while held.len() + refused < 2 * STRANGERS_MAX {
+    let mut rejected = 0;
+    while held.len() + rejected < 2 * HANDSHAKES_MAX {
         let channel = channel(&a).await;
         for _ in 0..8 {
             let (outbox, body) = LaneOutbox::new(10, 1_000);
@@ -99,25 +99,25 @@ async fn strangers_that_say_nothing_are_few_and_make_room_again() {
                 Ok(incoming) => held.push((outbox, incoming)),
                 Err(status) => {
                     assert_eq!(status.code(), tonic::Code::ResourceExhausted);
-                    refused += 1;
+                    rejected += 1;
                 }
             }
         }
     }
-    assert_eq!(held.len(), STRANGERS_MAX);
-    let patience = DEADLINE + Duration::from_millis(2 * HANDSHAKE_MAX_MS);
+    assert_eq!(held.len(), HANDSHAKES_MAX);
+    let max_wait = DEADLINE + Duration::from_millis(2 * HANDSHAKE_MAX_MS);
     for (_, incoming) in &mut held {
-        let ended = tokio::time::timeout(patience, incoming.message()).await.expect("it is hung up on");
+        let ended = tokio::time::timeout(max_wait, incoming.message()).await.expect("it is hung up on");
         assert!(!matches!(ended, Ok(Some(_))));
     }
-    let b = BenchNode::start("b", With::default()).await;
-    super::bench::acquaint(&[&a, &b]);
+    let b = TestNode::start("b", NodeOptions::default()).await;
+    super::support::introduce(&[&a, &b]);
     linked(&a, &b).await;
 }
 
-struct Nobody(Arc<dyn PresenceLane>);
+struct NullHandler(Arc<dyn PresenceLane>);
 
-impl PeerSide for Nobody {
+impl PeerHandler for NullHandler {
     fn admits(&self, _: &Peer) -> bool {
         false
     }
@@ -137,7 +137,7 @@ impl PeerSide for Nobody {
         _: rollcall_presence::PartitionId,
         _: crate::links::interface::LeaderVote,
         _: crate::links::interface::GroupSnapshot,
-    ) -> futures::future::BoxFuture<'a, Option<crate::links::interface::SnapshotAnswer>> {
+    ) -> futures::future::BoxFuture<'a, Option<crate::links::interface::GroupSnapshotResponse>> {
         Box::pin(std::future::ready(None))
     }
 
@@ -165,39 +165,42 @@ async fn a_member_that_says_what_makes_no_sense_loses_its_lane_and_nothing_else(
         ClusterKeys::new(&[b"the key".to_vec()]),
         transport(),
         None,
-        Arc::new(Nobody(Arc::new(NoPresence))),
+        Arc::new(NullHandler(Arc::new(NoPresence))),
     );
     context.known.write().cluster_id = "c1".into();
     for seed in 0..60 {
         let lane = [Lane::Raft, Lane::Presence, Lane::Snapshot][seed as usize % 3];
         let (outbox, body) = LaneOutbox::new(10, 1_000);
-        let greeted = greet(&context, channel(&a).await, lane, Some(&a.name), (&outbox, body), &key).await;
+        let greeted = handshake(&context, channel(&a).await, lane, Some(&a.name), (&outbox, body), &key).await;
         let (mut incoming, peer) = greeted.unwrap();
         assert_eq!(peer.name, a.name);
-        outbox.greet(noise(seed, 18 + 40 * seed as usize));
+        outbox.push_handshake(noise(seed, 18 + 40 * seed as usize));
         let ended = async { while let Ok(Some(_)) = incoming.message().await {} };
         // The lane ends once both sides have ended it.
         outbox.finish();
         tokio::time::timeout(DEADLINE, ended).await.expect("it is hung up on");
     }
-    until("nothing is left of it", || a.heard.events.lock().len() == 1).await;
+    until("nothing is left of it", || a.received.events.lock().len() == 1).await;
     assert_eq!(b.control(&a, b"x").await.unwrap(), b"control: x");
-    assert_eq!(*b.heard.events.lock(), ["+a"]);
+    assert_eq!(*b.received.events.lock(), ["+a"]);
 }
 
 #[tokio::test]
 async fn a_dialler_without_the_key_is_refused_and_gets_no_proof_to_work_on() {
-    let a = BenchNode::start("a", With::default()).await;
+    let a = TestNode::start("a", NodeOptions::default()).await;
     let me = Peer { name: name("m"), raft_id: 1, generation: 1 };
     for lane in [Lane::Raft, Lane::Presence, Lane::Snapshot, Lane::Join] {
         let (outbox, body) = LaneOutbox::new(10, 1_000);
         let (cluster_id, to) = ("c1".to_owned(), Some(a.name.clone()));
         let hello = Hello { protocol: PROTOCOL, lane, cluster_id, to, from: (&me).into(), nonce: [1; 32] };
-        outbox.greet(Greeting::Hello(hello).encoded());
-        outbox.greet(Greeting::Proof([7; 32]).encoded());
+        outbox.push_handshake(HandshakeMessage::Hello(hello).encoded());
+        outbox.push_handshake(HandshakeMessage::Proof([7; 32]).encoded());
         let mut incoming = transport::open(channel(&a).await, body).await.unwrap();
-        assert!(matches!(next_greeting(&mut incoming).await, Ok(Greeting::Challenge(_))));
-        assert_eq!(next_greeting(&mut incoming).await, Err(DialFailure::Refused(HandshakeRefusal::WrongKey)));
+        assert!(matches!(next_handshake_message(&mut incoming).await, Ok(HandshakeMessage::Challenge(_))));
+        assert_eq!(
+            next_handshake_message(&mut incoming).await,
+            Err(DialFailure::Rejected(HandshakeRejection::WrongKey))
+        );
     }
 }
 
@@ -208,13 +211,13 @@ impl Acceptor for Impostor {
     fn opened(self: Arc<Self>, mut incoming: Incoming, _: ConnectionOrigin) -> Result<OutboxStream, tonic::Status> {
         let (outbox, body) = LaneOutbox::new(10, 1_000);
         tokio::spawn(async move {
-            let Ok(Greeting::Hello(hello)) = next_greeting(&mut incoming).await else { return };
+            let Ok(HandshakeMessage::Hello(hello)) = next_handshake_message(&mut incoming).await else { return };
             let name = hello.to.unwrap_or_else(|| name("i"));
             let from = (&Peer { name, raft_id: 1, generation: 1 }).into();
             let challenge = Challenge { cluster_id: hello.cluster_id, from, nonce: [2; 32] };
-            outbox.greet(Greeting::Challenge(challenge).encoded());
-            let Ok(Greeting::Proof(proof)) = next_greeting(&mut incoming).await else { return };
-            outbox.greet(Greeting::Welcome(proof).encoded()); // the dialer's own proof, sent back
+            outbox.push_handshake(HandshakeMessage::Challenge(challenge).encoded());
+            let Ok(HandshakeMessage::Proof(proof)) = next_handshake_message(&mut incoming).await else { return };
+            outbox.push_handshake(HandshakeMessage::Welcome(proof).encoded()); // the dialer's own proof, sent back
             while let Ok(Some(_)) = incoming.message().await {}
         });
         Ok(body)
@@ -228,10 +231,10 @@ async fn a_node_that_welcomes_everybody_without_the_key_is_not_believed() {
     let server = transport().server();
     let serving = server.serve_with_incoming(LaneService(Arc::new(Impostor)), connections(listener, None));
     let serving = tokio::spawn(async move { serving.await.unwrap() });
-    let a = BenchNode::start("a", With::default()).await;
+    let a = TestNode::start("a", NodeOptions::default()).await;
     let joined = a.link.join(&address, b"hello".to_vec()).await;
     assert_eq!(joined, Err(JoinFailure::WrongKey { address: address.clone() }));
-    a.link.know("c1", vec![a.at(), PeerAt { name: name("i"), address }]);
+    a.link.set_members("c1", vec![a.at(), PeerAddress { name: name("i"), address }]);
     for _ in 0..20 {
         assert!(!a.link.reaches(&name("i"), 1));
         // No event says that a link did not come.

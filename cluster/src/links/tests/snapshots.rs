@@ -1,10 +1,10 @@
 //! Tests of snapshots between nodes: they arrive whole, or end with an error.
 
-use super::bench::{BenchNode, Chunks, ProxyMode, two, two_through_proxies, until};
+use super::support::{Chunks, ProxyMode, TestNode, two, two_through_proxies, until};
 use crate::{
     links::{
-        bounds::SNAPSHOT_WINDOW,
-        interface::{GroupSnapshot, LinkError, SnapshotAnswer},
+        interface::{GroupSnapshot, GroupSnapshotResponse, LinkError},
+        limits::SNAPSHOT_WINDOW,
     },
     raft::types::{SnapshotMeta, Vote},
 };
@@ -18,10 +18,10 @@ use std::sync::{
 const CHUNK_BYTES: usize = 128 * 1_024;
 
 fn sent<'a>(
-    from: &'a BenchNode,
-    to: &'a BenchNode,
+    from: &'a TestNode,
+    to: &'a TestNode,
     chunks: Chunks,
-) -> BoxFuture<'a, Result<SnapshotAnswer, LinkError>> {
+) -> BoxFuture<'a, Result<GroupSnapshotResponse, LinkError>> {
     let snapshot = GroupSnapshot { meta: SnapshotMeta::default(), snapshot: Box::new(chunks) };
     from.link.send_snapshot(&to.name, PartitionId(1), Vote::new_committed(3, 97), snapshot)
 }
@@ -31,15 +31,15 @@ fn chunks(left: u8, broken: bool) -> (Chunks, Arc<AtomicUsize>) {
     (Chunks { left, bytes: CHUNK_BYTES, broken, pulled: Arc::clone(&pulled) }, pulled)
 }
 
-fn taken(node: &BenchNode) -> Vec<Result<Vec<u8>, String>> {
-    node.heard.snapshots.lock().clone()
+fn taken(node: &TestNode) -> Vec<Result<Vec<u8>, String>> {
+    node.received.snapshots.lock().clone()
 }
 
 #[tokio::test]
 async fn a_snapshot_of_several_mebibytes_arrives_whole_and_its_answer_comes_back() {
     let (a, b) = two().await;
-    let answer = sent(&a, &b, chunks(60, false).0).await.unwrap();
-    assert_eq!(answer.vote, Vote::new_committed(3, 97));
+    let response = sent(&a, &b, chunks(60, false).0).await.unwrap();
+    assert_eq!(response.vote, Vote::new_committed(3, 97));
     let whole: Vec<u8> = (1..=60).rev().flat_map(|n| vec![n; CHUNK_BYTES]).collect();
     assert!(taken(&b) == [Ok(whole)]);
 }
@@ -54,7 +54,7 @@ async fn an_empty_snapshot_is_one() {
 #[tokio::test]
 async fn the_sender_is_no_more_than_a_window_ahead() {
     let (a, b) = two().await;
-    b.heard.taking.forget_permits(usize::MAX);
+    b.received.taking.forget_permits(usize::MAX);
     let (chunks, pulled) = chunks(60, false);
     let mut sending = sent(&a, &b, chunks);
     for taken in 0..5 {
@@ -67,13 +67,13 @@ async fn the_sender_is_no_more_than_a_window_ahead() {
         for _ in 0..20 {
             tokio::select! {
                 _ = &mut sending => panic!("it is not over"),
-                answer = a.control(&b, b"x") => assert!(answer.is_ok()),
+                response = a.control(&b, b"x") => assert!(response.is_ok()),
             }
         }
         assert_eq!(pulled.load(Ordering::SeqCst), SNAPSHOT_WINDOW + taken);
-        b.heard.taking.add_permits(1);
+        b.received.taking.add_permits(1);
     }
-    b.heard.taking.add_permits(100);
+    b.received.taking.add_permits(100);
     sending.await.unwrap();
     assert_eq!(taken(&b)[0].as_ref().unwrap().len(), 60 * CHUNK_BYTES);
 }
@@ -81,7 +81,7 @@ async fn the_sender_is_no_more_than_a_window_ahead() {
 #[tokio::test]
 async fn a_snapshot_whose_source_breaks_is_an_error_on_both_sides() {
     let (a, b) = two().await;
-    assert_eq!(sent(&a, &b, chunks(10, true).0).await, Err(LinkError::Unanswered(b.name.clone())));
+    assert_eq!(sent(&a, &b, chunks(10, true).0).await, Err(LinkError::NoResponse(b.name.clone())));
     until("the receiver ends too", || !taken(&b).is_empty()).await;
     assert!(taken(&b)[0].is_err());
     sent(&a, &b, chunks(3, false).0).await.unwrap();
@@ -90,7 +90,7 @@ async fn a_snapshot_whose_source_breaks_is_an_error_on_both_sides() {
 #[tokio::test]
 async fn a_snapshot_that_nobody_sends_any_more_is_an_error_at_the_receiver() {
     let (a, b) = two().await;
-    b.heard.taking.forget_permits(usize::MAX);
+    b.received.taking.forget_permits(usize::MAX);
     let (chunks, pulled) = chunks(60, false);
     let mut sending = sent(&a, &b, chunks);
     tokio::select! {
@@ -98,7 +98,7 @@ async fn a_snapshot_that_nobody_sends_any_more_is_an_error_at_the_receiver() {
         () = until("it is on its way", || pulled.load(Ordering::SeqCst) == SNAPSHOT_WINDOW) => {}
     }
     drop(sending);
-    b.heard.taking.add_permits(100);
+    b.received.taking.add_permits(100);
     until("the receiver ends", || !taken(&b).is_empty()).await;
     assert!(taken(&b)[0].is_err());
 }
@@ -106,16 +106,16 @@ async fn a_snapshot_that_nobody_sends_any_more_is_an_error_at_the_receiver() {
 #[tokio::test]
 async fn half_a_snapshot_is_an_error_on_both_sides_when_the_link_is_cut() {
     let (a, b, first, _second) = two_through_proxies().await;
-    b.heard.taking.forget_permits(usize::MAX);
-    b.heard.taking.add_permits(3);
+    b.received.taking.forget_permits(usize::MAX);
+    b.received.taking.add_permits(3);
     let (chunks, pulled) = chunks(60, false);
     let sending = sent(&a, &b, chunks);
     let (sent_so, ()) = tokio::join!(sending, async {
         until("it is under way", || pulled.load(Ordering::SeqCst) == SNAPSHOT_WINDOW + 3).await;
         first.set(ProxyMode::Closed);
     });
-    assert_eq!(sent_so, Err(LinkError::Unanswered(b.name.clone())));
-    b.heard.taking.add_permits(100);
+    assert_eq!(sent_so, Err(LinkError::NoResponse(b.name.clone())));
+    b.received.taking.add_permits(100);
     until("the receiver ends", || !taken(&b).is_empty()).await;
     assert!(taken(&b)[0].is_err());
 }

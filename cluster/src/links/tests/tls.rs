@@ -1,6 +1,6 @@
 //! Tests of links with certificates.
 
-use super::bench::{BenchNode, DEADLINE, With, acquaint, linked};
+use super::support::{DEADLINE, NodeOptions, TestNode, introduce, linked};
 use crate::links::{
     PeersError, PeersOptions, TlsPem,
     interface::{JoinFailure, LinkError},
@@ -32,13 +32,13 @@ impl Authority {
         TlsPem {
             certificate: certificate.pem().into_bytes(),
             private_key: key.serialize_pem().into_bytes(),
-            authorities: self.pem.clone().into_bytes(),
+            ca_certificates: self.pem.clone().into_bytes(),
         }
     }
 }
 
-async fn node(called: &str, tls: TlsPem) -> BenchNode {
-    BenchNode::start(called, With { tls: Some(tls), ..With::default() }).await
+async fn node(called: &str, tls: TlsPem) -> TestNode {
+    TestNode::start(called, NodeOptions { tls: Some(tls), ..NodeOptions::default() }).await
 }
 
 #[tokio::test]
@@ -46,7 +46,7 @@ async fn nodes_with_certificates_of_one_authority_are_linked() {
     let authority = Authority::new();
     let a = node("a", authority.node("127.0.0.1")).await;
     let b = node("b", authority.node("127.0.0.1")).await;
-    acquaint(&[&a, &b]);
+    introduce(&[&a, &b]);
     linked(&a, &b).await;
     assert_eq!(a.control(&b, b"x").await.unwrap(), b"control: x");
     assert_eq!(a.link.join(&b.address.to_string(), b"x".to_vec()).await.unwrap(), b"join: x");
@@ -67,15 +67,15 @@ async fn whoever_has_no_certificate_of_that_authority_is_refused() {
     assert!(tokio::time::timeout(DEADLINE, opened).await.unwrap().is_err(), "it says nothing without a certificate");
 
     let other = Authority::new();
-    let foreign = TlsPem { authorities: authority.pem.clone().into_bytes(), ..other.node("127.0.0.1") };
-    let plain = BenchNode::start("p", With::default()).await;
+    let foreign = TlsPem { ca_certificates: authority.pem.clone().into_bytes(), ..other.node("127.0.0.1") };
+    let plain = TestNode::start("p", NodeOptions::default()).await;
     for stranger in [node("b", foreign).await, plain] {
-        acquaint(&[&a, &stranger]);
+        introduce(&[&a, &stranger]);
         let joined = stranger.link.join(&a.address.to_string(), b"x".to_vec()).await;
         assert!(matches!(joined, Err(JoinFailure::Unreachable { .. })), "{joined:?}");
         assert_eq!(stranger.control(&a, b"x").await, Err(LinkError::Unreachable(a.name.clone())));
     }
-    assert!(a.heard.events.lock().is_empty());
+    assert!(a.received.events.lock().is_empty());
 }
 
 #[tokio::test]
@@ -102,7 +102,7 @@ async fn replaced_certificates_apply_in_both_directions_and_open_links_stay() {
     let (old, new) = (Authority::new(), Authority::new());
     let (a, b) = (node("a", old.node("127.0.0.1")).await, node("b", old.node("127.0.0.1")).await);
     let c = node("c", new.node("127.0.0.1")).await;
-    acquaint(&[&a, &b, &c]);
+    introduce(&[&a, &b, &c]);
     linked(&a, &b).await;
 
     let renewed = new.node("127.0.0.1");

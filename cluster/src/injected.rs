@@ -1,0 +1,74 @@
+//! Bugs that are injected on purpose, to prove that the tests find them.
+//!
+//! Only builds with debug assertions have them, so no release contains them. Only tests inject one, and a process has at most one.
+
+/// A bug that can be injected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InjectedClusterBug {
+    /// The writer acknowledges a batch before it is synced.
+    NoSyncData,
+    /// A command that was made in another term is applied as if it were of the current one.
+    NoTermFence,
+    /// A home serves reads without confirming that it still leads.
+    LeaseReadsWhilePaused,
+    /// Each term counts revisions, and so versions, from the beginning.
+    VersionResetAtTakeover,
+    /// A leader times its lease by its own election timeout, whatever the voters promised.
+    LeaseByOwnTimeout,
+    /// A leader counts a voter that sent no promise.
+    PromiseAssumed,
+    /// A restarted voter ignores what it promised before the restart.
+    PromiseForgottenAtRestart,
+    /// A repair restarts a partition from its least advanced replica.
+    RepairFromAnyReplica,
+    /// A repair also restarts groups that have a quorum.
+    RepairOfEveryGroup,
+    /// A repair does not raise versions.
+    RepairKeepsVersions,
+    /// A node never checks whether it is fenced.
+    FenceNeverChecked,
+}
+
+/// All injectable bugs, by name.
+pub const ALL: [(&str, InjectedClusterBug); 11] = [
+    ("no-sync-data", InjectedClusterBug::NoSyncData),
+    ("no-term-fence", InjectedClusterBug::NoTermFence),
+    ("lease-reads-while-paused", InjectedClusterBug::LeaseReadsWhilePaused),
+    ("version-reset-at-takeover", InjectedClusterBug::VersionResetAtTakeover),
+    ("lease-by-own-timeout", InjectedClusterBug::LeaseByOwnTimeout),
+    ("promise-assumed", InjectedClusterBug::PromiseAssumed),
+    ("promise-forgotten-at-restart", InjectedClusterBug::PromiseForgottenAtRestart),
+    ("repair-from-any-replica", InjectedClusterBug::RepairFromAnyReplica),
+    ("repair-of-every-group", InjectedClusterBug::RepairOfEveryGroup),
+    ("repair-keeps-versions", InjectedClusterBug::RepairKeepsVersions),
+    ("fence-never-checked", InjectedClusterBug::FenceNeverChecked),
+];
+
+#[cfg(debug_assertions)]
+static INJECTED: std::sync::OnceLock<InjectedClusterBug> = std::sync::OnceLock::new();
+
+/// Injects the bug `name` for the rest of this process; `false` if there is no such bug, another one is already injected, or the build has
+/// none.
+#[must_use]
+pub fn inject(name: &str) -> bool {
+    let found = ALL.iter().find(|(known, _)| *known == name);
+    #[cfg(debug_assertions)]
+    return found.is_some_and(|(_, bug)| INJECTED.set(*bug).is_ok());
+    #[cfg(not(debug_assertions))]
+    return found.is_some() && IS_BUILT_IN;
+}
+
+/// Whether bugs can be injected in this build.
+pub const IS_BUILT_IN: bool = cfg!(debug_assertions);
+
+/// Whether this bug is injected.
+#[cfg(debug_assertions)]
+pub(crate) fn is_active(bug: InjectedClusterBug) -> bool {
+    INJECTED.get() == Some(&bug)
+}
+
+/// Whether this bug is injected. This build has none.
+#[cfg(not(debug_assertions))]
+pub(crate) const fn is_active(_: InjectedClusterBug) -> bool {
+    false
+}

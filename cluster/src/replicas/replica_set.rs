@@ -1,0 +1,467 @@
+//! The replicas that this node runs: opens, bootstraps and drops them, and passes them the requests of peers.
+//!
+//! It relies on its caller to drop a replica only once its group has committed a membership without this node, and the leader has stopped
+//! sending to it. It keeps one replica of a group at a time. A dropped replica leaves only its last vote, even after a crash, and nothing
+//! goes through a replica that is being dropped.
+
+use super::{
+    clock_jumps::ClockJumps, forced_restart::ForcedRestart, on_disk::StoredGroups, partition::Partition,
+    proposer::Group, replica::OnDisk, replica::Replica, role::Role, vote_promise,
+};
+use crate::{
+    cluster_time::ClusterTime,
+    group_ids::{PLACEMENT, name_of},
+    limits::{self, PLACEMENT_WRITES_IN_FLIGHT, REPLICA_STOP_TIMEOUT_MS},
+    links::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote, Peer, PeerLink},
+    membership::{placement_group::PlacementGroup, placement_watch::PlacementWatch},
+    observer::Observer,
+    options::Options,
+    raft::{
+        incoming_snapshot::{delete_range, stage},
+        link::{RaftRequest, RaftResponse},
+        machine::ApplyReceiver,
+        types::{GroupMember, TypeConfig},
+    },
+    store::{
+        data_dir::StartError,
+        disk::Disk,
+        key,
+        work::{LastVote, completion},
+        writer::Writer,
+    },
+};
+use futures::future::{join_all, try_join_all};
+use openraft::{Config, SnapshotPolicy, raft::AppendEntriesResponse};
+use parking_lot::Mutex;
+use rollcall_presence::{NodeName, PartitionId, Placement, Policy};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use thiserror::Error;
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
+
+/// What all replicas of this node share.
+pub(crate) struct ReplicaContext {
+    pub(crate) node: NodeName,
+    pub(crate) raft_id: u64,
+    pub(crate) generation: u64,
+    pub(crate) clock_jumps: Arc<ClockJumps>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) writer: Arc<Writer>,
+    pub(crate) link: Arc<dyn PeerLink>,
+    pub(crate) observer: Arc<dyn Observer>,
+    pub(crate) config: Arc<Config>,
+    pub(crate) policy: watch::Receiver<Policy>,
+    /// The size of each replica's cache of users.
+    pub(crate) cache_bytes: u64,
+    pub(crate) writes_in_flight: usize,
+    pub(crate) cluster_time: Arc<ClusterTime>,
+    pub(crate) health: watch::Receiver<bool>,
+}
+
+/// Why a replica is not dropped completely. A repeated call continues where this one stopped.
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub(crate) enum DropError {
+    /// There is no such partition, or this node is stopping.
+    #[error("the partition does not exist, or this node is stopping")]
+    Gone,
+    /// The group still uses its store. Nothing was removed.
+    #[error("timed out waiting for the group to stop")]
+    StillRunning,
+    /// The disk failed, which ends the process.
+    #[error("the disk failed")]
+    Disk,
+}
+
+/// A group's place on this node.
+struct ReplicaSlot {
+    partition: Arc<Partition>,
+    /// Held while the replica is opened, bootstrapped or dropped.
+    lock: Semaphore,
+    /// A replica that is being dropped. It is out of use, but its rows are not all removed yet.
+    dropping: Mutex<Option<Arc<Replica>>>,
+}
+
+/// The replicas of this node.
+pub(crate) struct ReplicaSet {
+    context: ReplicaContext,
+    partitions: Vec<Arc<Partition>>,
+    slots: BTreeMap<PartitionId, ReplicaSlot>,
+    stored: Mutex<StoredGroups>,
+    placement: PlacementWatch,
+    placement_writes: Arc<Semaphore>,
+    /// Held for reading by each forced restart.
+    restarts: tokio::sync::RwLock<()>,
+}
+
+/// The settings that every group runs with.
+///
+/// # Errors
+/// When the settings contradict each other.
+pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
+    let config = Config {
+        cluster_name: "rollcall".into(),
+        heartbeat_interval: options.heartbeat_ms,
+        election_timeout_min: options.election_ms,
+        election_timeout_max: options.election_ms * 2,
+        // A leader that restarted and went on in its old term would look unchanged, although it has lost its sessions.
+        enable_leader_restore: Some(false),
+        enable_pre_vote: Some(true),
+        // A leader without a quorum may still reach one voter whose vote the others need. That voter gives no vote while it receives a
+        // leader's heartbeats, so the leader must be silent for a while. The placement has up to five voters. A partition has up to four
+        // while replicas move.
+        quorum_loss_probe_interval: Some(limits::QUIET_ELECTIONS * 2 * options.election_ms),
+        // A replica can be dropped and opened again while its leader still sends to it. Without this setting the leader would panic. A
+        // voter that loses its log would be dangerous, but there is none: only replicas that are no longer members are dropped, and a
+        // store that lost data does not start.
+        allow_log_reversion: Some(true),
+        // `upkeep` triggers the snapshots, one group at a time.
+        snapshot_policy: SnapshotPolicy::Never,
+        max_in_snapshot_log_to_keep: limits::LOG_KEEP_ENTRIES,
+        purge_batch_size: 1,
+        max_payload_entries: limits::RAFT_PAYLOAD_ENTRIES,
+        max_append_entries: Some(limits::RAFT_PAYLOAD_ENTRIES),
+        replication_lag_threshold: limits::RAFT_LAG_ENTRIES,
+        api_channel_size: Some(limits::RAFT_CHANNEL_SIZE),
+        api_batch_capacity: limits::RAFT_PAYLOAD_ENTRIES,
+        // openraft remembers when each of its last entries reached each stage. This crate does not use that.
+        log_stage_capacity: Some(1),
+        notification_channel_size: Some(limits::RAFT_NOTIFICATION_CHANNEL_SIZE),
+        state_machine_channel_size: Some(limits::RAFT_CHANNEL_SIZE),
+        ..Config::default()
+    };
+    config.validate().map(Arc::new).map_err(|error| StartError::Setting(error.to_string()))
+}
+
+impl ReplicaSet {
+    /// Empty places for `partitions` partitions and the placement group. `stored` is what their replicas are opened with.
+    #[must_use]
+    pub(crate) fn new(context: ReplicaContext, partitions: u16, stored: StoredGroups) -> Arc<Self> {
+        let slot = |id| {
+            let partition = Arc::new(Partition::new(id));
+            (id, ReplicaSlot { partition, lock: Semaphore::new(1), dropping: Mutex::new(None) })
+        };
+        let slots: BTreeMap<_, _> = (0..partitions).map(PartitionId).chain([PLACEMENT]).map(slot).collect();
+        let partitions = (0..partitions).map(PartitionId).map(|id| Arc::clone(&slots[&id].partition)).collect();
+        let placement = PlacementWatch::new(context.node.clone(), context.generation);
+        let placement_writes = Arc::new(Semaphore::new(PLACEMENT_WRITES_IN_FLIGHT));
+        Arc::new(Self {
+            context,
+            partitions,
+            slots,
+            stored: Mutex::new(stored),
+            placement,
+            placement_writes,
+            restarts: tokio::sync::RwLock::default(),
+        })
+    }
+
+    /// The links to other nodes.
+    pub(crate) fn link(&self) -> &dyn PeerLink {
+        &*self.context.link
+    }
+
+    /// Starts every replica that is on disk, all at once.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub(crate) async fn open_stored(&self) -> Result<(), StartError> {
+        let held: Vec<PartitionId> = self.stored.lock().held();
+        try_join_all(held.into_iter().map(|id| self.open(id))).await.map(|_| ())
+    }
+
+    /// Bootstraps a cluster of this node alone, or continues with that after a crash. The placement group comes last: once it exists, every
+    /// partition was bootstrapped, and may have changed since.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub(crate) async fn bootstrap_all(&self) -> Result<(), StartError> {
+        self.open(PLACEMENT).await?;
+        let placement = self.group(PLACEMENT).ok_or_else(|| stopping(PLACEMENT))?;
+        if !placement.is_initialized().await.map_err(|e| failed(PLACEMENT, &e))? {
+            try_join_all(self.partitions.iter().map(|p| self.bootstrap(p.id()))).await?;
+            self.bootstrap(PLACEMENT).await?;
+        }
+        Ok(())
+    }
+
+    /// Starts a replica with what is on disk, or an empty one, which belongs to no group until a leader sends to it. Does nothing if one
+    /// runs.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub(crate) async fn open(&self, id: PartitionId) -> Result<(), StartError> {
+        let (slot, _lock) = self.lock(id).await.ok_or_else(|| stopping(id))?;
+        if slot.partition.is_hosted() {
+            return Ok(());
+        }
+        self.finish_drop(id, slot).await.map_err(|e| failed(id, &e))?;
+        let on_disk = self.stored.lock().take(id);
+        self.start_replica(id, slot, on_disk).await
+    }
+
+    /// Restarts a replica as the only voter of its group, unless that was done already or this node is stopping.
+    ///
+    /// # Errors
+    /// [`StartError`]. The replica is then out of use until the node starts again.
+    pub(crate) async fn force_restart(&self, id: PartitionId, restart: ForcedRestart) -> Result<(), StartError> {
+        let Some((slot, _lock)) = self.lock(id).await else { return Ok(()) };
+        let Some(replica) = slot.partition.replica().filter(|replica| restart.is_due(replica)) else { return Ok(()) };
+        let _restarting = self.restarts.read().await;
+        slot.partition.detach();
+        replica.shutdown().await;
+        let on_disk = restart.write(&replica, &self.context).await.map_err(|reason| failed(id, &reason))?;
+        tracing::warn!(group = name_of(id), "repair: the group restarts with this node as its only voter");
+        self.start_replica(id, slot, on_disk).await
+    }
+
+    /// Like [`replicas`](Self::replicas), but waits for forced restarts, so that no replica is missed while it is out of use.
+    pub(crate) async fn idle_replicas(&self) -> Vec<(PartitionId, Arc<Replica>)> {
+        let _no_restart = self.restarts.write().await;
+        self.replicas()
+    }
+
+    async fn start_replica(&self, id: PartitionId, slot: &ReplicaSlot, on_disk: OnDisk) -> Result<(), StartError> {
+        let receiver = match id {
+            PLACEMENT => ApplyReceiver::Placement(self.placement.clone()),
+            _ => ApplyReceiver::Observer(Arc::clone(&self.context.observer)),
+        };
+        let replica = Replica::start(id, on_disk, receiver, self.placement(), &self.context).await;
+        let replica = replica.map_err(|reason| failed(id, &reason))?;
+        slot.partition.attach(Arc::new(replica), self.context.health.clone());
+        Ok(())
+    }
+
+    /// Starts a replica, and makes this node the only voter of its group unless the group has members already.
+    ///
+    /// # Errors
+    /// [`StartError`].
+    pub(crate) async fn bootstrap(&self, id: PartitionId) -> Result<(), StartError> {
+        self.open(id).await?;
+        let replica = self.replica(id).ok_or_else(|| stopping(id))?;
+        let member = GroupMember { name: self.context.node.clone() };
+        replica.bootstrap(self.context.raft_id, member).await.map_err(|e| failed(id, &e))?;
+        Ok(())
+    }
+
+    /// Ends the group here, and removes its log and state from the disk permanently. Its last vote stays. Does nothing if there is no
+    /// replica. After a crash on the way the next start finds the whole replica or none.
+    ///
+    /// # Errors
+    /// [`DropError`]. A repeated call continues where this one stopped.
+    pub(crate) async fn drop_replica(&self, id: PartitionId) -> Result<(), DropError> {
+        let (slot, _lock) = self.lock(id).await.ok_or(DropError::Gone)?;
+        if let Some(replica) = slot.partition.detach() {
+            *slot.dropping.lock() = Some(replica);
+        }
+        self.finish_drop(id, slot).await
+    }
+
+    /// Ends a replica that is out of use, and removes its rows.
+    async fn finish_drop(&self, id: PartitionId, slot: &ReplicaSlot) -> Result<(), DropError> {
+        let Some(replica) = slot.dropping.lock().clone() else { return Ok(()) };
+        let ending = Arc::clone(&replica);
+        // In a task of its own, because openraft panics later if no caller waits for the end of a group.
+        let ending = tokio::spawn(async move { ending.shutdown().await });
+        let ended = tokio::time::timeout(Duration::from_millis(REPLICA_STOP_TIMEOUT_MS), ending).await;
+        ended.map_err(|_| DropError::StillRunning)?.map_err(|_| DropError::StillRunning)?;
+        let (done, forgotten) = completion();
+        self.context.writer.queue().drop_replica(id, LastVote::Keep, done);
+        forgotten.await.map_err(|_| DropError::Disk)?;
+        if let Some(vote) = replica.log().vote() {
+            self.stored.lock().last_votes.insert(id, vote);
+        }
+        for (from, to) in [key::log_range(id), key::state_range(id)] {
+            delete_range(&self.context.writer, from, to).await.map_err(|_| DropError::Disk)?;
+        }
+        *slot.dropping.lock() = None;
+        tracing::info!(group = name_of(id), "dropped a replica");
+        Ok(())
+    }
+
+    async fn lock(&self, id: PartitionId) -> Option<(&ReplicaSlot, SemaphorePermit<'_>)> {
+        let slot = self.slots.get(&id)?;
+        Some((slot, slot.lock.acquire().await.ok()?))
+    }
+
+    /// The Raft group of a partition, or of the placement, if it runs here.
+    #[must_use]
+    pub(crate) fn group(&self, id: PartitionId) -> Option<Group> {
+        self.replica(id).map(|replica| replica.group().clone())
+    }
+
+    /// The replica that runs here, unless it is closed to peers.
+    fn open_replica(&self, id: PartitionId) -> Option<Arc<Replica>> {
+        self.replica(id).filter(|replica| !replica.is_closed())
+    }
+
+    /// The replica that runs here, if any.
+    pub(crate) fn replica(&self, id: PartitionId) -> Option<Arc<Replica>> {
+        self.slots.get(&id)?.partition.replica()
+    }
+
+    /// The partitions of which a replica runs here. The placement group is not among them.
+    #[must_use]
+    pub(crate) fn held(&self) -> Vec<PartitionId> {
+        self.partitions.iter().filter(|partition| partition.is_hosted()).map(|partition| partition.id()).collect()
+    }
+
+    /// All partitions, in the order of their numbers.
+    #[must_use]
+    pub(crate) fn partitions(&self) -> &[Arc<Partition>] {
+        &self.partitions
+    }
+
+    /// The replicas that run here, including that of the placement group.
+    #[must_use]
+    pub(crate) fn replicas(&self) -> Vec<(PartitionId, Arc<Replica>)> {
+        self.slots.iter().filter_map(|(id, slot)| Some((*id, slot.partition.replica()?))).collect()
+    }
+
+    /// The placement group, if it runs here.
+    #[must_use]
+    pub(crate) fn placement_group(&self) -> Option<PlacementGroup> {
+        Some(PlacementGroup::new(self.replica(PLACEMENT)?, Arc::clone(&self.placement_writes)))
+    }
+
+    /// The role of this node in a group, if there is such a group.
+    #[must_use]
+    pub(crate) fn role_of(&self, id: PartitionId) -> Option<Role> {
+        Some(self.slots.get(&id)?.partition.current_role())
+    }
+
+    /// The role of this node in the placement group.
+    #[must_use]
+    pub(crate) fn placement_role(&self) -> Role {
+        self.role_of(PLACEMENT).unwrap_or(Role::Follower { leader: None })
+    }
+
+    /// The role of this node in the placement group, as it changes.
+    #[must_use]
+    pub(crate) fn placement_role_watch(&self) -> watch::Receiver<Role> {
+        self.slots.get(&PLACEMENT).map_or_else(
+            || watch::Sender::new(Role::Follower { leader: None }).subscribe(),
+            |slot| slot.partition.role(),
+        )
+    }
+
+    /// The placement as applied here; the default one until a placement is known.
+    #[must_use]
+    pub(crate) fn placement(&self) -> watch::Receiver<Arc<Placement>> {
+        self.placement.subscribe()
+    }
+
+    /// How often the placement declared this node instance dead, or may have.
+    #[must_use]
+    pub(crate) fn death_count(&self) -> u64 {
+        self.placement.death_count()
+    }
+
+    /// The response of the group `id` to a peer; `None` if the group does not run here, or the request names another node as its sender.
+    pub(crate) async fn raft(&self, from: &Peer, id: PartitionId, request: RaftRequest) -> Option<RaftResponse> {
+        let replica = self.open_replica(id)?;
+        let group = replica.group();
+        let sender = match &request {
+            RaftRequest::Append(rpc) => rpc.vote.leader_id.voted_for,
+            RaftRequest::Vote(rpc) | RaftRequest::PreVote(rpc) => rpc.vote.leader_id.voted_for,
+            RaftRequest::TransferLeader(rpc) => rpc.from_leader().leader_id.voted_for,
+        };
+        if sender != from.raft_id {
+            return None;
+        }
+        match request {
+            RaftRequest::Append(rpc) => replica.append(rpc).await.map(|response| self.with_promise(from, response)),
+            _ if !replica.is_participating() => None,
+            RaftRequest::TransferLeader(rpc) => {
+                group.handle_transfer_leader(rpc).await.ok().map(RaftResponse::TransferLeader)
+            }
+            // A leader that transfers leadership no longer reads under its lease, so this vote need not wait for that.
+            RaftRequest::Vote(rpc) if rpc.leadership_transfer => group.vote(rpc).await.ok().map(RaftResponse::Vote),
+            _ if !replica.may_vote() => None,
+            RaftRequest::Vote(rpc) => group.vote(rpc).await.ok().map(RaftResponse::Vote),
+            RaftRequest::PreVote(rpc) => {
+                let answer = group.pre_vote(rpc).await.ok()?;
+                if !answer.vote_granted {
+                    replica.last_append().record_rejection();
+                }
+                Some(RaftResponse::Vote(answer))
+            }
+        }
+    }
+
+    /// Adds this node's promise to the response to a successful append, if `leader` can decode it.
+    fn with_promise(&self, leader: &Peer, response: AppendEntriesResponse<TypeConfig>) -> RaftResponse {
+        let is_success = matches!(response, AppendEntriesResponse::Success);
+        if !is_success || !vote_promise::is_supported_by(leader, &self.placement().borrow()) {
+            return RaftResponse::Append(response);
+        }
+        let withheld_ms = u32::try_from(vote_promise::promised_ms(&self.context.config)).unwrap_or(u32::MAX);
+        RaftResponse::Promised { withheld_ms }
+    }
+
+    /// Sets the placement, for tests that run no placement group.
+    #[cfg(test)]
+    pub(crate) fn publish_placement(&self, placement: Placement) {
+        self.placement.publish(Arc::new(placement));
+    }
+
+    /// Installs a snapshot from a peer; `None` if the group does not run here, cannot take it or takes another one, or if the vote names
+    /// another node.
+    pub(crate) async fn snapshot(
+        &self,
+        from: &Peer,
+        id: PartitionId,
+        vote: LeaderVote,
+        snapshot: GroupSnapshot,
+    ) -> Option<GroupSnapshotResponse> {
+        if vote.leader_id.voted_for != from.raft_id || self.open_replica(id).is_none() {
+            return None;
+        }
+        let install = self.slots.get(&id)?.partition.begin_install()?;
+        install.replica.record_probation();
+        let writer = Arc::clone(&self.context.writer);
+        // In a task of its own: the sender may go away, but the group uses the snapshot until it is installed.
+        let installed = tokio::spawn(async move {
+            // Moves the whole value into the task. Otherwise the task would take only the fields that it uses, and the permit to install
+            // would end with the caller.
+            let install = install;
+            let GroupSnapshot { meta, snapshot } = snapshot;
+            let staged = tokio::select! {
+                staged = stage(install.replica.state(), &writer, snapshot) => staged,
+                () = install.replica.ending() => return None,
+            };
+            match staged {
+                Ok(snapshot) => {
+                    let snapshot = GroupSnapshot { meta, snapshot };
+                    install.replica.group().install_full_snapshot(vote, snapshot).await.ok()
+                }
+                Err(error) => {
+                    tracing::warn!(group = name_of(id), %error, "receiving a snapshot failed");
+                    None
+                }
+            }
+        });
+        installed.await.ok().flatten()
+    }
+
+    /// Ends all groups permanently. The data on disk stays.
+    pub(crate) async fn stop(&self) {
+        join_all(self.slots.iter().map(|(id, slot)| async move {
+            let lock = slot.lock.acquire().await;
+            if let Some(replica) = slot.partition.replica()
+                && let Err(error) = replica.group().shutdown().await
+            {
+                tracing::warn!(group = name_of(*id), %error, "a Raft group did not shut down cleanly");
+            }
+            slot.lock.close();
+            drop(lock);
+        }))
+        .await;
+    }
+}
+
+fn failed(id: PartitionId, reason: &dyn std::fmt::Display) -> StartError {
+    StartError::Group { group: name_of(id), reason: reason.to_string() }
+}
+
+fn stopping(id: PartitionId) -> StartError {
+    failed(id, &"the partition does not exist, or this node is stopping")
+}

@@ -1,0 +1,531 @@
+//! Opens or creates a data directory: locks it, lets sled recover, and checks everything.
+//!
+//! sled recovers what it can and does not report what it lost. So this module reads every row once. The rows must match their metadata
+//! rows, these the last batch, and the last batch the watermark. A store that has lost acknowledged data is rejected, with the reason and
+//! what to do.
+
+use super::{
+    checks, compaction,
+    disk::{Disk, OpenDisk, SledDisk},
+    key,
+    lock::DirectoryLock,
+    metadata::{BatchRow, MetadataRow, StateHeader, StoredIdentity, metadata_digest},
+    page_cache::sync_and_evict,
+    wal::CorruptWal,
+    watermark::{Watermark, WatermarkError},
+    writer::WriterState,
+};
+use crate::{links::PeersError, raft::wire::StoredVote};
+use rollcall_presence::{NodeName, PartitionId};
+use rustix::io::Errno;
+use std::{
+    collections::BTreeMap,
+    fs::{DirBuilder, File},
+    io,
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use thiserror::Error;
+
+/// This file exists while a recovery is unfinished.
+const UNRECOVERED: &str = "unrecovered";
+const REMOVED: &str = "removed";
+/// This file exists after the node exited because another process had its identity.
+const DUPLICATE: &str = "duplicate";
+
+/// What to do with a directory that is corrupt.
+const WAY_OUT: &str = "restore this directory from a backup, or move it away and start the node as a new member, which replicates all \
+ data from its peers";
+
+/// Why a node does not start from a data directory. Unless the error says otherwise, nothing in the directory was
+/// changed.
+#[derive(Debug, Error)]
+pub enum StartError {
+    /// The links to other nodes cannot be set up.
+    #[error(transparent)]
+    Peers(#[from] PeersError),
+    /// Another process uses the directory.
+    #[error("{} is in use by another process; stop that process, or use a different --data-dir", .0.display())]
+    InUse(PathBuf),
+    /// The directory cannot be used.
+    #[error("cannot use {}: {source}", path.display())]
+    Io {
+        /// The directory, or a file in it.
+        path: PathBuf,
+        /// Why.
+        source: io::Error,
+    },
+    /// The database or its watermark is missing, corrupt, or lacks data that was acknowledged.
+    #[error("the store in {} is corrupt or incomplete: {reason}. The node was not started. To continue, {WAY_OUT}", path.display())]
+    Corrupt {
+        /// The directory.
+        path: PathBuf,
+        /// What does not match.
+        reason: String,
+    },
+    /// `rollcall recover` did not finish. The node might serve data that is older than what clients have seen.
+    #[error("recovery of {} did not finish; run `rollcall recover` on it again", .0.display())]
+    Unrecovered(PathBuf),
+    /// The node is no longer a member of its cluster. What is left here is not what the cluster has.
+    #[error(
+        "this node was removed from its cluster, so {path} can no longer be used. To reuse the machine, move that \
+         directory away and start the node with the address of a member in cluster.join. If all other nodes are \
+         permanently lost, delete the file {path}/{REMOVED} and run `rollcall recover` to see whether any data \
+         remains", path = .0.display()
+    )]
+    Removed(PathBuf),
+    /// A newer release wrote the store.
+    #[error("the store in {} was written by a newer version of Rollcall ({reason}); run that version", path.display())]
+    Newer {
+        /// The directory.
+        path: PathBuf,
+        /// What was found.
+        reason: String,
+    },
+    /// The cluster was created with another number of partitions.
+    #[error(
+        "cluster.partitions is {asked}, but the cluster was created with {founded} and the count cannot be \
+         changed; set it to {founded}"
+    )]
+    Partitions {
+        /// The cluster's number.
+        founded: u16,
+        /// The number in the settings.
+        asked: u16,
+    },
+    /// The directory belongs to a node of another name.
+    #[error(
+        "node.name is {asked}, but this data directory belongs to {founded}; use that name, or a different --data-dir"
+    )]
+    Name {
+        /// The name of the directory's node.
+        founded: NodeName,
+        /// The name in the settings.
+        asked: NodeName,
+    },
+    /// The node that received the join request has another cluster key.
+    #[error("the node at {address} uses a different cluster key; give this node the same key (cluster.key_file)")]
+    WrongKey {
+        /// The address of the node that was contacted.
+        address: String,
+    },
+    /// The node that received the join request belongs to another cluster.
+    #[error(
+        "this node belongs to cluster {ours}, but {address} belongs to cluster {theirs}; set cluster.join to \
+         nodes of this node's cluster, or use a different --data-dir"
+    )]
+    WrongCluster {
+        /// The address of the node that was contacted.
+        address: String,
+        /// The cluster of the node that was contacted.
+        theirs: String,
+        /// The cluster of this node.
+        ours: String,
+    },
+    /// Another node has the name. It may be this machine before its data was wiped.
+    #[error(
+        "the name {name} is already used by a member of the cluster at {address} (a node whose data directory was \
+         wiped counts as a different node); remove the old member first (`rollcall remove {name}`), or choose a \
+         different node.name"
+    )]
+    NameInUse {
+        /// The address of the node that was contacted.
+        address: String,
+        /// The name.
+        name: NodeName,
+    },
+    /// Another process runs with this node's identity.
+    #[error(
+        "node {name} is already running at {address} with the same identity: one of the two data directories is a copy of the other. \
+         This duplicate exits. {}",
+        duplicate_advice(path)
+    )]
+    Duplicate {
+        /// The name of both.
+        name: NodeName,
+        /// The peer address of the other process.
+        address: String,
+        /// The data directory of this process.
+        path: PathBuf,
+    },
+    /// An earlier start from this directory ended with [`Self::Duplicate`].
+    #[error(
+        "this data directory is marked as a duplicate: another process was already running with the same identity, so one of the \
+         two directories is a copy of the other. Starting an outdated copy can lose acknowledged writes. {}",
+        duplicate_advice(path)
+    )]
+    MarkedDuplicate {
+        /// The data directory.
+        path: PathBuf,
+    },
+    /// This release is too old or too new for the cluster.
+    #[error(
+        "this version of Rollcall is incompatible with the cluster at {address}: {reason}; use the version that the \
+         other nodes run"
+    )]
+    Incompatible {
+        /// The address of the node that was contacted.
+        address: String,
+        /// What does not match.
+        reason: String,
+    },
+    /// The cluster rejected this node for another reason.
+    #[error("the cluster at {address} rejected this node: {reason}")]
+    Rejected {
+        /// The address of the node that was contacted.
+        address: String,
+        /// Why.
+        reason: String,
+    },
+    /// A node gives others an address at which other machines cannot reach it.
+    #[error(
+        "the cluster at {address} rejected this node: other machines cannot reach {name} at {peer}; set \
+         peer.advertise on {name} to a reachable address (and peer.listen too, if it is a loopback address), \
+         restart {name}, then start this node again"
+    )]
+    Unadvertised {
+        /// The address of the node that was contacted.
+        address: String,
+        /// The node with that address; it may be this one.
+        name: NodeName,
+        /// The address.
+        peer: String,
+    },
+    /// No node admitted this one in time.
+    #[error(
+        "could not join a cluster within {} s ({said}); check the addresses in cluster.join, and that a node is \
+         running there and its cluster has a leader",
+        patience.as_secs()
+    )]
+    JoinTimedOut {
+        /// How long the node tried.
+        patience: std::time::Duration,
+        /// The last response from each address.
+        said: String,
+    },
+    /// The links to other nodes did not start.
+    #[error("{0}; see peer.listen, peer.certificate, peer.private_key and peer.authorities")]
+    Links(String),
+    /// A setting is out of range.
+    #[error("{0}")]
+    Setting(String),
+    /// A Raft group did not start.
+    #[error("failed to start {group}: {reason}")]
+    Group {
+        /// The group: a partition, or the placement.
+        group: String,
+        /// Why.
+        reason: String,
+    },
+}
+
+/// What to do with the directory of a node that exited as a duplicate.
+fn duplicate_advice(path: &Path) -> String {
+    format!(
+        "Check which directory is the original. If {path} is the copy, delete it; to add a node, use an empty \
+         data directory and another node.name. If it is the original and the other process is permanently gone, \
+         delete the file {path}/{DUPLICATE} and start again",
+        path = path.display()
+    )
+}
+
+/// The node that the directory must belong to. A new directory is created for it. Without this, any node's directory is
+/// accepted.
+#[derive(Debug, Clone)]
+pub(crate) struct ExpectedNode {
+    /// The node's name.
+    pub node: NodeName,
+    /// The number of partitions.
+    pub partitions: u16,
+}
+
+/// A directory that passed all checks.
+pub(crate) struct OpenedDir {
+    /// Keeps other processes out as long as the store is used.
+    pub lock: DirectoryLock,
+    /// The database.
+    pub disk: Arc<dyn Disk>,
+    /// The watermark of the database.
+    pub watermark: Watermark,
+    /// Where the writer continues.
+    pub position: WriterState,
+    /// The identity of the node; `None` in a new directory.
+    pub identity: Option<StoredIdentity>,
+    /// What reading the logs showed.
+    pub log_extents: BTreeMap<PartitionId, checks::LogSummary>,
+    /// The states' headers, by partition.
+    pub states: BTreeMap<PartitionId, StateHeader>,
+    /// The last votes of replicas that were dropped.
+    pub last_votes: BTreeMap<PartitionId, StoredVote>,
+    /// Ranges of rows that belong to no current state: an install did not finish, or replaced the state.
+    pub leftovers: Vec<(Vec<u8>, Vec<u8>)>,
+    /// Ranges of rows of replicas that were being dropped. They must be removed before this node gets a new replica of
+    /// the same partition.
+    pub dropped: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The length of all rows of logs and states, bytes.
+    pub row_bytes: u64,
+}
+
+/// Opens `path`, or creates it. Blocks, and reads the whole database.
+///
+/// # Errors
+/// [`StartError`], which says what to do.
+pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&ExpectedNode>) -> Result<OpenedDir, StartError> {
+    let io = |path: &Path| {
+        let path = path.to_owned();
+        move |source| StartError::Io { path, source }
+    };
+    let corrupt = |reason: String| StartError::Corrupt { path: path.to_owned(), reason };
+    create_private_dir(path).map_err(io(path))?;
+    let lock = lock_directory(path, expected.is_some())?;
+    let (mark_path, store_path) = (path.join("watermark"), path.join("store"));
+    compaction::remove_unfinished(&store_path);
+    for kept in [&mark_path, &store_path] {
+        sync_and_evict(kept).map_err(io(kept))?;
+    }
+    let found = Watermark::open(&mark_path).map_err(|error| match error {
+        WatermarkError::Unreadable => corrupt("the file `watermark` cannot be read".into()),
+        WatermarkError::Io(source) => StartError::Io { path: mark_path.clone(), source },
+    })?;
+    let (watermark, watermark_batch) = match found {
+        Some(found) => found,
+        None if store_path.exists() => return Err(corrupt("the file `watermark` is missing".into())),
+        None => (Watermark::create(&mark_path).map_err(io(&mark_path))?, 0),
+    };
+    if watermark_batch == 0 {
+        // Nothing was acknowledged yet, so the remains of an interrupted first start can go.
+        match std::fs::remove_dir_all(&store_path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io(&store_path)(error)),
+            _ => {}
+        }
+    } else if !store_path.join("db").exists() {
+        return Err(corrupt("the database is missing".into()));
+    }
+    create_private_dir(&store_path).map_err(io(&store_path))?;
+    remove_unfinished_indexes(&store_path).map_err(io(&store_path))?;
+    let disk = open_database(path, &store_path, open_disk)?;
+    if SledDisk::blobs(&store_path).is_ok_and(|files| !files.is_empty()) {
+        // No value that Rollcall stores is long enough for these files. The checks below still cover every row.
+        tracing::error!(path = %store_path.display(), "the database wrote pages to blob files, which it never syncs");
+    }
+    if watermark_batch == 0 {
+        sync_directories(path, &store_path).map_err(io(path))?;
+    }
+    let recovered = recover(&*disk, watermark_batch, expected).map_err(|rejection| match rejection {
+        checks::StoreRejection::Corrupt(reason) => corrupt(reason),
+        checks::StoreRejection::Newer(reason) => StartError::Newer { path: path.to_owned(), reason },
+        checks::StoreRejection::Other(error) => error,
+    });
+    let (position, identity, groups) = match recovered {
+        Ok(recovered) => recovered,
+        Err(error) => {
+            disk.close();
+            return Err(error);
+        }
+    };
+    let checks::Groups { log_extents, states, last_votes, leftovers, dropped, row_bytes, .. } = groups;
+    Ok(OpenedDir {
+        lock,
+        disk,
+        watermark,
+        position,
+        identity,
+        log_extents,
+        states,
+        last_votes,
+        leftovers,
+        dropped,
+        row_bytes,
+    })
+}
+
+/// Takes the directory for this process, unless its marks say that it is of no use. `starts` says that a node is to start from it.
+fn lock_directory(path: &Path, starts: bool) -> Result<DirectoryLock, StartError> {
+    let lock_path = path.join("lock");
+    let lock = DirectoryLock::acquire(&lock_path).map_err(|source| StartError::Io { path: lock_path, source })?;
+    let lock = lock.ok_or_else(|| StartError::InUse(path.to_owned()))?;
+    if starts && path.join(UNRECOVERED).exists() {
+        return Err(StartError::Unrecovered(path.to_owned()));
+    }
+    if path.join(REMOVED).exists() {
+        return Err(StartError::Removed(path.to_owned()));
+    }
+    if starts && path.join(DUPLICATE).exists() {
+        return Err(StartError::MarkedDuplicate { path: path.to_owned() });
+    }
+    Ok(lock)
+}
+
+/// Opens the database `store` of the directory `path`.
+///
+/// # Errors
+/// [`StartError`], which says what to do.
+pub(super) fn open_database<T>(
+    path: &Path,
+    store: &Path,
+    open: impl FnOnce(&Path) -> io::Result<T>,
+) -> Result<T, StartError> {
+    open(store).map_err(|source| match source.kind() {
+        io::ErrorKind::WouldBlock => StartError::InUse(path.to_owned()),
+        kind if is_environment_error(kind) => StartError::Io { path: store.to_owned(), source },
+        // After a failed write, ext4 may fail to read a file's new blocks until it is mounted again. No acknowledged change is in them.
+        _ if Errno::from_io_error(&source) == Some(Errno::IO) => {
+            let text = format!("{source}; check the disk, remount it, then restart this node");
+            StartError::Io { path: store.to_owned(), source: io::Error::other(text) }
+        }
+        _ => {
+            let is_wal_error = source.get_ref().is_some_and(|error| error.is::<CorruptWal>());
+            let hint = if is_wal_error { String::new() } else { index_hint(store) };
+            let reason = format!("cannot open it: {source}{hint}");
+            StartError::Corrupt { path: path.to_owned(), reason }
+        }
+    })
+}
+
+/// Checks a database that is a copy, and returns its last batch.
+///
+/// # Errors
+/// What is wrong with it.
+pub(super) fn check_copy(disk: &dyn Disk) -> Result<BatchRow, String> {
+    match recover(disk, 0, None) {
+        Ok((position, ..)) => Ok(position.last_batch),
+        Err(checks::StoreRejection::Corrupt(reason) | checks::StoreRejection::Newer(reason)) => Err(reason),
+        Err(checks::StoreRejection::Other(error)) => Err(error.to_string()),
+    }
+}
+
+/// Marks `path` as being recovered. No node starts from it until [`end_recovery`] is called.
+///
+/// # Errors
+/// When the mark cannot be written.
+pub(crate) fn begin_recovery(path: &Path) -> io::Result<()> {
+    File::create(path.join(UNRECOVERED))?.sync_all()?;
+    File::open(path)?.sync_all()
+}
+
+/// Removes the mark, so that a node may start from `path` again.
+///
+/// # Errors
+/// When the mark cannot be removed.
+pub(crate) fn end_recovery(path: &Path) -> io::Result<()> {
+    std::fs::remove_file(path.join(UNRECOVERED))?;
+    File::open(path)?.sync_all()
+}
+
+/// Marks `path` as that of a node that is no longer a member: it would wait for its cluster forever, or bootstrap another one.
+///
+/// # Errors
+/// When the mark cannot be written.
+pub(crate) fn mark_removed(path: &Path) -> io::Result<()> {
+    write_marker(path, REMOVED)
+}
+
+/// Marks `path` as a duplicate, so that an automatic restart cannot take over with outdated data when the other process stops. The caller
+/// must hold the directory's lock. A failure is only logged, because the node exits either way.
+pub(crate) fn mark_duplicate(path: &Path) {
+    if let Err(error) = write_marker(path, DUPLICATE) {
+        tracing::error!(%error, "cannot mark the data directory as a duplicate; disable automatic restarts of this node");
+    }
+}
+
+/// Durably creates the empty file `name` in the directory `path`.
+fn write_marker(path: &Path, name: &str) -> io::Result<()> {
+    File::create(path.join(name))?.sync_all()?;
+    File::open(path)?.sync_all()
+}
+
+/// Creates a directory that only its owner can open, if there is none: sled makes its files readable for every user.
+pub(super) fn create_private_dir(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+/// Whether the cause is the disk or its permissions, not the database. The user must not be advised to move the database away then.
+fn is_environment_error(kind: io::ErrorKind) -> bool {
+    use io::ErrorKind::{OutOfMemory, PermissionDenied, QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+    matches!(kind, StorageFull | QuotaExceeded | PermissionDenied | ReadOnlyFilesystem | OutOfMemory)
+}
+
+/// Syncs the directories, so that new files can still be found after a power cut.
+fn sync_directories(path: &Path, store: &Path) -> io::Result<()> {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    for dir in [store, path].into_iter().chain(parent) {
+        File::open(dir)?.sync_all()?;
+    }
+    Ok(())
+}
+
+/// Removes index files that sled had not finished. sled writes a new index at a start. After a crash, it would mistake
+/// an unfinished one for the newest.
+fn remove_unfinished_indexes(store_path: &Path) -> io::Result<()> {
+    let unfinished = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "generating");
+    indexes(store_path)?.into_iter().filter(unfinished).try_for_each(std::fs::remove_file)
+}
+
+/// sled's indexes of the pages of a database. Without one, sled reads all pages.
+///
+/// # Errors
+/// When the directory cannot be read.
+pub(super) fn indexes(store_path: &Path) -> io::Result<Vec<PathBuf>> {
+    let files = match std::fs::read_dir(store_path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        files => files?,
+    };
+    let paths = files.map(|file| Ok(file?.path())).collect::<io::Result<Vec<PathBuf>>>()?;
+    Ok(paths.into_iter().filter(|path| is_index(path)).collect())
+}
+
+/// A hint for the error message if sled's page index exists: perhaps only the index is corrupt. Without an index, sled reads all pages, and
+/// the checks still cover every row.
+fn index_hint(store_path: &Path) -> String {
+    let indexes: Vec<String> =
+        indexes(store_path).unwrap_or_default().iter().map(|path| path.display().to_string()).collect();
+    match indexes.is_empty() {
+        true => String::new(),
+        false => format!(" (only the page index may be corrupt: move {} away and start again)", indexes.join(", ")),
+    }
+}
+
+fn is_index(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("snap."))
+}
+
+type Recovered = (WriterState, Option<StoredIdentity>, checks::Groups);
+
+fn recover(
+    disk: &dyn Disk,
+    watermark_batch: u64,
+    expected: Option<&ExpectedNode>,
+) -> Result<Recovered, checks::StoreRejection> {
+    let last_batch = match disk.get(key::LAST_BATCH).map_err(|e| checks::unreadable(&e))? {
+        Some(sealed) => BatchRow::opened(&sealed).map_err(|e| checks::metadata_error("the last round", &e))?,
+        None => BatchRow::default(),
+    };
+    if last_batch.number < watermark_batch {
+        return Err(checks::StoreRejection::Corrupt(format!(
+            "its last batch is {}, below the watermark {watermark_batch}, so later writes are lost",
+            last_batch.number
+        )));
+    }
+    let metadata = checks::read_metadata(disk)?;
+    if metadata_digest(&metadata) != last_batch.digest {
+        return Err(checks::StoreRejection::Corrupt("the digest of its metadata rows does not match".into()));
+    }
+    let identity = metadata.get(key::IDENTITY).map(|sealed| StoredIdentity::opened(sealed)).transpose();
+    let identity = identity.map_err(|e| checks::metadata_error("the identity", &e))?;
+    match (&identity, expected) {
+        (Some(identity), Some(expected)) => checks::identity(identity, expected)?,
+        (Some(_), None) => {}
+        (None, _) if last_batch.number > 0 => {
+            return Err(checks::StoreRejection::Corrupt("the node's identity is missing".into()));
+        }
+        (None, Some(_)) => {}
+        (None, None) => return Err(checks::StoreRejection::Corrupt("it is empty".into())),
+    }
+    let partitions = identity.as_ref().map(|identity| identity.partitions);
+    let partitions = partitions.or(expected.map(|expected| expected.partitions)).unwrap_or(0);
+    let mut groups = checks::read_groups(disk, &metadata, partitions)?;
+    let applied = groups.states.iter().filter_map(|(p, header)| header.applied.map(|id| (*p, id))).collect();
+    let position = WriterState { last_batch, metadata, logs: std::mem::take(&mut groups.logs), applied };
+    Ok((position, identity, groups))
+}

@@ -1,0 +1,447 @@
+//! The database behind a [WAL](super::wal), which makes batches cheap.
+//!
+//! sled needs many small writes, threads and page copies to make a few rows durable, so it does that for thousands of batches at once. A
+//! batch is durable as soon as its record is synced. Its rows are read from memory until a checkpoint puts them into the database: in the
+//! background, while the WAL's other file takes new records.
+//!
+//! After a crash, the next opening puts the WAL's batches into the database before any read. The row with the last batch's number goes into
+//! the database after all other rows of a checkpoint. So it never claims more than is there, and says which records are old.
+
+use super::{
+    disk::{Batch, Bytes, ChangedRow, Disk, Scan, SledDisk},
+    key,
+    merged_scan::{MergedScan, RangeEnd, WindowedScan},
+    metadata::{BatchRow, MetadataRow},
+    wal::{Wal, WalFile, batch_row_of},
+};
+use crate::limits::{CHECKPOINT_BATCH_BYTES, CHECKPOINT_PAUSE_MS, SCAN_WINDOW_ROWS, WAL_ROTATE_BYTES, WAL_ROTATE_MS};
+use parking_lot::{Condvar, Mutex, RwLock};
+use std::{
+    cmp::Ordering,
+    collections::BTreeMap,
+    fs::File,
+    io,
+    ops::Bound,
+    os::unix::fs::OpenOptionsExt,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{self, AtomicU64},
+    },
+    thread::JoinHandle,
+    time::{Duration, Instant},
+};
+
+/// The files of the WAL, in the directory of the database.
+const FILES: [&str; 2] = ["journal.0", "journal.1"];
+
+type Changes = BTreeMap<Bytes, Option<Bytes>>;
+
+/// Changes that are not in the database yet.
+#[derive(Default)]
+struct Memtables {
+    /// Those of the batches since the last rotation.
+    new: Changes,
+    /// Those that a checkpoint is putting into the database.
+    frozen: Arc<Changes>,
+}
+
+/// How much is done at once.
+#[derive(Clone, Copy)]
+struct Thresholds {
+    /// Length of the records after which the WAL rotates.
+    rotate: u64,
+    /// Maximum bytes that the database is handed at once.
+    batch: usize,
+}
+
+const THRESHOLDS: Thresholds = Thresholds { rotate: WAL_ROTATE_BYTES, batch: CHECKPOINT_BATCH_BYTES };
+
+/// How the checkpoints stand.
+#[derive(Default)]
+struct Checkpoints {
+    /// Whether there are frozen changes.
+    is_due: bool,
+    /// Whether a caller waits for the current one.
+    is_awaited: bool,
+    is_closing: bool,
+    /// Why the database can take nothing more.
+    failed: Option<(io::ErrorKind, String)>,
+}
+
+struct Shared<F> {
+    stored: Arc<dyn Disk>,
+    wal: Mutex<Wal<F>>,
+    memtables: RwLock<Memtables>,
+    /// Locked after the WAL, never before it.
+    checkpoints: Mutex<Checkpoints>,
+    changed: Condvar,
+    /// The length of the WAL's records since the last rotation.
+    wal_bytes: AtomicU64,
+    thresholds: Thresholds,
+}
+
+/// A database with a WAL.
+struct WalDisk<F: WalFile = File> {
+    shared: Arc<Shared<F>>,
+    /// Makes the checkpoints. Without it, the writer makes them itself.
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+/// Opens the database under `path` with its WAL, or creates both. It keeps at most `cache_bytes` in memory.
+///
+/// # Errors
+/// Those of [`SledDisk::open`], and when the WAL cannot be read or written.
+pub(crate) fn open(path: &Path, cache_bytes: u64) -> io::Result<Arc<dyn Disk>> {
+    let stored = Arc::new(SledDisk::open(path, cache_bytes)?);
+    let mut options = File::options();
+    let is_new = !path.join(FILES[1]).exists();
+    let open = |name| options.read(true).write(true).create(true).truncate(false).mode(0o600).open(path.join(name));
+    let [first, second] = FILES.map(open);
+    let files = [first?, second?];
+    if is_new {
+        // The database must be found again after a power cut, and is not synced before the first checkpoint.
+        stored.flush()?;
+        stored.sync()?;
+    }
+    // So must the files. An earlier start may have made them and ended before it got here.
+    File::open(path)?.sync_all()?;
+    let disk = WalDisk::recover(stored, files, THRESHOLDS)?;
+    disk.start()?;
+    Ok(Arc::new(disk))
+}
+
+impl<F: WalFile> WalDisk<F> {
+    /// Puts the batches that are only in the WAL into the database.
+    fn recover(stored: Arc<dyn Disk>, files: [F; 2], thresholds: Thresholds) -> io::Result<Self> {
+        let batch_row = match stored.get(key::LAST_BATCH)? {
+            Some(sealed) => BatchRow::opened(&sealed).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))?,
+            None => BatchRow::default(),
+        };
+        let (wal, records) = Wal::open(files, batch_row)?;
+        let rows = records.into_iter().flat_map(|record| record.rows);
+        let frozen: Changes = rows.collect();
+        let checkpoints = Checkpoints { is_due: !frozen.is_empty(), is_awaited: true, ..Checkpoints::default() };
+        let shared = Shared {
+            stored,
+            wal: Mutex::new(wal),
+            memtables: RwLock::new(Memtables { new: Changes::new(), frozen: Arc::new(frozen) }),
+            checkpoints: Mutex::new(checkpoints),
+            changed: Condvar::new(),
+            wal_bytes: AtomicU64::new(0),
+            thresholds,
+        };
+        shared.checkpoint()?;
+        Ok(Self { shared: Arc::new(shared), thread: Mutex::new(None) })
+    }
+
+    /// Lets a thread make the checkpoints from now on.
+    fn start(&self) -> io::Result<()> {
+        self.shared.checkpoints.lock().is_awaited = false;
+        let shared = Arc::clone(&self.shared);
+        let thread = std::thread::Builder::new().name("rollcall-checkpoint".into()).spawn(move || shared.run())?;
+        *self.thread.lock() = Some(thread);
+        Ok(())
+    }
+
+    fn stop_thread(&self) {
+        {
+            let mut checkpoints = self.shared.checkpoints.lock();
+            (checkpoints.is_closing, checkpoints.is_awaited) = (true, true);
+        }
+        self.shared.changed.notify_all();
+        // The lock is released before the thread ends, because `apply` may wait for it.
+        let thread = self.thread.lock().take();
+        if let Some(thread) = thread {
+            // The thread has nothing that could panic: sled's panics are errors.
+            let _ = thread.join();
+        }
+    }
+}
+
+impl<F: WalFile> Shared<F> {
+    fn check(&self) -> io::Result<()> {
+        match &self.checkpoints.lock().failed {
+            Some((kind, reason)) => Err(io::Error::new(*kind, reason.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// Notes a failure. Nothing is written afterwards, because what is on the disk is then unknown.
+    fn record_failure<T>(&self, result: io::Result<T>) -> io::Result<T> {
+        if let Err(error) = &result {
+            self.checkpoints.lock().failed.get_or_insert_with(|| (error.kind(), error.to_string()));
+            self.changed.notify_all();
+        }
+        result
+    }
+
+    /// Makes checkpoints until the disk is closed or fails.
+    fn run(&self) {
+        let mut since = Instant::now();
+        loop {
+            let mut checkpoints = self.checkpoints.lock();
+            let rotate = since + Duration::from_millis(WAL_ROTATE_MS);
+            while !checkpoints.is_due && !checkpoints.is_closing && checkpoints.failed.is_none() {
+                if self.changed.wait_until(&mut checkpoints, rotate).timed_out() {
+                    break;
+                }
+            }
+            if checkpoints.is_closing || checkpoints.failed.is_some() {
+                return;
+            }
+            let is_due = checkpoints.is_due;
+            drop(checkpoints);
+            if is_due {
+                // The next caller gets an error.
+                if self.checkpoint().is_ok() {
+                    let mut checkpoints = self.checkpoints.lock();
+                    checkpoints.is_awaited = checkpoints.is_closing;
+                }
+            } else {
+                self.rotate_if_synced();
+            }
+            since = Instant::now();
+        }
+    }
+
+    /// So that what is deleted leaves the database soon, also if nothing else is written.
+    fn rotate_if_synced(&self) {
+        // The holder of the WAL lock may wait for a checkpoint, which this thread makes. So it must not wait for long.
+        let max_wait = Duration::from_millis(CHECKPOINT_PAUSE_MS);
+        let Some(mut wal) = self.wal.try_lock_for(max_wait) else { return };
+        // The writer may have rotated since this thread checked. What it froze is not in the database yet.
+        if !self.checkpoints.lock().is_due && wal.is_synced() && wal.len() > 0 {
+            self.rotate(&mut wal);
+        }
+    }
+
+    /// Rotates to the other file of the WAL. What was written so far must be synced, and the last checkpoint done.
+    fn rotate(&self, wal: &mut Wal<F>) {
+        {
+            let mut memtables = self.memtables.write();
+            memtables.frozen = Arc::new(std::mem::take(&mut memtables.new));
+        }
+        wal.rotate();
+        self.wal_bytes.store(0, atomic::Ordering::Relaxed);
+        self.checkpoints.lock().is_due = true;
+        self.changed.notify_all();
+    }
+
+    /// Puts the frozen changes into the database.
+    fn checkpoint(&self) -> io::Result<()> {
+        if !self.checkpoints.lock().is_due {
+            return Ok(());
+        }
+        let frozen = Arc::clone(&self.memtables.read().frozen);
+        self.record_failure(self.store(&frozen))?;
+        // The rows are dropped after the lock is released, since that takes a while.
+        let _stored = std::mem::take(&mut self.memtables.write().frozen);
+        self.checkpoints.lock().is_due = false;
+        self.changed.notify_all();
+        Ok(())
+    }
+
+    fn store(&self, changes: &Changes) -> io::Result<()> {
+        let (mut batch, mut batched) = (Batch::default(), 0);
+        for (n, (key, value)) in changes.iter().enumerate().filter(|(_, (key, _))| **key != key::LAST_BATCH) {
+            batch.push((key.clone(), value.clone()));
+            batched += key.len() + value.as_ref().map_or(0, |value| value.len());
+            if batched >= self.thresholds.batch {
+                self.store_batch(std::mem::take(&mut batch))?;
+                batched = 0;
+                self.rest(n as f64 / changes.len() as f64);
+            }
+        }
+        self.store_batch(batch)?;
+        let mut last = Batch::default();
+        if let Some(batch_row) = changes.get(key::LAST_BATCH) {
+            last.push((key::LAST_BATCH.into(), batch_row.clone()));
+        }
+        self.store_batch(last)
+    }
+
+    /// Makes one sled batch of a checkpoint durable. sled writes again over space whose pages it has moved, but not during a batch. So each
+    /// batch is synced before the next one: a power cut must not find a page overwritten whose new place is not on the disk yet.
+    fn store_batch(&self, batch: Batch) -> io::Result<()> {
+        if batch.is_empty() {
+            return Ok(());
+        }
+        self.stored.apply(batch)?;
+        self.stored.flush()?;
+        self.stored.sync()
+    }
+
+    /// Rests when `done` of a checkpoint is done, if it is ahead of what comes into the WAL. There is no rest while a caller waits for the
+    /// checkpoint.
+    fn rest(&self, done: f64) {
+        let half = self.thresholds.rotate as f64 / 2.0;
+        let is_ahead = || (self.wal_bytes.load(atomic::Ordering::Relaxed) as f64) < done * half;
+        let rested = Instant::now() + Duration::from_millis(CHECKPOINT_PAUSE_MS);
+        let mut checkpoints = self.checkpoints.lock();
+        while !checkpoints.is_awaited && is_ahead() && !self.changed.wait_until(&mut checkpoints, rested).timed_out() {}
+    }
+
+    /// Waits until the last checkpoint is done, and rotates.
+    fn checkpoint_and_rotate(&self, wal: &mut Wal<F>, has_thread: bool) -> io::Result<()> {
+        if has_thread {
+            let mut checkpoints = self.checkpoints.lock();
+            checkpoints.is_awaited |= checkpoints.is_due;
+            self.changed.notify_all();
+            while checkpoints.is_due && checkpoints.failed.is_none() {
+                if checkpoints.is_closing {
+                    return Err(io::ErrorKind::NotConnected.into());
+                }
+                self.changed.wait(&mut checkpoints);
+            }
+        }
+        self.check()?;
+        sync(wal)?;
+        self.rotate(wal);
+        if has_thread { Ok(()) } else { self.checkpoint() }
+    }
+
+    /// The first or last rows of `from..to`, few of which have changed. Returns also where the rest of the range begins or ends.
+    fn window(&self, from: &[u8], to: &[u8], at: RangeEnd) -> (MergedScan, Vec<u8>) {
+        let mut changed = self.changed(from, to, at);
+        let next = if changed.len() > SCAN_WINDOW_ROWS { changed.pop() } else { None };
+        // The changes are read first. So a row that a checkpoint stores meanwhile is found at least once.
+        match at {
+            RangeEnd::Front => {
+                let rest = next.map_or_else(|| to.to_vec(), |(key, _)| key.to_vec());
+                (MergedScan::new(self.stored.scan(from, &rest), changed), rest)
+            }
+            RangeEnd::Back => {
+                changed.reverse();
+                // The first key after that of the next changed row.
+                let rest = next.map_or_else(|| from.to_vec(), |(key, _)| [&key, &[0][..]].concat());
+                (MergedScan::new(self.stored.scan(&rest, to), changed), rest)
+            }
+        }
+    }
+
+    /// The changed rows of `from..to` from one end on, one more than a window has.
+    fn changed(&self, from: &[u8], to: &[u8], at: RangeEnd) -> Vec<ChangedRow> {
+        let range = || (Bound::Included(from), Bound::Excluded(to));
+        let memtables = self.memtables.read();
+        let new = memtables.new.range::<[u8], _>(range());
+        let frozen = memtables.frozen.range::<[u8], _>(range());
+        match at {
+            RangeEnd::Front => latest(new, frozen, Ordering::Less).take(SCAN_WINDOW_ROWS + 1).collect(),
+            RangeEnd::Back => latest(new.rev(), frozen.rev(), Ordering::Greater).take(SCAN_WINDOW_ROWS + 1).collect(),
+        }
+    }
+}
+
+/// Each changed row as it was changed last. `first` is how a key compares to those after it.
+fn latest<'a>(
+    new: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
+    frozen: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
+    first: Ordering,
+) -> impl Iterator<Item = ChangedRow> {
+    let (mut new, mut frozen) = (new.peekable(), frozen.peekable());
+    std::iter::from_fn(move || {
+        let next = match (new.peek(), frozen.peek()) {
+            (Some((newer, _)), Some((older, _))) => match older.cmp(newer) {
+                Ordering::Equal => {
+                    frozen.next();
+                    new.next()
+                }
+                order if order == first => frozen.next(),
+                _ => new.next(),
+            },
+            (None, _) => frozen.next(),
+            (_, None) => new.next(),
+        };
+        next.map(|(key, value)| (key.clone(), value.clone()))
+    })
+}
+
+/// Makes all records durable.
+fn sync<F: WalFile>(wal: &mut Wal<F>) -> io::Result<()> {
+    if wal.is_synced() {
+        return Ok(());
+    }
+    wal.write()?;
+    wal.sync()
+}
+
+impl<F: WalFile> Disk for WalDisk<F> {
+    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        {
+            let memtables = self.shared.memtables.read();
+            if let Some(value) = memtables.new.get(key).or_else(|| memtables.frozen.get(key)) {
+                return Ok(value.clone());
+            }
+        }
+        self.shared.stored.get(key)
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
+        let shared = Arc::clone(&self.shared);
+        Box::new(WindowedScan::new(from, to, Box::new(move |from, to, at| shared.window(from, to, at))))
+    }
+
+    fn apply(&self, batch: Batch) -> io::Result<()> {
+        let shared = &self.shared;
+        shared.check()?;
+        let rows = batch.into_rows();
+        let batch_row = batch_row_of(&rows)?;
+        let mut wal = shared.wal.lock();
+        // The next opening relies on this: only the last record may be torn.
+        shared.record_failure(sync(&mut wal))?;
+        if wal.len() >= shared.thresholds.rotate {
+            let has_thread = self.thread.lock().is_some();
+            shared.record_failure(shared.checkpoint_and_rotate(&mut wal, has_thread))?;
+        }
+        wal.add(batch_row, &rows);
+        shared.wal_bytes.store(wal.len(), atomic::Ordering::Relaxed);
+        shared.memtables.write().new.extend(rows);
+        Ok(())
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        self.shared.check()?;
+        self.shared.record_failure(self.shared.wal.lock().write())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.shared.check()?;
+        self.shared.record_failure(self.shared.wal.lock().sync())
+    }
+
+    /// Puts everything into the database first, so that earlier versions, which know no WAL, can open it.
+    fn close(&self) {
+        self.stop_thread();
+        let shared = &self.shared;
+        let stored = shared.check().and_then(|()| {
+            shared.checkpoint()?;
+            let mut wal = shared.wal.lock();
+            if wal.len() == 0 {
+                return Ok(());
+            }
+            shared.checkpoint_and_rotate(&mut wal, false)
+        });
+        if let Err(error) = stored {
+            tracing::warn!(
+                "final checkpoint failed; the next startup replays the last changes from the write-ahead log: {error}"
+            );
+        }
+        shared.checkpoints.lock().failed.get_or_insert((io::ErrorKind::NotConnected, "the store is closed".into()));
+        shared.stored.close();
+    }
+
+    fn detects_loss(&self) -> bool {
+        true
+    }
+}
+
+impl<F: WalFile> Drop for WalDisk<F> {
+    fn drop(&mut self) {
+        self.stop_thread();
+    }
+}
+
+#[cfg(test)]
+#[path = "wal_disk_tests.rs"]
+mod tests;
