@@ -2,12 +2,12 @@
 
 use crate::{
     auth::{keys::Keys, token::Identity},
-    http::{certificates::Certificates, cors::Cors, failures::FailureLog, rates::Rates, shutdown::Shutdown},
+    http::{certificates::Certificates, cors::Cors, failures::FailureLog, rates::RateLimits, shutdown::Shutdown},
     metrics::Metrics,
     problem::Problem,
     service::PresenceService,
     sse::resume::Streams,
-    websocket::Couriers,
+    websocket::SocketWriters,
 };
 use bytes::Bytes;
 use ipnet::IpNet;
@@ -86,8 +86,8 @@ struct Shared {
     options: ApiOptions,
     cors: Cors,
     streams: Streams,
-    couriers: Couriers,
-    rates: Rates,
+    socket_writers: SocketWriters,
+    rates: RateLimits,
     trusted_proxies: Vec<IpNet>,
     metrics: Metrics,
     document: OnceLock<Bytes>,
@@ -100,14 +100,14 @@ impl Api {
     #[must_use]
     pub fn new(options: ApiOptions) -> Self {
         let cors = Cors::new(&options.http.allowed_origins);
-        let rates = Rates::new(&options.limits);
+        let rates = RateLimits::new(&options.limits);
         // The settings were validated: every entry is a network.
         let trusted_proxies = options.http.trusted_proxies.iter().filter_map(|text| network(text)).collect();
         Self(Arc::new(Shared {
             options,
             cors,
             streams: Streams::default(),
-            couriers: Couriers::default(),
+            socket_writers: SocketWriters::default(),
             rates,
             trusted_proxies,
             metrics: Metrics::default(),
@@ -150,12 +150,12 @@ impl Api {
     }
 
     /// The tasks that write to WebSockets.
-    pub(crate) fn couriers(&self) -> &Couriers {
-        &self.0.couriers
+    pub(crate) fn socket_writers(&self) -> &SocketWriters {
+        &self.0.socket_writers
     }
 
     /// The rate limits.
-    pub(crate) fn rates(&self) -> &Rates {
+    pub(crate) fn rates(&self) -> &RateLimits {
         &self.0.rates
     }
 
@@ -178,8 +178,8 @@ impl Api {
     ///
     /// # Errors
     /// 400.
-    pub(crate) fn knows(&self, identity: &Identity) -> Result<(), Problem> {
-        let known = UserId::new_for_protocol_version(self.service().rules(), &identity.user);
+    pub(crate) fn check_user_id_supported(&self, identity: &Identity) -> Result<(), Problem> {
+        let known = UserId::new_for_protocol_version(self.service().protocol_version(), &identity.user);
         known.map(drop).map_err(|e| Problem::invalid("sub", e.rule))
     }
 

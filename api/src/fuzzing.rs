@@ -5,7 +5,7 @@
 
 use crate::{
     auth::keys::Keys,
-    http::{json_object::ObjectMembers, path_spelling, query::Query},
+    http::{json_object::ObjectMembers, path_normalization, query::Query},
     routes::{cursor, status},
     sse, websocket,
 };
@@ -46,12 +46,12 @@ pub fn cursor(bytes: &[u8]) {
     if let Ok(seq) = cursor::to_entry(text) {
         assert_eq!(cursor::to_entry(&cursor::before_entry(seq)).ok(), Some(seq));
     }
-    if let Ok(place) = cursor::to_place(text, PROTOCOL_VERSION) {
-        assert_eq!(cursor::to_place(&cursor::after_place(&place), PROTOCOL_VERSION).ok(), Some(place));
+    if let Ok(place) = cursor::to_position(text, PROTOCOL_VERSION) {
+        assert_eq!(cursor::to_position(&cursor::after_position(&place), PROTOCOL_VERSION).ok(), Some(place));
     }
     sse::read_any_id(text);
     if let Ok(uri) = text.parse::<Uri>()
-        && let Some(plain) = path_spelling::plain(&uri)
+        && let Some(plain) = path_normalization::plain(&uri)
     {
         let decoded = |uri: &Uri| percent_decode_str(uri.path()).collect::<Vec<u8>>();
         assert_eq!((decoded(&plain), plain.query()), (decoded(&uri), uri.query()));
@@ -70,7 +70,7 @@ pub fn request_body(bytes: &[u8]) {
     let _ = members().and_then(|mut body| body.users("users"));
     let _ = members().and_then(|mut body| body.watches("users"));
     let _ = members().and_then(|mut body| body.echo("id"));
-    if let Ok(Some(name)) = members().and_then(|mut body| body.line("name", limits::PROFILE_NAME_MAX_BYTES)) {
+    if let Ok(Some(name)) = members().and_then(|mut body| body.single_line("name", limits::PROFILE_NAME_MAX_BYTES)) {
         assert!(!name.is_empty() && name.len() <= limits::PROFILE_NAME_MAX_BYTES);
     }
     if let Ok(meta) = members().and_then(|mut body| body.meta("meta", limits::PROFILE_META_MAX_BYTES)) {

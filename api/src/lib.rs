@@ -6,9 +6,8 @@
 
 mod api;
 mod auth;
+pub mod change_feed;
 mod clock;
-pub mod everybody;
-pub mod figures;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod http;
@@ -22,6 +21,7 @@ mod routes;
 pub mod service;
 mod sse;
 mod starting;
+pub mod stats;
 pub mod warnings;
 mod websocket;
 pub mod wire;
@@ -35,7 +35,7 @@ pub use auth::{
 };
 pub use clock::TokenClock;
 pub use http::certificates::{CertificateFiles, Certificates, CertificatesError, certificates_in, read_pem};
-pub use http::connection_limit::streams_among;
-pub use http::failed_home::{FailedRequest, TellHome, apart, note_failed_home};
+pub use http::connection_limit::max_streams;
+pub use http::failed_home::{FailedRequest, NotifyHome, record_failed_home, spawn_detached};
 pub use http::server::{bind, serve, serve_ops};
-pub use starting::answer_while_starting;
+pub use starting::serve_while_starting;

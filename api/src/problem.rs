@@ -19,17 +19,17 @@ pub(crate) enum Code {
     /// The token has a valid signature, but one of its claims is rejected. Such a request is not charged as a guessed token, so
     /// the client always learns that it needs a new one.
     #[serde(rename = "unauthenticated")]
-    ClaimRefused,
+    ClaimRejected,
     Forbidden,
     UnsupportedMediaType,
     PayloadTooLarge,
     InvalidRequest,
     /// The request did not arrive in time.
     #[serde(rename = "invalid_request")]
-    Late,
+    RequestTimeout,
     /// The request headers are too large.
     #[serde(rename = "invalid_request")]
-    HeadTooLarge,
+    HeadersTooLarge,
     UnknownSession,
     Conflict,
     LimitExceeded,
@@ -61,13 +61,13 @@ impl Code {
         match self {
             Self::NotFound | Self::UnknownSession => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
-            Self::Unauthenticated | Self::ClaimRefused => StatusCode::UNAUTHORIZED,
+            Self::Unauthenticated | Self::ClaimRejected => StatusCode::UNAUTHORIZED,
             Self::Forbidden => StatusCode::FORBIDDEN,
             Self::UnsupportedMediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Self::PayloadTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             Self::InvalidRequest => StatusCode::BAD_REQUEST,
-            Self::Late => StatusCode::REQUEST_TIMEOUT,
-            Self::HeadTooLarge => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+            Self::RequestTimeout => StatusCode::REQUEST_TIMEOUT,
+            Self::HeadersTooLarge => StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
             Self::Conflict => StatusCode::CONFLICT,
             Self::LimitExceeded => StatusCode::UNPROCESSABLE_ENTITY,
             Self::RateLimited => StatusCode::TOO_MANY_REQUESTS,
@@ -81,13 +81,13 @@ impl Code {
         match self {
             Self::NotFound => "Not found",
             Self::MethodNotAllowed => "Method not allowed",
-            Self::Unauthenticated | Self::ClaimRefused => "Not authenticated",
+            Self::Unauthenticated | Self::ClaimRejected => "Not authenticated",
             Self::Forbidden => "Forbidden",
             Self::UnsupportedMediaType => "Unsupported media type",
             Self::PayloadTooLarge => "Body too large",
             Self::InvalidRequest => "Invalid request",
-            Self::Late => "Request too slow",
-            Self::HeadTooLarge => "Header too large",
+            Self::RequestTimeout => "Request too slow",
+            Self::HeadersTooLarge => "Header too large",
             Self::UnknownSession => "Unknown session",
             Self::Conflict => "Conflict",
             Self::LimitExceeded => "Limit exceeded",
@@ -102,11 +102,11 @@ impl Code {
         match self {
             Self::NotFound => "not_found",
             Self::MethodNotAllowed => "method_not_allowed",
-            Self::Unauthenticated | Self::ClaimRefused => "unauthenticated",
+            Self::Unauthenticated | Self::ClaimRejected => "unauthenticated",
             Self::Forbidden => "forbidden",
             Self::UnsupportedMediaType => "unsupported_media_type",
             Self::PayloadTooLarge => "payload_too_large",
-            Self::InvalidRequest | Self::Late | Self::HeadTooLarge => "invalid_request",
+            Self::InvalidRequest | Self::RequestTimeout | Self::HeadersTooLarge => "invalid_request",
             Self::UnknownSession => "unknown_session",
             Self::Conflict => "conflict",
             Self::LimitExceeded => "limit_exceeded",

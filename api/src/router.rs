@@ -27,7 +27,7 @@ pub(crate) struct Route {
     pub(crate) path: &'static str,
     pub(crate) method: Method,
     /// Returns the description for the OpenAPI document. It is a required field, so every route is documented.
-    pub(crate) said: fn() -> RouteDescription,
+    pub(crate) describe: fn() -> RouteDescription,
     /// Whether `http.ops_listen` moves the route to a separate address.
     ops: bool,
     /// Builds the route with its response counters.
@@ -35,7 +35,7 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    fn new<H, T>(method: Method, path: &'static str, handler: H, said: fn() -> RouteDescription) -> Self
+    fn new<H, T>(method: Method, path: &'static str, handler: H, describe: fn() -> RouteDescription) -> Self
     where
         H: Handler<T, Api>,
         T: 'static,
@@ -47,28 +47,28 @@ impl Route {
             _ => MethodFilter::GET,
         };
         let call = Box::new(move |meter| on(filter, Metered { handler, meter }));
-        Self { path, method, said, ops: false, call }
+        Self { path, method, describe, ops: false, call }
     }
 
-    fn moving(self) -> Self {
+    fn ops_route(self) -> Self {
         Self { ops: true, ..self }
     }
 }
 
-fn get<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, said: fn() -> RouteDescription) -> Route {
-    Route::new(Method::GET, path, handler, said)
+fn get<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, describe: fn() -> RouteDescription) -> Route {
+    Route::new(Method::GET, path, handler, describe)
 }
 
-fn post<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, said: fn() -> RouteDescription) -> Route {
-    Route::new(Method::POST, path, handler, said)
+fn post<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, describe: fn() -> RouteDescription) -> Route {
+    Route::new(Method::POST, path, handler, describe)
 }
 
-fn put<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, said: fn() -> RouteDescription) -> Route {
-    Route::new(Method::PUT, path, handler, said)
+fn put<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, describe: fn() -> RouteDescription) -> Route {
+    Route::new(Method::PUT, path, handler, describe)
 }
 
-fn delete<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, said: fn() -> RouteDescription) -> Route {
-    Route::new(Method::DELETE, path, handler, said)
+fn delete<H: Handler<T, Api>, T: 'static>(path: &'static str, handler: H, describe: fn() -> RouteDescription) -> Route {
+    Route::new(Method::DELETE, path, handler, describe)
 }
 
 /// Every route of the API.
@@ -84,16 +84,16 @@ pub(crate) fn table() -> Vec<Route> {
         get("/v1/rooms/{room}", rooms::members, descriptions::room_members),
         delete("/v1/rooms/{room}/users/{user}", rooms::remove_user, descriptions::remove_from_room),
         get("/v1/cluster/status", cluster::status, descriptions::cluster_status),
-        get("/v1/cluster/figures", cluster::figures, descriptions::cluster_figures),
+        get("/v1/cluster/figures", cluster::stats, descriptions::cluster_stats),
         get("/v1/cluster/locate/{user}", cluster::locate, descriptions::locate),
         post("/v1/cluster/nodes/{name}/drain", cluster::drain, descriptions::drain),
         delete("/v1/cluster/nodes/{name}", cluster::remove, descriptions::remove),
         post("/v1/cluster/repair", cluster::repair, descriptions::repair),
         get("/v1/cluster/backup", cluster::backup, descriptions::backup),
         post("/v1/cluster/restore", cluster::restore, descriptions::restore),
-        get("/healthz", health::lives, descriptions::lives).moving(),
-        get("/readyz", health::ready, descriptions::ready).moving(),
-        get("/metrics", metrics::metrics, descriptions::metrics).moving(),
+        get("/healthz", health::live, descriptions::liveness).ops_route(),
+        get("/readyz", health::ready, descriptions::readiness).ops_route(),
+        get("/metrics", metrics::metrics, descriptions::metrics).ops_route(),
         get("/openapi.json", pages::document, descriptions::document),
         get("/docs", pages::docs, descriptions::docs),
         get("/docs/{file}", pages::docs_file, descriptions::docs_file),
@@ -138,20 +138,20 @@ fn lists() -> Vec<Route> {
 }
 
 /// The router for clients. It includes health and metrics unless the settings move them to a separate address.
-pub(crate) fn whole(api: &Api) -> Router {
+pub(crate) fn client_router(api: &Api) -> Router {
     let http = &api.options().http;
     let moved = http.ops_listen.as_ref().is_some_and(|ops| *ops != http.listen);
-    built(api, |route| !(moved && route.ops))
+    build(api, |route| !(moved && route.ops))
 }
 
 /// The router for the separate address: health and metrics for operators' tools.
 pub(crate) fn ops_only(api: &Api) -> Router {
-    built(api, |route| route.ops)
+    build(api, |route| route.ops)
 }
 
-fn built(api: &Api, here: impl Fn(&Route) -> bool) -> Router {
+fn build(api: &Api, include: impl Fn(&Route) -> bool) -> Router {
     let mut router = Router::new();
-    for Route { path, method, call, .. } in table().into_iter().filter(here) {
+    for Route { path, method, call, .. } in table().into_iter().filter(include) {
         let meter = api.metrics().route(path, &method);
         router = router.route(path, call(meter));
     }

@@ -4,10 +4,10 @@
 //! `Unavailable` if no home could be reached or if the home's response is unknown.
 
 use crate::{
-    everybody::{EverybodyNews, FollowFrom},
-    figures::Figures,
+    change_feed::{FeedStart, FeedUpdate},
     repair::RepairStatus,
     rooms::{MemberPage, RoomChanges, RoomEntry, RoomList, RoomPage, RoomSummary, RoomTotal},
+    stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, EncodedPresence, Located},
 };
 use async_trait::async_trait;
@@ -26,7 +26,7 @@ use std::{
 
 /// A presence as a viewer may see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Seen {
+pub struct VisiblePresence {
     /// The presence. A user that the viewer may not see looks like one that was never online.
     pub presence: PublicPresence,
     /// True if this node could not confirm the presence with the user's home.
@@ -43,7 +43,7 @@ pub struct LiveSession {
     /// Whether the user is active or idle.
     pub activity: Activity,
     /// The session status and its text.
-    pub carried: SessionStatus,
+    pub session_status: SessionStatus,
     /// How the session shows that it is alive.
     pub kind: SessionKind,
     /// When it was opened.
@@ -76,18 +76,18 @@ pub struct HistoryQuery {
 
 /// Selects users by the status that they are shown with.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ByStatus {
+pub struct StatusQuery {
     /// The statuses, without `Offline`.
     pub statuses: Vec<Status>,
     /// The largest number of users, 1 to 1,000.
     pub limit: usize,
     /// Only users after this position.
-    pub after: Option<UserPlace>,
+    pub after: Option<UserPosition>,
 }
 
 /// A position in the order of all users: by partition, then by id.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UserPlace {
+pub struct UserPosition {
     /// The partition.
     pub partition: PartitionId,
     /// The user before this position; `None` before the first user of the partition.
@@ -249,7 +249,7 @@ pub enum Delivery {
     /// Contacts that are no longer watched.
     Unwatched(Vec<UserId>),
     /// The user's current manual status.
-    Setting(Arc<StatusSetting>),
+    ManualStatus(Arc<StatusSetting>),
     /// The complete list of a room. It replaces the client's list.
     RoomList(Box<RoomList>),
     /// Changes in a room.
@@ -267,7 +267,7 @@ pub enum Delivery {
 
 /// The user's contacts, for a client that already knows some of them.
 #[derive(Debug, Clone, Default)]
-pub struct FollowedContacts {
+pub struct WatchedContacts {
     /// The presences that are newer than the known versions, and those of all contacts that the client did not know.
     pub presences: Vec<Arc<EncodedPresence>>,
     /// Users that the client knows as contacts but that have been removed from the list.
@@ -278,13 +278,13 @@ pub struct FollowedContacts {
 
 /// How a connection ended. This decides what happens to its session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ending {
+pub enum Disconnect {
     /// The client closed the connection with code 1000 or without a code, or the session was revoked. The session ends now.
     Closed,
     /// The connection ended in any other way. The session stays alive for its grace period.
     Lost {
         /// The last contact with the client.
-        heard_at: UnixMs,
+        last_contact: UnixMs,
     },
 }
 
@@ -322,7 +322,7 @@ pub trait Connection: Send + 'static {
     ///
     /// # Errors
     /// `LimitExceeded` (`watches of one user`) or `Unavailable`; nothing changed.
-    async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<FollowedContacts, ServiceError>;
+    async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError>;
 
     /// Stops watching `users`. No delivery about them follows.
     async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError>;
@@ -335,7 +335,7 @@ pub trait Connection: Send + 'static {
     async fn activity(
         &mut self,
         activity: Option<Activity>,
-        carried: Option<SessionStatus>,
+        session_status: Option<SessionStatus>,
     ) -> Result<(), ServiceError>;
 
     /// Joins a room, or replaces the connection's entry in it. `entry` is `None` for a connection without a session, which only watches.
@@ -363,11 +363,11 @@ pub trait Connection: Send + 'static {
     }
 
     /// Records contact with the client at `at`. This is cheap and never writes to disk.
-    fn heard(&mut self, at: UnixMs);
+    fn record_contact(&mut self, at: UnixMs);
 
-    /// Ends the connection. If the session ends [now](Ending::Closed), this returns once it has ended. The session ends even if the
+    /// Ends the connection. If the session ends [now](Disconnect::Closed), this returns once it has ended. The session ends even if the
     /// caller does not wait.
-    async fn close(self: Box<Self>, ending: Ending);
+    async fn close(self: Box<Self>, ending: Disconnect);
 }
 
 /// The presence service as one node offers it, for users of any home.
@@ -390,7 +390,7 @@ pub trait PresenceService: Send + Sync + 'static {
         user: &UserId,
         session: &SessionId,
         activity: Option<Activity>,
-        carried: Option<SessionStatus>,
+        session_status: Option<SessionStatus>,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError>;
 
@@ -398,7 +398,7 @@ pub trait PresenceService: Send + Sync + 'static {
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError>;
 
     /// The manual status and the presence of a user.
-    async fn status(&self, user: &UserId) -> Result<(StatusSetting, Seen), ServiceError>;
+    async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError>;
 
     /// One page of a list, in byte order of the ids, starting after `after`.
     async fn list(
@@ -416,21 +416,21 @@ pub trait PresenceService: Send + Sync + 'static {
     async fn profile(&self, viewer: &Viewer, user: &UserId) -> Result<Profile, ServiceError>;
 
     /// The presences of `users` as `viewer` may see them, in the given order, duplicates included.
-    async fn presences(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<Seen>, ServiceError>;
+    async fn presences(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError>;
 
     /// One page of the users that are shown with one of the wanted statuses. A page before the last may be short, or empty. A user
     /// that keeps such a status while the pages are read is on exactly one of them.
     ///
     /// # Errors
     /// `Unavailable` if one of the homes does not respond.
-    async fn users_by_status(&self, wanted: ByStatus) -> Result<Page<PublicPresence, UserPlace>, ServiceError>;
+    async fn users_by_status(&self, wanted: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError>;
 
     /// Returns the change feed after a position. The first item has no changes, only the position. If the stream is read slowly, it
     /// keeps only the latest state of each user.
     ///
     /// # Errors
     /// `Unavailable` if one of the homes does not respond.
-    async fn follow_everybody(&self, from: FollowFrom) -> Result<BoxStream<'static, EverybodyNews>, ServiceError>;
+    async fn change_feed(&self, from: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError>;
 
     /// One page of a user's history, newest entry first.
     async fn history(&self, user: &UserId, query: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError>;
@@ -474,11 +474,11 @@ pub trait PresenceService: Send + Sync + 'static {
     async fn cluster_status(&self) -> ClusterStatus;
 
     /// The statistics of each node for the last 15 minutes.
-    async fn cluster_figures(&self) -> ClusterFigures;
+    async fn cluster_stats(&self) -> ClusterFigures;
 
     /// The cluster's protocol version: the highest that every node supports. The API rejects input that needs a newer one, because some
     /// nodes could not read it.
-    fn rules(&self) -> u16;
+    fn protocol_version(&self) -> u16;
 
     /// The partition of a user, with its leader and replicas.
     async fn locate(&self, user: &UserId) -> Located;
@@ -507,7 +507,7 @@ pub trait PresenceService: Send + Sync + 'static {
     async fn restore(&self, items: Bytes, overwrite: bool) -> Result<RestoreCounts, ServiceError>;
 
     /// The metrics of this node. This waits up to a second for other nodes to report which partitions they lead.
-    async fn figures(&self) -> Figures;
+    async fn stats(&self) -> NodeStats;
 
     /// Whether the node can serve requests. `Err` contains the reason why not.
     async fn ready(&self) -> Result<(), &'static str>;

@@ -67,7 +67,7 @@ impl EncodedPresence {
 
     /// A copy with `stale` set to the given value.
     #[must_use]
-    pub fn restaled(&self, stale: bool) -> Self {
+    pub fn with_stale(&self, stale: bool) -> Self {
         // `stale` is the last field of the object, so the suffix cannot come from a client's text.
         let (is, was) = if stale { ("true}", "false}") } else { ("false}", "true}") };
         let json = self.json.strip_suffix(was).map_or_else(|| self.json.clone(), |rest| [rest, is].concat().into());

@@ -1,7 +1,7 @@
 //! Measures the disks of the data directory, and warns before one is full. A node exits when a write to its store fails.
 
 use rollcall_api::{
-    figures::DiskSpace,
+    stats::DiskSpace,
     warnings::{WarningCode, Warnings},
 };
 use std::{

@@ -10,7 +10,7 @@ use crate::{
     node::Node,
 };
 use futures::future::join_all;
-use rollcall_api::{figures::Figures, warnings::Warning};
+use rollcall_api::{stats::NodeStats, warnings::Warning};
 use rollcall_cluster::Role;
 use rollcall_presence::{NodeName, PartitionId, Placement};
 use std::{
@@ -61,38 +61,38 @@ pub(crate) fn warnings(node: &Node) -> Vec<ReportedWarning> {
 }
 
 /// The metrics of `node`. Leaders are counted from `reports`, as in the cluster status. Some metrics visit every connection.
-pub(crate) fn all_figures(node: &Node, started: Instant, reports: &Reports) -> Figures {
+pub(crate) fn all_figures(node: &Node, started: Instant, reports: &Reports) -> NodeStats {
     let peers = node.homes.peers();
     let placement = peers.placement();
     let others = || placement.members.keys().filter(|name| **name != peers.this().node);
     let led_here = reports.get(&peers.this().node).map_or(&[][..], |report| &report.led);
     let led: BTreeSet<PartitionId> = reports.values().flat_map(|report| &report.led).map(|led| led.id).collect();
-    Figures {
+    NodeStats {
         partitions_led: led_here.len() as u64,
-        partitions_short: led_here.iter().filter(|led| is_short(&placement, led.id)).count() as u64,
+        partitions_under_replicated: led_here.iter().filter(|led| is_short(&placement, led.id)).count() as u64,
         partitions_leaderless: node.homes.partitions().len().saturating_sub(led.len()) as u64,
         warnings: node.warnings.list(&peers.this().node),
         peers: others().count() as u64,
         peers_up: others().filter(|name| peers.links().reaches(name)).count() as u64,
         open_files: std::fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as u64),
         open_files_max: Some(open_files::most()),
-        commits_took: group::COMMIT_TIMES.all(),
+        commit_durations: group::COMMIT_TIMES.all(),
         watches: node.sockets.outboxes().iter().map(|outbox| outbox.watches() as u64).sum(),
         ..figures(node, started)
     }
 }
 
 /// The statistics that are cheap to collect.
-pub(crate) fn figures(node: &Node, started: Instant) -> Figures {
+pub(crate) fn figures(node: &Node, started: Instant) -> NodeStats {
     let peers = node.homes.peers();
     // A leader without a majority keeps its role until it learns of a newer term.
     let reaches_majority = *peers.links().reaches_majority().borrow();
-    let mut figures = Figures {
+    let mut figures = NodeStats {
         node: node.sockets.instance().node.to_string(),
         uptime_s: started.elapsed().as_secs(),
         frames_sent: node.nodes.batches_sent(),
         rss_bytes: resident_bytes(),
-        ..Figures::default()
+        ..NodeStats::default()
     };
     for home in node.homes.partitions() {
         figures.user_actors += home.live_users();

@@ -26,15 +26,15 @@ use bytes::Bytes;
 use connection::{LiveConnection, LostSession, end_session};
 use futures::{future::try_join_all, stream::BoxStream};
 use rollcall_api::{
-    apart,
-    everybody::{EverybodyNews, FollowFrom},
-    figures::Figures,
+    change_feed::{FeedStart, FeedUpdate},
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ByStatus, ConnectRequest, Connection, Ending, HistoryQuery, LiveSession, NewSession, Page, PresenceService,
-        RestoreCounts, Seen, ServiceError, UserPlace, Welcome,
+        ConnectRequest, Connection, Disconnect, HistoryQuery, LiveSession, NewSession, Page, PresenceService,
+        RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
     },
+    spawn_detached,
+    stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, Located},
 };
 use rollcall_cluster::Role;
@@ -86,7 +86,7 @@ impl NodeService {
     }
 
     /// The presences that the subjects' homes allow, in the order of `users`. The viewer's own blocks are not applied yet.
-    async fn subjects(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<Seen>, ServiceError> {
+    async fn subjects(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError> {
         if let [user] = users {
             // Most reads are of one user, and need no table.
             return self.subjects_of_one_home(viewer, vec![user.clone()]).await;
@@ -99,21 +99,25 @@ impl NodeService {
             let subjects = of.iter().map(|i| users[*i].clone()).collect();
             Ok::<_, ServiceError>((of, self.subjects_of_one_home(viewer, subjects).await?))
         });
-        let mut all: Vec<Option<Seen>> = vec![None; users.len()];
+        let mut all: Vec<Option<VisiblePresence>> = vec![None; users.len()];
         for (of, seen) in try_join_all(asked).await? {
             for (index, seen) in of.iter().zip(seen) {
                 all[*index] = Some(seen);
             }
         }
-        all.into_iter().collect::<Option<Vec<Seen>>>().ok_or(ServiceError::Internal)
+        all.into_iter().collect::<Option<Vec<VisiblePresence>>>().ok_or(ServiceError::Internal)
     }
 
     /// The presences that one home allows. All subjects belong to the same partition.
-    async fn subjects_of_one_home(&self, viewer: &Viewer, subjects: Vec<UserId>) -> Result<Vec<Seen>, ServiceError> {
+    async fn subjects_of_one_home(
+        &self,
+        viewer: &Viewer,
+        subjects: Vec<UserId>,
+    ) -> Result<Vec<VisiblePresence>, ServiceError> {
         let Some(first) = subjects.first().cloned() else { return Ok(Vec::new()) };
         match self.ask(&first, HomeRequest::Presences { viewer: viewer.clone(), subjects }).await? {
             HomeReply::Presences { presences, stale } => {
-                Ok(presences.into_iter().map(|presence| Seen { presence, stale }).collect())
+                Ok(presences.into_iter().map(|presence| VisiblePresence { presence, stale }).collect())
             }
             _ => Err(ServiceError::Internal),
         }
@@ -124,20 +128,25 @@ impl NodeService {
 impl NodeService {
     /// The injected bug that the response time measurement must catch: subjects that the viewer blocks are not requested at all, so
     /// the response comes early.
-    async fn early_return(&self, viewer: &Viewer, users: &[UserId]) -> Result<Option<Vec<Seen>>, ServiceError> {
+    async fn early_return(
+        &self,
+        viewer: &Viewer,
+        users: &[UserId],
+    ) -> Result<Option<Vec<VisiblePresence>>, ServiceError> {
         let vetted = self.node.vet(viewer, users.to_vec()).await?;
         let all = vetted.subjects.iter().all(|subject| subject.blocked);
-        let unseen = |user: &UserId| Seen { presence: PublicPresence::never_seen(user.clone()), stale: vetted.stale };
+        let unseen =
+            |user: &UserId| VisiblePresence { presence: PublicPresence::never_seen(user.clone()), stale: vetted.stale };
         Ok(all.then(|| users.iter().map(unseen).collect()))
     }
 }
 
 /// Hides a presence if the viewer blocks its user. It stays as stale as it was.
-fn masked(viewer: &Viewer, blocked: bool, seen: Seen) -> Seen {
+fn masked(viewer: &Viewer, blocked: bool, seen: VisiblePresence) -> VisiblePresence {
     if viewer_allows(&seen.presence.user, viewer, blocked) {
         return seen;
     }
-    Seen { presence: PublicPresence::never_seen(seen.presence.user), stale: seen.stale }
+    VisiblePresence { presence: PublicPresence::never_seen(seen.presence.user), stale: seen.stale }
 }
 
 #[async_trait]
@@ -187,7 +196,7 @@ impl PresenceService for NodeService {
             session: session.id,
             device: session.device,
             activity: session.activity,
-            carried: session.session_status,
+            session_status: session.session_status,
             kind: session.kind,
             opened: session.opened_at,
             last_heartbeat: last_heard,
@@ -195,9 +204,9 @@ impl PresenceService for NodeService {
         Ok(sessions.into_iter().map(live).collect())
     }
 
-    async fn status(&self, user: &UserId) -> Result<(StatusSetting, Seen), ServiceError> {
+    async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {
         match self.ask(user, HomeRequest::Status(user.clone())).await? {
-            HomeReply::Status { setting, presence, stale } => Ok((setting, Seen { presence, stale })),
+            HomeReply::Status { setting, presence, stale } => Ok((setting, VisiblePresence { presence, stale })),
             _ => Err(ServiceError::Internal),
         }
     }
@@ -239,7 +248,7 @@ impl PresenceService for NodeService {
         }
     }
 
-    async fn presences(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<Seen>, ServiceError> {
+    async fn presences(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError> {
         #[cfg(feature = "planted-faults")]
         if let Some(early) = self.early_return(viewer, users).await? {
             return Ok(early);
@@ -250,16 +259,16 @@ impl PresenceService for NodeService {
         }
         let vetting = self.node.vet(viewer, users.to_vec());
         let (vetted, seen) = futures::future::try_join(vetting, self.subjects(viewer, users)).await?;
-        let seen = seen.into_iter().map(|seen| Seen { stale: seen.stale || vetted.stale, ..seen });
+        let seen = seen.into_iter().map(|seen| VisiblePresence { stale: seen.stale || vetted.stale, ..seen });
         Ok(seen.zip(vetted.subjects).map(|(seen, subject)| masked(viewer, subject.blocked, seen)).collect())
     }
 
-    async fn users_by_status(&self, wanted: ByStatus) -> Result<Page<PublicPresence, UserPlace>, ServiceError> {
+    async fn users_by_status(&self, wanted: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
         self.node.admission.ask()?;
         self.node.homes.users_by_status(wanted).await
     }
 
-    async fn follow_everybody(&self, from: FollowFrom) -> Result<BoxStream<'static, EverybodyNews>, ServiceError> {
+    async fn change_feed(&self, from: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
         self.node.admission.ask()?;
         self.node.follow_everybody(from, self.view.cluster_hash()).await
     }
@@ -288,7 +297,7 @@ impl PresenceService for NodeService {
         }
         let admitted = ConnectionPlace::new(self.node.clone(), &outbox)?;
         // In its own task, so that nothing stays half open if the client gives up in the middle.
-        let connecting = apart(connect(admitted, outbox, request.session, request.watch_contacts));
+        let connecting = spawn_detached(connect(admitted, outbox, request.session, request.watch_contacts));
         connecting.await.ok_or(ServiceError::Internal)?
     }
 
@@ -321,11 +330,11 @@ impl PresenceService for NodeService {
         self.view.status(&self.node).await
     }
 
-    async fn cluster_figures(&self) -> ClusterFigures {
+    async fn cluster_stats(&self) -> ClusterFigures {
         self.view.cluster_figures(&self.node).await
     }
 
-    fn rules(&self) -> u16 {
+    fn protocol_version(&self) -> u16 {
         self.node.homes.peers().rules()
     }
 
@@ -355,8 +364,8 @@ impl PresenceService for NodeService {
         restoring::restore(&self.node, &items, overwrite).await
     }
 
-    async fn figures(&self) -> Figures {
-        Figures {
+    async fn stats(&self) -> NodeStats {
+        NodeStats {
             webhooks: self.webhooks.figures(&self.node),
             certificate_expiry_s: self.certificates.expiry_s(),
             ..self.view.figures(&self.node).await
@@ -451,7 +460,7 @@ async fn connect(
         Ok(HomeReply::Connected { session, resumed }) => (session, resumed),
         Ok(_) => return Err(ServiceError::Internal),
         Err(HomeError::Unknown) if holds => {
-            tokio::spawn(end_session(node, user, LostSession::HeldBy(at), Ending::Lost { heard_at: lost_at }));
+            tokio::spawn(end_session(node, user, LostSession::HeldBy(at), Disconnect::Lost { last_contact: lost_at }));
             let why = "the outcome is unknown: if the session was opened, it will expire automatically";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }

@@ -17,7 +17,7 @@ use rollcall_api::wire::{
     ClusterFigures, ClusterStatus, FigurePoint, Located, MoveStatus, NodeFigures, NodeState, NodeStatus,
     PartitionStatus, RingStatus,
 };
-use rollcall_api::{figures::Figures, warnings::Warning};
+use rollcall_api::{stats::NodeStats, warnings::Warning};
 use rollcall_cluster::Role;
 use rollcall_presence::{IncomingReplica, Member, MemberState, NodeName, PartitionId, Placement, UserId};
 use sha2::{Digest as _, Sha256};
@@ -79,7 +79,7 @@ impl ClusterView {
     }
 
     /// The statistics of this node for its metrics.
-    pub(crate) async fn figures(&self, node: &Node) -> Figures {
+    pub(crate) async fn figures(&self, node: &Node) -> NodeStats {
         // In a thread that may wait: the disk may hang, and metrics are needed most then.
         let measure = |directory: PathBuf| {
             spawn_blocking(move || (disk_space::used_bytes(&directory).ok(), disk_space::of_store(&directory).ok()))
@@ -87,7 +87,7 @@ impl ClusterView {
         let measured = async { timeout(DISK_LOOK_MAX, self.data_dir.clone().map(measure)?).await.ok()?.ok() };
         let (measured, reports) = join(measured, self.shared_reports(node)).await;
         let (store_bytes, disk) = measured.unwrap_or_default();
-        Figures { store_bytes, disk, ..report::all_figures(node, self.started, &reports) }
+        NodeStats { store_bytes, disk, ..report::all_figures(node, self.started, &reports) }
     }
 
     /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one set of requests to the peers.

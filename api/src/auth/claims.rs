@@ -4,7 +4,7 @@
 //! value.
 
 use super::permitted_rooms::{PermittedRooms, RoomsClaimError};
-use crate::http::json_object::{CUT, is_cut};
+use crate::http::json_object::{CUT, is_truncated_char};
 use rollcall_config::Auth;
 use rollcall_presence::{UnixMs, UserId};
 use serde::{
@@ -20,7 +20,7 @@ const LEEWAY_S: u64 = 10;
 const APP: &str = "main";
 /// Detects a time in a wrong unit. If the time divided by 1,000, 10^6 or 10^9 falls into this range of seconds (the years 2001 to
 /// 2128), it was meant as ms, µs or ns. Far larger numbers mean "never" and are accepted.
-const LIKELY_S: std::ops::Range<f64> = 1e9..5e9;
+const PLAUSIBLE_S: std::ops::Range<f64> = 1e9..5e9;
 
 /// The claims of a token by name. A value is parsed only when its claim is checked, so unchecked claims may hold anything.
 #[derive(Debug)]
@@ -29,14 +29,14 @@ pub(crate) struct ClaimMap<'a>(BTreeMap<String, &'a RawValue>);
 /// The claim that caused the rejection, and why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{claim}: {rule}")]
-pub(crate) struct Wrong {
+pub(crate) struct ClaimError {
     claim: &'static str,
     rule: &'static str,
 }
 
 /// What the settings require of every token.
 #[derive(Debug, Default)]
-pub(crate) struct Rules {
+pub(crate) struct ClaimRules {
     issuer: Option<String>,
     audience: Option<String>,
     refuse_unconfigured_audience: bool,
@@ -44,14 +44,14 @@ pub(crate) struct Rules {
 
 /// The result of valid claims.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Claimed {
+pub(crate) struct ValidClaims {
     pub(crate) user: UserId,
     /// The words of the `scope` claim.
     pub(crate) scope: Vec<String>,
     /// The first ms at which the token is expired, leeway included.
     pub(crate) until: UnixMs,
     /// True if the token names an audience but `auth.audience` is not set, so that the audience is not checked.
-    pub(crate) for_anybody: bool,
+    pub(crate) has_unchecked_audience: bool,
 }
 
 impl<'a> ClaimMap<'a> {
@@ -59,31 +59,35 @@ impl<'a> ClaimMap<'a> {
     ///
     /// # Errors
     /// The payload is not a JSON object in UTF-8.
-    pub(crate) fn parse(payload: &'a [u8]) -> Result<Self, Wrong> {
-        serde_json::from_slice(payload).map_err(|_| Wrong { claim: "claims", rule: "must be a JSON object in UTF-8" })
+    pub(crate) fn parse(payload: &'a [u8]) -> Result<Self, ClaimError> {
+        serde_json::from_slice(payload)
+            .map_err(|_| ClaimError { claim: "claims", rule: "must be a JSON object in UTF-8" })
     }
 
     /// The value of a claim; `None` if it is absent.
-    fn value(&self, claim: &'static str) -> Result<Option<Value>, Wrong> {
+    fn value(&self, claim: &'static str) -> Result<Option<Value>, ClaimError> {
         let Some(json) = self.0.get(claim) else { return Ok(None) };
         serde_json::from_str(json.get()).map(Some).map_err(|error| {
-            let rule =
-                if is_cut(&error) { CUT } else { "contains a number that is too large, or is nested too deeply" };
-            Wrong { claim, rule }
+            let rule = if is_truncated_char(&error) {
+                CUT
+            } else {
+                "contains a number that is too large, or is nested too deeply"
+            };
+            ClaimError { claim, rule }
         })
     }
 
     /// The value of a claim; `None` if it is absent or `null`.
-    fn given(&self, claim: &'static str) -> Result<Option<Value>, Wrong> {
+    fn non_null(&self, claim: &'static str) -> Result<Option<Value>, ClaimError> {
         Ok(self.value(claim)?.filter(|value| !value.is_null()))
     }
 
     /// The rooms that the user may join. `rooms_limit` is `limits.rooms`.
     pub(crate) fn rooms(&self, rooms_limit: u32) -> PermittedRooms {
-        match self.given("rooms") {
+        match self.non_null("rooms") {
             Ok(None) => PermittedRooms::Absent,
-            Ok(Some(claim)) => PermittedRooms::parse(&claim, rooms_limit).unwrap_or_else(PermittedRooms::Void),
-            Err(_) => PermittedRooms::Void(RoomsClaimError::NotAnArray),
+            Ok(Some(claim)) => PermittedRooms::parse(&claim, rooms_limit).unwrap_or_else(PermittedRooms::Invalid),
+            Err(_) => PermittedRooms::Invalid(RoomsClaimError::NotAnArray),
         }
     }
 
@@ -118,7 +122,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for ClaimMap<'a> {
     }
 }
 
-impl Rules {
+impl ClaimRules {
     pub(crate) fn new(auth: &Auth) -> Self {
         Self {
             issuer: auth.issuer.clone(),
@@ -131,107 +135,107 @@ impl Rules {
     ///
     /// # Errors
     /// The first claim that is missing or wrong. The times are checked last: "expired" is reported only if a new token could help.
-    pub(crate) fn judge(&self, claims: &ClaimMap<'_>, now: UnixMs) -> Result<Claimed, Wrong> {
+    pub(crate) fn validate(&self, claims: &ClaimMap<'_>, now: UnixMs) -> Result<ValidClaims, ClaimError> {
         let user = user(claims)?;
-        self.issued(claims)?;
-        self.addressed(claims)?;
+        self.check_issuer(claims)?;
+        self.check_audience(claims)?;
         // An explicit `null` is rejected too.
         if claims.value("app")?.is_some_and(|app| app != APP) {
-            return refuse("app", "must be \"main\" or omitted");
+            return reject("app", "must be \"main\" or omitted");
         }
         let scope = scope(claims)?;
-        if let Some(from) = claims.given("nbf")?
+        if let Some(from) = claims.non_null("nbf")?
             && seconds("nbf", &from)? > now / 1_000 + LEEWAY_S
         {
-            return refuse("nbf", "the token is not valid yet; check the clocks of the issuer and this node");
+            return reject("nbf", "the token is not valid yet; check the clocks of the issuer and this node");
         }
-        let until = match claims.given("exp")? {
-            None => return refuse("exp", "is missing; a token must have an expiration time"),
-            Some(exp) => end_of(seconds("exp", &exp)?),
+        let until = match claims.non_null("exp")? {
+            None => return reject("exp", "is missing; a token must have an expiration time"),
+            Some(exp) => expiry_ms(seconds("exp", &exp)?),
         };
         if now >= until {
-            return refuse("exp", "the token has expired; get a new one");
+            return reject("exp", "the token has expired; get a new one");
         }
-        let for_anybody = self.audience.is_none() && claims.has("aud");
-        Ok(Claimed { user, scope, until, for_anybody })
+        let has_unchecked_audience = self.audience.is_none() && claims.has("aud");
+        Ok(ValidClaims { user, scope, until, has_unchecked_audience })
     }
 
-    fn issued(&self, claims: &ClaimMap<'_>) -> Result<(), Wrong> {
+    fn check_issuer(&self, claims: &ClaimMap<'_>) -> Result<(), ClaimError> {
         let Some(issuer) = &self.issuer else { return Ok(()) };
-        match claims.given("iss")? {
-            None => refuse("iss", "is missing; it must match auth.issuer"),
-            Some(iss) if names(&iss, issuer) => Ok(()),
-            Some(_) => refuse("iss", "does not match auth.issuer"),
+        match claims.non_null("iss")? {
+            None => reject("iss", "is missing; it must match auth.issuer"),
+            Some(iss) if matches_name(&iss, issuer) => Ok(()),
+            Some(_) => reject("iss", "does not match auth.issuer"),
         }
     }
 
-    fn addressed(&self, claims: &ClaimMap<'_>) -> Result<(), Wrong> {
+    fn check_audience(&self, claims: &ClaimMap<'_>) -> Result<(), ClaimError> {
         let Some(audience) = &self.audience else {
             if self.refuse_unconfigured_audience && claims.has("aud") {
                 let rule = "the token has an audience, but auth.audience is not set";
-                return refuse("aud", rule);
+                return reject("aud", rule);
             }
             return Ok(());
         };
-        match claims.given("aud")? {
-            None => refuse("aud", "is missing; it must match auth.audience"),
-            Some(aud) if names(&aud, audience) => Ok(()),
-            Some(_) => refuse("aud", "does not match auth.audience; the token is for another service"),
+        match claims.non_null("aud")? {
+            None => reject("aud", "is missing; it must match auth.audience"),
+            Some(aud) if matches_name(&aud, audience) => Ok(()),
+            Some(_) => reject("aud", "does not match auth.audience; the token is for another service"),
         }
     }
 }
 
-fn refuse<T>(claim: &'static str, rule: &'static str) -> Result<T, Wrong> {
-    Err(Wrong { claim, rule })
+fn reject<T>(claim: &'static str, rule: &'static str) -> Result<T, ClaimError> {
+    Err(ClaimError { claim, rule })
 }
 
 /// Whether a claim equals `name` or is a list of strings that contains it.
-fn names(claim: &Value, name: &str) -> bool {
+fn matches_name(claim: &Value, name: &str) -> bool {
     match claim {
         Value::Array(all) => all.iter().all(Value::is_string) && all.iter().any(|one| one == name),
         one => one == name,
     }
 }
 
-fn user(claims: &ClaimMap<'_>) -> Result<UserId, Wrong> {
-    match claims.given("sub")? {
-        None => refuse("sub", "is missing; it must be the user id"),
-        Some(Value::String(id)) => UserId::new(&id).map_err(|e| Wrong { claim: "sub", rule: e.rule }),
-        Some(Value::Number(_)) => refuse("sub", "must be a string; put a numeric id in quotes"),
-        Some(_) => refuse("sub", "must be a string"),
+fn user(claims: &ClaimMap<'_>) -> Result<UserId, ClaimError> {
+    match claims.non_null("sub")? {
+        None => reject("sub", "is missing; it must be the user id"),
+        Some(Value::String(id)) => UserId::new(&id).map_err(|e| ClaimError { claim: "sub", rule: e.rule }),
+        Some(Value::Number(_)) => reject("sub", "must be a string; put a numeric id in quotes"),
+        Some(_) => reject("sub", "must be a string"),
     }
 }
 
 /// The words of the `scope` claim, which is a space-separated string or an array of strings.
-fn scope(claims: &ClaimMap<'_>) -> Result<Vec<String>, Wrong> {
-    match claims.given("scope")? {
+fn scope(claims: &ClaimMap<'_>) -> Result<Vec<String>, ClaimError> {
+    match claims.non_null("scope")? {
         None => Ok(Vec::new()),
         Some(Value::String(words)) => Ok(words.split(' ').map(str::to_owned).collect()),
         Some(other) => serde_json::from_value(other)
-            .or_else(|_| refuse("scope", "must be a space-separated string or an array of strings")),
+            .or_else(|_| reject("scope", "must be a space-separated string or an array of strings")),
     }
 }
 
 /// A time claim in seconds, rounded to the nearest one.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a float's cast to an integer saturates")]
-fn seconds(claim: &'static str, time: &Value) -> Result<u64, Wrong> {
+fn seconds(claim: &'static str, time: &Value) -> Result<u64, ClaimError> {
     let Some(s) = time.as_f64() else {
-        return refuse(claim, "must be a number (Unix time in seconds), without quotes");
+        return reject(claim, "must be a number (Unix time in seconds), without quotes");
     };
     let units = [
         (1e3, "is in milliseconds, but must be in seconds"),
         (1e6, "is in microseconds, but must be in seconds"),
         (1e9, "is in nanoseconds, but must be in seconds"),
     ];
-    match units.iter().find(|(per_s, _)| LIKELY_S.contains(&(s / per_s))) {
-        Some(&(_, rule)) => refuse(claim, rule),
+    match units.iter().find(|(per_s, _)| PLAUSIBLE_S.contains(&(s / per_s))) {
+        Some(&(_, rule)) => reject(claim, rule),
         None => Ok(s.round() as u64),
     }
 }
 
 /// The first ms at which a token is expired. A token stays valid for the whole last second of `exp` plus leeway. Requests and open
 /// sockets use this same instant: otherwise a client could be let in and disconnected again in a loop.
-fn end_of(exp_s: u64) -> UnixMs {
+fn expiry_ms(exp_s: u64) -> UnixMs {
     exp_s.saturating_add(LEEWAY_S + 1).saturating_mul(1_000)
 }
 
@@ -244,20 +248,24 @@ mod tests {
     const NOW: UnixMs = 1_790_000_000_000;
     const EXP: u64 = NOW / 1_000 + 60;
 
-    fn judged(rules: &Rules, changes: Value) -> Result<UnixMs, String> {
+    fn judged(claim_rules: &ClaimRules, changes: Value) -> Result<UnixMs, String> {
         let mut claims = json!({ "sub": "alice", "exp": EXP });
         claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
-        judged_json(rules, &claims.to_string())
+        judged_json(claim_rules, &claims.to_string())
     }
 
-    fn judged_json(rules: &Rules, claims: &str) -> Result<UnixMs, String> {
-        let judged = ClaimMap::parse(claims.as_bytes()).and_then(|claims| rules.judge(&claims, NOW));
+    fn judged_json(claim_rules: &ClaimRules, claims: &str) -> Result<UnixMs, String> {
+        let judged = ClaimMap::parse(claims.as_bytes()).and_then(|claims| claim_rules.validate(&claims, NOW));
         judged.map(|claimed| claimed.until).map_err(|wrong| wrong.to_string())
     }
 
     #[test]
     fn a_refusal_names_the_claim_and_what_is_wrong_with_it() {
-        let strict = Rules { issuer: Some("id.example".into()), audience: Some("rollcall".into()), ..Rules::default() };
+        let strict = ClaimRules {
+            issuer: Some("id.example".into()),
+            audience: Some("rollcall".into()),
+            ..ClaimRules::default()
+        };
         for (change, said) in [
             (json!({ "sub": null }), "sub: is missing"),
             (json!({ "sub": 4711 }), "sub: must be a string; put a numeric id in quotes"),
@@ -279,9 +287,9 @@ mod tests {
             (json!({ "scope": ["user", 4711] }), "scope: must be a space-separated string or an array"),
             (json!({ "scope": { "user": true } }), "scope: must be a space-separated string or an array"),
         ] {
-            let refused = judged(&Rules::default(), change.clone()).unwrap_err();
-            assert!(refused.starts_with(said), "{change}: {refused}");
-            assert!(!refused.contains("4711") && !refused.contains("al ice"), "its value is in {refused}");
+            let rejected = judged(&ClaimRules::default(), change.clone()).unwrap_err();
+            assert!(rejected.starts_with(said), "{change}: {rejected}");
+            assert!(!rejected.contains("4711") && !rejected.contains("al ice"), "its value is in {rejected}");
         }
         for (change, said) in [
             (json!({ "aud": "rollcall" }), "iss: is missing"),
@@ -291,9 +299,9 @@ mod tests {
             (json!({ "iss": "id.example", "aud": ["billing", "mail"] }), "aud: does not match auth.audience"),
             (json!({ "iss": "id.example", "aud": ["rollcall", 7] }), "aud: does not match auth.audience"),
         ] {
-            let refused = judged(&strict, change.clone()).unwrap_err();
-            assert!(refused.starts_with(said), "{change}: {refused}");
-            assert!(!refused.contains("evil") && !refused.contains("billing"), "its value is in {refused}");
+            let rejected = judged(&strict, change.clone()).unwrap_err();
+            assert!(rejected.starts_with(said), "{change}: {rejected}");
+            assert!(!rejected.contains("evil") && !rejected.contains("billing"), "its value is in {rejected}");
         }
         let good = json!({ "iss": ["id.example"], "aud": ["mail", "rollcall"], "nbf": null });
         assert!(judged(&strict, good).is_ok());
@@ -309,49 +317,49 @@ mod tests {
             r#""rooms":["\ud83d"]"#,
             r#""big":1e999"#,
         ] {
-            assert!(judged_json(&Rules::default(), &with(ignored)).is_ok(), "{ignored}");
+            assert!(judged_json(&ClaimRules::default(), &with(ignored)).is_ok(), "{ignored}");
         }
-        let strict = Rules { issuer: Some("id.example".into()), ..Rules::default() };
-        for (rules, claim, json) in [
-            (&Rules::default(), "sub", r#""sub":"Ana \ud83d""#),
-            (&Rules::default(), "scope", r#""scope":"\ud83d""#),
+        let strict = ClaimRules { issuer: Some("id.example".into()), ..ClaimRules::default() };
+        for (claim_rules, claim, json) in [
+            (&ClaimRules::default(), "sub", r#""sub":"Ana \ud83d""#),
+            (&ClaimRules::default(), "scope", r#""scope":"\ud83d""#),
             (&strict, "iss", r#""iss":"\ud83d""#),
         ] {
-            let refused = judged_json(rules, &with(json)).unwrap_err();
-            assert!(refused.starts_with(&format!("{claim}: contains a truncated character")), "{refused}");
+            let rejected = judged_json(claim_rules, &with(json)).unwrap_err();
+            assert!(rejected.starts_with(&format!("{claim}: contains a truncated character")), "{rejected}");
         }
-        assert!(judged_json(&Rules::default(), "[]").unwrap_err().starts_with("claims: must be a JSON object"));
+        assert!(judged_json(&ClaimRules::default(), "[]").unwrap_err().starts_with("claims: must be a JSON object"));
     }
 
     #[test]
     fn an_audience_that_nobody_configured_is_refused_where_that_is_wished() {
-        let wished = Rules { refuse_unconfigured_audience: true, ..Rules::default() };
+        let wished = ClaimRules { refuse_unconfigured_audience: true, ..ClaimRules::default() };
         for aud in [json!("billing"), json!(["rollcall"]), json!([])] {
-            assert!(judged(&Rules::default(), json!({ "aud": aud })).is_ok());
-            let refused = judged(&wished, json!({ "aud": aud })).unwrap_err();
-            assert!(refused.starts_with("aud: ") && refused.contains("auth.audience"), "{refused}");
+            assert!(judged(&ClaimRules::default(), json!({ "aud": aud })).is_ok());
+            let rejected = judged(&wished, json!({ "aud": aud })).unwrap_err();
+            assert!(rejected.starts_with("aud: ") && rejected.contains("auth.audience"), "{rejected}");
         }
         assert!(judged(&wished, json!({})).is_ok() && judged(&wished, json!({ "aud": null })).is_ok());
-        let configured = Rules { audience: Some("rollcall".into()), ..wished };
+        let configured = ClaimRules { audience: Some("rollcall".into()), ..wished };
         assert!(judged(&configured, json!({ "aud": "rollcall" })).is_ok());
     }
 
     #[test]
     fn a_token_is_good_for_the_whole_last_second_of_its_leeway() {
-        let good = |exp: Value| judged(&Rules::default(), json!({ "exp": exp }));
+        let good = |exp: Value| judged(&ClaimRules::default(), json!({ "exp": exp }));
         let second = NOW / 1_000;
         assert_eq!(good(json!(second - 10)), Ok(NOW + 1_000));
         assert!(good(json!(second - 11)).is_err());
         assert_eq!(good(json!(second as f64 + 0.5)), good(json!(second + 1)));
-        assert!(judged(&Rules::default(), json!({ "nbf": second + 10 })).is_ok());
-        assert!(judged(&Rules::default(), json!({ "nbf": second + 11 })).is_err());
+        assert!(judged(&ClaimRules::default(), json!({ "nbf": second + 10 })).is_ok());
+        assert!(judged(&ClaimRules::default(), json!({ "nbf": second + 11 })).is_err());
     }
 
     #[test]
     fn a_token_may_last_for_ever() {
         // The largest integers and dates that common languages use for "never".
         for exp in [json!(9_007_199_254_740_991_u64), json!(i64::MAX), json!(253_402_300_799_u64), json!(1e300)] {
-            assert!(judged(&Rules::default(), json!({ "exp": exp })).is_ok(), "{exp}");
+            assert!(judged(&ClaimRules::default(), json!({ "exp": exp })).is_ok(), "{exp}");
         }
     }
 }

@@ -18,37 +18,37 @@ use tokio::sync::{Notify, futures::OwnedNotified};
 #[derive(Debug, Default)]
 pub(crate) struct KeyChanges {
     count: AtomicU64,
-    told: Arc<Notify>,
+    notifier: Arc<Notify>,
 }
 
 impl KeyChanges {
     /// Reports a change and wakes all listeners.
-    pub(crate) fn tell(&self) {
+    pub(crate) fn notify(&self) {
         self.count.fetch_add(1, Ordering::AcqRel);
-        self.told.notify_waiters();
+        self.notifier.notify_waiters();
     }
 
     /// Creates a listener. Its first poll is ready at once, because the keys may have changed since the connection's token was
     /// checked.
-    pub(crate) fn hear(self: &Arc<Self>) -> Hearing {
-        Hearing { changes: self.clone(), seen: None, waiting: None }
+    pub(crate) fn subscribe(self: &Arc<Self>) -> KeyChangeListener {
+        KeyChangeListener { changes: self.clone(), seen: None, waiting: None }
     }
 }
 
 /// The listener of one connection.
 #[derive(Debug)]
-pub(crate) struct Hearing {
+pub(crate) struct KeyChangeListener {
     changes: Arc<KeyChanges>,
     seen: Option<u64>,
     /// Holds the waker of the connection's task. The waker stays valid for the life of the task.
     waiting: Option<Pin<Box<OwnedNotified>>>,
 }
 
-impl Hearing {
+impl KeyChangeListener {
     /// Ready once after one or more changes.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.waiting.is_none() {
-            let mut waiting = Box::pin(self.changes.told.clone().notified_owned());
+            let mut waiting = Box::pin(self.changes.notifier.clone().notified_owned());
             // The waker is registered before the count is read, so that a later change wakes the task.
             if waiting.as_mut().poll(cx).is_pending() {
                 self.waiting = Some(waiting);
@@ -72,25 +72,25 @@ mod tests {
     #[tokio::test]
     async fn every_listener_is_woken_by_a_change_and_by_nothing_else() {
         let changes = Arc::new(KeyChanges::default());
-        let mut hearing = changes.hear();
+        let mut listener = changes.subscribe();
         let waiting = tokio::spawn(async move {
-            poll_fn(|cx| hearing.poll(cx)).await;
-            poll_fn(|cx| hearing.poll(cx)).await;
+            poll_fn(|cx| listener.poll(cx)).await;
+            poll_fn(|cx| listener.poll(cx)).await;
         });
         tokio::task::yield_now().await;
         assert!(!waiting.is_finished());
-        changes.tell();
+        changes.notify();
         waiting.await.unwrap();
     }
 
     #[tokio::test]
     async fn a_change_before_the_first_look_is_not_missed() {
         let changes = Arc::new(KeyChanges::default());
-        let mut hearing = changes.hear();
-        changes.tell();
-        poll_fn(|cx| hearing.poll(cx)).await;
-        assert!(futures::poll!(poll_fn(|cx| hearing.poll(cx))).is_pending());
-        changes.tell();
-        assert!(futures::poll!(poll_fn(|cx| hearing.poll(cx))).is_ready());
+        let mut listener = changes.subscribe();
+        changes.notify();
+        poll_fn(|cx| listener.poll(cx)).await;
+        assert!(futures::poll!(poll_fn(|cx| listener.poll(cx))).is_pending());
+        changes.notify();
+        assert!(futures::poll!(poll_fn(|cx| listener.poll(cx))).is_ready());
     }
 }

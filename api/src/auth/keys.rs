@@ -5,12 +5,12 @@
 //! check whether the key that signed their token is still valid.
 
 use super::{
-    claims::Rules,
-    key_changes::{Hearing, KeyChanges},
+    claims::ClaimRules,
+    key_changes::{KeyChangeListener, KeyChanges},
     permitted_rooms::PermittedRooms,
-    refusal_log::RefusalLog,
-    token::{self, Identity, RefusedToken, VerifiedToken},
-    verified::Verified,
+    rejection_log::RejectionLog,
+    token::{self, Identity, TokenError, VerifiedToken},
+    token_cache::TokenCache,
 };
 use crate::clock::TokenClock;
 use jsonwebtoken::DecodingKey;
@@ -80,7 +80,7 @@ pub enum KeysError {
          list it under [[auth.keys]] with its algorithm (ES256, EdDSA or RS256), or replace it with a secret",
         file.as_ref().map_or_else(|| "the file contains".into(), |file| format!("{} contains", file.display()))
     )]
-    Public {
+    PublicKeyAsSecret {
         /// The `kid` of the key.
         kid: String,
         /// The path of the file, if it is known.
@@ -88,10 +88,10 @@ pub enum KeysError {
     },
     /// Two keys have the same `kid`.
     #[error("key {0} is configured twice; each kid must be unique")]
-    Twice(String),
+    DuplicateKid(String),
     /// Two keys are marked as the default.
     #[error("keys {0} and {1} are both marked as the default; only one can be")]
-    TwoDefaults(String, String),
+    MultipleDefaults(String, String),
     /// No key is configured.
     #[error("no key is configured: add one under [[auth.keys]], or pass --auth-key")]
     None,
@@ -100,10 +100,12 @@ pub enum KeysError {
 impl KeysError {
     /// The same error for a local key that was read from `path`.
     #[must_use]
-    pub fn of_local(self, path: Option<&Path>) -> Self {
+    pub fn with_local_path(self, path: Option<&Path>) -> Self {
         match self {
             Self::TooShort { kid, file: None, bytes } => Self::TooShort { kid, file: path.map(Path::to_owned), bytes },
-            Self::Public { kid, file: None } => Self::Public { kid, file: path.map(Path::to_owned) },
+            Self::PublicKeyAsSecret { kid, file: None } => {
+                Self::PublicKeyAsSecret { kid, file: path.map(Path::to_owned) }
+            }
             other => other,
         }
     }
@@ -116,17 +118,17 @@ fn within(file: Option<&Path>) -> String {
 /// Identifies the key that signed a token: its `kid`, and a digest of the key material and of all settings that decide whether a
 /// token is valid.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct KeyFingerprint {
     pub(crate) kid: String,
     digest: [u8; 32],
 }
 
-impl Mark {
+impl KeyFingerprint {
     fn new(kid: &str, algorithm: Algorithm, material: &[u8], auth: &Auth) -> Self {
         let mut digest = Sha256::new();
-        let demanded = |text: &Option<String>| format!("{text:?}");
+        let required = |text: &Option<String>| format!("{text:?}");
         let unconfigured = auth.refuse_unconfigured_audience.to_string();
-        for part in [format!("{algorithm:?}"), demanded(&auth.issuer), demanded(&auth.audience), unconfigured] {
+        for part in [format!("{algorithm:?}"), required(&auth.issuer), required(&auth.audience), unconfigured] {
             digest.update((part.len() as u64).to_le_bytes());
             digest.update(part);
         }
@@ -137,7 +139,7 @@ impl Mark {
 
 /// One key, with the scopes that it may grant.
 pub(crate) struct Key {
-    pub(crate) mark: Arc<Mark>,
+    pub(crate) fingerprint: Arc<KeyFingerprint>,
     pub(crate) decoding: DecodingKey,
     /// The same secret without surrounding quotes or whitespace, if the file has any.
     pub(crate) trimmed: Option<DecodingKey>,
@@ -151,12 +153,12 @@ pub(crate) struct KeySet {
     pub(super) by_kid: HashMap<String, Arc<Key>>,
     default: Option<Arc<Key>>,
     /// The claims that the settings require.
-    pub(crate) rules: Rules,
+    pub(crate) claim_rules: ClaimRules,
     /// The settings that the set was loaded from.
     pub(super) auth: Auth,
-    verified: Verified,
+    verified: TokenCache,
     /// Set once the warning about unchecked audiences was logged.
-    audience_told: OnceLock<()>,
+    audience_warned: OnceLock<()>,
 }
 
 impl KeySet {
@@ -166,8 +168,8 @@ impl KeySet {
     }
 
     /// Logs a warning, once for each set, that tokens name an audience that is not checked.
-    pub(crate) fn lacks_audience(&self) {
-        self.audience_told.get_or_init(|| {
+    pub(crate) fn warn_unchecked_audience(&self) {
+        self.audience_warned.get_or_init(|| {
             tracing::warn!(
                 "tokens have an aud claim that is not checked: set auth.audience, or tokens for other services \
                  will be accepted"
@@ -176,17 +178,17 @@ impl KeySet {
     }
 
     fn load(auth: &Auth, local: Option<&[u8]>) -> Result<Self, KeysError> {
-        let mut keys = Self { rules: Rules::new(auth), auth: auth.clone(), ..Self::default() };
+        let mut keys = Self { claim_rules: ClaimRules::new(auth), auth: auth.clone(), ..Self::default() };
         let mut default: Option<Arc<Key>> = None;
         for key in &auth.keys {
             let content = read(&key.kid, &key.file)?;
             let decoding = decoding(&key.kid, key.algorithm, &key.file, &content)?;
-            let mark = Mark::new(&key.kid, key.algorithm, secret_of(&content), auth);
+            let fingerprint = KeyFingerprint::new(&key.kid, key.algorithm, secret_of(&content), auth);
             let trimmed = if key.algorithm == Algorithm::HS256 { trimmed(&key.kid, &content) } else { None };
-            let loaded = keys.add(mark, (decoding, trimmed), key.algorithm, key.scopes.clone())?;
+            let loaded = keys.add(fingerprint, (decoding, trimmed), key.algorithm, key.scopes.clone())?;
             if key.default {
                 if let Some(other) = &default {
-                    return Err(KeysError::TwoDefaults(other.mark.kid.clone(), key.kid.clone()));
+                    return Err(KeysError::MultipleDefaults(other.fingerprint.kid.clone(), key.kid.clone()));
                 }
                 default = Some(loaded);
             }
@@ -194,9 +196,9 @@ impl KeySet {
         let file = auth.key_file.as_ref().map(|file| read(LOCAL_KID, file)).transpose()?;
         if let Some(secret) = file.as_deref().or(local) {
             let all = vec![Scope::User, Scope::Service, Scope::Admin];
-            let mark = Mark::new(LOCAL_KID, Algorithm::HS256, secret_of(secret), auth);
+            let fingerprint = KeyFingerprint::new(LOCAL_KID, Algorithm::HS256, secret_of(secret), auth);
             let secrets = (hmac(LOCAL_KID, auth.key_file.as_deref(), secret)?, trimmed(LOCAL_KID, secret));
-            let loaded = keys.add(mark, secrets, Algorithm::HS256, all)?;
+            let loaded = keys.add(fingerprint, secrets, Algorithm::HS256, all)?;
             default = default.or(Some(loaded));
         }
         if keys.by_kid.is_empty() {
@@ -208,15 +210,15 @@ impl KeySet {
 
     fn add(
         &mut self,
-        mark: Mark,
+        fingerprint: KeyFingerprint,
         (decoding, trimmed): (DecodingKey, Option<DecodingKey>),
         algorithm: Algorithm,
         grants: Vec<Scope>,
     ) -> Result<Arc<Key>, KeysError> {
-        let key = Arc::new(Key { mark: Arc::new(mark), decoding, trimmed, algorithm, grants });
-        match self.by_kid.insert(key.mark.kid.clone(), key.clone()) {
+        let key = Arc::new(Key { fingerprint: Arc::new(fingerprint), decoding, trimmed, algorithm, grants });
+        match self.by_kid.insert(key.fingerprint.kid.clone(), key.clone()) {
             None => Ok(key),
-            Some(_) => Err(KeysError::Twice(key.mark.kid.clone())),
+            Some(_) => Err(KeysError::DuplicateKid(key.fingerprint.kid.clone())),
         }
     }
 }
@@ -243,7 +245,7 @@ fn hmac(kid: &str, file: Option<&Path>, content: &[u8]) -> Result<DecodingKey, K
     let secret = secret_of(content);
     let text = text_file::decode(content).unwrap_or_default();
     if text.contains("-----BEGIN") && (text.contains("PUBLIC KEY-----") || text.contains("CERTIFICATE-----")) {
-        return Err(KeysError::Public { kid: kid.to_owned(), file: file.map(Path::to_owned) });
+        return Err(KeysError::PublicKeyAsSecret { kid: kid.to_owned(), file: file.map(Path::to_owned) });
     }
     if secret.len() < HMAC_MIN_BYTES {
         return Err(KeysError::TooShort { kid: kid.to_owned(), file: file.map(Path::to_owned), bytes: secret.len() });
@@ -284,7 +286,7 @@ fn decoding(kid: &str, algorithm: Algorithm, file: &Path, content: &[u8]) -> Res
     let key = key.map_err(|e| not_a_key(e.to_string()))?;
     // A key may parse and still be unable to verify, for example a private key or one of another curve. Without this check it
     // would reject every token later.
-    token::proves(algorithm, &key).map_err(|e| not_a_key(e.to_string()))?;
+    token::check_usable(algorithm, &key).map_err(|e| not_a_key(e.to_string()))?;
     Ok(key)
 }
 
@@ -296,9 +298,9 @@ pub struct Keys {
     /// `limits.rooms`, which also limits the `rooms` claim.
     rooms_limit: u32,
     // One log limit for each kind, so that a flood of one kind does not hide the others.
-    refusals: RefusalLog,
-    dropped_scopes: RefusalLog,
-    void_rooms: RefusalLog,
+    rejections: RejectionLog,
+    dropped_scopes: RejectionLog,
+    invalid_rooms: RejectionLog,
 }
 
 impl Keys {
@@ -314,9 +316,9 @@ impl Keys {
             changes: Arc::default(),
             clock: TokenClock::default(),
             rooms_limit: Limits::default().rooms,
-            refusals: RefusalLog::default(),
-            dropped_scopes: RefusalLog::default(),
-            void_rooms: RefusalLog::default(),
+            rejections: RejectionLog::default(),
+            dropped_scopes: RejectionLog::default(),
+            invalid_rooms: RejectionLog::default(),
         })
     }
 
@@ -328,7 +330,7 @@ impl Keys {
 
     /// Uses `clock` to check token times. A node passes the cluster time, which is correct even if its own clock is wrong.
     #[must_use]
-    pub fn judged_by(self, clock: TokenClock) -> Self {
+    pub fn with_clock(self, clock: TokenClock) -> Self {
         Self { clock, ..self }
     }
 
@@ -340,18 +342,18 @@ impl Keys {
     pub fn reload(&self, auth: &Auth, local: Option<&[u8]>) -> Result<(), KeysError> {
         let keys = Arc::new(KeySet::load(auth, local)?);
         *self.set.write() = keys;
-        self.changes.tell();
+        self.changes.notify();
         Ok(())
     }
 
     /// Returns the identity that a token proves.
-    pub(crate) fn verify(&self, token: &str) -> Result<Arc<Identity>, RefusedToken> {
+    pub(crate) fn verify(&self, token: &str) -> Result<Arc<Identity>, TokenError> {
         let keys = self.set.read().clone();
         let now = self.clock.now_ms();
         if let Some(identity) = keys.verified.look_up(token, now) {
             return Ok(identity);
         }
-        let verified = token::verify(&keys, token, now, self.rooms_limit).map_err(|refused| self.refuse(refused))?;
+        let verified = token::verify(&keys, token, now, self.rooms_limit).map_err(|rejected| self.reject(rejected))?;
         self.log_ignored_claims(&verified);
         let identity = Arc::new(verified.identity);
         keys.verified.remember(token, &identity);
@@ -362,7 +364,7 @@ impl Keys {
     fn log_ignored_claims(&self, VerifiedToken { identity, dropped_scopes }: &VerifiedToken) {
         let kid = &identity.key.kid;
         if !dropped_scopes.is_empty() {
-            self.dropped_scopes.line(|left_out| {
+            self.dropped_scopes.log(|left_out| {
                 tracing::warn!(
                     %kid,
                     dropped = %dropped_scopes.join(","),
@@ -371,16 +373,16 @@ impl Keys {
                 );
             });
         }
-        if let PermittedRooms::Void(error) = &identity.rooms {
-            self.void_rooms
-                .line(|left_out| tracing::warn!(%kid, left_out, "the rooms claim of a token is ignored: {error}"));
+        if let PermittedRooms::Invalid(error) = &identity.rooms {
+            self.invalid_rooms
+                .log(|left_out| tracing::warn!(%kid, left_out, "the rooms claim of a token is ignored: {error}"));
         }
     }
 
     /// Logs why a token is rejected, because the client may not show the reason to anyone. The log line contains nothing of the
     /// token.
-    pub(crate) fn refuse(&self, why: RefusedToken) -> RefusedToken {
-        self.refusals.line(|left_out| tracing::info!(%why, left_out, "token rejected"));
+    pub(crate) fn reject(&self, why: TokenError) -> TokenError {
+        self.rejections.log(|left_out| tracing::info!(%why, left_out, "token rejected"));
         why
     }
 
@@ -388,13 +390,13 @@ impl Keys {
     /// scopes.
     pub(crate) fn trusts(&self, identity: &Identity) -> bool {
         let keys = self.set.read();
-        let key = keys.find(Some(&identity.key.kid)).filter(|key| key.mark == identity.key);
+        let key = keys.find(Some(&identity.key.kid)).filter(|key| key.fingerprint == identity.key);
         key.is_some_and(|key| identity.within(&key.grants))
     }
 
     /// Creates a listener for reloads.
-    pub(crate) fn hear(&self) -> Hearing {
-        self.changes.hear()
+    pub(crate) fn subscribe(&self) -> KeyChangeListener {
+        self.changes.subscribe()
     }
 
     /// The clock used to check token times.
@@ -449,10 +451,17 @@ mod tests {
             ..Auth::default()
         };
         let keys = Keys::load(&with(&file, &[Scope::User, Scope::Service]), None).unwrap();
-        let mark = keys.set.read().find(Some("a")).unwrap().mark.clone();
+        let fingerprint = keys.set.read().find(Some("a")).unwrap().fingerprint.clone();
         let user = rollcall_presence::UserId::new("alice").unwrap();
-        let identity =
-            Identity { user, own: true, service: true, admin: false, rooms: Default::default(), until: 9, key: mark };
+        let identity = Identity {
+            user,
+            own: true,
+            service: true,
+            admin: false,
+            rooms: Default::default(),
+            until: 9,
+            key: fingerprint,
+        };
         let trusts = |auth: Auth| keys.reload(&auth, None).map(|()| keys.trusts(&identity)).unwrap();
         assert!(trusts(with(&file, &[Scope::User, Scope::Service])));
         assert!(trusts(with(&file, &[Scope::Admin])), "more than it was");
@@ -467,8 +476,8 @@ mod tests {
     fn a_public_key_is_no_secret() {
         for kind in ["PUBLIC KEY", "RSA PUBLIC KEY", "CERTIFICATE"] {
             let pem = format!("-----BEGIN {kind}-----\n{}\n-----END {kind}-----\n", "A".repeat(64));
-            let refused = Keys::load(&Auth::default(), Some(pem.as_bytes())).map(drop);
-            assert!(matches!(refused, Err(KeysError::Public { .. })), "{kind}: {refused:?}");
+            let rejected = Keys::load(&Auth::default(), Some(pem.as_bytes())).map(drop);
+            assert!(matches!(rejected, Err(KeysError::PublicKeyAsSecret { .. })), "{kind}: {rejected:?}");
         }
     }
 

@@ -27,7 +27,7 @@ impl Keys {
             kid: kid.clone(),
             algorithm: key.algorithm,
             scopes: key.grants.clone(),
-            is_default: set.find(None).is_some_and(|default| default.mark.kid == *kid),
+            is_default: set.find(None).is_some_and(|default| default.fingerprint.kid == *kid),
             material: match key.trimmed.as_ref().unwrap_or(&key.decoding).kind() {
                 DecodingKeyKind::SecretOrDer(bytes) => bytes.clone(),
                 DecodingKeyKind::RsaModulusExponent { n, e } => [&n[..], &e[..]].concat(),

@@ -59,7 +59,7 @@ impl RoomPattern {
         Ok(Self::StartsWith(prefix.into()))
     }
 
-    fn fits(&self, room: &RoomId) -> bool {
+    fn matches(&self, room: &RoomId) -> bool {
         match self {
             Self::Any => true,
             Self::One(one) => one == room,
@@ -84,7 +84,7 @@ pub(crate) enum PermittedRooms {
     Absent,
     Patterns(Arc<[RoomPattern]>),
     /// The claim is invalid. It counts as absent, so it is never a reason to reject the token.
-    Void(RoomsClaimError),
+    Invalid(RoomsClaimError),
 }
 
 impl PermittedRooms {
@@ -101,13 +101,13 @@ impl PermittedRooms {
 
     /// Whether one of the patterns fits.
     pub(crate) fn has(&self, room: &RoomId) -> bool {
-        matches!(self, Self::Patterns(patterns) if patterns.iter().any(|pattern| pattern.fits(room)))
+        matches!(self, Self::Patterns(patterns) if patterns.iter().any(|pattern| pattern.matches(room)))
     }
 
     /// The detail of the `forbidden` error for a room that is not permitted.
-    pub(crate) fn denial(&self, room: &RoomId) -> String {
+    pub(crate) fn forbidden_detail(&self, room: &RoomId) -> String {
         match self {
-            Self::Void(error) => {
+            Self::Invalid(error) => {
                 format!("the token does not permit the room {room}, because its rooms claim is ignored: {error}")
             }
             Self::Absent | Self::Patterns(_) => format!(

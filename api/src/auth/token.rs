@@ -4,8 +4,8 @@
 //! a header refers to is ever fetched. The claims are checked in [`claims`](crate::auth::claims).
 
 use super::{
-    claims::{ClaimMap, Wrong},
-    keys::{HMAC_MIN_BYTES, Key, KeySet, LOCAL_KID, Mark, secret_of},
+    claims::{ClaimError, ClaimMap},
+    keys::{HMAC_MIN_BYTES, Key, KeyFingerprint, KeySet, LOCAL_KID, secret_of},
     permitted_rooms::PermittedRooms,
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -17,7 +17,7 @@ use std::{sync::Arc, time::Duration};
 
 /// Why a token is rejected. The client receives these messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RefusedToken {
+pub(crate) enum TokenError {
     #[error("missing token; send it in the Authorization header as Bearer TOKEN")]
     Missing,
     #[error("invalid Authorization header; send exactly one, as Bearer TOKEN")]
@@ -28,7 +28,7 @@ pub(crate) enum RefusedToken {
     NoKid,
     /// The signature is valid, so this is not an attempt to guess a token.
     #[error("{0}")]
-    Claim(Wrong),
+    Claim(ClaimError),
 }
 
 /// The user of a token, and what the token permits.
@@ -46,7 +46,7 @@ pub(crate) struct Identity {
     /// The first ms at which the token is expired, leeway included.
     pub(crate) until: UnixMs,
     /// Identifies the key that signed the token.
-    pub(crate) key: Arc<Mark>,
+    pub(crate) key: Arc<KeyFingerprint>,
 }
 
 impl Identity {
@@ -99,7 +99,7 @@ pub(crate) struct VerifiedToken {
     pub(crate) dropped_scopes: Vec<&'static str>,
 }
 
-fn registered(algorithm: Algorithm) -> jsonwebtoken::Algorithm {
+fn jwt_algorithm(algorithm: Algorithm) -> jsonwebtoken::Algorithm {
     match algorithm {
         Algorithm::HS256 => jsonwebtoken::Algorithm::HS256,
         Algorithm::ES256 => jsonwebtoken::Algorithm::ES256,
@@ -110,51 +110,53 @@ fn registered(algorithm: Algorithm) -> jsonwebtoken::Algorithm {
 
 /// Checks that `key` can verify signatures at all. It tries an invalid signature; any error other than "invalid signature" means
 /// that the key is unusable.
-pub(crate) fn proves(algorithm: Algorithm, key: &DecodingKey) -> Result<(), jsonwebtoken::errors::Error> {
-    const NOTHING: &str = "AAAA";
-    match crypto::verify(NOTHING, b"", key, registered(algorithm)) {
+pub(crate) fn check_usable(algorithm: Algorithm, key: &DecodingKey) -> Result<(), jsonwebtoken::errors::Error> {
+    const INVALID_SIGNATURE: &str = "AAAA";
+    match crypto::verify(INVALID_SIGNATURE, b"", key, jwt_algorithm(algorithm)) {
         Err(e) if !matches!(e.kind(), jsonwebtoken::errors::ErrorKind::InvalidSignature) => Err(e),
         _ => Ok(()),
     }
 }
 
 /// Verifies `token` at the time `now`. `rooms_limit` is `limits.rooms`.
-pub(crate) fn verify(keys: &KeySet, token: &str, now: UnixMs, rooms_limit: u32) -> Result<VerifiedToken, RefusedToken> {
-    let header = TokenHeader::of(token).filter(|header| header.crit.is_none()).ok_or(RefusedToken::Untrusted)?;
-    let unknown = if header.kid.is_none() { RefusedToken::NoKid } else { RefusedToken::Untrusted };
+pub(crate) fn verify(keys: &KeySet, token: &str, now: UnixMs, rooms_limit: u32) -> Result<VerifiedToken, TokenError> {
+    let header = TokenHeader::of(token).filter(|header| header.crit.is_none()).ok_or(TokenError::Untrusted)?;
+    let unknown = if header.kid.is_none() { TokenError::NoKid } else { TokenError::Untrusted };
     let key = keys.find(header.kid.as_deref()).ok_or(unknown)?;
-    let payload = signed(token, &header, key).ok_or(RefusedToken::Untrusted)?;
-    let claims = ClaimMap::parse(&payload).map_err(RefusedToken::Claim)?;
-    let claimed = keys.rules.judge(&claims, now).map_err(RefusedToken::Claim)?;
-    if claimed.for_anybody {
-        keys.lacks_audience();
+    let payload = verified_payload(token, &header, key).ok_or(TokenError::Untrusted)?;
+    let claims = ClaimMap::parse(&payload).map_err(TokenError::Claim)?;
+    let claimed = keys.claim_rules.validate(&claims, now).map_err(TokenError::Claim)?;
+    if claimed.has_unchecked_audience {
+        keys.warn_unchecked_audience();
     }
     let requested: Vec<&str> = claimed.scope.iter().map(String::as_str).collect();
     let scopes = granted(&requested, &key.grants);
     let GrantedScopes { user: own, service, admin } = scopes;
     let (rooms, until) = (claims.rooms(rooms_limit), claimed.until);
-    let identity = Identity { user: claimed.user, own, service, admin, rooms, until, key: key.mark.clone() };
+    let identity = Identity { user: claimed.user, own, service, admin, rooms, until, key: key.fingerprint.clone() };
     Ok(VerifiedToken { identity, dropped_scopes: dropped(&requested, scopes) })
 }
 
 /// The payload of `token` if `key` signed it. A token with more than three parts fails, because `.` is not valid in base64.
-fn signed(token: &str, header: &TokenHeader, key: &Key) -> Option<Vec<u8>> {
+fn verified_payload(token: &str, header: &TokenHeader, key: &Key) -> Option<Vec<u8>> {
     let (message, signature) = token.rsplit_once('.')?;
     let (_, payload) = message.split_once('.')?;
-    let algorithm = registered(key.algorithm);
-    let is_by = |key: &DecodingKey| crypto::verify(signature, message.as_bytes(), key, algorithm).unwrap_or(false);
-    let holds = header.alg == algorithm && (is_by(&key.decoding) || key.trimmed.as_ref().is_some_and(is_by));
-    URL_SAFE_NO_PAD.decode(payload).ok().filter(|_| holds)
+    let algorithm = jwt_algorithm(key.algorithm);
+    let is_signed_by =
+        |key: &DecodingKey| crypto::verify(signature, message.as_bytes(), key, algorithm).unwrap_or(false);
+    let is_valid =
+        header.alg == algorithm && (is_signed_by(&key.decoding) || key.trimmed.as_ref().is_some_and(is_signed_by));
+    URL_SAFE_NO_PAD.decode(payload).ok().filter(|_| is_valid)
 }
 
 /// Returns the scopes that the token requests and its key may grant. A wider scope includes the narrower ones.
-fn granted(asked: &[&str], grants: &[Scope]) -> GrantedScopes {
-    let asks = |word: &str| asked.contains(&word);
+fn granted(requested: &[&str], grants: &[Scope]) -> GrantedScopes {
+    let requests = |word: &str| requested.contains(&word);
     let has = |scope: Scope| grants.contains(&scope);
-    let none = !["user", "service", "admin"].into_iter().any(asks);
-    let admin = asks("admin") && has(Scope::Admin);
-    let service = admin || asks("service") && (has(Scope::Service) || has(Scope::Admin));
-    let user = service || (none || asks("user")) && !grants.is_empty();
+    let none = !["user", "service", "admin"].into_iter().any(requests);
+    let admin = requests("admin") && has(Scope::Admin);
+    let service = admin || requests("service") && (has(Scope::Service) || has(Scope::Admin));
+    let user = service || (none || requests("user")) && !grants.is_empty();
     GrantedScopes { user, service, admin }
 }
 
@@ -227,9 +229,9 @@ mod tests {
             keys.verify(&format!("{message}.{signature}"))
         };
         assert!(verified(r#"{"sub":"alice","exp":253402300799,"name":"Ana \ud83d"}"#).is_ok());
-        let refused = verified(r#"{"sub":"Ana \ud83d","exp":253402300799}"#).unwrap_err();
-        assert!(matches!(refused, RefusedToken::Claim(_)), "{refused:?}");
-        assert!(refused.to_string().starts_with("sub: contains a truncated character"), "{refused}");
+        let rejected = verified(r#"{"sub":"Ana \ud83d","exp":253402300799}"#).unwrap_err();
+        assert!(matches!(rejected, TokenError::Claim(_)), "{rejected:?}");
+        assert!(rejected.to_string().starts_with("sub: contains a truncated character"), "{rejected}");
     }
 
     #[test]
@@ -244,7 +246,7 @@ mod tests {
 
     #[test]
     fn scopes_are_granted_as_far_as_the_key_goes() {
-        let granted = |asked: &str, grants| granted(&Vec::from_iter(asked.split(' ')), grants);
+        let granted = |requested: &str, grants| granted(&Vec::from_iter(requested.split(' ')), grants);
         let scopes = |user, service, admin| GrantedScopes { user, service, admin };
         let (user, service, admin) = (&[Scope::User][..], &[Scope::Service][..], &[Scope::Admin][..]);
         assert_eq!(granted("", user), scopes(true, false, false));

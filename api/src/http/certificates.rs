@@ -71,7 +71,7 @@ pub enum CertificatesError {
 impl CertificatesError {
     /// Whether a later start may succeed: the peer certificate files may be mid-rotation, or their volume not mounted yet.
     #[must_use]
-    pub fn may_pass(&self) -> bool {
+    pub fn is_transient(&self) -> bool {
         match self {
             Self::Unreadable { setting, source, .. } => {
                 setting.starts_with("peer.") && source.kind() != io::ErrorKind::NotFound
@@ -96,7 +96,7 @@ impl Certificates {
     /// # Errors
     /// [`CertificatesError`], which names the setting and the file.
     pub fn load(files: &CertificateFiles) -> Result<Self, CertificatesError> {
-        Ok(Self(RwLock::new(configured(files)?)))
+        Ok(Self(RwLock::new(load_config(files)?)))
     }
 
     /// Uses the certificate and key of `fresh` for new handshakes.
@@ -134,9 +134,11 @@ pub fn certificates_in(setting: &'static str, file: &Path) -> Result<Vec<Certifi
 
 /// The error for a file without the expected PEM section. `wanted` is the section's label.
 fn not_pem(setting: &'static str, file: &Path, why: &pem::Error, wanted: &str) -> CertificatesError {
-    let is_locked = read_pem(setting, file).is_ok_and(|text| text.windows(9).any(|part| part == b"ENCRYPTED"));
+    let is_encrypted = read_pem(setting, file).is_ok_and(|text| text.windows(9).any(|part| part == b"ENCRYPTED"));
     let why = match why {
-        _ if is_locked => "contains a passphrase-protected key: remove the passphrase with `openssl pkey`".to_owned(),
+        _ if is_encrypted => {
+            "contains a passphrase-protected key: remove the passphrase with `openssl pkey`".to_owned()
+        }
         pem::Error::NoItemsFound => {
             format!("has no -----BEGIN {wanted}----- section: the file must be in PEM format")
         }
@@ -145,7 +147,7 @@ fn not_pem(setting: &'static str, file: &Path, why: &pem::Error, wanted: &str) -
     CertificatesError::NotPem { setting, file: file.to_path_buf(), why }
 }
 
-fn configured(files: &CertificateFiles) -> Result<Loaded, CertificatesError> {
+fn load_config(files: &CertificateFiles) -> Result<Loaded, CertificatesError> {
     let chain = certificates_in(files.settings[0], &files.certificate)?;
     let (setting, file) = (files.settings[1], &files.private_key);
     let key = PrivateKeyDer::from_pem_slice(&read_pem(setting, file)?)

@@ -1,8 +1,8 @@
 //! Decides which web pages may call the API: those of `http.allowed_origins`, and for WebSockets also those of this
 //! host.
 
-use super::json_object::clipped;
-use crate::auth::refusal_log::RefusalLog;
+use super::json_object::truncate_name;
+use crate::auth::rejection_log::RejectionLog;
 use http::{HeaderMap, HeaderValue, Method, header};
 
 /// How long a browser may cache the response to a preflight request, seconds.
@@ -16,20 +16,20 @@ const EXPOSED: &str = "Retry-After, X-Request-Id";
 pub(crate) struct Cors {
     any: bool,
     origins: Vec<HeaderValue>,
-    refusals: RefusalLog,
+    rejections: RejectionLog,
 }
 
 impl Cors {
     pub(crate) fn new(allowed_origins: &[String]) -> Self {
         let origins = allowed_origins.iter().filter_map(|o| HeaderValue::from_str(o.trim_end_matches('/')).ok());
         let any = allowed_origins.iter().any(|o| o == "*");
-        Self { any, origins: origins.collect(), refusals: RefusalLog::default() }
+        Self { any, origins: origins.collect(), rejections: RejectionLog::default() }
     }
 
     /// Logs that a page of `origin` is rejected. The browser hides the reason from the page.
-    pub(crate) fn refuse(&self, origin: &HeaderValue) {
-        let origin = clipped(&String::from_utf8_lossy(origin.as_bytes()));
-        self.refusals.line(|left_out| {
+    pub(crate) fn log_rejection(&self, origin: &HeaderValue) {
+        let origin = truncate_name(&String::from_utf8_lossy(origin.as_bytes()));
+        self.rejections.log(|left_out| {
             tracing::info!(
                 ?origin,
                 left_out,
@@ -55,31 +55,31 @@ impl Cors {
 
     /// Whether this is a preflight request from an allowed page. One from another page is logged.
     pub(crate) fn is_preflight(&self, method: &Method, headers: &HeaderMap) -> bool {
-        let asks = *method == Method::OPTIONS && headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
-        let Some(origin) = headers.get(header::ORIGIN).filter(|_| asks) else { return false };
+        let is_preflight = *method == Method::OPTIONS && headers.contains_key(header::ACCESS_CONTROL_REQUEST_METHOD);
+        let Some(origin) = headers.get(header::ORIGIN).filter(|_| is_preflight) else { return false };
         let allowed = self.allows(origin);
         if !allowed {
-            self.refuse(origin);
+            self.log_rejection(origin);
         }
         allowed
     }
 
     /// Adds the headers of a response to a preflight request.
-    pub(crate) fn permit(answer: &mut HeaderMap) {
-        answer.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(METHODS));
-        answer.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(HEADERS));
-        answer.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(PREFLIGHT_MAX_AGE_S));
+    pub(crate) fn add_preflight_headers(response_headers: &mut HeaderMap) {
+        response_headers.insert(header::ACCESS_CONTROL_ALLOW_METHODS, HeaderValue::from_static(METHODS));
+        response_headers.insert(header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(HEADERS));
+        response_headers.insert(header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from(PREFLIGHT_MAX_AGE_S));
     }
 
     /// Adds the CORS headers that every response needs.
-    pub(crate) fn expose(&self, origin: Option<&HeaderValue>, answer: &mut HeaderMap) {
+    pub(crate) fn add_response_headers(&self, origin: Option<&HeaderValue>, response_headers: &mut HeaderMap) {
         if !self.any && self.origins.is_empty() {
             return;
         }
-        answer.append(header::VARY, HeaderValue::from_static("Origin"));
+        response_headers.append(header::VARY, HeaderValue::from_static("Origin"));
         if let Some(origin) = origin.filter(|o| self.allows(o)) {
-            answer.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-            answer.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED));
+            response_headers.insert(header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
+            response_headers.insert(header::ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED));
         }
     }
 }

@@ -5,14 +5,14 @@ use super::{
     client_address,
     cors::Cors,
     failed_home::with_failed_home,
-    path_spelling,
+    path_normalization,
     request_id::{self, X_REQUEST_ID},
 };
 use crate::{
     api::Api,
     metrics::meter::Meter,
     problem::{Code, Problem},
-    websocket::RefusedInFrame,
+    websocket::RejectedInFrame,
 };
 use axum::{
     Router,
@@ -30,7 +30,7 @@ use std::{
 use tower::ServiceExt;
 
 /// The delay of a 429 response. It slows down a client that keeps sending, and affects only that client's connection.
-pub(crate) const HELD_BACK: Duration = Duration::from_millis(100);
+pub(crate) const RATE_LIMITED_DELAY: Duration = Duration::from_millis(100);
 
 /// The path of the WebSocket.
 pub(crate) const WEBSOCKET_PATH: &str = "/v1/connect";
@@ -43,15 +43,15 @@ pub(crate) struct Caller {
     pub(crate) limited: Option<Problem>,
 }
 
-/// Responds to a request from `peer`. `refused` is the problem if the request was rejected before routing.
-pub(crate) async fn answer(
+/// Responds to a request from `peer`. `rejected` is the problem if the request was rejected before routing.
+pub(crate) async fn respond(
     api: &Api,
     router: Router,
     mut request: Request<Body>,
     peer: IpAddr,
-    refused: Option<Problem>,
+    rejected: Option<Problem>,
 ) -> Response {
-    if let Some(plain) = path_spelling::plain(request.uri()) {
+    if let Some(plain) = path_normalization::plain(request.uri()) {
         *request.uri_mut() = plain;
     }
     let id = request_id::of(request.headers());
@@ -60,11 +60,11 @@ pub(crate) async fn answer(
     let versioned = request.uri().path().starts_with("/v1/");
     let address = client_address::of(peer, request.headers(), api.trusted_proxies());
     let mut failed_home = None;
-    let mut response = if let Some(problem) = refused {
+    let mut response = if let Some(problem) = rejected {
         problem.into_response()
     } else if versioned && api.cors().is_preflight(request.method(), request.headers()) {
         let mut permitted = StatusCode::NO_CONTENT.into_response();
-        Cors::permit(permitted.headers_mut());
+        Cors::add_preflight_headers(permitted.headers_mut());
         permitted
     } else if let Err(limited) = charge(api, address, &mut request) {
         limited.into_response()
@@ -78,27 +78,27 @@ pub(crate) async fn answer(
             Err(_) => Problem::new(Code::Internal, "internal error").into_response(),
         }
     };
-    if is_refused(&response)
-        && let Err(limited) = api.rates().refusal(address)
+    if counts_as_rejection(&response)
+        && let Err(limited) = api.rates().charge_rejection(address)
     {
         response = limited.into_response();
     }
     if response.status() == StatusCode::TOO_MANY_REQUESTS {
-        tokio::time::sleep(HELD_BACK).await;
+        tokio::time::sleep(RATE_LIMITED_DELAY).await;
     }
-    if let Some(RefusedInFrame(problem)) = response.extensions_mut().remove() {
-        api.failures().note(&problem, id.to_str().unwrap_or(""), failed_home.take());
+    if let Some(RejectedInFrame(problem)) = response.extensions_mut().remove() {
+        api.failures().record(&problem, id.to_str().unwrap_or(""), failed_home.take());
     }
     if let Some(problem) = response.extensions_mut().remove::<Problem>() {
-        api.metrics().refused(problem.code);
+        api.metrics().count_rejection(problem.code);
         if versioned {
-            api.failures().note(&problem, id.to_str().unwrap_or(""), failed_home.take());
+            api.failures().record(&problem, id.to_str().unwrap_or(""), failed_home.take());
         }
         problem.write(&mut response, id.to_str().unwrap_or(""));
     }
     match response.extensions_mut().remove::<Meter>() {
-        Some(meter) => meter.answered(response.status(), began.elapsed()),
-        None => api.metrics().unrouted().answered(response.status(), began.elapsed()),
+        Some(meter) => meter.record(response.status(), began.elapsed()),
+        None => api.metrics().unrouted().record(response.status(), began.elapsed()),
     }
     let headers = response.headers_mut();
     headers.insert(X_REQUEST_ID, id);
@@ -107,7 +107,7 @@ pub(crate) async fn answer(
     }
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     if versioned {
-        api.cors().expose(origin.as_ref(), headers);
+        api.cors().add_response_headers(origin.as_ref(), headers);
     }
     response
 }
@@ -126,7 +126,7 @@ fn charge(api: &Api, address: IpAddr, request: &mut Request<Body>) -> Result<(),
 /// Whether the rejection is charged to the client's address: this covers guessed tokens and invalid requests. A token with a valid
 /// signature is not a guess. If it were charged, one such client behind a proxy could use up the limit that all clients of the proxy
 /// share.
-fn is_refused(response: &Response) -> bool {
-    let signed = response.extensions().get::<Problem>().is_some_and(|problem| problem.code == Code::ClaimRefused);
+fn counts_as_rejection(response: &Response) -> bool {
+    let signed = response.extensions().get::<Problem>().is_some_and(|problem| problem.code == Code::ClaimRejected);
     matches!(response.status(), StatusCode::UNAUTHORIZED | StatusCode::BAD_REQUEST) && !signed
 }

@@ -4,7 +4,7 @@ use rollcall_presence::{NodeName, PartitionId};
 use std::cell::RefCell;
 
 /// Reports a failed request to the home.
-pub type TellHome = Box<dyn FnOnce(FailedRequest) + Send>;
+pub type NotifyHome = Box<dyn FnOnce(FailedRequest) + Send>;
 
 /// A failed request, as reported to its home.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub(crate) struct FailedHome {
     pub(crate) partition: PartitionId,
     /// The node, if one is known to be the home.
     pub(crate) node: Option<NodeName>,
-    pub(crate) tell: TellHome,
+    pub(crate) notify: NotifyHome,
 }
 
 tokio::task_local! {
@@ -28,26 +28,26 @@ tokio::task_local! {
 }
 
 /// Records that the home of `partition` failed to serve this task's request. Does nothing outside of a request.
-pub fn note_failed_home(partition: PartitionId, node: Option<NodeName>, tell: TellHome) {
-    let _ = LAST.try_with(|last| last.replace(Some(FailedHome { partition, node, tell })));
+pub fn record_failed_home(partition: PartitionId, node: Option<NodeName>, notify: NotifyHome) {
+    let _ = LAST.try_with(|last| last.replace(Some(FailedHome { partition, node, notify })));
 }
 
 /// Serves a request. Also returns the last home that failed to serve it.
 pub(crate) async fn with_failed_home<T>(request: impl Future<Output = T>) -> (T, Option<FailedHome>) {
     let served = async {
-        let answer = request.await;
-        (answer, LAST.with(RefCell::take))
+        let response = request.await;
+        (response, LAST.with(RefCell::take))
     };
     LAST.scope(RefCell::default(), served).await
 }
 
 /// Runs `work` for this task's request in a separate task, which continues if the client disconnects. `None` if it panicked.
-pub async fn apart<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Option<T> {
-    let (answer, failed) = tokio::spawn(with_failed_home(work)).await.ok()?;
+pub async fn spawn_detached<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> Option<T> {
+    let (response, failed) = tokio::spawn(with_failed_home(work)).await.ok()?;
     if let Some(failed) = failed {
         let _ = LAST.try_with(|last| last.replace(Some(failed)));
     }
-    Some(answer)
+    Some(response)
 }
 
 #[cfg(test)]
@@ -58,11 +58,11 @@ mod tests {
     async fn each_request_has_the_home_that_failed_it() {
         let node = NodeName::new("n2").ok();
         let at = node.clone();
-        let failing = apart(async { note_failed_home(PartitionId(7), at, Box::new(drop)) });
+        let failing = spawn_detached(async { record_failed_home(PartitionId(7), at, Box::new(drop)) });
         let (failed, served) = tokio::join!(with_failed_home(failing), with_failed_home(async {}));
         let failed = failed.1.unwrap();
         assert_eq!((failed.partition, failed.node), (PartitionId(7), node.clone()));
         assert!(served.1.is_none());
-        note_failed_home(PartitionId(7), node, Box::new(drop));
+        record_failed_home(PartitionId(7), node, Box::new(drop));
     }
 }

@@ -12,16 +12,16 @@ const WINDOW: Duration = Duration::from_secs(10);
 
 /// Rate-limits the log lines.
 #[derive(Debug, Default)]
-pub(crate) struct FailureLog(Mutex<LinesLately>);
+pub(crate) struct FailureLog(Mutex<LogWindow>);
 
 #[derive(Debug, Default)]
-struct LinesLately {
+struct LogWindow {
     since: Option<Instant>,
     lines: u32,
     left_out: u64,
 }
 
-impl LinesLately {
+impl LogWindow {
     /// Counts one more line. Returns whether it may be written, and how many were left out before it.
     fn enter(&mut self, now: Instant) -> Option<u64> {
         if self.since.is_none_or(|since| now.duration_since(since) >= WINDOW) {
@@ -39,7 +39,7 @@ impl LinesLately {
 impl FailureLog {
     /// Logs a request that failed with `problem`, if it is a server error. `at` is the home that failed to serve it. The home is
     /// notified, so that its log has the id too.
-    pub(crate) fn note(&self, problem: &Problem, request_id: &str, at: Option<FailedHome>) {
+    pub(crate) fn record(&self, problem: &Problem, request_id: &str, at: Option<FailedHome>) {
         if !problem.code.status().is_server_error() {
             return;
         }
@@ -49,7 +49,7 @@ impl FailureLog {
         let home = at.as_ref().and_then(|at| at.node.as_ref()).map(NodeName::as_str);
         tracing::warn!(request_id, code, %why, partition, home, left_out, "request failed");
         if let Some(at) = at {
-            (at.tell)(FailedRequest { id: request_id.to_owned(), code });
+            (at.notify)(FailedRequest { id: request_id.to_owned(), code });
         }
     }
 }
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn an_outage_writes_a_few_lines_and_says_how_many_it_left_out() {
-        let (mut lately, begun) = (LinesLately::default(), Instant::now());
+        let (mut lately, begun) = (LogWindow::default(), Instant::now());
         let written = (0..LINES_MAX + 5).filter_map(|_| lately.enter(begun)).collect::<Vec<_>>();
         assert_eq!(written, vec![0; LINES_MAX as usize]);
         assert_eq!((lately.enter(begun + WINDOW), lately.enter(begun + WINDOW)), (Some(5), Some(0)));

@@ -14,7 +14,7 @@ use std::fmt;
 /// The largest number of members. No object in the API has more.
 const MEMBERS_MAX: usize = 16;
 /// The rule for a list of users.
-const IDS: &str = "must be an array of user ids as strings; put numeric ids in quotes";
+const USER_IDS_RULE: &str = "must be an array of user ids as strings; put numeric ids in quotes";
 /// The largest integer. Integers stay below 2^53, so that every client can represent them.
 pub(crate) const INTEGER_MAX: u64 = (1 << 53) - 1;
 
@@ -25,7 +25,7 @@ pub(crate) const CUT: &str = "contains a truncated character; truncate text at c
 
 /// Whether a text was cut in the middle of a character, so that half of a surrogate pair is missing. `error` must come from
 /// JSON whose syntax is otherwise valid.
-pub(crate) fn is_cut(error: &serde_json::Error) -> bool {
+pub(crate) fn is_truncated_char(error: &serde_json::Error) -> bool {
     error.to_string().contains("hex escape")
 }
 
@@ -34,22 +34,22 @@ pub(crate) fn is_cut(error: &serde_json::Error) -> bool {
 pub(crate) struct ObjectMembers<'a>(Vec<(String, &'a RawValue)>, u16);
 
 impl<'a> ObjectMembers<'a> {
-    /// Parses `json`. `what` (`body` or `frame`) names it in error messages. `rules` is the cluster's protocol version.
+    /// Parses `json`. `what` (`body` or `frame`) names it in error messages. `protocol_version` is the cluster's protocol version.
     ///
     /// # Errors
     /// 400 for malformed JSON, anything other than an object, or a repeated member.
-    pub(crate) fn parse(json: &'a [u8], what: &str, rules: u16) -> Result<Self, Problem> {
+    pub(crate) fn parse(json: &'a [u8], what: &str, protocol_version: u16) -> Result<Self, Problem> {
         let text = std::str::from_utf8(json).map_err(|_| {
             Problem::invalid(what, format_args!("must be JSON in UTF-8; it is not valid UTF-8, or {CUT}"))
         })?;
         let members: Result<Self, _> = serde_json::from_str(text);
         let members = members.map_err(|e| {
-            if is_cut(&e) {
+            if is_truncated_char(&e) {
                 return Problem::invalid(what, format_args!("has a field whose name {CUT}"));
             }
             Problem::invalid(what, format_args!("must be a JSON object ({e})"))
         })?;
-        Ok(Self(members.0, rules))
+        Ok(Self(members.0, protocol_version))
     }
 
     /// The member's JSON; `None` if it is absent or `null`.
@@ -61,7 +61,7 @@ impl<'a> ObjectMembers<'a> {
 
     fn parsed<T: DeserializeOwned>(&mut self, name: &str, rule: &str) -> Result<Option<T>, Problem> {
         let Some(json) = self.raw(name) else { return Ok(None) };
-        serde_json::from_str(json).map(Some).map_err(|e| broken(name, &e, rule))
+        serde_json::from_str(json).map(Some).map_err(|e| invalid_member(name, &e, rule))
     }
 
     /// A string of any length.
@@ -70,7 +70,7 @@ impl<'a> ObjectMembers<'a> {
     }
 
     /// A string of at most `max` bytes without control characters. `""` counts as absent.
-    pub(crate) fn line(&mut self, name: &str, max: usize) -> Result<Option<Box<str>>, Problem> {
+    pub(crate) fn single_line(&mut self, name: &str, max: usize) -> Result<Option<Box<str>>, Problem> {
         let Some(text) = self.text(name)?.filter(|t| !t.is_empty()) else { return Ok(None) };
         if text.len() > max || text.chars().any(char::is_control) {
             return Err(Problem::invalid(name, format_args!("must be at most {max} bytes without control characters")));
@@ -79,7 +79,7 @@ impl<'a> ObjectMembers<'a> {
     }
 
     /// One of a fixed set of words. `words` lists them for the error message.
-    pub(crate) fn word<T: DeserializeOwned>(&mut self, name: &str, words: &str) -> Result<Option<T>, Problem> {
+    pub(crate) fn keyword<T: DeserializeOwned>(&mut self, name: &str, words: &str) -> Result<Option<T>, Problem> {
         self.parsed(name, words)
     }
 
@@ -87,7 +87,7 @@ impl<'a> ObjectMembers<'a> {
     pub(crate) fn integer(&mut self, name: &str, min: u64, max: u64) -> Result<Option<u64>, Problem> {
         let rule = || Problem::invalid(name, format_args!("must be an integer from {min} to {max}"));
         let Some(json) = self.raw(name) else { return Ok(None) };
-        match serde_json::from_str::<u64>(json).ok().or_else(|| whole(json)) {
+        match serde_json::from_str::<u64>(json).ok().or_else(|| parse_whole_float(json)) {
             Some(n) if (min..=max).contains(&n) => Ok(Some(n)),
             _ => Err(rule()),
         }
@@ -100,7 +100,7 @@ impl<'a> ObjectMembers<'a> {
         // A zero fraction is accepted, as for other integers. The sign is handled separately.
         let (sign, digits) = json.strip_prefix('-').map_or((1, json), |digits| (-1, digits));
         let number = serde_json::from_str::<i64>(json).ok();
-        let number = number.or_else(|| whole(digits).and_then(|n| i64::try_from(n).ok()).map(|n| sign * n));
+        let number = number.or_else(|| parse_whole_float(digits).and_then(|n| i64::try_from(n).ok()).map(|n| sign * n));
         match number {
             Some(n) if n.unsigned_abs() <= INTEGER_MAX => Ok(Some(n)),
             _ => Err(Problem::invalid(name, rule)),
@@ -124,7 +124,7 @@ impl<'a> ObjectMembers<'a> {
 
     /// A list of user ids, in the order given, duplicates kept; `None` if absent.
     pub(crate) fn users(&mut self, name: &str) -> Result<Option<Vec<UserId>>, Problem> {
-        let Some(texts) = self.parsed::<Vec<String>>(name, IDS)? else {
+        let Some(texts) = self.parsed::<Vec<String>>(name, USER_IDS_RULE)? else {
             return Ok(None);
         };
         let ids: Result<Vec<_>, _> = texts.iter().map(|t| UserId::new_for_protocol_version(self.1, t)).collect();
@@ -171,7 +171,7 @@ impl<'a> ObjectMembers<'a> {
     }
 
     fn watches_in(&self, name: &str, json: &str, rule: &str) -> Result<Vec<(UserId, Option<u64>)>, Problem> {
-        let watches = serde_json::from_str::<Watches>(json).map_err(|e| broken(name, &e, rule))?;
+        let watches = serde_json::from_str::<Watches>(json).map_err(|e| invalid_member(name, &e, rule))?;
         let mut users = Vec::with_capacity(watches.0.len());
         for (user, known) in watches.0 {
             if known.is_some_and(|v| v > INTEGER_MAX) {
@@ -182,7 +182,7 @@ impl<'a> ObjectMembers<'a> {
         }
         users.sort_by(|a, b| a.0.cmp(&b.0));
         users.dedup_by(|later, first| later.0 == first.0);
-        bounded(name, users.len(), limits::WATCH_FRAME_MAX_IDS)?;
+        check_id_count(name, users.len(), limits::WATCH_FRAME_MAX_IDS)?;
         Ok(users)
     }
 
@@ -192,7 +192,7 @@ impl<'a> ObjectMembers<'a> {
     }
 
     /// The cluster's protocol version.
-    pub(crate) fn rules(&self) -> u16 {
+    pub(crate) fn protocol_version(&self) -> u16 {
         self.1
     }
 
@@ -200,14 +200,14 @@ impl<'a> ObjectMembers<'a> {
     pub(crate) fn finish(self) -> Result<(), Problem> {
         match self.0.first() {
             None => Ok(()),
-            Some((name, _)) => Err(Problem::invalid(&clipped(name), "unknown field")),
+            Some((name, _)) => Err(Problem::invalid(&truncate_name(name), "unknown field")),
         }
     }
 }
 
 /// Parses an integer that is written with a zero fraction or an exponent, as some encoders do. JSON does not distinguish
 /// them.
-fn whole(json: &str) -> Option<u64> {
+fn parse_whole_float(json: &str) -> Option<u64> {
     let number: f64 = serde_json::from_str(json).ok()?;
     let exact = number.fract() == 0.0 && (0.0..=INTEGER_MAX as f64).contains(&number);
     // Integers below 2^53 are exact in an `f64`.
@@ -215,17 +215,17 @@ fn whole(json: &str) -> Option<u64> {
 }
 
 /// The problem with the member `name`, which breaks `rule`.
-fn broken(name: &str, error: &serde_json::Error, rule: &str) -> Problem {
-    Problem::invalid(name, if is_cut(error) { CUT } else { rule })
+fn invalid_member(name: &str, error: &serde_json::Error, rule: &str) -> Problem {
+    Problem::invalid(name, if is_truncated_char(error) { CUT } else { rule })
 }
 
 /// Rejects more than `max` ids in `name`.
-pub(crate) fn bounded(name: &str, count: usize, max: usize) -> Result<(), Problem> {
+pub(crate) fn check_id_count(name: &str, count: usize, max: usize) -> Result<(), Problem> {
     if count > max { Err(Problem::invalid(name, format_args!("must have at most {max} ids"))) } else { Ok(()) }
 }
 
 /// Shortens a name that a client sent, so that it can be repeated in a message.
-pub(crate) fn clipped(name: &str) -> String {
+pub(crate) fn truncate_name(name: &str) -> String {
     name.chars().take(64).collect()
 }
 
@@ -246,7 +246,10 @@ impl<'de: 'a, 'a> Deserialize<'de> for ObjectMembers<'a> {
                         return Err(serde::de::Error::custom("too many fields"));
                     }
                     if members.iter().any(|(n, _)| *n == name) {
-                        return Err(serde::de::Error::custom(format_args!("duplicate field \"{}\"", clipped(&name))));
+                        return Err(serde::de::Error::custom(format_args!(
+                            "duplicate field \"{}\"",
+                            truncate_name(&name)
+                        )));
                     }
                     members.push((name, map.next_value()?));
                 }
@@ -280,7 +283,7 @@ impl<'de> Deserialize<'de> for Watches {
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Watches, A::Error> {
                 let mut users = Vec::new();
                 while let Some((user, version)) = map.next_entry::<String, &RawValue>()? {
-                    let version = serde_json::from_str(version.get()).ok().or_else(|| whole(version.get()));
+                    let version = serde_json::from_str(version.get()).ok().or_else(|| parse_whole_float(version.get()));
                     let version = version.ok_or_else(|| A::Error::custom("a version must be an integer"))?;
                     users.push((user, Some(version)));
                 }
@@ -346,10 +349,10 @@ mod tests {
     #[test]
     fn a_line_is_bounded_in_bytes_and_has_no_control_characters() {
         let json = |text: &str| serde_json::json!({ "t": text }).to_string();
-        assert_eq!(members(&json("ü")).line("t", 2).unwrap().as_deref(), Some("ü"));
-        assert_eq!(members(&json("")).line("t", 2).unwrap(), None);
+        assert_eq!(members(&json("ü")).single_line("t", 2).unwrap().as_deref(), Some("ü"));
+        assert_eq!(members(&json("")).single_line("t", 2).unwrap(), None);
         for bad in ["üb", "\n", "\u{7f}", "\u{85}"] {
-            assert!(members(&json(bad)).line("t", 2).is_err(), "{bad:?}");
+            assert!(members(&json(bad)).single_line("t", 2).is_err(), "{bad:?}");
         }
     }
 
@@ -358,28 +361,28 @@ mod tests {
         for cut in [r#""\ud83d""#, r#""ab\ud83d cd""#, r#""\ude00""#, r#""\ud83d\u0041""#, r#""\ud83d\ud83d""#] {
             let (text, list, meta) =
                 (format!(r#"{{"t":{cut}}}"#), format!(r#"{{"t":[{cut}]}}"#), format!(r#"{{"t":{{"a":[{cut}]}}}}"#));
-            for refused in [
-                members(&text).line("t", 100).unwrap_err(),
+            for rejected in [
+                members(&text).single_line("t", 100).unwrap_err(),
                 members(&list).users("t").unwrap_err(),
                 members(&list).watches("t").unwrap_err(),
                 members(&meta).meta("t", 100).unwrap_err(),
             ] {
-                assert!(refused.detail.starts_with("t: contains a truncated character"), "{cut}: {}", refused.detail);
+                assert!(rejected.detail.starts_with("t: contains a truncated character"), "{cut}: {}", rejected.detail);
             }
         }
         let bytes = ObjectMembers::parse(b"{\"t\":\"\xf0\x9f\x98\"}", "body", PROTOCOL_VERSION).unwrap_err();
         assert!(bytes.detail.contains("truncated character"), "{}", bytes.detail);
-        assert_eq!(members(r#"{"t":"\ud83d\ude00"}"#).line("t", 4).unwrap().as_deref(), Some("😀"));
+        assert_eq!(members(r#"{"t":"\ud83d\ude00"}"#).single_line("t", 4).unwrap().as_deref(), Some("😀"));
     }
 
     #[test]
     fn an_id_that_is_a_number_is_told_to_be_a_string() {
-        for refused in [
+        for rejected in [
             members(r#"{"t":[7]}"#).users("t").unwrap_err(),
             members(r#"{"t":[7]}"#).watches("t").unwrap_err(),
             members(r#"{"t":["a",9007199254740993]}"#).watches("t").unwrap_err(),
         ] {
-            assert!(refused.detail.contains("strings") && refused.detail.contains("quotes"), "{}", refused.detail);
+            assert!(rejected.detail.contains("strings") && rejected.detail.contains("quotes"), "{}", rejected.detail);
         }
     }
 

@@ -3,7 +3,7 @@
 //! Members keep their order, and numbers keep their digits. Whitespace and needless escapes are removed, so that a
 //! client that escapes more than necessary does not reach the size limit earlier.
 
-use super::json_object::{CUT, is_cut};
+use super::json_object::{CUT, is_truncated_char};
 use rollcall_presence::Meta;
 use serde_json::Value;
 
@@ -13,22 +13,22 @@ const DEPTH_MAX: usize = 100;
 
 /// Why an object is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RefusedMeta {
+pub(crate) enum MetaError {
     #[error("must be a JSON object nested at most {DEPTH_MAX} levels deep, with numbers that fit in 64 bits")]
     NotAnObject,
     #[error("{CUT}")]
-    Cut,
+    TruncatedChar,
     #[error("must be at most {0} bytes as compact JSON")]
     TooLong(usize),
 }
 
 /// Compacts the object in `json`. The result has at most `max` bytes.
-pub(crate) fn compact(json: &str, max: usize) -> Result<Meta, RefusedMeta> {
+pub(crate) fn compact(json: &str, max: usize) -> Result<Meta, MetaError> {
     // This parse only checks the input: it rejects deep nesting, lone surrogates and numbers that no client could read.
     match serde_json::from_str::<Value>(json) {
         Ok(Value::Object(_)) => {}
-        Err(error) if is_cut(&error) => return Err(RefusedMeta::Cut),
-        _ => return Err(RefusedMeta::NotAnObject),
+        Err(error) if is_truncated_char(&error) => return Err(MetaError::TruncatedChar),
+        _ => return Err(MetaError::NotAnObject),
     }
     let mut out = String::with_capacity(json.len().min(max));
     let mut depth = 0;
@@ -37,7 +37,7 @@ pub(crate) fn compact(json: &str, max: usize) -> Result<Meta, RefusedMeta> {
         out.push_str(&rest[..at]);
         let from = &rest[at..];
         let taken = match from.as_bytes()[0] {
-            b'"' => string(from, &mut out).ok_or(RefusedMeta::NotAnObject)?,
+            b'"' => string(from, &mut out).ok_or(MetaError::NotAnObject)?,
             mark => {
                 match mark {
                     b'{' | b'[' => depth += 1,
@@ -51,12 +51,12 @@ pub(crate) fn compact(json: &str, max: usize) -> Result<Meta, RefusedMeta> {
             }
         };
         if depth > DEPTH_MAX {
-            return Err(RefusedMeta::NotAnObject);
+            return Err(MetaError::NotAnObject);
         }
         rest = &from[taken..];
     }
     out.push_str(rest);
-    Meta::from_compact_json(out, max).ok_or(RefusedMeta::TooLong(max))
+    Meta::from_compact_json(out, max).ok_or(MetaError::TooLong(max))
 }
 
 /// Appends the string at the start of `from` to `out` in its shortest form. Returns how many bytes of `from` it used.
@@ -96,7 +96,7 @@ mod tests {
     fn the_size_counts_bytes_of_the_compact_form() {
         let json = format!("{{ \"k\" : \"{}\" }}", "x".repeat(92));
         assert!(compact(&json, 100).is_ok());
-        assert_eq!(compact(&json, 99), Err(RefusedMeta::TooLong(99)));
+        assert_eq!(compact(&json, 99), Err(MetaError::TooLong(99)));
     }
 
     #[test]
@@ -104,7 +104,7 @@ mod tests {
         let deep = |n: usize| format!("{{\"a\":{}{}}}", "[".repeat(n), "]".repeat(n));
         assert!(compact(&deep(99), 1_000).is_ok());
         for bad in ["[]", "1", "\"{}\"", "{\"a\":1e999}", &deep(100), &deep(50_000)] {
-            assert_eq!(compact(bad, 200_000), Err(RefusedMeta::NotAnObject), "{:.20}", bad);
+            assert_eq!(compact(bad, 200_000), Err(MetaError::NotAnObject), "{:.20}", bad);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Reads the query parameters of a request. They are form-decoded, and each must be known and given only once.
 
-use super::json_object::clipped;
+use super::json_object::truncate_name;
 use crate::problem::Problem;
 use rollcall_presence::limits;
 use std::fmt::Display;
@@ -18,7 +18,7 @@ impl Query {
         let mut given = Vec::new();
         for (name, value) in form_urlencoded::parse(query.unwrap_or("").as_bytes()) {
             if !known.contains(&&*name) {
-                return Err(Problem::invalid(&clipped(&name), "unknown query parameter"));
+                return Err(Problem::invalid(&truncate_name(&name), "unknown query parameter"));
             }
             if given.iter().any(|(n, _)| *n == name) {
                 return Err(Problem::invalid(&name, "must not be repeated"));
@@ -63,8 +63,8 @@ mod tests {
 
     #[test]
     fn a_plus_that_became_a_space_is_told_of() {
-        let refused = |query: &str| Query::parse(Some(query), &["limit"]).unwrap().limit().unwrap_err().detail;
-        assert!(refused("limit=+5").contains("%2B") && refused("limit=5+0").contains("%2B"));
-        assert!(!refused("limit=five").contains("%2B"));
+        let rejected = |query: &str| Query::parse(Some(query), &["limit"]).unwrap().limit().unwrap_err().detail;
+        assert!(rejected("limit=+5").contains("%2B") && rejected("limit=5+0").contains("%2B"));
+        assert!(!rejected("limit=five").contains("%2B"));
     }
 }

@@ -26,14 +26,14 @@ use std::{
 /// addresses within the few seconds that a bucket takes to refill.
 const BUCKETS_MAX: usize = 1 << 18;
 /// The smallest number of buckets that is worth a sweep for full ones.
-const SWEPT_MIN: usize = 4_096;
+const SWEEP_MIN: usize = 4_096;
 /// The smallest number of contacts that is remembered for a user. Fewer cost less than the connection that watches them.
 const REMEMBERED_MIN: usize = 100;
 /// The largest number of users whose number of contacts is remembered: a few MiB. Beyond it all are dropped; each user's next
 /// connection then pays for its contacts after it opens.
 const REMEMBERED_MAX: usize = 1 << 16;
 /// How many charges pass before the number of buckets is checked again.
-const LOOK_EVERY: u32 = 1_024;
+const SWEEP_CHECK_INTERVAL: u32 = 1_024;
 /// The part of an IPv6 address that identifies its owner, bits. A home or a server usually has a whole /64 network.
 const IPV6_OWNER_BITS: u32 = 64;
 
@@ -64,7 +64,7 @@ impl Buckets {
     fn charge(&self, key: u64, count: usize) -> Result<(), Duration> {
         let count = u32::try_from(count).unwrap_or(u32::MAX).min(self.burst.get());
         let Some(count) = NonZeroU32::new(count) else { return Ok(()) };
-        if self.charges.fetch_add(1, Ordering::Relaxed) % LOOK_EVERY == LOOK_EVERY - 1 {
+        if self.charges.fetch_add(1, Ordering::Relaxed) % SWEEP_CHECK_INTERVAL == SWEEP_CHECK_INTERVAL - 1 {
             self.sweep();
         }
         match self.of.read().check_key_n(&key, count) {
@@ -88,7 +88,7 @@ impl Buckets {
     /// Drops full buckets once they may be half of all. If too many are left, drops all.
     fn sweep(&self) {
         let of = self.of.read();
-        let floor = SWEPT_MIN.max(self.left.load(Ordering::Relaxed) as usize * 2).min(self.max);
+        let floor = SWEEP_MIN.max(self.left.load(Ordering::Relaxed) as usize * 2).min(self.max);
         if of.len() < floor {
             return;
         }
@@ -128,11 +128,11 @@ impl Cost {
 }
 
 /// All rate limits of this node.
-pub(crate) struct Rates {
+pub(crate) struct RateLimits {
     requests: Option<Buckets>,
     writes: Option<Buckets>,
     ids: Option<Buckets>,
-    refusals: Option<Buckets>,
+    rejections: Option<Buckets>,
     address_requests: Option<Buckets>,
     /// How many contacts each user had when it last started to watch them. The current number is unknown until the contacts are
     /// read.
@@ -142,7 +142,7 @@ pub(crate) struct Rates {
     names: RandomState,
 }
 
-impl Rates {
+impl RateLimits {
     pub(crate) fn new(limits: &Limits) -> Self {
         // Without a limit for requests there is none for writes either. Older configurations have only the former setting.
         let unlimited = limits.user_requests_per_s == 0;
@@ -151,23 +151,23 @@ impl Rates {
             requests: Buckets::new(limits.user_requests_per_s, limits.user_requests_burst, BUCKETS_MAX),
             writes: Buckets::new(writes_per_s, limits.user_writes_burst, BUCKETS_MAX),
             ids: Buckets::new(limits.user_ids_per_s, limits.user_ids_burst, BUCKETS_MAX),
-            refusals: Buckets::new(limits.address_refusals_per_s, limits.address_refusals_burst, BUCKETS_MAX),
+            rejections: Buckets::new(limits.address_refusals_per_s, limits.address_refusals_burst, BUCKETS_MAX),
             address_requests: Buckets::new(limits.address_requests_per_s, limits.address_requests_burst, BUCKETS_MAX),
             contacts: Mutex::default(),
             names: RandomState::new(),
         }
     }
 
-    /// Charges a request or frame to the user `who`. Tokens with the scope `service` or `admin` are not limited, because they belong
+    /// Charges a request or frame to the user `identity`. Tokens with the scope `service` or `admin` are not limited, because they belong
     /// to the operator.
     ///
     /// # Errors
     /// 429 `rate_limited`. Even if the request is rejected for its ids or writes, it still counts as a request.
-    pub(crate) fn user(&self, who: &Identity, cost: Cost) -> Result<(), Problem> {
-        if who.service || who.admin {
+    pub(crate) fn user(&self, identity: &Identity, cost: Cost) -> Result<(), Problem> {
+        if identity.service || identity.admin {
             return Ok(());
         }
-        let key = self.names.hash_one(&*who.user);
+        let key = self.names.hash_one(&*identity.user);
         let contacts = if cost.contacts { self.contacts.lock().get(&key).copied().unwrap_or(0) } else { 0 };
         for (buckets, count, why) in [
             (&self.requests, 1, "rate limit exceeded: too many requests from this user"),
@@ -183,11 +183,11 @@ impl Rates {
 
     /// Records that a user now watches `count` contacts. Contacts that were not charged when the connection opened are charged now,
     /// as far as the bucket allows. The user's next connection is charged for all of them before it opens.
-    pub(crate) fn follows(&self, who: &Identity, count: usize) {
-        if who.service || who.admin {
+    pub(crate) fn charge_contacts(&self, identity: &Identity, count: usize) {
+        if identity.service || identity.admin {
             return;
         }
-        let key = self.names.hash_one(&*who.user);
+        let key = self.names.hash_one(&*identity.user);
         let charged = {
             let mut contacts = self.contacts.lock();
             if contacts.len() >= REMEMBERED_MAX {
@@ -201,9 +201,9 @@ impl Rates {
     }
 
     /// Charges for `count` users or entries in a response. It is too late to reject that; the next request is rejected instead.
-    pub(crate) fn named(&self, who: &Identity, count: usize) {
-        if let Some(ids) = self.ids.as_ref().filter(|_| !who.service && !who.admin) {
-            ids.take(self.names.hash_one(&*who.user), count);
+    pub(crate) fn charge_results(&self, identity: &Identity, count: usize) {
+        if let Some(ids) = self.ids.as_ref().filter(|_| !identity.service && !identity.admin) {
+            ids.take(self.names.hash_one(&*identity.user), count);
         }
     }
 
@@ -211,8 +211,8 @@ impl Rates {
     ///
     /// # Errors
     /// 429 `rate_limited`. The client receives it instead of the rejection.
-    pub(crate) fn refusal(&self, address: IpAddr) -> Result<(), Problem> {
-        self.address(&self.refusals, address, "rate limit exceeded: too many rejected requests from this address")
+    pub(crate) fn charge_rejection(&self, address: IpAddr) -> Result<(), Problem> {
+        self.address(&self.rejections, address, "rate limit exceeded: too many rejected requests from this address")
     }
 
     /// Charges a request to the address that it came from.
@@ -242,7 +242,7 @@ fn owner(address: IpAddr) -> IpAddr {
     }
 }
 
-impl std::fmt::Debug for Rates {
+impl std::fmt::Debug for RateLimits {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Rates").finish_non_exhaustive()
     }
@@ -280,10 +280,10 @@ mod tests {
 
     #[test]
     fn one_users_requests_are_refused_beyond_the_burst_and_nobody_elses() {
-        let rates = Rates::new(&slow());
+        let rates = RateLimits::new(&slow());
         let (alice, bob, service) = (identity("alice", false), identity("bob", false), identity("alice", true));
-        let refused = (0..5).filter(|_| rates.user(&alice, Cost::ids(0)).is_err()).count();
-        assert_eq!(refused, 2);
+        let rejected = (0..5).filter(|_| rates.user(&alice, Cost::ids(0)).is_err()).count();
+        assert_eq!(rejected, 2);
         assert!(rates.user(&bob, Cost::ids(0)).is_ok());
         assert!((0..100).all(|_| rates.user(&service, Cost::ids(500)).is_ok()));
         let after_ms = rates.user(&alice, Cost::ids(0)).unwrap_err().after_ms.unwrap();
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     fn ids_are_charged_and_not_requests_alone() {
-        let rates = Rates::new(&slow());
+        let rates = RateLimits::new(&slow());
         let alice = identity("alice", false);
         assert!(rates.user(&alice, Cost::ids(8)).is_ok());
         assert_eq!(rates.user(&alice, Cost::ids(8)).unwrap_err().code, Code::RateLimited);
@@ -304,39 +304,39 @@ mod tests {
     #[test]
     fn writes_have_a_bucket_of_their_own() {
         let limits = Limits { user_writes_per_s: 1, user_writes_burst: 2, ..Limits::default() };
-        let (rates, alice) = (Rates::new(&limits), identity("alice", false));
-        let refused = (0..5).filter(|_| rates.user(&alice, Cost::write(0)).is_err()).count();
-        assert!(refused >= 1);
+        let (rates, alice) = (RateLimits::new(&limits), identity("alice", false));
+        let rejected = (0..5).filter(|_| rates.user(&alice, Cost::write(0)).is_err()).count();
+        assert!(rejected >= 1);
         assert!((0..100).all(|_| rates.user(&alice, Cost::default()).is_ok()), "pings go on");
         assert!(rates.user(&identity("alice", true), Cost::write(0)).is_ok());
-        let lifted = Rates::new(&Limits { user_requests_per_s: 0, ..limits });
+        let lifted = RateLimits::new(&Limits { user_requests_per_s: 0, ..limits });
         assert!((0..100).all(|_| lifted.user(&alice, Cost::write(0)).is_ok()));
     }
 
     #[test]
     fn following_contacts_costs_as_many_ids_as_there_are() {
         let limits = Limits { user_ids_per_s: 1, user_ids_burst: 1_000, ..Limits::default() };
-        let (rates, alice) = (Rates::new(&limits), identity("alice", false));
+        let (rates, alice) = (RateLimits::new(&limits), identity("alice", false));
         let open = |who: &Identity| rates.user(who, Cost { contacts: true, ..Cost::default() });
         for _ in 0..3 {
             assert!(open(&alice).is_ok());
-            rates.follows(&alice, 300);
+            rates.charge_contacts(&alice, 300);
         }
         assert_eq!(open(&alice).unwrap_err().code, Code::RateLimited);
         let bob = identity("bob", false);
         for _ in 0..100 {
             assert!(open(&bob).is_ok(), "few contacts are no load");
-            rates.follows(&bob, 9);
+            rates.charge_contacts(&bob, 9);
         }
     }
 
     #[test]
     fn users_named_in_answers_use_up_the_ids_of_the_next_requests() {
         let limits = Limits { user_ids_per_s: 1, user_ids_burst: 1_000, ..Limits::default() };
-        let (rates, alice) = (Rates::new(&limits), identity("alice", false));
+        let (rates, alice) = (RateLimits::new(&limits), identity("alice", false));
         for _ in 0..2 {
             assert!(rates.user(&alice, Cost::ids(1)).is_ok());
-            rates.named(&alice, 600);
+            rates.charge_results(&alice, 600);
         }
         assert_eq!(rates.user(&alice, Cost::ids(5)).unwrap_err().code, Code::RateLimited);
         assert!(rates.user(&alice, Cost::default()).is_ok(), "other requests go on");
@@ -344,11 +344,11 @@ mod tests {
 
     #[test]
     fn an_owner_of_many_ipv6_addresses_has_one_bucket() {
-        let rates = Rates::new(&slow());
+        let rates = RateLimits::new(&slow());
         let of = |text: &str| text.parse::<IpAddr>().unwrap();
-        assert!(rates.refusal(of("2001:db8::1")).is_ok() && rates.refusal(of("2001:db8::2")).is_ok());
-        assert!(rates.refusal(of("2001:db8::3")).is_err());
-        assert!(rates.refusal(of("2001:db8:0:1::1")).is_ok());
+        assert!(rates.charge_rejection(of("2001:db8::1")).is_ok() && rates.charge_rejection(of("2001:db8::2")).is_ok());
+        assert!(rates.charge_rejection(of("2001:db8::3")).is_err());
+        assert!(rates.charge_rejection(of("2001:db8:0:1::1")).is_ok());
         assert!(rates.request(of("2001:db8::3")).is_ok(), "there is no such limit by default");
     }
 
@@ -359,17 +359,17 @@ mod tests {
         for key in 0..10 * MAX as u64 {
             // No bucket is full again during the test.
             buckets.charge(key, 1_000).unwrap();
-            assert!(buckets.of.read().len() <= MAX + LOOK_EVERY as usize);
+            assert!(buckets.of.read().len() <= MAX + SWEEP_CHECK_INTERVAL as usize);
         }
     }
 
     #[test]
     fn full_buckets_are_forgotten() {
         let buckets = Buckets::new(1_000_000, 1, BUCKETS_MAX).unwrap();
-        for key in 0..20 * SWEPT_MIN as u64 {
+        for key in 0..20 * SWEEP_MIN as u64 {
             let _ = buckets.charge(key, 1);
         }
         let kept = buckets.of.read().len();
-        assert!(kept <= 2 * SWEPT_MIN + LOOK_EVERY as usize, "{kept}");
+        assert!(kept <= 2 * SWEEP_MIN + SWEEP_CHECK_INTERVAL as usize, "{kept}");
     }
 }

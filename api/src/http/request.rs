@@ -26,7 +26,7 @@ use std::{borrow::Cow, sync::Arc, time::Duration};
 /// The largest body, bytes.
 pub(crate) const BODY_MAX_BYTES: usize = 256 * 1_024;
 /// Initial capacity of a response body, bytes: enough for a presence and a manual status with a short text.
-const USUAL_ANSWER_BYTES: usize = 384;
+const RESPONSE_CAPACITY_BYTES: usize = 384;
 /// The media type of backups.
 pub(crate) const BYTES: &str = "application/octet-stream";
 /// How much of a body that is too large is still read. The client can read the rejection only after it has finished
@@ -38,11 +38,11 @@ const DRAIN_MAX: Duration = Duration::from_secs(1);
 const SESSION_MAX_BYTES: usize = limits::SESSION_ID_MAX_BYTES;
 
 /// The result of a handler.
-pub(crate) type Answered = Result<Response, Problem>;
+pub(crate) type HandlerResult = Result<Response, Problem>;
 
 /// The permission that a call needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Need {
+pub(crate) enum Permission {
     /// Any valid token with at least one granted scope.
     Token,
     /// The user in the path, or a service.
@@ -73,11 +73,11 @@ impl Call {
     ///
     /// # Errors
     /// 401 or 403.
-    pub(crate) fn read(api: Api, request: Request, need: Need) -> Result<Self, Problem> {
+    pub(crate) fn read(api: Api, request: Request, permission: Permission) -> Result<Self, Problem> {
         let (parts, _) = request.into_parts();
-        let identity = auth::by_header(&api.options().keys, &parts.headers)?;
-        permitted(&parts, &identity, need)?;
-        api.knows(&identity)?;
+        let identity = auth::authenticate(&api.options().keys, &parts.headers)?;
+        authorize(&parts, &identity, permission)?;
+        api.check_user_id_supported(&identity)?;
         Ok(Self { api, parts, identity, body: Bytes::new() })
     }
 
@@ -85,26 +85,31 @@ impl Call {
     ///
     /// # Errors
     /// 401, 403, 415, 413, and 408 for a body that does not arrive in time.
-    pub(crate) async fn write(api: Api, request: Request, need: Need) -> Result<Self, Problem> {
-        Self::write_typed(api, request, need, typed).await
+    pub(crate) async fn write(api: Api, request: Request, permission: Permission) -> Result<Self, Problem> {
+        Self::write_typed(api, request, permission, typed).await
     }
 
     /// Like [`write`](Self::write), for a binary body.
-    pub(crate) async fn write_bytes(api: Api, request: Request, need: Need) -> Result<Self, Problem> {
-        Self::write_typed(api, request, need, typed_as_bytes).await
+    pub(crate) async fn write_bytes(api: Api, request: Request, permission: Permission) -> Result<Self, Problem> {
+        Self::write_typed(api, request, permission, require_octet_stream).await
     }
 
-    async fn write_typed(api: Api, request: Request, need: Need, typed: Typed) -> Result<Self, Problem> {
+    async fn write_typed(
+        api: Api,
+        request: Request,
+        permission: Permission,
+        typed: ContentTypeCheck,
+    ) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
-        let identity = match admitted(&api, &parts, &body, need, typed) {
+        let identity = match admit(&api, &parts, &body, permission, typed) {
             Ok(identity) => identity,
             Err(problem) => {
-                drained(&parts, body).await;
+                drain(&parts, body).await;
                 return Err(problem);
             }
         };
         let within = Duration::from_millis(api.options().http.body_timeout_ms);
-        let body = if body.is_end_stream() { Bytes::new() } else { received(&parts, body, within).await? };
+        let body = if body.is_end_stream() { Bytes::new() } else { receive_body(&parts, body, within).await? };
         Ok(Self { api, parts, identity, body })
     }
 
@@ -141,8 +146,8 @@ impl Call {
     }
 
     /// Charges for `count` users or entries that were read. The next call is rejected if that was too much.
-    pub(crate) fn has_read(&self, count: usize) {
-        self.api.rates().named(&self.identity, count);
+    pub(crate) fn charge_results(&self, count: usize) {
+        self.api.rates().charge_results(&self.identity, count);
     }
 
     /// The caller as a viewer, for the permission checks at the homes.
@@ -189,7 +194,8 @@ impl Call {
 
     /// Parses `text` as a user id that every node can read. `name` is the field for the error message.
     pub(crate) fn known(&self, name: &str, text: &str) -> Result<UserId, Problem> {
-        UserId::new_for_protocol_version(self.service().rules(), text).map_err(|e| Problem::invalid(name, e.rule))
+        UserId::new_for_protocol_version(self.service().protocol_version(), text)
+            .map_err(|e| Problem::invalid(name, e.rule))
     }
 
     /// `{session}` of the path. `None` if no node can have created such an id: ids are opaque to clients, so this is
@@ -216,16 +222,16 @@ impl Call {
     /// The members of the body. An absent body has none.
     pub(crate) fn members(&self) -> Result<ObjectMembers<'_>, Problem> {
         self.query(&[])?;
-        let rules = self.service().rules();
+        let protocol_version = self.service().protocol_version();
         if self.body.is_empty() {
             Ok(ObjectMembers::default())
         } else {
-            ObjectMembers::parse(&self.body, "body", rules)
+            ObjectMembers::parse(&self.body, "body", protocol_version)
         }
     }
 
     /// Rejects query parameters and members of the body.
-    pub(crate) fn nothing_else(&self) -> Result<(), Problem> {
+    pub(crate) fn expect_empty(&self) -> Result<(), Problem> {
         self.members()?.finish()
     }
 
@@ -241,23 +247,23 @@ fn segment(parts: &Parts, at: usize) -> Cow<'_, str> {
 }
 
 /// Checks whether the token's scopes permit the call. The result does not depend on whether the user exists.
-fn permitted(parts: &Parts, identity: &Identity, need: Need) -> Result<(), Problem> {
+fn authorize(parts: &Parts, identity: &Identity, permission: Permission) -> Result<(), Problem> {
     require_any_scope(identity)?;
-    let reaches = match need {
-        Need::Token => true,
-        Need::Own => {
+    let is_allowed = match permission {
+        Permission::Token => true,
+        Permission::Own => {
             let user = segment(parts, USER_AT);
             identity.service || user == "me" || user == *identity.user
         }
-        Need::Service => identity.service,
-        Need::Admin => identity.admin,
+        Permission::Service => identity.service,
+        Permission::Admin => identity.admin,
     };
-    let detail = match need {
-        Need::Own => "insufficient scope: this call requires `service` for another user",
-        Need::Token | Need::Service => "insufficient scope: this call requires `service`",
-        Need::Admin => "insufficient scope: this call requires `admin`",
+    let detail = match permission {
+        Permission::Own => "insufficient scope: this call requires `service` for another user",
+        Permission::Token | Permission::Service => "insufficient scope: this call requires `service`",
+        Permission::Admin => "insufficient scope: this call requires `admin`",
     };
-    if reaches { Ok(()) } else { Err(Problem::new(Code::Forbidden, detail)) }
+    if is_allowed { Ok(()) } else { Err(Problem::new(Code::Forbidden, detail)) }
 }
 
 /// Rejects a token whose scopes are all denied by its key. Every granted scope includes `user`.
@@ -268,27 +274,33 @@ pub(crate) fn require_any_scope(identity: &Identity) -> Result<(), Problem> {
 }
 
 /// Checks token, scope and content type of a call with a body.
-fn admitted(api: &Api, parts: &Parts, body: &Body, need: Need, typed: Typed) -> Result<Arc<Identity>, Problem> {
-    let identity = auth::by_header(&api.options().keys, &parts.headers)?;
-    permitted(parts, &identity, need)?;
+fn admit(
+    api: &Api,
+    parts: &Parts,
+    body: &Body,
+    permission: Permission,
+    typed: ContentTypeCheck,
+) -> Result<Arc<Identity>, Problem> {
+    let identity = auth::authenticate(&api.options().keys, &parts.headers)?;
+    authorize(parts, &identity, permission)?;
     if !body.is_end_stream() {
         typed(parts)?;
     }
-    api.knows(&identity)?;
+    api.check_user_id_supported(&identity)?;
     Ok(identity)
 }
 
 /// Checks the content type of a body.
-type Typed = fn(&Parts) -> Result<(), Problem>;
+type ContentTypeCheck = fn(&Parts) -> Result<(), Problem>;
 
-fn is_plain(parts: &Parts) -> bool {
+fn is_unencoded(parts: &Parts) -> bool {
     header_list::members(&parts.headers, &header::CONTENT_ENCODING).all(|e| e.eq_ignore_ascii_case("identity"))
 }
 
 /// Requires a binary body.
-fn typed_as_bytes(parts: &Parts) -> Result<(), Problem> {
+fn require_octet_stream(parts: &Parts) -> Result<(), Problem> {
     let bytes = parts.headers.get(header::CONTENT_TYPE).is_some_and(|t| t.as_bytes() == BYTES.as_bytes());
-    if is_plain(parts) && bytes {
+    if is_unencoded(parts) && bytes {
         Ok(())
     } else {
         Err(Problem::new(
@@ -300,7 +312,7 @@ fn typed_as_bytes(parts: &Parts) -> Result<(), Problem> {
 
 /// Requires a JSON body in UTF-8.
 fn typed(parts: &Parts) -> Result<(), Problem> {
-    let plain = is_plain(parts);
+    let plain = is_unencoded(parts);
     let json = parts.headers.get(header::CONTENT_TYPE).and_then(|t| t.to_str().ok()).is_some_and(|value| {
         let mut pieces = value.split(';').map(str::trim);
         let essence = pieces.next().unwrap_or("");
@@ -328,7 +340,7 @@ fn too_large() -> Problem {
 
 /// Reads and drops what a rejected client is still sending, within limits. If the server closed at once, the client
 /// might not receive the reason.
-async fn drained(parts: &Parts, mut body: Body) {
+async fn drain(parts: &Parts, mut body: Body) {
     let mut left = DRAIN_MAX_BYTES;
     let reading = async {
         while let Some(Ok(frame)) = body.frame().await {
@@ -344,17 +356,17 @@ async fn drained(parts: &Parts, mut body: Body) {
 }
 
 /// Receives the whole body.
-async fn received(parts: &Parts, body: Body, within: Duration) -> Result<Bytes, Problem> {
+async fn receive_body(parts: &Parts, body: Body, within: Duration) -> Result<Bytes, Problem> {
     if body.size_hint().lower() > BODY_MAX_BYTES as u64 {
         // `Content-Length` is already too large, so the body's content does not matter.
-        drained(parts, body).await;
+        drain(parts, body).await;
         return Err(too_large());
     }
-    let late = |_| Problem::new(Code::Late, format!("body: not received within {} ms", within.as_millis()));
-    tokio::time::timeout(within, collected(body)).await.map_err(late)?
+    let late = |_| Problem::new(Code::RequestTimeout, format!("body: not received within {} ms", within.as_millis()));
+    tokio::time::timeout(within, collect_body(body)).await.map_err(late)?
 }
 
-async fn collected(mut body: Body) -> Result<Bytes, Problem> {
+async fn collect_body(mut body: Body) -> Result<Bytes, Problem> {
     let mut first = Bytes::new();
     let mut all = BytesMut::new();
     let mut count = 0;
@@ -385,8 +397,8 @@ async fn collected(mut body: Body) -> Result<Bytes, Problem> {
 }
 
 /// A JSON response.
-pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Answered {
-    let mut bytes = Vec::with_capacity(USUAL_ANSWER_BYTES);
+pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> HandlerResult {
+    let mut bytes = Vec::with_capacity(RESPONSE_CAPACITY_BYTES);
     serde_json::to_writer(&mut bytes, body).map_err(|e| {
         tracing::error!(error = %e, "cannot serialize a response");
         Problem::new(Code::Internal, "internal error")
@@ -399,7 +411,7 @@ pub(crate) fn json(status: StatusCode, body: &impl Serialize) -> Answered {
 }
 
 /// A response without a body.
-pub(crate) fn no_content() -> Answered {
+pub(crate) fn no_content() -> HandlerResult {
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 

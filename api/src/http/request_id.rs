@@ -19,17 +19,17 @@ static NEXT: AtomicU64 = AtomicU64::new(1);
 /// The id of the request with these headers.
 pub(crate) fn of(headers: &HeaderMap) -> HeaderValue {
     match headers.get(X_REQUEST_ID) {
-        Some(id) if sane(id.as_bytes()) => id.clone(),
-        _ => fresh(),
+        Some(id) if is_safe_to_log(id.as_bytes()) => id.clone(),
+        _ => generate(),
     }
 }
 
 /// Whether an id is safe to log. It may contain no quotes, spaces or control characters, which could forge a log line.
-fn sane(id: &[u8]) -> bool {
+fn is_safe_to_log(id: &[u8]) -> bool {
     (1..=MAX_BYTES).contains(&id.len()) && id.iter().all(|b| b.is_ascii_alphanumeric() || b"-_.:/+=@~".contains(b))
 }
 
-fn fresh() -> HeaderValue {
+fn generate() -> HeaderValue {
     let prefix = PREFIX.get_or_init(|| {
         let mut bytes = [0; 8];
         // Without randomness, two nodes may create the same ids. Only logs depend on them.
@@ -44,19 +44,19 @@ fn fresh() -> HeaderValue {
 mod tests {
     use super::*;
 
-    fn asked(id: &str) -> HeaderMap {
+    fn requested(id: &str) -> HeaderMap {
         HeaderMap::from_iter([(X_REQUEST_ID, HeaderValue::from_str(id).unwrap())])
     }
 
     #[test]
     fn a_sane_id_is_kept() {
-        assert_eq!(of(&asked("a-B_3.4:5/6")), "a-B_3.4:5/6");
+        assert_eq!(of(&requested("a-B_3.4:5/6")), "a-B_3.4:5/6");
     }
 
     #[test]
     fn an_id_that_could_forge_a_log_line_is_replaced() {
         for bad in ["a b", "\"", &"x".repeat(129), ""] {
-            assert_ne!(of(&asked(bad)), bad);
+            assert_ne!(of(&requested(bad)), bad);
         }
     }
 

@@ -3,13 +3,13 @@
 //! On shutdown, running requests finish. Open WebSockets and event streams end when the service closes them.
 
 use super::{
+    client_stream::ClientStream,
     connection_limit::{ConnectionLimit, ConnectionPermit},
     envelope,
-    gate::{Gate, HEAD_MAX_BYTES, Notes},
-    head::Note,
-    silent_connections::{Connected, SilentConnections},
-    stall::Patient,
-    wire_stream::WireStream,
+    gate::{Gate, HEAD_MAX_BYTES, VerdictSlot},
+    request_head::HeadVerdict,
+    silent_connections::{SilenceGuard, SilentConnections},
+    stall::WriteTimeoutStream,
 };
 use crate::{
     api::Api,
@@ -41,7 +41,7 @@ use tokio::{
 const BUFFER_MAX_BYTES: usize = HEAD_MAX_BYTES + 8 * 1_024;
 /// Extra time before a silent connection is cut. The gate times out first, so that a client with an unfinished head receives the
 /// reason.
-const REST_SLACK: Duration = Duration::from_secs(1);
+const IDLE_SLACK: Duration = Duration::from_secs(1);
 /// The send buffer of a socket, bytes. It is small, so that the kernel holds little outdated data for a slow reader.
 const SEND_BUFFER_BYTES: u32 = 64 * 1_024;
 /// The largest number of connections that wait to be accepted, for example when all clients reconnect at once.
@@ -51,9 +51,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// How long a shutdown waits for running requests. This is as long as a slow body may take.
 const STOP_MAX: Duration = Duration::from_secs(10);
 /// How long a shutdown waits for connections without a request. A request may be on its way.
-const UNSAID_MAX: Duration = Duration::from_millis(500);
+const SILENT_DRAIN_MAX: Duration = Duration::from_millis(500);
 /// How long a shutdown then waits for upgraded connections. The service has already asked them to close.
-const FAREWELL_MAX: Duration = Duration::from_secs(3);
+const UPGRADED_DRAIN_MAX: Duration = Duration::from_secs(3);
 
 /// Listens on `address` with a small send buffer for each connection.
 ///
@@ -74,7 +74,7 @@ pub fn serve(
     api: Api,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> BoxFuture<'static, ()> {
-    let router = router::whole(&api);
+    let router = router::client_router(&api);
     boxed(listener, api, router, true, Box::pin(shutdown))
 }
 
@@ -94,22 +94,22 @@ fn boxed(
     listener: TcpListener,
     api: Api,
     router: Router,
-    sealed: bool,
+    use_tls: bool,
     shutdown: BoxFuture<'static, ()>,
 ) -> BoxFuture<'static, ()> {
-    Box::pin(run(listener, api, router, sealed, shutdown))
+    Box::pin(run(listener, api, router, use_tls, shutdown))
 }
 
-async fn run(listener: TcpListener, api: Api, router: Router, sealed: bool, mut shutdown: BoxFuture<'static, ()>) {
-    let places = Arc::new(ConnectionLimit::new(api.options().limits.connections, api.options().sockets_max));
-    let heads = SilentConnections::new(api.options().limits.heads_in_flight as usize);
+async fn run(listener: TcpListener, api: Api, router: Router, use_tls: bool, mut shutdown: BoxFuture<'static, ()>) {
+    let slots = Arc::new(ConnectionLimit::new(api.options().limits.connections, api.options().sockets_max));
+    let silent = SilentConnections::new(api.options().limits.heads_in_flight as usize);
     let (stop, stopped) = watch::channel(());
     loop {
         // At either limit nothing is accepted, and clients wait in the backlog.
         let accepted = async {
-            heads.room().await;
-            let place = places.take().await?;
-            Some((listener.accept().await, place))
+            silent.wait_for_capacity().await;
+            let slot = slots.acquire().await?;
+            Some((listener.accept().await, slot))
         };
         let accepted = tokio::select! {
             // Accept comes first, so that clients that connected before the shutdown are served.
@@ -118,20 +118,20 @@ async fn run(listener: TcpListener, api: Api, router: Router, sealed: bool, mut 
             () = &mut shutdown => break,
         };
         match accepted {
-            Some((Ok((stream, peer)), place)) => {
-                let silence = heads.begin();
-                let (places, connected) = (places.clone(), Connected(silence.clone()));
+            Some((Ok((stream, peer)), slot)) => {
+                let silence = silent.begin();
+                let (slots, connected) = (slots.clone(), SilenceGuard(silence.clone()));
                 let (api, router, peer) = (api.clone(), router.clone(), peer.ip());
-                let served = Served { api, router, sealed, places, place, peer, connected };
+                let served = ConnectionContext { api, router, use_tls, slots, slot, peer, connected };
                 let task = tokio::spawn(served.connection(stream, stopped.clone()));
-                heads.wait_for(silence, task.abort_handle());
+                silent.track(silence, task.abort_handle());
                 // Yield to the connections that are already served. Otherwise a burst of new connections is set up without a break and
                 // delays events.
                 yield_now().await;
             }
             Some((Err(error), _)) => {
                 tracing::warn!(%error, "cannot accept a connection");
-                heads.make_room();
+                silent.evict_half();
                 sleep(ACCEPT_PAUSE).await;
             }
             None => break,
@@ -139,70 +139,73 @@ async fn run(listener: TcpListener, api: Api, router: Router, sealed: bool, mut 
     }
     drop((listener, stopped));
     let _ = stop.send(());
-    let answered = timeout(STOP_MAX, stop.closed()).await;
-    let ended = timeout(FAREWELL_MAX, places.all_free()).await;
-    if answered.is_err() || ended.is_err() {
+    let drained = timeout(STOP_MAX, stop.closed()).await;
+    let ended = timeout(UPGRADED_DRAIN_MAX, slots.all_free()).await;
+    if drained.is_err() || ended.is_err() {
         tracing::warn!("some connections did not close before the shutdown timeout");
     }
 }
 
 /// Everything that serves one connection.
-struct Served {
+struct ConnectionContext {
     api: Api,
     router: Router,
     /// Whether the connection uses TLS, if there is a certificate.
-    sealed: bool,
+    use_tls: bool,
     /// The slots of all connections.
-    places: Arc<ConnectionLimit>,
-    place: ConnectionPermit,
+    slots: Arc<ConnectionLimit>,
+    slot: ConnectionPermit,
     /// The address of the peer.
     peer: IpAddr,
     /// Records whether a complete head has arrived.
-    connected: Connected,
+    connected: SilenceGuard,
 }
 
-impl Served {
+impl ConnectionContext {
     async fn connection(self, stream: TcpStream, mut stopped: watch::Receiver<()>) {
         // If this fails, only latency suffers.
         let _ = stream.set_nodelay(true);
         let options = self.api.options();
-        let head_max = Duration::from_millis(options.http.header_timeout_ms);
-        let rest_max = Duration::from_millis(options.http.keep_alive_timeout_ms).max(head_max);
-        let certificates = options.certificates.as_deref().filter(|_| self.sealed);
+        let header_timeout = Duration::from_millis(options.http.header_timeout_ms);
+        let idle_timeout = Duration::from_millis(options.http.keep_alive_timeout_ms).max(header_timeout);
+        let certificates = options.certificates.as_deref().filter(|_| self.use_tls);
         let stream = tokio::select! {
-            shaken = WireStream::over(stream, certificates, head_max) => shaken,
+            handshake = ClientStream::accept(stream, certificates, header_timeout) => handshake,
             _ = stopped.changed() => return,
         };
         let stream = match stream {
             Ok(stream) => stream,
             Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
         };
-        let notes = Notes::default();
+        let verdicts = VerdictSlot::default();
         // The note is taken when hyper calls the service, not when the response future is first polled.
-        let service = service_fn(|request: hyper::Request<Incoming>| self.answer(request, notes.take()));
+        let service = service_fn(|request: hyper::Request<Incoming>| self.respond(request, verdicts.take()));
         let served = http1::Builder::new()
             .timer(TokioTimer::new())
             // hyper measures from the last response. The gate measures from the first byte of a head.
-            .header_read_timeout(rest_max + REST_SLACK)
+            .header_read_timeout(idle_timeout + IDLE_SLACK)
             .max_buf_size(BUFFER_MAX_BYTES)
-            .serve_connection(TokioIo::new(Gate::new(Patient::new(stream), head_max, notes.clone())), service)
+            .serve_connection(
+                TokioIo::new(Gate::new(WriteTimeoutStream::new(stream), header_timeout, verdicts.clone())),
+                service,
+            )
             .with_upgrades();
         let mut served = pin!(served);
-        let mut gives_way = false;
+        let mut is_evicted = false;
         let ended = loop {
             tokio::select! {
                 ended = served.as_mut() => break ended,
-                () = self.connected.0.lasts(head_max + REST_SLACK) => return,
-                () = self.places.are_wanted(), if !gives_way => {
+                () = self.connected.0.timed_out(header_timeout + IDLE_SLACK) => return,
+                () = self.slots.eviction_requested(), if !is_evicted => {
                     // A connection without a request is new itself, so it keeps its slot.
-                    gives_way = self.connected.0.is_over();
-                    if gives_way {
+                    is_evicted = self.connected.0.is_over();
+                    if is_evicted {
                         served.as_mut().graceful_shutdown();
                     }
                 }
                 _ = stopped.changed() => {
                     served.as_mut().graceful_shutdown();
-                    let begun = timeout(UNSAID_MAX, served.as_mut()).await;
+                    let begun = timeout(SILENT_DRAIN_MAX, served.as_mut()).await;
                     match begun {
                         Ok(ended) => break ended,
                         Err(_) if !self.connected.0.is_over() => return,
@@ -219,16 +222,20 @@ impl Served {
         }
     }
 
-    /// Responds to a request. `note` is the gate's note on it.
-    async fn answer(&self, request: hyper::Request<Incoming>, note: Note) -> Result<Response<Body>, Infallible> {
+    /// Responds to a request. `verdict` is the gate's note on it.
+    async fn respond(
+        &self,
+        request: hyper::Request<Incoming>,
+        verdict: HeadVerdict,
+    ) -> Result<Response<Body>, Infallible> {
         self.connected.0.end();
         let mut request = request.map(Body::new);
         if request.headers().contains_key(header::UPGRADE) {
-            request.extensions_mut().insert(self.place.clone());
+            request.extensions_mut().insert(self.slot.clone());
         }
-        let refused = refusal(note, self.api.options().http.header_timeout_ms);
-        let mut response = envelope::answer(&self.api, self.router.clone(), request, self.peer, refused).await;
-        let last = note != Note::Plain || self.places.are_scarce() || self.api.shutdown().is_announced();
+        let rejected = rejection(verdict, self.api.options().http.header_timeout_ms);
+        let mut response = envelope::respond(&self.api, self.router.clone(), request, self.peer, rejected).await;
+        let last = verdict != HeadVerdict::Valid || self.slots.is_nearly_full() || self.api.shutdown().is_announced();
         if last && response.status() != StatusCode::SWITCHING_PROTOCOLS {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
@@ -237,23 +244,25 @@ impl Served {
 }
 
 /// The problem of a request that is rejected before routing.
-fn refusal(note: Note, head_max_ms: u64) -> Option<Problem> {
+fn rejection(verdict: HeadVerdict, head_max_ms: u64) -> Option<Problem> {
     let invalid = |detail: &'static str| Some(Problem::new(Code::InvalidRequest, detail));
-    match note {
-        Note::Plain | Note::Last => None,
-        Note::Lengths => {
+    match verdict {
+        HeadVerdict::Valid | HeadVerdict::Last => None,
+        HeadVerdict::InvalidLength => {
             invalid("Content-Length: send one numeric Content-Length or Transfer-Encoding: chunked, but not both")
         }
-        Note::Hosts => invalid("Host: must not be repeated"),
-        Note::Unencoded => invalid(
+        HeadVerdict::MultipleHosts => invalid("Host: must not be repeated"),
+        HeadVerdict::Unencoded => invalid(
             "the URL contains a character that must be percent-encoded, such as a space (%20) or a quotation mark \
              (%22)",
         ),
-        Note::Malformed => invalid("malformed HTTP/1.1 request"),
-        Note::TooLarge => {
+        HeadVerdict::Malformed => invalid("malformed HTTP/1.1 request"),
+        HeadVerdict::TooLarge => {
             let detail = format!("request headers must be at most {HEAD_MAX_BYTES} bytes and 100 lines");
-            Some(Problem::new(Code::HeadTooLarge, detail))
+            Some(Problem::new(Code::HeadersTooLarge, detail))
         }
-        Note::Late => Some(Problem::new(Code::Late, format!("request headers not received within {head_max_ms} ms"))),
+        HeadVerdict::TimedOut => {
+            Some(Problem::new(Code::RequestTimeout, format!("request headers not received within {head_max_ms} ms")))
+        }
     }
 }

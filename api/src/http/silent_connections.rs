@@ -1,7 +1,7 @@
 //! Limits the connections that have not sent a complete first head yet. At the limit, the oldest one is closed for the newest.
 //!
 //! A silent connection takes a file descriptor and a slot. Once it has sent a head it no longer counts here, so a flood of silent
-//! connections only harms other silent ones. No connection is closed before it had [`PATIENCE`] to send its head. At the limit, new
+//! connections only harms other silent ones. No connection is closed before it had [`EVICT_AFTER`] to send its head. At the limit, new
 //! connections wait to be accepted. When thousands of clients reconnect at once, they are therefore served in order and do not push
 //! each other out.
 
@@ -23,7 +23,7 @@ use tokio::{
 
 /// How long a new connection may be silent before it can be closed. This is enough for a TLS handshake from anywhere in the world.
 /// With 2,048 slots, the node still accepts 2,048 new connections per second during a flood of silent ones.
-const PATIENCE: Duration = Duration::from_secs(1);
+const EVICT_AFTER: Duration = Duration::from_secs(1);
 
 /// Tracks the silence of one connection. It ends when the first head arrives or the connection ends.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub(crate) struct Silence {
 #[derive(Debug, Default)]
 struct Count {
     silent: AtomicUsize,
-    fell: Notify,
+    decreased: Notify,
 }
 
 impl Count {
@@ -51,7 +51,7 @@ impl Silence {
     pub(crate) fn end(&self) {
         if !self.over.swap(true, Ordering::Relaxed) {
             self.count.silent.fetch_sub(1, Ordering::Relaxed);
-            self.count.fell.notify_one();
+            self.count.decreased.notify_one();
         }
     }
 
@@ -61,7 +61,7 @@ impl Silence {
     }
 
     /// Ready if the connection is still silent after `max`. Otherwise it is never ready.
-    pub(crate) async fn lasts(&self, max: Duration) {
+    pub(crate) async fn timed_out(&self, max: Duration) {
         sleep(max).await;
         if self.is_over() {
             pending().await
@@ -71,9 +71,9 @@ impl Silence {
 
 /// Ends the connection's silence when it is dropped, no matter how the connection ends.
 #[derive(Debug)]
-pub(crate) struct Connected(pub(crate) Arc<Silence>);
+pub(crate) struct SilenceGuard(pub(crate) Arc<Silence>);
 
-impl Drop for Connected {
+impl Drop for SilenceGuard {
     fn drop(&mut self) {
         self.0.end();
     }
@@ -100,10 +100,10 @@ impl SilentConnections {
     }
 
     /// Waits until another connection may be accepted: there is room, or the oldest silent connection has had its time.
-    pub(crate) async fn room(&self) {
+    pub(crate) async fn wait_for_capacity(&self) {
         while let Some(until) = self.full_until() {
             // The loop checks again after a notification as well as after the timeout.
-            let _ = timeout_at(until, self.count.fell.notified()).await;
+            let _ = timeout_at(until, self.count.decreased.notified()).await;
         }
     }
 
@@ -114,14 +114,14 @@ impl SilentConnections {
             waiting.pop_front();
         }
         let oldest = waiting.front().filter(|_| self.count.now() >= self.max)?;
-        Some(oldest.0.began + PATIENCE).filter(|until| *until > Instant::now())
+        Some(oldest.0.began + EVICT_AFTER).filter(|until| *until > Instant::now())
     }
 
     /// Adds a connection to the queue. Beyond the limit, the oldest silent connection is closed.
-    pub(crate) fn wait_for(&self, silence: Arc<Silence>, connection: AbortHandle) {
+    pub(crate) fn track(&self, silence: Arc<Silence>, connection: AbortHandle) {
         let mut waiting = self.waiting.lock();
         waiting.push_back((silence, connection));
-        self.leave(&mut waiting, self.max);
+        self.evict_down_to(&mut waiting, self.max);
         if waiting.len() > 2 * self.max {
             // This removes at least half of the entries: connections that sent a head while an older one stayed silent.
             waiting.retain(|(silence, _)| !silence.is_over());
@@ -129,12 +129,12 @@ impl SilentConnections {
     }
 
     /// Closes the oldest half of the silent connections, because the process has no file descriptors left.
-    pub(crate) fn make_room(&self) {
-        self.leave(&mut self.waiting.lock(), self.count.now() / 2);
+    pub(crate) fn evict_half(&self) {
+        self.evict_down_to(&mut self.waiting.lock(), self.count.now() / 2);
     }
 
     /// Closes the oldest silent connections until only `count` are left, and removes entries at the front that are no longer silent.
-    fn leave(&self, waiting: &mut VecDeque<(Arc<Silence>, AbortHandle)>, count: usize) {
+    fn evict_down_to(&self, waiting: &mut VecDeque<(Arc<Silence>, AbortHandle)>, count: usize) {
         while let Some((silence, connection)) = waiting.front() {
             if !silence.is_over() {
                 if self.count.now() <= count {
@@ -155,12 +155,12 @@ mod tests {
 
     fn silent(heads: &SilentConnections) -> (Arc<Silence>, JoinHandle<()>) {
         let silence = heads.begin();
-        let connected = Connected(silence.clone());
+        let connected = SilenceGuard(silence.clone());
         let task = tokio::spawn(async move {
             let _connected = connected;
             std::future::pending().await
         });
-        heads.wait_for(silence.clone(), task.abort_handle());
+        heads.track(silence.clone(), task.abort_handle());
         (silence, task)
     }
 
@@ -175,7 +175,7 @@ mod tests {
         assert!(![&first.1, &third.1, &fourth.1].iter().any(|task| task.is_finished()));
         assert!(heads.waiting.lock().len() <= 4);
         assert_eq!(heads.count.now(), 2);
-        heads.make_room();
+        heads.evict_half();
         assert!(third.1.await.unwrap_err().is_cancelled());
         assert!(!fourth.1.is_finished());
         [first.1, fourth.1].iter().for_each(JoinHandle::abort);
@@ -186,15 +186,15 @@ mod tests {
         let heads = SilentConnections::new(2);
         let (began, (first, _first)) = (Instant::now(), silent(&heads));
         let (_second, task) = silent(&heads);
-        let (_, spoken) = tokio::join!(heads.room(), async {
-            tokio::time::sleep(PATIENCE / 4).await;
+        let (_, spoken) = tokio::join!(heads.wait_for_capacity(), async {
+            tokio::time::sleep(EVICT_AFTER / 4).await;
             first.end();
             began.elapsed()
         });
         assert_eq!(began.elapsed(), spoken, "one has spoken");
         let (_third, _) = silent(&heads);
-        heads.room().await;
-        assert_eq!(began.elapsed(), PATIENCE, "the second has had its time");
+        heads.wait_for_capacity().await;
+        assert_eq!(began.elapsed(), EVICT_AFTER, "the second has had its time");
         assert!(!task.is_finished());
         let _fourth = silent(&heads);
         assert!(task.await.unwrap_err().is_cancelled());

@@ -22,7 +22,7 @@ const STEP: Duration = Duration::from_secs(1);
 
 /// A stream whose writes time out.
 #[derive(Debug)]
-pub(crate) struct Patient<S> {
+pub(crate) struct WriteTimeoutStream<S> {
     inner: S,
     /// Set while a write is blocked. It is boxed because this is rare.
     waiting: Option<Box<WriteTimeout>>,
@@ -35,12 +35,12 @@ struct WriteTimeout {
     steps_left: u32,
 }
 
-impl<S> Patient<S> {
+impl<S> WriteTimeoutStream<S> {
     pub(crate) fn new(inner: S) -> Self {
         Self { inner, waiting: None }
     }
 
-    fn judge<T>(&mut self, written: Poll<io::Result<T>>, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
+    fn check_stall<T>(&mut self, written: Poll<io::Result<T>>, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
         if written.is_ready() {
             self.waiting = None;
             return written;
@@ -58,16 +58,16 @@ impl<S> Patient<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Patient<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for WriteTimeoutStream<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.inner).poll_read(cx, buf)
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeoutStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.inner).poll_write(cx, buf);
-        self.judge(written, cx)
+        self.check_stall(written, cx)
     }
 
     fn poll_write_vectored(
@@ -76,7 +76,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.inner).poll_write_vectored(cx, bufs);
-        self.judge(written, cx)
+        self.check_stall(written, cx)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -87,7 +87,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Patient<S> {
         let flushed = Pin::new(&mut self.inner).poll_flush(cx);
         // TLS buffers what the client does not read, so a flush blocks like a write. A plain TCP flush always succeeds, which says
         // nothing about the client.
-        if flushed.is_pending() { self.judge(flushed, cx) } else { flushed }
+        if flushed.is_pending() { self.check_stall(flushed, cx) } else { flushed }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -103,7 +103,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_write_that_nobody_reads_fails_and_may_go_on_later() {
         let (near, mut far) = duplex(4);
-        let mut patient = Patient::new(near);
+        let mut patient = WriteTimeoutStream::new(near);
         let started = tokio::time::Instant::now();
         let error = patient.write_all(b"12345678").await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
@@ -118,7 +118,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_of_this_process_is_no_fault_of_the_client() {
         let (near, mut far) = duplex(4);
-        let mut patient = Patient::new(near);
+        let mut patient = WriteTimeoutStream::new(near);
         let writing = tokio::spawn(async move { patient.write_all(b"12345678").await });
         tokio::task::yield_now().await;
         tokio::time::advance(2 * STALL_MAX).await;

@@ -9,26 +9,26 @@ pub(crate) const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 
 /// The counters of a route. Clones share them.
 #[derive(Debug, Clone)]
-pub(crate) struct Meter(Arc<Counted>);
+pub(crate) struct Meter(Arc<MeterInner>);
 
 #[derive(Debug)]
-struct Counted {
-    answers: [Counter; CLASSES.len()],
-    took_s: Histogram,
+struct MeterInner {
+    responses: [Counter; CLASSES.len()],
+    duration_s: Histogram,
 }
 
 impl Meter {
-    /// Creates a meter that counts into `answers`, with one counter for each of [`CLASSES`], and into `took_s`.
-    pub(crate) fn new(answers: [Counter; CLASSES.len()], took_s: Histogram) -> Self {
-        Self(Arc::new(Counted { answers, took_s }))
+    /// Creates a meter that counts into `responses`, with one counter for each of [`CLASSES`], and into `duration_s`.
+    pub(crate) fn new(responses: [Counter; CLASSES.len()], duration_s: Histogram) -> Self {
+        Self(Arc::new(MeterInner { responses, duration_s }))
     }
 
-    /// Counts a response with this status. `took` is the time since its request arrived.
-    pub(crate) fn answered(&self, status: StatusCode, took: Duration) {
+    /// Counts a response with this status. `elapsed` is the time since its request arrived.
+    pub(crate) fn record(&self, status: StatusCode, elapsed: Duration) {
         let class = usize::from(status.as_u16() / 100).saturating_sub(1);
-        if let Some(counter) = self.0.answers.get(class) {
+        if let Some(counter) = self.0.responses.get(class) {
             counter.inc();
         }
-        self.0.took_s.observe(took.as_secs_f64());
+        self.0.duration_s.observe(elapsed.as_secs_f64());
     }
 }

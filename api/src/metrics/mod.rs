@@ -6,10 +6,10 @@ pub(crate) mod meter;
 
 use crate::{
     api::Api,
-    figures::Figures,
-    http::request::Answered,
+    http::request::HandlerResult,
     problem::{Code, Problem},
     service::GoodbyeReason,
+    stats::NodeStats,
     warnings::WarningCode,
 };
 use axum::{extract::State, response::IntoResponse};
@@ -30,7 +30,7 @@ use prometheus_client::{
 use std::{array, fmt, sync::Arc};
 
 /// Upper bounds of the response time buckets, seconds: from a read in memory to the longest wait for a quorum.
-const TOOK_BOUNDS_S: [f64; 12] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
+const LATENCY_BUCKETS_S: [f64; 12] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
 
 /// Metric labels. All names and values are compile-time constants, so clients cannot create new ones.
 type Labels = Vec<(&'static str, &'static str)>;
@@ -39,11 +39,11 @@ type Durations = Family<Labels, Histogram, fn() -> Histogram>;
 /// The counters of one API. They start at zero with the process.
 pub(crate) struct Metrics {
     registry: Registry,
-    figures: Arc<Mutex<(Figures, u64)>>,
+    stats: Arc<Mutex<(NodeStats, u64)>>,
     requests: Family<Labels, Counter>,
-    took_s: Durations,
+    duration_s: Durations,
     unrouted: Meter,
-    refusals: [Counter; Code::ALL.len()],
+    rejections: [Counter; Code::ALL.len()],
     goodbyes: [Counter; GoodbyeReason::ALL.len()],
     pub(crate) frames_in: Counter,
     pub(crate) frames_out: Counter,
@@ -60,19 +60,19 @@ impl fmt::Debug for Metrics {
 impl Default for Metrics {
     fn default() -> Self {
         let mut registry = Registry::default();
-        let figures = Arc::new(Mutex::new((Figures::default(), 0)));
-        registry.register_collector(Box::new(FiguresCollector(figures.clone())));
-        let (requests, refusals, goodbyes) =
+        let stats = Arc::new(Mutex::new((NodeStats::default(), 0)));
+        registry.register_collector(Box::new(StatsCollector(stats.clone())));
+        let (requests, rejections, goodbyes) =
             (Family::<Labels, Counter>::default(), Family::<Labels, Counter>::default(), Family::default());
-        let took_s = Durations::new_with_constructor(|| Histogram::new(TOOK_BOUNDS_S));
+        let duration_s = Durations::new_with_constructor(|| Histogram::new(LATENCY_BUCKETS_S));
         registry.register(
             "rollcall_http_requests",
             "HTTP requests by route, method and status class",
             requests.clone(),
         );
         let help = "Latency from request headers to response headers, by route and method, in seconds";
-        registry.register("rollcall_http_request_duration_seconds", help, took_s.clone());
-        registry.register("rollcall_refusals", "Rejected requests and frames, by error code", refusals.clone());
+        registry.register("rollcall_http_request_duration_seconds", help, duration_s.clone());
+        registry.register("rollcall_refusals", "Rejected requests and frames, by error code", rejections.clone());
         registry.register("rollcall_goodbyes", "Connections closed by this node, by reason", goodbyes.clone());
         let mut counter = |name: &str, help: &str| {
             let counter = Counter::default();
@@ -85,16 +85,16 @@ impl Default for Metrics {
         let delivered = counter("rollcall_presences_delivered", "Presence updates written to connections");
         let conflated =
             counter("rollcall_presences_conflated", "Pending presence updates replaced by newer ones before delivery");
-        let code = |at: usize| refusals.get_or_create_owned(&vec![("code", Code::ALL[at].name())]);
+        let code = |at: usize| rejections.get_or_create_owned(&vec![("code", Code::ALL[at].name())]);
         let reason = |at: usize| goodbyes.get_or_create_owned(&vec![("reason", GoodbyeReason::ALL[at].name())]);
         Self {
-            unrouted: meter(&requests, &took_s, "unrouted", "any"),
-            refusals: array::from_fn(code),
+            unrouted: meter(&requests, &duration_s, "unrouted", "any"),
+            rejections: array::from_fn(code),
             goodbyes: array::from_fn(reason),
             registry,
-            figures,
+            stats,
             requests,
-            took_s,
+            duration_s,
             frames_in,
             frames_out,
             delivered,
@@ -103,14 +103,19 @@ impl Default for Metrics {
     }
 }
 
-fn meter(requests: &Family<Labels, Counter>, took_s: &Durations, route: &'static str, method: &'static str) -> Meter {
+fn meter(
+    requests: &Family<Labels, Counter>,
+    duration_s: &Durations,
+    route: &'static str,
+    method: &'static str,
+) -> Meter {
     let labels = vec![("route", route), ("method", method)];
-    let answers = CLASSES.map(|class| {
+    let responses = CLASSES.map(|class| {
         let mut labels = labels.clone();
         labels.push(("class", class));
         requests.get_or_create_owned(&labels)
     });
-    Meter::new(answers, took_s.get_or_create_owned(&labels))
+    Meter::new(responses, duration_s.get_or_create_owned(&labels))
 }
 
 impl Metrics {
@@ -123,7 +128,7 @@ impl Metrics {
             Method::DELETE => "DELETE",
             _ => "any",
         };
-        meter(&self.requests, &self.took_s, path, method)
+        meter(&self.requests, &self.duration_s, path, method)
     }
 
     /// The counters of requests without a route.
@@ -132,9 +137,9 @@ impl Metrics {
     }
 
     /// Counts a rejected request or frame.
-    pub(crate) fn refused(&self, code: Code) {
+    pub(crate) fn count_rejection(&self, code: Code) {
         if let Some(at) = Code::ALL.iter().position(|c| c.name() == code.name()) {
-            self.refusals[at].inc();
+            self.rejections[at].inc();
         }
     }
 
@@ -148,70 +153,70 @@ impl Metrics {
 
 /// The node's statistics and the number of open connections, as of the last scrape.
 #[derive(Debug)]
-struct FiguresCollector(Arc<Mutex<(Figures, u64)>>);
+struct StatsCollector(Arc<Mutex<(NodeStats, u64)>>);
 
-impl Collector for FiguresCollector {
+impl Collector for StatsCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let (figures, connections) = self.0.lock().clone();
+        let (stats, connections) = self.0.lock().clone();
         let mut put = |name: &str, help: &str, metric: &dyn EncodeMetric| {
             metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
         };
         let count = |n: u64| ConstCounter::new(n);
         let gauge = |n: u64| ConstGauge::new(n);
-        put("rollcall_uptime_seconds", "Time since the node started", &gauge(figures.uptime_s))?;
+        put("rollcall_uptime_seconds", "Time since the node started", &gauge(stats.uptime_s))?;
         put("rollcall_connections", "Open WebSockets and event streams", &gauge(connections))?;
-        put("rollcall_sessions", "Live sessions of the users homed on this node", &gauge(figures.sessions))?;
-        put("rollcall_rooms", "Rooms homed on this node", &gauge(figures.rooms))?;
-        put("rollcall_room_members", "Members of the rooms homed on this node", &gauge(figures.room_members))?;
-        put("rollcall_user_actors", "Users with live sessions or work in flight", &gauge(figures.user_actors))?;
+        put("rollcall_sessions", "Live sessions of the users homed on this node", &gauge(stats.sessions))?;
+        put("rollcall_rooms", "Rooms homed on this node", &gauge(stats.rooms))?;
+        put("rollcall_room_members", "Members of the rooms homed on this node", &gauge(stats.room_members))?;
+        put("rollcall_user_actors", "Users with live sessions or work in flight", &gauge(stats.user_actors))?;
         put(
             "rollcall_partitions_led",
             "Partitions that this node leads with a confirmed lease",
-            &gauge(figures.partitions_led),
+            &gauge(stats.partitions_led),
         )?;
-        put("rollcall_partitions_held", "Partitions with a replica on this node", &gauge(figures.partitions_held))?;
+        put("rollcall_partitions_held", "Partitions with a replica on this node", &gauge(stats.partitions_held))?;
         put(
             "rollcall_partitions_leaderless",
             "Partitions for which no reachable node has a confirmed lease",
-            &gauge(figures.partitions_leaderless),
+            &gauge(stats.partitions_leaderless),
         )?;
         put(
             "rollcall_partitions_short",
             "Under-replicated partitions led by this node: too few replicas on live nodes",
-            &gauge(figures.partitions_short),
+            &gauge(stats.partitions_under_replicated),
         )?;
-        put("rollcall_peers", "Other nodes in the cluster", &gauge(figures.peers))?;
-        put("rollcall_peers_up", "Other nodes that this node considers up", &gauge(figures.peers_up))?;
-        if let Some(files) = figures.open_files {
+        put("rollcall_peers", "Other nodes in the cluster", &gauge(stats.peers))?;
+        put("rollcall_peers_up", "Other nodes that this node considers up", &gauge(stats.peers_up))?;
+        if let Some(files) = stats.open_files {
             put("rollcall_open_files", "Open file descriptors", &gauge(files))?;
         }
-        if let Some(files) = figures.open_files_max {
+        if let Some(files) = stats.open_files_max {
             put("rollcall_open_files_max", "Limit on open file descriptors", &gauge(files))?;
         }
-        if let Some(bytes) = figures.store_bytes {
+        if let Some(bytes) = stats.store_bytes {
             put("rollcall_store_bytes", "Size of the data directory on disk", &gauge(bytes))?;
         }
-        if let Some(disk) = figures.disk {
+        if let Some(disk) = stats.disk {
             put("rollcall_disk_available_bytes", "Free space on the data volume", &gauge(disk.available_bytes))?;
             put("rollcall_disk_size_bytes", "Total size of the data volume", &gauge(disk.size_bytes))?;
         }
-        put("rollcall_watches", "Active watches of this node's connections", &gauge(figures.watches))?;
-        put("rollcall_proposals", "Commands proposed to the partitions' Raft groups", &count(figures.proposals))?;
-        put("rollcall_commits", "Proposed commands that were committed and applied", &count(figures.commits))?;
-        if let Some(bytes) = figures.rss_bytes {
+        put("rollcall_watches", "Active watches of this node's connections", &gauge(stats.watches))?;
+        put("rollcall_proposals", "Commands proposed to the partitions' Raft groups", &count(stats.proposals))?;
+        put("rollcall_commits", "Proposed commands that were committed and applied", &count(stats.commits))?;
+        if let Some(bytes) = stats.rss_bytes {
             put("rollcall_rss_bytes", "Resident memory of the process", &gauge(bytes))?;
         }
         let help = "Frames sent by the homes on this node, by watching node";
         let kind = prometheus_client::metrics::MetricType::Counter;
         let mut frames = encoder.encode_descriptor("rollcall_frames_sent", help, None, kind)?;
-        for (node, sent) in &figures.frames_sent {
+        for (node, sent) in &stats.frames_sent {
             count(*sent).encode(frames.encode_family(&[("node", node.as_str())])?)?;
         }
-        warnings(&figures, &mut encoder)?;
-        commits_took(&figures, &mut encoder)?;
-        webhooks(&figures, &mut encoder)?;
-        certificates(&figures, &mut encoder)?;
-        let build = [("version", env!("CARGO_PKG_VERSION")), ("node", figures.node.as_str())];
+        warnings(&stats, &mut encoder)?;
+        commit_durations(&stats, &mut encoder)?;
+        webhooks(&stats, &mut encoder)?;
+        certificates(&stats, &mut encoder)?;
+        let build = [("version", env!("CARGO_PKG_VERSION")), ("node", stats.node.as_str())];
         let kind = prometheus_client::metrics::MetricType::Gauge;
         let mut info =
             encoder.encode_descriptor("rollcall_build_info", "Server version and node name; always 1", None, kind)?;
@@ -220,41 +225,41 @@ impl Collector for FiguresCollector {
 }
 
 /// The number of warnings for every code, so that a cleared warning reads as 0.
-fn warnings(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+fn warnings(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let kind = prometheus_client::metrics::MetricType::Gauge;
     let mut family =
         encoder.encode_descriptor("rollcall_warnings", "Current warnings of this node, by code", None, kind)?;
     for code in WarningCode::ALL {
-        let raised = figures.warnings.iter().filter(|warning| warning.code == code.name()).count();
+        let raised = stats.warnings.iter().filter(|warning| warning.code == code.name()).count();
         ConstGauge::new(raised as u64).encode(family.encode_family(&[("code", code.name())])?)?;
     }
     Ok(())
 }
 
-fn commits_took(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+fn commit_durations(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let help = "Latency from proposing a command until it is committed and applied, in seconds";
     let seconds = |us: u64| us as f64 / 1e6;
-    let took = &figures.commits_took;
-    let within = took.within.iter().map(|(bound_us, count)| (seconds(*bound_us), *count));
-    let buckets: Vec<(f64, u64)> = within.chain([(f64::INFINITY, took.longer)]).collect();
+    let elapsed = &stats.commit_durations;
+    let within = elapsed.buckets.iter().map(|(bound_us, count)| (seconds(*bound_us), *count));
+    let buckets: Vec<(f64, u64)> = within.chain([(f64::INFINITY, elapsed.overflow)]).collect();
     let count = buckets.iter().map(|(_, count)| count).sum();
     let kind = prometheus_client::metrics::MetricType::Histogram;
     let mut histogram = encoder.encode_descriptor("rollcall_commit_duration_seconds", help, None, kind)?;
-    histogram.encode_histogram::<NoLabelSet>(seconds(took.sum_us), count, &buckets, None)
+    histogram.encode_histogram::<NoLabelSet>(seconds(elapsed.sum_us), count, &buckets, None)
 }
 
-fn certificates(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+fn certificates(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let name = "rollcall_certificate_expiry_timestamp_seconds";
     let help = "Earliest expiry in a certificate chain in use, as Unix time";
     let mut expiry = encoder.encode_descriptor(name, help, None, prometheus_client::metrics::MetricType::Gauge)?;
-    for (certificate, at_s) in &figures.certificate_expiry_s {
+    for (certificate, at_s) in &stats.certificate_expiry_s {
         ConstGauge::new(*at_s).encode(expiry.encode_family(&[("certificate", *certificate)])?)?;
     }
     Ok(())
 }
 
 /// The delivery metrics of each webhook.
-fn webhooks(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+fn webhooks(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let counter = prometheus_client::metrics::MetricType::Counter;
     let mut sent = encoder.encode_descriptor(
         "rollcall_webhook_sent",
@@ -262,29 +267,29 @@ fn webhooks(figures: &Figures, encoder: &mut DescriptorEncoder<'_>) -> fmt::Resu
         None,
         counter,
     )?;
-    for (name, of) in &figures.webhooks {
+    for (name, of) in &stats.webhooks {
         ConstCounter::new(of.sent).encode(sent.encode_family(&[("webhook", name.as_str())])?)?;
     }
     let help = "Webhook requests that failed and will be retried";
     let mut failed = encoder.encode_descriptor("rollcall_webhook_failed", help, None, counter)?;
-    for (name, of) in &figures.webhooks {
+    for (name, of) in &stats.webhooks {
         ConstCounter::new(of.failed).encode(failed.encode_family(&[("webhook", name.as_str())])?)?;
     }
     let help = "Time for which webhook delivery has been stalled on at least one partition";
     let gauge = prometheus_client::metrics::MetricType::Gauge;
     let mut behind = encoder.encode_descriptor("rollcall_webhook_behind_seconds", help, None, gauge)?;
-    for (name, of) in &figures.webhooks {
+    for (name, of) in &stats.webhooks {
         ConstGauge::new(of.behind_s.unwrap_or(0)).encode(behind.encode_family(&[("webhook", name.as_str())])?)?;
     }
     Ok(())
 }
 
 /// `GET /metrics`
-pub(crate) async fn metrics(State(api): State<Api>) -> Answered {
+pub(crate) async fn metrics(State(api): State<Api>) -> HandlerResult {
     const TEXT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-    let figures = api.service().figures().await;
+    let stats = api.service().stats().await;
     let metrics = api.metrics();
-    *metrics.figures.lock() = (figures, api.options().connections.open());
+    *metrics.stats.lock() = (stats, api.options().connections.open());
     let mut text = String::new();
     prometheus_text::encode(&mut text, &metrics.registry).map_err(|error| {
         tracing::error!(%error, "cannot encode the metrics");

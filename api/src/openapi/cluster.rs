@@ -2,8 +2,8 @@
 
 use super::{
     schema::{
-        Shape, answer, boolean, integer, list, map, named, named_or_null, nonempty_list, number_or_null, pattern,
-        request, string, string_or_null, word,
+        Shape, boolean, integer, list, map, named, named_or_null, nonempty_list, number_or_null, pattern, request,
+        response, string, string_enum, string_or_null,
     },
     shapes::{count, count_or_null},
 };
@@ -12,8 +12,8 @@ use super::{
 pub(crate) fn all() -> Vec<(&'static str, Shape)> {
     let mut all = status();
     all.extend(members());
-    all.extend(answers());
-    all.extend(figures());
+    all.extend(responses());
+    all.extend(stats());
     all.extend(repair());
     all
 }
@@ -36,7 +36,7 @@ fn repair() -> Vec<(&'static str, Shape)> {
         ),
         (
             "RepairStatus",
-            answer(
+            response(
                 "The remaining steps of a repair.",
                 [
                     ("state", named("RepairState")),
@@ -49,10 +49,10 @@ fn repair() -> Vec<(&'static str, Shape)> {
                 ],
             ),
         ),
-        ("RepairState", word(state, &["repairing", "rebuilding", "done"])),
+        ("RepairState", string_enum(state, &["repairing", "rebuilding", "done"])),
         (
             "RepairPartition",
-            answer(
+            response(
                 "A partition without a quorum.",
                 [
                     ("id", count("The partition's number.")),
@@ -68,11 +68,11 @@ fn repair() -> Vec<(&'static str, Shape)> {
     ]
 }
 
-fn figures() -> Vec<(&'static str, Shape)> {
+fn stats() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "ClusterFigures",
-            answer(
+            response(
                 "Statistics for each node, covering the last 15 minutes.",
                 [
                     ("every_ms", count("The interval between points, in milliseconds.")),
@@ -82,14 +82,14 @@ fn figures() -> Vec<(&'static str, Shape)> {
         ),
         (
             "NodeFigures",
-            answer(
+            response(
                 "Statistics for one node, covering the last 15 minutes.",
                 [("name", named("NodeName")), ("points", list(named("FigurePoint")))],
             ),
         ),
         (
             "FigurePoint",
-            answer(
+            response(
                 "A node's throughput, latency and resource usage since the previous point.",
                 [
                     ("at", count("The end of the interval, in Unix milliseconds.")),
@@ -111,7 +111,7 @@ fn status() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "ClusterStatus",
-            answer(
+            response(
                 "The state of the cluster. A value that this node cannot confirm is null.",
                 [
                     ("cluster_id", string("The cluster ID.")),
@@ -132,7 +132,7 @@ fn status() -> Vec<(&'static str, Shape)> {
         ),
         (
             "ClusterWarning",
-            answer(
+            response(
                 "A condition that needs an operator's attention. It does not affect `healthy`.",
                 [
                     ("code", string("The kind of warning, such as `settings_differ`. Later versions may add codes.")),
@@ -143,7 +143,7 @@ fn status() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Ring",
-            answer(
+            response(
                 "How users are distributed across the nodes.",
                 [
                     ("partitions", count("The number of partitions. It never changes.")),
@@ -154,7 +154,7 @@ fn status() -> Vec<(&'static str, Shape)> {
         ),
         (
             "ReplicaMove",
-            answer(
+            response(
                 "A replica that is being moved to another node.",
                 [
                     ("partition", count("The partition's number.")),
@@ -172,7 +172,7 @@ fn members() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "NodeStatus",
-            answer(
+            response(
                 "A node of the cluster.",
                 [
                     ("name", named("NodeName")),
@@ -193,7 +193,7 @@ fn members() -> Vec<(&'static str, Shape)> {
         ),
         (
             "PartitionStatus",
-            answer(
+            response(
                 "A partition: a share of the users, replicated by one Raft group.",
                 [
                     ("id", count("The partition's number.")),
@@ -218,11 +218,11 @@ fn members() -> Vec<(&'static str, Shape)> {
     ]
 }
 
-fn answers() -> Vec<(&'static str, Shape)> {
+fn responses() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "RestoreCounts",
-            answer(
+            response(
                 "The result of a restore.",
                 [
                     ("restored", count("The number of users restored from the backup.")),
@@ -232,7 +232,7 @@ fn answers() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Located",
-            answer(
+            response(
                 "The partition and the nodes that store a user.",
                 [
                     ("user", named("UserId")),

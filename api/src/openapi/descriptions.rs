@@ -1,20 +1,20 @@
 //! The description of each route in the OpenAPI document.
 
 use super::{
-    operation::{Carries, RouteDescription, call, page},
-    schema::{exactly, named, pattern, string},
+    operation::{ResponseBody, RouteDescription, call, page},
+    schema::{constant, named, pattern, string},
 };
 use crate::{
-    http::request::{BYTES, Need},
+    http::request::{BYTES, Permission},
     problem::Code,
 };
 use utoipa::openapi::path::ParameterIn;
 
-use Carries::{Json, Nothing, Other};
-use Need::{Admin, Own, Service, Token};
+use Permission::{Admin, Own, Service, Token};
+use ResponseBody::{Json, Nothing, Other};
 
-const GONE: &str = "Deleted, or did not exist.";
-const SESSION_GONE: &str = "Fails with `unknown_session` if the session has ended. Open a new session in that case.";
+const DELETED: &str = "Deleted, or did not exist.";
+const SESSION_ENDED: &str = "Fails with `unknown_session` if the session has ended. Open a new session in that case.";
 
 pub(crate) fn users_by_status() -> RouteDescription {
     call(Service, "presence", "listUsersByStatus", "List users who are online, away or dnd")
@@ -31,8 +31,8 @@ pub(crate) fn users_by_status() -> RouteDescription {
                 "A comma-separated list of online, away and dnd. The default is all three.",
             ),
         )
-        .paged()
-        .answers(200, "A page of presences.", Json("PresencePage"))
+        .paginated()
+        .responses(200, "A page of presences.", Json("PresencePage"))
 }
 
 pub(crate) fn delete_user() -> RouteDescription {
@@ -41,22 +41,22 @@ pub(crate) fn delete_user() -> RouteDescription {
             "Deletes all of the user's data and ends their sessions. Watchers receive the presence of a \
              never-seen user. The ID remains in other users' contact and block lists.",
         )
-        .bare()
-        .keyed()
-        .answers(204, "The user is deleted.", Nothing)
+        .without_body()
+        .idempotent()
+        .responses(204, "The user is deleted.", Nothing)
 }
 
 pub(crate) fn presence() -> RouteDescription {
     call(Token, "presence", "getPresence", "Get a user's presence")
         .text("If the caller is not allowed to see the user, the response is that of a never-seen user.")
-        .answers(200, "The presence.", Json("Presence"))
+        .responses(200, "The presence.", Json("Presence"))
 }
 
 pub(crate) fn query() -> RouteDescription {
     call(Token, "presence", "queryPresences", "Get the presences of multiple users")
         .text("Users whom the caller is not allowed to see are returned as never-seen users.")
         .body("PresenceQuery", true)
-        .answers(200, "The presences, in request order.", Json("Presences"))
+        .responses(200, "The presences, in request order.", Json("Presences"))
 }
 
 pub(crate) fn history() -> RouteDescription {
@@ -65,12 +65,16 @@ pub(crate) fn history() -> RouteDescription {
         .text("Includes changes that were hidden from other users.")
         .query("from", time("The start of the time range (inclusive), in Unix milliseconds."))
         .query("to", time("The end of the time range (exclusive), in Unix milliseconds."))
-        .paged()
-        .answers(200, "A page of changes.", Json("History"))
+        .paginated()
+        .responses(200, "A page of changes.", Json("History"))
 }
 
 pub(crate) fn sessions() -> RouteDescription {
-    call(Own, "sessions", "listSessions", "List a user's live sessions").answers(200, "The sessions.", Json("Sessions"))
+    call(Own, "sessions", "listSessions", "List a user's live sessions").responses(
+        200,
+        "The sessions.",
+        Json("Sessions"),
+    )
 }
 
 pub(crate) fn open_session() -> RouteDescription {
@@ -81,31 +85,31 @@ pub(crate) fn open_session() -> RouteDescription {
              opens a second session.",
         )
         .body("OpenSession", false)
-        .keyed()
-        .refuses(Code::LimitExceeded)
-        .leads_to(&["heartbeat", "endSession"])
-        .answers_with(201, "The session is open.", Json("OpenedSession"), &["Location"])
+        .idempotent()
+        .fails_with(Code::LimitExceeded)
+        .links_to(&["heartbeat", "endSession"])
+        .response_with_headers(201, "The session is open.", Json("OpenedSession"), &["Location"])
 }
 
 pub(crate) fn heartbeat() -> RouteDescription {
     call(Own, "sessions", "heartbeat", "Send a session heartbeat")
-        .text(SESSION_GONE)
+        .text(SESSION_ENDED)
         .body("Heartbeat", false)
-        .keyed()
-        .refuses(Code::UnknownSession)
-        .answers(204, "The heartbeat was accepted.", Nothing)
+        .idempotent()
+        .fails_with(Code::UnknownSession)
+        .responses(204, "The heartbeat was accepted.", Nothing)
 }
 
 pub(crate) fn end_session() -> RouteDescription {
     call(Own, "sessions", "endSession", "End a session")
         .text("If the session belongs to a WebSocket, the server closes the connection with the reason `revoked`.")
-        .bare()
-        .keyed()
-        .answers(204, GONE, Nothing)
+        .without_body()
+        .idempotent()
+        .responses(204, DELETED, Nothing)
 }
 
 pub(crate) fn status() -> RouteDescription {
-    call(Own, "settings", "getStatus", "Get a user's manual status").answers(
+    call(Own, "settings", "getStatus", "Get a user's manual status").responses(
         200,
         "The manual status and the resulting presence.",
         Json("Status"),
@@ -116,20 +120,20 @@ pub(crate) fn put_status() -> RouteDescription {
     call(Own, "settings", "putStatus", "Set a user's manual status")
         .text("The manual status persists across reconnects and restarts until it expires or is replaced.")
         .body("StatusWish", true)
-        .keyed()
-        .answers(200, "The new manual status and the resulting presence.", Json("Status"))
+        .idempotent()
+        .responses(200, "The new manual status and the resulting presence.", Json("Status"))
 }
 
 pub(crate) fn clear_status() -> RouteDescription {
     call(Own, "settings", "clearStatus", "Clear a user's manual status")
         .text("Resets the manual status to `online` (automatic) and clears its text and meta.")
-        .bare()
-        .keyed()
-        .answers(200, "The new manual status and the resulting presence.", Json("Status"))
+        .without_body()
+        .idempotent()
+        .responses(200, "The new manual status and the resulting presence.", Json("Status"))
 }
 
 pub(crate) fn privacy() -> RouteDescription {
-    call(Own, "settings", "getPrivacy", "Get a user's privacy settings").answers(
+    call(Own, "settings", "getPrivacy", "Get a user's privacy settings").responses(
         200,
         "The privacy settings.",
         Json("Privacy"),
@@ -139,18 +143,18 @@ pub(crate) fn privacy() -> RouteDescription {
 pub(crate) fn put_privacy() -> RouteDescription {
     call(Own, "settings", "putPrivacy", "Set who can see a user's last-seen time and devices")
         .body("PrivacyWish", false)
-        .keyed()
-        .answers(200, "The new privacy settings.", Json("Privacy"))
+        .idempotent()
+        .responses(200, "The new privacy settings.", Json("Privacy"))
 }
 
 pub(crate) fn profile() -> RouteDescription {
     call(Token, "settings", "getProfile", "Get a user's profile")
         .text("The profile is empty if the caller is not allowed to see the user's presence.")
-        .answers(200, "The profile.", Json("Profile"))
+        .responses(200, "The profile.", Json("Profile"))
 }
 
 pub(crate) fn put_profile() -> RouteDescription {
-    call(Own, "settings", "putProfile", "Set a user's profile").body("ProfileWish", false).keyed().answers(
+    call(Own, "settings", "putProfile", "Set a user's profile").body("ProfileWish", false).idempotent().responses(
         200,
         "The new profile.",
         Json("Profile"),
@@ -158,53 +162,54 @@ pub(crate) fn put_profile() -> RouteDescription {
 }
 
 pub(crate) fn delete_profile() -> RouteDescription {
-    call(Own, "settings", "deleteProfile", "Clear a user's profile").bare().keyed().answers(204, GONE, Nothing)
+    call(Own, "settings", "deleteProfile", "Clear a user's profile")
+        .without_body()
+        .idempotent()
+        .responses(204, DELETED, Nothing)
 }
 
 pub(crate) fn contacts() -> RouteDescription {
-    call(Own, "settings", "listContacts", "List a user's contacts, who are allowed to see the user").paged().answers(
-        200,
-        "A page of contacts.",
-        Json("Contacts"),
-    )
+    call(Own, "settings", "listContacts", "List a user's contacts, who are allowed to see the user")
+        .paginated()
+        .responses(200, "A page of contacts.", Json("Contacts"))
 }
 
 pub(crate) fn change_contacts() -> RouteDescription {
-    change("changeContacts", "Add and remove contacts in bulk")
+    bulk_update("changeContacts", "Add and remove contacts in bulk")
 }
 
-fn change(id: &'static str, summary: &'static str) -> RouteDescription {
+fn bulk_update(id: &'static str, summary: &'static str) -> RouteDescription {
     call(Own, "settings", id, summary)
         .text("The request is atomic: either all changes are applied or none.")
         .body("ListChanges", false)
-        .keyed()
-        .refuses(Code::LimitExceeded)
-        .answers(200, "The new size of the list.", Json("Total"))
+        .idempotent()
+        .fails_with(Code::LimitExceeded)
+        .responses(200, "The new size of the list.", Json("Total"))
 }
 
-fn add(id: &'static str, summary: &'static str) -> RouteDescription {
+fn add_to_list(id: &'static str, summary: &'static str) -> RouteDescription {
     call(Own, "settings", id, summary)
         .text("A user cannot be added to their own list.")
-        .bare()
-        .keyed()
-        .refuses(Code::LimitExceeded)
-        .answers(204, "The other user is in the list.", Nothing)
+        .without_body()
+        .idempotent()
+        .fails_with(Code::LimitExceeded)
+        .responses(204, "The other user is in the list.", Nothing)
 }
 
-fn take_out(id: &'static str, summary: &'static str) -> RouteDescription {
-    call(Own, "settings", id, summary).bare().keyed().answers(204, GONE, Nothing)
+fn remove_from_list(id: &'static str, summary: &'static str) -> RouteDescription {
+    call(Own, "settings", id, summary).without_body().idempotent().responses(204, DELETED, Nothing)
 }
 
 pub(crate) fn add_contact() -> RouteDescription {
-    add("addContact", "Add a contact, allowing them to see this user")
+    add_to_list("addContact", "Add a contact, allowing them to see this user")
 }
 
 pub(crate) fn remove_contact() -> RouteDescription {
-    take_out("removeContact", "Remove a contact")
+    remove_from_list("removeContact", "Remove a contact")
 }
 
 pub(crate) fn blocks() -> RouteDescription {
-    call(Own, "settings", "listBlocks", "List the users that this user blocks").paged().answers(
+    call(Own, "settings", "listBlocks", "List the users that this user blocks").paginated().responses(
         200,
         "A page of blocked users.",
         Json("Blocks"),
@@ -212,20 +217,22 @@ pub(crate) fn blocks() -> RouteDescription {
 }
 
 pub(crate) fn change_blocks() -> RouteDescription {
-    change("changeBlocks", "Block and unblock users in bulk")
+    bulk_update("changeBlocks", "Block and unblock users in bulk")
 }
 
 pub(crate) fn add_block() -> RouteDescription {
-    add("addBlock", "Block a user, hiding both users from each other")
+    add_to_list("addBlock", "Block a user, hiding both users from each other")
 }
 
 pub(crate) fn remove_block() -> RouteDescription {
-    take_out("removeBlock", "Unblock a user")
+    remove_from_list("removeBlock", "Unblock a user")
 }
 
 pub(crate) fn connect() -> RouteDescription {
     // `openapi-python-client` does not support constants as header schemas.
-    let word = |word: &str| pattern(&format!("^{word}$"), word.len(), word.len(), "Part of every WebSocket handshake.");
+    let literal = |literal: &str| {
+        pattern(&format!("^{literal}$"), literal.len(), literal.len(), "Part of every WebSocket handshake.")
+    };
     call(Own, "presence", "connect", "Connect a WebSocket")
         .text(
             "Opens a session and streams presence changes. Each text frame holds one JSON object: the server \
@@ -236,10 +243,10 @@ pub(crate) fn connect() -> RouteDescription {
              `replaced`, 4003 `revoked`, 4004 `slow`, 4005 `shutdown`, 4006 `isolated`, 1008 after ten \
              consecutive malformed frames, 1009 for a frame over 128 KiB.",
         )
-        .requires(ParameterIn::Header, "Connection", word("Upgrade"))
-        .requires(ParameterIn::Header, "Upgrade", word("websocket"))
-        .requires(ParameterIn::Header, "Sec-WebSocket-Version", word("13"))
-        .requires(
+        .required_parameter(ParameterIn::Header, "Connection", literal("Upgrade"))
+        .required_parameter(ParameterIn::Header, "Upgrade", literal("websocket"))
+        .required_parameter(ParameterIn::Header, "Sec-WebSocket-Version", literal("13"))
+        .required_parameter(
             ParameterIn::Header,
             "Sec-WebSocket-Key",
             pattern("^[A-Za-z0-9+/]{21}[AQgw]==$", 24, 24, "16 random bytes in base64."),
@@ -252,8 +259,8 @@ pub(crate) fn connect() -> RouteDescription {
             "true sends the user's manual status after the welcome and after every change. The default is false.",
         )
         .query("resume", string("The resume token of the session to continue. An unknown token opens a new session."))
-        .refuses(Code::LimitExceeded)
-        .answers_with(
+        .fails_with(Code::LimitExceeded)
+        .response_with_headers(
             101,
             "The connection is open.",
             Nothing,
@@ -276,7 +283,7 @@ pub(crate) fn events() -> RouteDescription {
              sends every user who is not offline.",
         )
         .query("watch", named("StreamWatch"))
-        .query("from", exactly("start"))
+        .query("from", constant("start"))
         .query(
             "users",
             pattern(&users, 1, 65_000, "Up to 500 comma-separated user IDs. Cannot be combined with `watch`."),
@@ -286,19 +293,19 @@ pub(crate) fn events() -> RouteDescription {
             "Last-Event-ID",
             string("The ID of the last event received. An unknown ID results in a full snapshot."),
         )
-        .refuses(Code::LimitExceeded)
-        .answers(200, "A stream of events.", Other("text/event-stream"))
+        .fails_with(Code::LimitExceeded)
+        .responses(200, "A stream of events.", Other("text/event-stream"))
 }
 
 pub(crate) fn room_members() -> RouteDescription {
     call(Service, "rooms", "listMembers", "List the members of a room")
         .text("An empty room has a total of 0. Counted members are included in the total but not in the list.")
-        .paged()
-        .answers(200, "A page of members, ordered by member ID.", Json("MemberPage"))
+        .paginated()
+        .responses(200, "A page of members, ordered by member ID.", Json("MemberPage"))
 }
 
 pub(crate) fn rooms() -> RouteDescription {
-    call(Service, "rooms", "listRooms", "List non-empty rooms, approximately largest first").paged().answers(
+    call(Service, "rooms", "listRooms", "List non-empty rooms, approximately largest first").paginated().responses(
         200,
         "A page of rooms.",
         Json("RoomPage"),
@@ -306,7 +313,7 @@ pub(crate) fn rooms() -> RouteDescription {
 }
 
 pub(crate) fn query_rooms() -> RouteDescription {
-    call(Service, "rooms", "queryRooms", "Get the sizes of multiple rooms").body("RoomQuery", true).answers(
+    call(Service, "rooms", "queryRooms", "Get the sizes of multiple rooms").body("RoomQuery", true).responses(
         200,
         "The sizes, in request order.",
         Json("RoomTotals"),
@@ -316,20 +323,20 @@ pub(crate) fn query_rooms() -> RouteDescription {
 pub(crate) fn remove_from_room() -> RouteDescription {
     call(Service, "rooms", "removeFromRoom", "Remove a user from a room")
         .text("Removes all of the user's connections from the room. The user can join again if their token allows it.")
-        .bare()
-        .answers(204, "The user was removed, or was not in the room.", Nothing)
+        .without_body()
+        .responses(204, "The user was removed, or was not in the room.", Nothing)
 }
 
 pub(crate) fn cluster_status() -> RouteDescription {
-    call(Admin, "cluster", "clusterStatus", "Get the cluster status").answers(
+    call(Admin, "cluster", "clusterStatus", "Get the cluster status").responses(
         200,
         "The status, as far as this node can confirm it.",
         Json("ClusterStatus"),
     )
 }
 
-pub(crate) fn cluster_figures() -> RouteDescription {
-    call(Admin, "cluster", "clusterFigures", "Get node statistics for the last 15 minutes").answers(
+pub(crate) fn cluster_stats() -> RouteDescription {
+    call(Admin, "cluster", "clusterFigures", "Get node statistics for the last 15 minutes").responses(
         200,
         "One point every five seconds, oldest first. An unreachable node has no points.",
         Json("ClusterFigures"),
@@ -337,7 +344,7 @@ pub(crate) fn cluster_figures() -> RouteDescription {
 }
 
 pub(crate) fn locate() -> RouteDescription {
-    call(Admin, "cluster", "locateUser", "Find the nodes that store a user").answers(
+    call(Admin, "cluster", "locateUser", "Find the nodes that store a user").responses(
         200,
         "The partition and its nodes.",
         Json("Located"),
@@ -350,10 +357,10 @@ pub(crate) fn drain() -> RouteDescription {
             "Moves leadership and sessions to other nodes. The node reports `drained` when this is complete. The \
              request is idempotent.",
         )
-        .bare()
-        .refuses(Code::NotFound)
-        .refuses(Code::Conflict)
-        .answers(202, "The node is draining.", Json("Begun"))
+        .without_body()
+        .fails_with(Code::NotFound)
+        .fails_with(Code::Conflict)
+        .responses(202, "The node is draining.", Json("Begun"))
 }
 
 pub(crate) fn remove() -> RouteDescription {
@@ -362,10 +369,10 @@ pub(crate) fn remove() -> RouteDescription {
             "The node's replicas are rebuilt on other nodes first. The request is rejected if the node has the only \
          replica of a partition.",
         )
-        .bare()
-        .refuses(Code::NotFound)
-        .refuses(Code::Conflict)
-        .answers(202, "The node is being removed.", Json("Begun"))
+        .without_body()
+        .fails_with(Code::NotFound)
+        .fails_with(Code::Conflict)
+        .responses(202, "The node is being removed.", Json("Begun"))
 }
 
 pub(crate) fn repair() -> RouteDescription {
@@ -377,8 +384,8 @@ pub(crate) fn repair() -> RouteDescription {
              still responds, or if a survivor is unreachable or runs an older version.",
         )
         .body("RepairRequest", true)
-        .refuses(Code::Conflict)
-        .answers(200, "The work that remained before this step.", Json("RepairStatus"))
+        .fails_with(Code::Conflict)
+        .responses(200, "The work that remained before this step.", Json("RepairStatus"))
 }
 
 pub(crate) fn backup() -> RouteDescription {
@@ -387,7 +394,7 @@ pub(crate) fn backup() -> RouteDescription {
             "`rollcall backup` writes this stream to a file. A backup is a sequence of checksummed items followed \
              by an end marker. Without the marker, it is incomplete. A node runs one backup at a time.",
         )
-        .answers(200, "The backup.", Other(BYTES))
+        .responses(200, "The backup.", Other(BYTES))
 }
 
 pub(crate) fn restore() -> RouteDescription {
@@ -399,28 +406,28 @@ pub(crate) fn restore() -> RouteDescription {
         )
         .flag("overwrite", "true overwrites existing users. The default is false.")
         .bytes_body()
-        .refuses(Code::Conflict)
-        .answers(200, "The users were restored.", Json("RestoreCounts"))
+        .fails_with(Code::Conflict)
+        .responses(200, "The users were restored.", Json("RestoreCounts"))
 }
 
-pub(crate) fn lives() -> RouteDescription {
-    page("lives", "Liveness check").answers(200, "The process is running.", Json("Health"))
+pub(crate) fn liveness() -> RouteDescription {
+    page("lives", "Liveness check").responses(200, "The process is running.", Json("Health"))
 }
 
-pub(crate) fn ready() -> RouteDescription {
-    page("ready", "Readiness check").refuses(Code::Unavailable).answers(200, "The node is ready.", Json("Health"))
+pub(crate) fn readiness() -> RouteDescription {
+    page("ready", "Readiness check").fails_with(Code::Unavailable).responses(200, "The node is ready.", Json("Health"))
 }
 
 pub(crate) fn metrics() -> RouteDescription {
-    page("metrics", "Get Prometheus metrics").answers(200, "The metrics in text format 0.0.4.", Other("text/plain"))
+    page("metrics", "Get Prometheus metrics").responses(200, "The metrics in text format 0.0.4.", Other("text/plain"))
 }
 
 pub(crate) fn document() -> RouteDescription {
-    page("document", "Get this OpenAPI document").answers(200, "The document.", Json("Document"))
+    page("document", "Get this OpenAPI document").responses(200, "The document.", Json("Document"))
 }
 
 pub(crate) fn docs() -> RouteDescription {
-    page("docs", "Open the API documentation page").answers(200, "The page.", Other("text/html"))
+    page("docs", "Open the API documentation page").responses(200, "The page.", Other("text/html"))
 }
 
 pub(crate) fn docs_file() -> RouteDescription {
@@ -430,13 +437,13 @@ pub(crate) fn docs_file() -> RouteDescription {
 pub(crate) fn dashboard() -> RouteDescription {
     page("dashboard", "Open the cluster dashboard")
         .text("The page prompts for a token before it shows any data.")
-        .answers(200, "The page.", Other("text/html"))
+        .responses(200, "The page.", Other("text/html"))
 }
 
 pub(crate) fn dashboard_file() -> RouteDescription {
     file(page("dashboardFile", "Get an asset of the dashboard"))
 }
 
-fn file(said: RouteDescription) -> RouteDescription {
-    said.refuses(Code::NotFound).answers(200, "The file.", Other("text/javascript"))
+fn file(description: RouteDescription) -> RouteDescription {
+    description.fails_with(Code::NotFound).responses(200, "The file.", Other("text/javascript"))
 }

@@ -4,8 +4,8 @@
 
 use super::{
     schema::{
-        Shape, answer, boolean, exactly, examples, frame_id, integer, integer_or_null, line_or_null, list,
-        list_of_at_most, map, named, named_as, named_or_null, one_of, request, string, string_or_null, tagged,
+        Shape, boolean, constant, examples, frame_id, integer, integer_or_null, list, list_of_at_most, map, named,
+        named_as, named_or_null, one_of, request, response, string, string_or_null, tagged, text_or_null,
     },
     shapes::status_fields,
 };
@@ -49,33 +49,33 @@ pub(crate) fn all() -> Vec<(&'static str, Shape)> {
         ("ClientFrame", tagged("A text frame from the client.", &FROM_CLIENT)),
         ("KnownVersions", map(integer(0, INTEGER_MAX, "Known versions, keyed by user ID."), "Versions by user id.")),
     ];
-    all.extend(of_presences());
-    all.extend(of_the_connection());
-    all.extend(of_watching());
-    all.extend(of_the_user());
+    all.extend(presence_frames());
+    all.extend(connection_frames());
+    all.extend(watch_frames());
+    all.extend(user_frames());
     all
 }
 
 /// The ID in a response frame.
-pub(super) fn answered() -> Shape {
+pub(super) fn response_id() -> Shape {
     frame_id("The ID of the client frame that this frame responds to.")
 }
 
 /// The ID in a request frame.
-pub(super) fn asked() -> Shape {
+pub(super) fn request_id() -> Shape {
     frame_id("A frame with an ID receives exactly one response, with the same ID.")
 }
 
-fn of_presences() -> Vec<(&'static str, Shape)> {
+fn presence_frames() -> Vec<(&'static str, Shape)> {
     let presences = || list_of_at_most(limits::WATCH_FRAME_MAX_IDS, named("Presence"));
     vec![
         (
             "SnapshotFrame",
-            answer(
+            response(
                 "The current presences of newly watched users.",
                 [
-                    ("type", exactly("snapshot")),
-                    ("id", answered()),
+                    ("type", constant("snapshot")),
+                    ("id", response_id()),
                     ("presences", presences()),
                     ("more", boolean("Whether more frames of this snapshot follow.")),
                 ],
@@ -83,36 +83,36 @@ fn of_presences() -> Vec<(&'static str, Shape)> {
         ),
         (
             "PresenceFrame",
-            answer(
+            response(
                 "Presence changes of watched users, with at most one entry per user.",
-                [("type", exactly("presence")), ("presences", presences())],
+                [("type", constant("presence")), ("presences", presences())],
             ),
         ),
         (
             "UnwatchedFrame",
-            answer(
+            response(
                 "Users who were removed from the contacts and are no longer watched.",
-                [("type", exactly("unwatched")), ("users", list(named("UserId")))],
+                [("type", constant("unwatched")), ("users", list(named("UserId")))],
             ),
         ),
         (
             "SettingFrame",
-            answer(
+            response(
                 "The user's manual status. With setting=true, it is sent after the welcome and after every change.",
-                [("type", exactly("setting")), ("setting", named("StatusSetting"))],
+                [("type", constant("setting")), ("setting", named("StatusSetting"))],
             ),
         ),
     ]
 }
 
-fn of_the_connection() -> Vec<(&'static str, Shape)> {
+fn connection_frames() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "WelcomeFrame",
-            answer(
+            response(
                 "The first frame of a connection.",
                 [
-                    ("type", exactly("welcome")),
+                    ("type", constant("welcome")),
                     ("user", named("UserId")),
                     ("session", named_or_null("SessionId", "The session ID, or null with session=false.")),
                     ("resumed", boolean("Whether the connection resumed an existing session.")),
@@ -130,15 +130,15 @@ fn of_the_connection() -> Vec<(&'static str, Shape)> {
                 ],
             ),
         ),
-        ("OkFrame", answer("The request succeeded.", [("type", exactly("ok")), ("id", answered())])),
-        ("PongFrame", answer("The response to a ping.", [("type", exactly("pong")), ("id", answered())])),
+        ("OkFrame", response("The request succeeded.", [("type", constant("ok")), ("id", response_id())])),
+        ("PongFrame", response("The response to a ping.", [("type", constant("pong")), ("id", response_id())])),
         (
             "ErrorFrame",
-            answer(
+            response(
                 "The request was rejected and changed nothing.",
                 [
-                    ("type", exactly("error")),
-                    ("id", answered()),
+                    ("type", constant("error")),
+                    ("id", response_id()),
                     ("code", named("ProblemCode")),
                     ("detail", string("An explanation for developers.")),
                     ("after_ms", integer_or_null(0, INTEGER_MAX, "Milliseconds to wait before retrying.")),
@@ -147,10 +147,10 @@ fn of_the_connection() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Goodbye",
-            answer(
+            response(
                 "The last frame before the server closes the connection.",
                 [
-                    ("type", exactly("goodbye")),
+                    ("type", constant("goodbye")),
                     ("reason", named("GoodbyeReason")),
                     ("reconnect", boolean("Whether the client should reconnect.")),
                     ("after_ms", integer(0, INTEGER_MAX, "Milliseconds to wait before reconnecting.")),
@@ -174,19 +174,19 @@ fn watch() -> Shape {
          version the client already has.",
         &["type"],
         [
-            ("type", exactly("watch")),
-            ("id", asked()),
+            ("type", constant("watch")),
+            ("id", request_id()),
             ("users", users),
             ("contacts", named_as("KnownVersions", CONTACTS)),
             ("more", more),
         ],
     );
-    let shown = [
+    let samples = [
         json!({"type": "watch", "id": 1, "users": ["bob"]}),
         json!({"type": "watch", "id": 1, "users": {"bob": 1041}}),
         json!({"type": "watch", "id": 1, "contacts": {"bob": 1041}, "more": false}),
     ];
-    examples(shown, frame)
+    examples(samples, frame)
 }
 
 fn activity() -> Shape {
@@ -194,21 +194,21 @@ fn activity() -> Shape {
         "Updates this connection's session. Requires `state`, `status` or both.",
         &["type"],
         [
-            ("type", exactly("activity")),
-            ("id", asked()),
+            ("type", constant("activity")),
+            ("id", request_id()),
             ("state", named("Activity")),
             ("status", named_as("SessionStatus", "Replaces the session's status and text.")),
-            ("text", line_or_null(limits::TEXT_MAX_BYTES)),
+            ("text", text_or_null(limits::TEXT_MAX_BYTES)),
         ],
     );
-    let shown = [
+    let samples = [
         json!({"type": "activity", "id": 1, "state": "idle"}),
         json!({"type": "activity", "id": 1, "status": "dnd", "text": "in a call"}),
     ];
-    examples(shown, frame)
+    examples(samples, frame)
 }
 
-fn of_watching() -> Vec<(&'static str, Shape)> {
+fn watch_frames() -> Vec<(&'static str, Shape)> {
     vec![
         ("WatchFrame", watch()),
         (
@@ -216,13 +216,13 @@ fn of_watching() -> Vec<(&'static str, Shape)> {
             request(
                 "Stops watching users.",
                 &["type", "users"],
-                [("type", exactly("unwatch")), ("id", asked()), ("users", ids())],
+                [("type", constant("unwatch")), ("id", request_id()), ("users", ids())],
             ),
         ),
     ]
 }
 
-fn of_the_user() -> Vec<(&'static str, Shape)> {
+fn user_frames() -> Vec<(&'static str, Shape)> {
     let [status, text, meta, expires_in_s] = status_fields();
     vec![
         ("ActivityFrame", activity()),
@@ -231,7 +231,7 @@ fn of_the_user() -> Vec<(&'static str, Shape)> {
             request(
                 "Sets the user's manual status, like `PUT /v1/users/{user}/status`.",
                 &["type", "status"],
-                [("type", exactly("status")), ("id", asked()), status, text, meta, expires_in_s],
+                [("type", constant("status")), ("id", request_id()), status, text, meta, expires_in_s],
             ),
         ),
         (
@@ -239,7 +239,7 @@ fn of_the_user() -> Vec<(&'static str, Shape)> {
             request(
                 "Clears the user's manual status, like `DELETE /v1/users/{user}/status`.",
                 &["type"],
-                [("type", exactly("clear_status")), ("id", asked())],
+                [("type", constant("clear_status")), ("id", request_id())],
             ),
         ),
         (
@@ -247,12 +247,16 @@ fn of_the_user() -> Vec<(&'static str, Shape)> {
             request(
                 "Replaces the connection's token before it expires.",
                 &["type", "token"],
-                [("type", exactly("token")), ("id", asked()), ("token", string("A new JWT for the same user."))],
+                [("type", constant("token")), ("id", request_id()), ("token", string("A new JWT for the same user."))],
             ),
         ),
         (
             "PingFrame",
-            request("Checks that the connection is alive.", &["type"], [("type", exactly("ping")), ("id", asked())]),
+            request(
+                "Checks that the connection is alive.",
+                &["type"],
+                [("type", constant("ping")), ("id", request_id())],
+            ),
         ),
     ]
 }

@@ -5,12 +5,12 @@
 
 mod cluster;
 pub(crate) mod descriptions;
+mod enums;
 mod frames;
 mod operation;
 mod rooms;
 mod schema;
 mod shapes;
-mod words;
 
 use crate::router;
 use bytes::Bytes;
@@ -69,7 +69,7 @@ pub(crate) fn json() -> Bytes {
             Method::DELETE => HttpMethod::Delete,
             _ => HttpMethod::Get,
         };
-        paths = paths.path(route.path, PathItem::new(method, (route.said)().operation(route.path)));
+        paths = paths.path(route.path, PathItem::new(method, (route.describe)().operation(route.path)));
     }
     let license = LicenseBuilder::new().name("MIT OR Apache-2.0").identifier(Some("MIT OR Apache-2.0")).build();
     let info = InfoBuilder::new().title("Rollcall").version(env!("CARGO_PKG_VERSION")).description(Some(TEXT));
@@ -126,7 +126,7 @@ mod tests {
         for reference in found {
             assert!(document.pointer(&reference[1..]).is_some(), "{reference}");
         }
-        let mut names: Vec<&str> = router::table().iter().map(|route| (route.said)().id).collect();
+        let mut names: Vec<&str> = router::table().iter().map(|route| (route.describe)().id).collect();
         let all = names.len();
         names.sort_unstable();
         names.dedup();

@@ -7,7 +7,7 @@ use super::{
     shapes::USER,
 };
 use crate::{
-    http::request::{BYTES, Need},
+    http::request::{BYTES, Permission},
     problem::Code,
 };
 use rollcall_presence::limits;
@@ -27,7 +27,7 @@ const USER_IN_PATH: &str = "^(?!\\.{1,2}$)[A-Za-z0-9._~:@+|=-]{1,128}$";
 
 /// The body of a response.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Carries {
+pub(crate) enum ResponseBody {
     Nothing,
     /// JSON with this schema of the document.
     Json(&'static str),
@@ -41,29 +41,29 @@ pub(crate) struct RouteDescription {
     tag: &'static str,
     summary: &'static str,
     text: String,
-    need: Option<Need>,
+    need: Option<Permission>,
     parameters: Vec<Parameter>,
     body: Option<(&'static str, bool)>,
     /// Whether the route accepts a binary body.
-    takes_bytes: bool,
-    answers: Vec<(u16, &'static str, Carries, &'static [&'static str])>,
-    refusals: Vec<Code>,
+    has_binary_body: bool,
+    responses: Vec<(u16, &'static str, ResponseBody, &'static [&'static str])>,
+    errors: Vec<Code>,
     /// The operations that a client can call on the session that this one created.
-    leads_to: &'static [&'static str],
+    links_to: &'static [&'static str],
 }
 
 /// Describes an API call that requires a token, with the errors that all such calls share.
-pub(crate) fn call(need: Need, tag: &'static str, id: &'static str, summary: &'static str) -> RouteDescription {
-    let refusals = vec![
+pub(crate) fn call(need: Permission, tag: &'static str, id: &'static str, summary: &'static str) -> RouteDescription {
+    let errors = vec![
         Code::InvalidRequest,
-        Code::HeadTooLarge,
+        Code::HeadersTooLarge,
         Code::Unauthenticated,
         Code::Forbidden,
         Code::RateLimited,
         Code::Internal,
         Code::Unavailable,
     ];
-    RouteDescription { need: Some(need), refusals, ..page(id, summary) }.tagged(tag)
+    RouteDescription { need: Some(need), errors, ..page(id, summary) }.tagged(tag)
 }
 
 /// Describes a page or health check, which needs no token.
@@ -76,10 +76,10 @@ pub(crate) fn page(id: &'static str, summary: &'static str) -> RouteDescription 
         need: None,
         parameters: Vec::new(),
         body: None,
-        takes_bytes: false,
-        answers: Vec::new(),
-        refusals: vec![Code::Internal],
-        leads_to: &[],
+        has_binary_body: false,
+        responses: Vec::new(),
+        errors: vec![Code::Internal],
+        links_to: &[],
     }
 }
 
@@ -94,53 +94,53 @@ impl RouteDescription {
         self
     }
 
-    pub(crate) fn answers(mut self, status: u16, text: &'static str, carries: Carries) -> Self {
-        self.answers.push((status, text, carries, &[]));
+    pub(crate) fn responses(mut self, status: u16, text: &'static str, body: ResponseBody) -> Self {
+        self.responses.push((status, text, body, &[]));
         self
     }
 
-    /// Like [`answers`](Self::answers), with additional headers.
-    pub(crate) fn answers_with(
+    /// Like [`responses`](Self::responses), with additional headers.
+    pub(crate) fn response_with_headers(
         mut self,
         status: u16,
         text: &'static str,
-        carries: Carries,
+        body: ResponseBody,
         headers: &'static [&'static str],
     ) -> Self {
-        self.answers.push((status, text, carries, headers));
+        self.responses.push((status, text, body, headers));
         self
     }
 
-    pub(crate) fn refuses(mut self, code: Code) -> Self {
-        self.refusals.push(code);
+    pub(crate) fn fails_with(mut self, code: Code) -> Self {
+        self.errors.push(code);
         self
     }
 
     /// Links the created session to these operations.
-    pub(crate) fn leads_to(mut self, operations: &'static [&'static str]) -> Self {
-        self.leads_to = operations;
+    pub(crate) fn links_to(mut self, operations: &'static [&'static str]) -> Self {
+        self.links_to = operations;
         self
     }
 
     /// Adds a JSON body, with the errors that a body can cause.
     pub(crate) fn body(mut self, shape: &'static str, required: bool) -> Self {
         self.body = Some((shape, required));
-        self.refuses(Code::UnsupportedMediaType).refuses(Code::PayloadTooLarge).refuses(Code::Late)
+        self.fails_with(Code::UnsupportedMediaType).fails_with(Code::PayloadTooLarge).fails_with(Code::RequestTimeout)
     }
 
     /// Adds a binary body, with the errors that a body can cause.
     pub(crate) fn bytes_body(mut self) -> Self {
-        self.takes_bytes = true;
-        self.refuses(Code::UnsupportedMediaType).refuses(Code::PayloadTooLarge).refuses(Code::Late)
+        self.has_binary_body = true;
+        self.fails_with(Code::UnsupportedMediaType).fails_with(Code::PayloadTooLarge).fails_with(Code::RequestTimeout)
     }
 
     /// Marks a write without a body. An empty object is accepted too, so the body errors apply.
-    pub(crate) fn bare(self) -> Self {
-        self.refuses(Code::UnsupportedMediaType).refuses(Code::PayloadTooLarge).refuses(Code::Late)
+    pub(crate) fn without_body(self) -> Self {
+        self.fails_with(Code::UnsupportedMediaType).fails_with(Code::PayloadTooLarge).fails_with(Code::RequestTimeout)
     }
 
     /// Marks a write that may be repeated safely with an idempotency key.
-    pub(crate) fn keyed(self) -> Self {
+    pub(crate) fn idempotent(self) -> Self {
         let key = pattern(
             "^[!-~]+$",
             1,
@@ -148,7 +148,7 @@ impl RouteDescription {
             "Makes retries safe for 10 minutes: the request takes effect once, and each retry returns the \
              original response.",
         );
-        self.parameter(ParameterIn::Header, "Idempotency-Key", key).refuses(Code::Conflict)
+        self.parameter(ParameterIn::Header, "Idempotency-Key", key).fails_with(Code::Conflict)
     }
 
     pub(crate) fn query(self, name: &'static str, shape: Shape) -> Self {
@@ -160,19 +160,19 @@ impl RouteDescription {
         self.query(name, named_as("Flag", text))
     }
 
-    pub(crate) fn parameter(mut self, place: ParameterIn, name: &'static str, shape: Shape) -> Self {
-        self.parameters.push(parameter(place, name, shape, Required::False));
+    pub(crate) fn parameter(mut self, location: ParameterIn, name: &'static str, shape: Shape) -> Self {
+        self.parameters.push(parameter(location, name, shape, Required::False));
         self
     }
 
     /// Adds a required parameter.
-    pub(crate) fn requires(mut self, place: ParameterIn, name: &'static str, shape: Shape) -> Self {
-        self.parameters.push(parameter(place, name, shape, Required::True));
+    pub(crate) fn required_parameter(mut self, location: ParameterIn, name: &'static str, shape: Shape) -> Self {
+        self.parameters.push(parameter(location, name, shape, Required::True));
         self
     }
 
     /// Adds the pagination parameters.
-    pub(crate) fn paged(self) -> Self {
+    pub(crate) fn paginated(self) -> Self {
         let limit = integer_or_null(1, limits::PAGE_MAX as u64, "The maximum number of items per page.");
         let limit = match limit {
             RefOr::T(Schema::Object(mut object)) => {
@@ -187,47 +187,47 @@ impl RouteDescription {
 
     /// Builds the operation for the route at `path`.
     pub(crate) fn operation(self, path: &str) -> Operation {
-        let reach = match self.need {
+        let scope_note = match self.need {
             None => "",
-            Some(Need::Token) => "Accepts any token that has at least one granted scope.",
-            Some(Need::Own) => "Requires the user's own token or the `service` scope.",
-            Some(Need::Service) => "Requires the `service` scope.",
-            Some(Need::Admin) => "Requires the `admin` scope.",
+            Some(Permission::Token) => "Accepts any token that has at least one granted scope.",
+            Some(Permission::Own) => "Requires the user's own token or the `service` scope.",
+            Some(Permission::Service) => "Requires the `service` scope.",
+            Some(Permission::Admin) => "Requires the `admin` scope.",
         };
-        let text = [self.text.trim(), reach].join("\n\n");
+        let text = [self.text.trim(), scope_note].join("\n\n");
         let mut operation =
             OperationBuilder::new().operation_id(Some(self.id)).tag(self.tag).summary(Some(self.summary));
         if !text.trim().is_empty() {
             operation = operation.description(Some(text.trim()));
         }
-        for parameter in in_path(path).into_iter().chain(self.parameters) {
+        for parameter in path_parameters(path).into_iter().chain(self.parameters) {
             operation = operation.parameter(parameter);
         }
-        let kept = string(
+        let request_id = string(
             "Echoed in the response if it consists of 1 to 128 characters from A-Z a-z 0-9 - _ . : / + = @ ~. \
              Otherwise the server generates an ID.",
         );
-        operation = operation.parameter(parameter(ParameterIn::Header, "X-Request-Id", kept, Required::False));
+        operation = operation.parameter(parameter(ParameterIn::Header, "X-Request-Id", request_id, Required::False));
         if let Some((shape, required)) = self.body {
             let content = ContentBuilder::new().schema(Some(named(shape))).build();
             let required = if required { Required::True } else { Required::False };
             let body = RequestBodyBuilder::new().content("application/json", content).required(Some(required));
             operation = operation.request_body(Some(body.build()));
         }
-        if self.takes_bytes {
+        if self.has_binary_body {
             let content = ContentBuilder::new().schema(Some(string("Content of this media type."))).build();
             let body = RequestBodyBuilder::new().content(BYTES, content).required(Some(Required::False));
             operation = operation.request_body(Some(body.build()));
         }
-        for (status, text, carries, headers) in self.answers {
-            let mut response = answered(text, carries, headers);
+        for (status, text, carries, headers) in self.responses {
+            let mut response = success_response(text, carries, headers);
             if status == 201 {
-                response.links.extend(self.leads_to.iter().map(|id| ((*id).to_owned(), leads_to(id).into())));
+                response.links.extend(self.links_to.iter().map(|id| ((*id).to_owned(), links_to(id).into())));
             }
             operation = operation.response(status.to_string(), response);
         }
-        for (status, codes) in by_status(&self.refusals) {
-            operation = operation.response(status.to_string(), refused(&codes));
+        for (status, codes) in by_status(&self.errors) {
+            operation = operation.response(status.to_string(), error_response(&codes));
         }
         match self.need {
             Some(_) => operation.security(SecurityRequirement::new(BEARER, Vec::<String>::new())).build(),
@@ -236,25 +236,25 @@ impl RouteDescription {
     }
 }
 
-fn leads_to(operation: &str) -> Link {
+fn links_to(operation: &str) -> Link {
     let link = LinkBuilder::new().operation_id(operation).parameter("user", "$request.path.user");
     link.parameter("session", "$response.body#/session").build()
 }
 
 /// A parameter with the description of its schema, because some viewers show only that of the parameter.
-fn parameter(place: ParameterIn, name: &str, shape: Shape, required: Required) -> Parameter {
+fn parameter(location: ParameterIn, name: &str, shape: Shape, required: Required) -> Parameter {
     let text = match &shape {
         RefOr::Ref(named) => Some(named.description.clone()).filter(|text| !text.is_empty()),
         RefOr::T(Schema::Object(object)) => object.description.clone(),
         RefOr::T(_) => None,
     };
-    let parameter = ParameterBuilder::new().name(name).parameter_in(place).required(required);
+    let parameter = ParameterBuilder::new().name(name).parameter_in(location).required(required);
     parameter.description(text).schema(Some(shape)).build()
 }
 
-fn in_path(path: &str) -> Vec<Parameter> {
+fn path_parameters(path: &str) -> Vec<Parameter> {
     let names = path.split('/').filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
-    let described = |name: &str| {
+    let describe = |name: &str| {
         let shape = match name {
             "user" => {
                 pattern(USER_IN_PATH, 1, limits::USER_ID_MAX_BYTES, "A user ID, or `me` for the token's subject.")
@@ -267,7 +267,7 @@ fn in_path(path: &str) -> Vec<Parameter> {
         };
         parameter(ParameterIn::Path, name, shape, Required::True)
     };
-    names.map(described).collect()
+    names.map(describe).collect()
 }
 
 fn by_status(codes: &[Code]) -> BTreeMap<u16, Vec<Code>> {
@@ -281,7 +281,7 @@ fn by_status(codes: &[Code]) -> BTreeMap<u16, Vec<Code>> {
 fn header(name: &str) -> utoipa::openapi::Header {
     let (text, shape) = match name {
         "Retry-After" => ("When to retry.", super::schema::integer(1, 86_400, "Seconds to wait.")),
-        "WWW-Authenticate" => ("The authentication scheme.", super::schema::exactly("Bearer")),
+        "WWW-Authenticate" => ("The authentication scheme.", super::schema::constant("Bearer")),
         "Location" => ("The URL of the new session.", string("A path.")),
         "Allow" => ("The methods that the path supports.", string("A comma-separated list of methods.")),
         "X-Request-Id" => ("The request ID.", string("The client's ID, or a generated one.")),
@@ -299,21 +299,21 @@ fn with_headers(mut response: ResponseBuilder, names: &[&str]) -> Response {
     response.build()
 }
 
-fn answered(text: &str, carries: Carries, headers: &[&str]) -> Response {
+fn success_response(text: &str, body: ResponseBody, headers: &[&str]) -> Response {
     let response = ResponseBuilder::new().description(text);
-    let response = match carries {
-        Carries::Nothing => response,
-        Carries::Json(shape) => {
+    let response = match body {
+        ResponseBody::Nothing => response,
+        ResponseBody::Json(shape) => {
             response.content("application/json", ContentBuilder::new().schema(Some(named(shape))).build())
         }
-        Carries::Other(kind) => {
+        ResponseBody::Other(kind) => {
             response.content(kind, ContentBuilder::new().schema(Some(string("Content of this media type."))).build())
         }
     };
     with_headers(response, headers)
 }
 
-fn refused(codes: &[Code]) -> Response {
+fn error_response(codes: &[Code]) -> Response {
     let names: Vec<String> = codes.iter().map(|code| format!("`{}` ({})", code.name(), code.title())).collect();
     let response = ResponseBuilder::new().description(names.join(", "));
     let response =

@@ -1,12 +1,12 @@
 //! The schemas of rooms: WebSocket frames and HTTP responses.
 
 use super::{
-    frames::{answered, asked},
+    frames::{request_id, response_id},
     schema::{
-        Shape, answer, boolean, exactly, list, list_of_at_most, meta_or_null, named, named_as, named_or_null, pattern,
-        request, string_or_null,
+        Shape, boolean, constant, list, list_of_at_most, meta_or_null, named, named_as, named_or_null, pattern,
+        request, response, string_or_null,
     },
-    shapes::{at, count, next},
+    shapes::{count, next_cursor, timestamp},
 };
 use rollcall_presence::limits;
 
@@ -20,14 +20,14 @@ fn room_id() -> Shape {
 
 /// The schemas of this file.
 pub(super) fn all() -> Vec<(&'static str, Shape)> {
-    let mut all = of_members();
-    all.extend(for_backends());
-    all.extend(from_server());
-    all.extend(from_client());
+    let mut all = member_schemas();
+    all.extend(http_schemas());
+    all.extend(server_frames());
+    all.extend(client_frames());
     all
 }
 
-fn of_members() -> Vec<(&'static str, Shape)> {
+fn member_schemas() -> Vec<(&'static str, Shape)> {
     vec![
         ("RoomId", room_id()),
         (
@@ -38,7 +38,7 @@ fn of_members() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Member",
-            answer(
+            response(
                 "A session in a room.",
                 [
                     ("member", named("MemberId")),
@@ -51,13 +51,13 @@ fn of_members() -> Vec<(&'static str, Shape)> {
                             "Application data for this member, such as a typing indicator or a cursor position.",
                         ),
                     ),
-                    ("since", at("When the member joined")),
+                    ("since", timestamp("When the member joined")),
                 ],
             ),
         ),
         (
             "MemberState",
-            answer(
+            response(
                 "The new state of a member.",
                 [("member", named("MemberId")), ("state", named_as("The complete new state.", "The whole new state."))],
             ),
@@ -65,7 +65,7 @@ fn of_members() -> Vec<(&'static str, Shape)> {
     ]
 }
 
-fn for_backends() -> Vec<(&'static str, Shape)> {
+fn http_schemas() -> Vec<(&'static str, Shape)> {
     let total = || count("The number of sessions in the room. Group members by `user` to count users.");
     let stale = || {
         boolean(
@@ -77,24 +77,27 @@ fn for_backends() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "MemberPage",
-            answer(
+            response(
                 "A page of listed members.",
                 [
                     ("room", named("RoomId")),
                     ("total", total()),
                     ("members", list(named("Member"))),
-                    ("next", next()),
+                    ("next", next_cursor()),
                     ("stale", stale()),
                 ],
             ),
         ),
         (
             "RoomTotal",
-            answer("A room and its size.", [("room", named("RoomId")), ("total", total()), ("stale", stale())]),
+            response("A room and its size.", [("room", named("RoomId")), ("total", total()), ("stale", stale())]),
         ),
         (
             "RoomPage",
-            answer("A page of rooms.", [("rooms", list(named("RoomTotal"))), ("next", next()), ("stale", any_stale)]),
+            response(
+                "A page of rooms.",
+                [("rooms", list(named("RoomTotal"))), ("next", next_cursor()), ("stale", any_stale)],
+            ),
         ),
         (
             "RoomQuery",
@@ -104,20 +107,20 @@ fn for_backends() -> Vec<(&'static str, Shape)> {
                 [("rooms", list_of_at_most(limits::QUERY_MAX_IDS, named("RoomId")))],
             ),
         ),
-        ("RoomTotals", answer("Rooms, in request order.", [("rooms", list(named("RoomTotal")))])),
+        ("RoomTotals", response("Rooms, in request order.", [("rooms", list(named("RoomTotal")))])),
     ]
 }
 
-fn from_server() -> Vec<(&'static str, Shape)> {
+fn server_frames() -> Vec<(&'static str, Shape)> {
     let total = || count("The number of sessions in the room, including counted members.");
     vec![
         (
             "MembersFrame",
-            answer(
+            response(
                 "All listed members of a room. Replaces the client's member list.",
                 [
-                    ("type", exactly("members")),
-                    ("id", answered()),
+                    ("type", constant("members")),
+                    ("id", response_id()),
                     ("room", named("RoomId")),
                     ("me", string_or_null("This connection's member ID, or null if it is not listed.")),
                     ("members", list(named("Member"))),
@@ -128,10 +131,10 @@ fn from_server() -> Vec<(&'static str, Shape)> {
         ),
         (
             "RoomFrame",
-            answer(
+            response(
                 "The changes in a room since its previous frame.",
                 [
-                    ("type", exactly("room")),
+                    ("type", constant("room")),
                     ("room", named("RoomId")),
                     ("joined", list(named("Member"))),
                     ("changed", list(named("MemberState"))),
@@ -142,16 +145,16 @@ fn from_server() -> Vec<(&'static str, Shape)> {
         ),
         (
             "RemovedFrame",
-            answer(
+            response(
                 "The connection was removed from a room, either by a service or because its new token does not \
                  allow the room.",
-                [("type", exactly("removed")), ("room", named("RoomId"))],
+                [("type", constant("removed")), ("room", named("RoomId"))],
             ),
         ),
     ]
 }
 
-fn from_client() -> Vec<(&'static str, Shape)> {
+fn client_frames() -> Vec<(&'static str, Shape)> {
     let state = || meta_or_null(limits::ROOM_STATE_MAX_BYTES);
     let listed = named_or_null("ListedFlag", "Whether the member is listed. If false, it is only counted.");
     vec![
@@ -162,8 +165,8 @@ fn from_client() -> Vec<(&'static str, Shape)> {
                  frame. The token's `rooms` claim must allow the room.",
                 &["type", "room"],
                 [
-                    ("type", exactly("join")),
-                    ("id", asked()),
+                    ("type", constant("join")),
+                    ("id", request_id()),
                     ("room", named("RoomId")),
                     ("state", state()),
                     ("listed", listed),
@@ -175,7 +178,7 @@ fn from_client() -> Vec<(&'static str, Shape)> {
             request(
                 "Replaces this member's state in a room.",
                 &["type", "room"],
-                [("type", exactly("state")), ("id", asked()), ("room", named("RoomId")), ("state", state())],
+                [("type", constant("state")), ("id", request_id()), ("room", named("RoomId")), ("state", state())],
             ),
         ),
         (
@@ -183,7 +186,7 @@ fn from_client() -> Vec<(&'static str, Shape)> {
             request(
                 "Leaves a room.",
                 &["type", "room"],
-                [("type", exactly("leave")), ("id", asked()), ("room", named("RoomId"))],
+                [("type", constant("leave")), ("id", request_id()), ("room", named("RoomId"))],
             ),
         ),
         ("ListedFlag", boolean("true shows the member in the member list. false only counts it in the total.")),

@@ -69,7 +69,7 @@ pub(crate) fn examples<const N: usize>(values: [Value; N], shape: Shape) -> Shap
 
 /// A line of text of at most `max_bytes` without control characters, or `null`. `max_length` counts characters, which
 /// are never more than the bytes.
-pub(crate) fn line_or_null(max_bytes: usize) -> Shape {
+pub(crate) fn text_or_null(max_bytes: usize) -> Shape {
     let text =
         format!("Up to {max_bytes} bytes of UTF-8, without control characters. An empty string is treated as null.");
     let line = or_null(Type::String).pattern(Some("^[^\\u0000-\\u001f\\u007f-\\u009f]*$")).max_length(Some(max_bytes));
@@ -77,8 +77,8 @@ pub(crate) fn line_or_null(max_bytes: usize) -> Shape {
 }
 
 /// A string enum. Give it a name in the document, or code generators derive one from its location.
-pub(crate) fn word(text: &str, words: &[&str]) -> Shape {
-    let schema = typed(Type::String).enum_values(Some(words.iter().map(|w| Value::from(*w))));
+pub(crate) fn string_enum(text: &str, values: &[&str]) -> Shape {
+    let schema = typed(Type::String).enum_values(Some(values.iter().map(|w| Value::from(*w))));
     schema.description(Some(text)).into()
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn nonempty_list(max: usize, of: Shape) -> Shape {
 }
 
 /// Any object.
-pub(crate) fn free(text: &str) -> Shape {
+pub(crate) fn free_form_object(text: &str) -> Shape {
     typed(Type::Object).additional_properties(Some(AdditionalProperties::FreeForm(true))).description(Some(text)).into()
 }
 
@@ -137,7 +137,7 @@ pub(crate) fn map(of: Shape, text: &str) -> Shape {
 }
 
 /// An object in a response. All its members are always present, and later versions may add others.
-pub(crate) fn answer<const N: usize>(text: &str, members: [(&str, Shape); N]) -> Shape {
+pub(crate) fn response<const N: usize>(text: &str, members: [(&str, Shape); N]) -> Shape {
     members
         .into_iter()
         .fold(typed(Type::Object).description(Some(text)), |o, (n, s)| o.property(n, s).required(n))
@@ -171,7 +171,7 @@ pub(crate) fn null() -> Shape {
 }
 
 /// Exactly this string.
-pub(crate) fn exactly(text: &str) -> Shape {
+pub(crate) fn constant(text: &str) -> Shape {
     // The builder has no `const`. Extensions become members of the schema under any name.
     typed(Type::String).extensions(Some(Extensions::from_iter([("const", text)]))).into()
 }

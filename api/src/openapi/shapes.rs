@@ -2,8 +2,8 @@
 //! handlers check.
 
 use super::schema::{
-    Shape, answer, boolean, exactly, example, free, integer, integer_or_null, line_or_null, list, list_of_at_most,
-    meta_or_null, named, named_as, named_or_null, one_of, pattern, request, string, string_or_null,
+    Shape, boolean, constant, example, free_form_object, integer, integer_or_null, list, list_of_at_most, meta_or_null,
+    named, named_as, named_or_null, one_of, pattern, request, response, string, string_or_null, text_or_null,
 };
 use crate::http::json_object::INTEGER_MAX;
 use rollcall_presence::limits;
@@ -25,18 +25,18 @@ const DEVICE_TEXT: &str = "A device type chosen by the client, such as web, mobi
 /// The example of a time.
 const TIME: u64 = 1_732_400_000_000;
 
-pub(super) fn at(text: &str) -> Shape {
+pub(super) fn timestamp(text: &str) -> Shape {
     example(TIME, count(&format!("{text}, in Unix milliseconds.")))
 }
 
-fn at_or_null(text: &str) -> Shape {
+fn timestamp_or_null(text: &str) -> Shape {
     example(TIME, count_or_null(&format!("{text}, in Unix milliseconds.")))
 }
 
 /// All schemas under `components/schemas`.
 pub(crate) fn all() -> Vec<(&'static str, Shape)> {
     let mut all = identifiers();
-    all.extend(super::words::all());
+    all.extend(super::enums::all());
     all.extend(presences());
     all.extend(sessions());
     all.extend(status());
@@ -57,10 +57,10 @@ fn identifiers() -> Vec<(&'static str, Shape)> {
         ),
         ("Device", example("web", pattern("^[a-z0-9_-]+$", 1, limits::DEVICE_MAX_BYTES, DEVICE_TEXT))),
         ("NodeName", example("n1", string("A node name."))),
-        ("Meta", free("Application-defined data. The server does not interpret it.")),
+        ("Meta", free_form_object("Application-defined data. The server does not interpret it.")),
         (
             "Problem",
-            answer(
+            response(
                 "An error response (RFC 9457).",
                 [
                     ("type", string("urn:rollcall:problem: followed by the code.")),
@@ -75,14 +75,14 @@ fn identifiers() -> Vec<(&'static str, Shape)> {
                 ],
             ),
         ),
-        ("Document", free("An OpenAPI 3.1 document.")),
-        ("Health", answer("The response of a healthy node.", [("status", exactly("ok"))])),
+        ("Document", free_form_object("An OpenAPI 3.1 document.")),
+        ("Health", response("The response of a healthy node.", [("status", constant("ok"))])),
         ("Begun", request("An empty object. The work has started and continues in the background.", &[], [])),
-        ("Total", answer("The new size of a list.", [("total", count("The number of users in the list."))])),
+        ("Total", response("The new size of a list.", [("total", count("The number of users in the list."))])),
     ]
 }
 
-pub(super) fn next() -> Shape {
+pub(super) fn next_cursor() -> Shape {
     string_or_null("The cursor of the next page, or null at the end.")
 }
 
@@ -90,7 +90,7 @@ fn presences() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "Presence",
-            answer(
+            response(
                 "A user's presence as others see it.",
                 [
                     ("user", named("UserId")),
@@ -100,8 +100,8 @@ fn presences() -> Vec<(&'static str, Shape)> {
                         "meta",
                         named_as("Meta", "The metadata of the manual status. It is empty while the user is offline."),
                     ),
-                    ("since", at_or_null("When this status began")),
-                    ("last_seen", at_or_null("When an offline user was last seen")),
+                    ("since", timestamp_or_null("When this status began")),
+                    ("last_seen", timestamp_or_null("When an offline user was last seen")),
                     ("devices", list(named("Device"))),
                     (
                         "version",
@@ -116,9 +116,12 @@ fn presences() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Presences",
-            answer("Presences in request order, including duplicates.", [("presences", list(named("Presence")))]),
+            response("Presences in request order, including duplicates.", [("presences", list(named("Presence")))]),
         ),
-        ("PresencePage", answer("A page of presences.", [("presences", list(named("Presence"))), ("next", next())])),
+        (
+            "PresencePage",
+            response("A page of presences.", [("presences", list(named("Presence"))), ("next", next_cursor())]),
+        ),
         (
             "PresenceQuery",
             request(
@@ -129,36 +132,39 @@ fn presences() -> Vec<(&'static str, Shape)> {
         ),
         (
             "HistoryEntry",
-            answer(
+            response(
                 "A change of a user's presence.",
                 [
                     ("version", count("The version of the presence after the change.")),
-                    ("at", at("When it changed")),
+                    ("at", timestamp("When it changed")),
                     ("status", named("HistoryStatus")),
                     ("text", string_or_null("The text after the change.")),
                     ("reason", named("HistoryReason")),
                 ],
             ),
         ),
-        ("History", answer("Changes, newest first.", [("entries", list(named("HistoryEntry"))), ("next", next())])),
+        (
+            "History",
+            response("Changes, newest first.", [("entries", list(named("HistoryEntry"))), ("next", next_cursor())]),
+        ),
     ]
 }
 
 /// The request fields that set a session's activity and status.
-fn carried() -> [(&'static str, Shape); 3] {
+fn session_fields() -> [(&'static str, Shape); 3] {
     [
         ("activity", named_or_null("Activity", "The activity of the device.")),
         ("status", named_or_null("SessionStatus", "The session status.")),
-        ("text", line_or_null(limits::TEXT_MAX_BYTES)),
+        ("text", text_or_null(limits::TEXT_MAX_BYTES)),
     ]
 }
 
 fn sessions() -> Vec<(&'static str, Shape)> {
-    let [activity, status, text] = carried();
+    let [activity, status, text] = session_fields();
     vec![
         (
             "Session",
-            answer(
+            response(
                 "A live session.",
                 [
                     ("session", named("SessionId")),
@@ -167,14 +173,14 @@ fn sessions() -> Vec<(&'static str, Shape)> {
                     ("status", named("SessionStatus")),
                     ("text", string_or_null("Shown with the session's dnd status if the manual status has no text.")),
                     ("kind", named("SessionKind")),
-                    ("opened", at("When the session was opened")),
-                    ("last_heartbeat", at("When the session was last known to be alive")),
+                    ("opened", timestamp("When the session was opened")),
+                    ("last_heartbeat", timestamp("When the session was last known to be alive")),
                 ],
             ),
         ),
         (
             "Sessions",
-            answer("Sessions in the order in which they were opened.", [("sessions", list(named("Session")))]),
+            response("Sessions in the order in which they were opened.", [("sessions", list(named("Session")))]),
         ),
         (
             "OpenSession",
@@ -187,7 +193,7 @@ fn sessions() -> Vec<(&'static str, Shape)> {
         ),
         (
             "OpenedSession",
-            answer(
+            response(
                 "The session that was opened. It ends if no heartbeat arrives within ttl_ms.",
                 [
                     ("session", named("SessionId")),
@@ -202,7 +208,7 @@ fn sessions() -> Vec<(&'static str, Shape)> {
                 "A heartbeat, optionally with a new activity. If `status` is present, it replaces the session's \
                  status and text. Otherwise both are unchanged.",
                 &[],
-                carried(),
+                session_fields(),
             ),
         ),
     ]
@@ -212,7 +218,7 @@ fn sessions() -> Vec<(&'static str, Shape)> {
 pub(crate) fn status_fields() -> [(&'static str, Shape); 4] {
     [
         ("status", named("ManualStatus")),
-        ("text", line_or_null(limits::TEXT_MAX_BYTES)),
+        ("text", text_or_null(limits::TEXT_MAX_BYTES)),
         ("meta", meta_or_null(limits::STATUS_META_MAX_BYTES)),
         (
             "expires_in_s",
@@ -233,19 +239,19 @@ fn status() -> Vec<(&'static str, Shape)> {
         ),
         (
             "StatusSetting",
-            answer(
+            response(
                 "The user's manual status.",
                 [
                     ("status", named("ManualStatus")),
                     ("text", string_or_null("Shown while the user is not offline.")),
                     ("meta", named_as("Meta", "Shown while the user is not offline.")),
-                    ("expires_at", at_or_null("When the manual status expires")),
+                    ("expires_at", timestamp_or_null("When the manual status expires")),
                 ],
             ),
         ),
         (
             "Status",
-            answer(
+            response(
                 "The user's manual status, and the presence that others see.",
                 [("setting", named("StatusSetting")), ("presence", named("Presence"))],
             ),
@@ -254,7 +260,7 @@ fn status() -> Vec<(&'static str, Shape)> {
 }
 
 fn lists() -> Vec<(&'static str, Shape)> {
-    let listed = |text| answer(text, [("user", named("UserId")), ("added", at("When the user was added"))]);
+    let listed = |text| response(text, [("user", named("UserId")), ("added", timestamp("When the user was added"))]);
     let ids =
         |text| one_of(text, [list_of_at_most(limits::LIST_CHANGE_MAX_IDS, named("UserId")), super::schema::null()]);
     vec![
@@ -270,17 +276,17 @@ fn lists() -> Vec<(&'static str, Shape)> {
         ("Contact", listed("A user who is allowed to see this user's presence.")),
         (
             "Contacts",
-            answer(
+            response(
                 "A page of contacts, sorted by user ID in byte order.",
-                [("contacts", list(named("Contact"))), ("next", next())],
+                [("contacts", list(named("Contact"))), ("next", next_cursor())],
             ),
         ),
         ("Block", listed("A blocked user.")),
         (
             "Blocks",
-            answer(
+            response(
                 "A page of blocked users, sorted by user ID in byte order.",
-                [("blocks", list(named("Block"))), ("next", next())],
+                [("blocks", list(named("Block"))), ("next", next_cursor())],
             ),
         ),
     ]
@@ -300,7 +306,7 @@ fn settings() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Privacy",
-            answer(
+            response(
                 "Who can see the details of the presence.",
                 [("last_seen", named_as("Audience", LAST_SEEN)), ("devices", named_as("Audience", DEVICES))],
             ),
@@ -311,14 +317,14 @@ fn settings() -> Vec<(&'static str, Shape)> {
                 "The new profile. Replaces all fields of the previous one.",
                 &[],
                 [
-                    ("name", line_or_null(limits::PROFILE_NAME_MAX_BYTES)),
+                    ("name", text_or_null(limits::PROFILE_NAME_MAX_BYTES)),
                     ("meta", meta_or_null(limits::PROFILE_META_MAX_BYTES)),
                 ],
             ),
         ),
         (
             "Profile",
-            answer("A user's profile.", [("name", string_or_null("The display name.")), ("meta", named("Meta"))]),
+            response("A user's profile.", [("name", string_or_null("The display name.")), ("meta", named("Meta"))]),
         ),
     ]
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     api::Api,
-    http::request::{Answered, BYTES, Call, Need, json},
+    http::request::{BYTES, Call, HandlerResult, Permission, json},
     problem::Problem,
 };
 use axum::{
@@ -21,24 +21,24 @@ use std::convert::Infallible;
 struct EmptyObject {}
 
 /// `GET /v1/cluster/status`
-pub(crate) async fn status(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Admin)?;
+pub(crate) async fn status(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Admin)?;
     call.query(&[])?;
     call.charge(0)?;
     json(StatusCode::OK, &call.service().cluster_status().await)
 }
 
 /// `GET /v1/cluster/figures`
-pub(crate) async fn figures(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Admin)?;
+pub(crate) async fn stats(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Admin)?;
     call.query(&[])?;
     call.charge(0)?;
-    json(StatusCode::OK, &call.service().cluster_figures().await)
+    json(StatusCode::OK, &call.service().cluster_stats().await)
 }
 
 /// `GET /v1/cluster/locate/{user}`
-pub(crate) async fn locate(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Admin)?;
+pub(crate) async fn locate(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Admin)?;
     let user = call.located_user()?;
     call.query(&[])?;
     call.charge(0)?;
@@ -46,31 +46,31 @@ pub(crate) async fn locate(State(api): State<Api>, request: Request) -> Answered
 }
 
 /// `POST /v1/cluster/nodes/{name}/drain`
-pub(crate) async fn drain(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Admin).await?;
+pub(crate) async fn drain(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Admin).await?;
     let node = call.node(NodeName::new)?;
-    call.nothing_else()?;
+    call.expect_empty()?;
     call.charge(0)?;
     call.service().drain(&node).await?;
     json(StatusCode::ACCEPTED, &EmptyObject {})
 }
 
 /// `DELETE /v1/cluster/nodes/{name}`
-pub(crate) async fn remove(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Admin).await?;
+pub(crate) async fn remove(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Admin).await?;
     let node = call.node(NodeName::new)?;
-    call.nothing_else()?;
+    call.expect_empty()?;
     call.charge(0)?;
     call.service().remove(&node).await?;
     json(StatusCode::ACCEPTED, &EmptyObject {})
 }
 
 /// `POST /v1/cluster/repair`
-pub(crate) async fn repair(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Admin).await?;
+pub(crate) async fn repair(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Admin).await?;
     let mut body = call.members()?;
     let lost = body.nodes("lost")?.unwrap_or_default();
-    let dry_run = body.word("dry_run", "must be true or false")?.unwrap_or(false);
+    let dry_run = body.keyword("dry_run", "must be true or false")?.unwrap_or(false);
     body.finish()?;
     if !(1..=MEMBERS_MAX).contains(&lost.len()) {
         return Err(Problem::invalid("lost", format_args!("must name 1 to {MEMBERS_MAX} nodes")));
@@ -80,9 +80,9 @@ pub(crate) async fn repair(State(api): State<Api>, request: Request) -> Answered
 }
 
 /// `GET /v1/cluster/backup`
-pub(crate) async fn backup(State(api): State<Api>, request: Request) -> Answered {
+pub(crate) async fn backup(State(api): State<Api>, request: Request) -> HandlerResult {
     let head = request.method() == Method::HEAD;
-    let call = Call::read(api, request, Need::Admin)?;
+    let call = Call::read(api, request, Permission::Admin)?;
     call.query(&[])?;
     call.charge(0)?;
     let body =
@@ -91,8 +91,8 @@ pub(crate) async fn backup(State(api): State<Api>, request: Request) -> Answered
 }
 
 /// `POST /v1/cluster/restore`
-pub(crate) async fn restore(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write_bytes(api, request, Need::Admin).await?;
+pub(crate) async fn restore(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write_bytes(api, request, Permission::Admin).await?;
     let overwrite = match call.query(&["overwrite"])?.get("overwrite") {
         None | Some("false") => false,
         Some("true") => true,

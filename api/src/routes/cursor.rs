@@ -1,6 +1,6 @@
 //! Cursors for reading lists page by page. They are opaque to clients: base64url of the kind of list and a position.
 
-use crate::{problem::Problem, rooms::RoomTotal, service::UserPlace};
+use crate::{problem::Problem, rooms::RoomTotal, service::UserPosition};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use rollcall_presence::{ListKind, MemberId, PartitionId, RoomId, UserId};
 
@@ -25,9 +25,11 @@ pub(crate) fn after_user(list: ListKind, user: &UserId) -> String {
     encode(tag(list), user)
 }
 
-/// The user after which the page starts, if the id is valid at protocol version `rules`.
-pub(crate) fn to_user(list: ListKind, cursor: &str, rules: u16) -> Result<UserId, Problem> {
-    decode(tag(list), cursor).and_then(|user| UserId::new_for_protocol_version(rules, &user).ok()).ok_or_else(malformed)
+/// The user after which the page starts, if the id is valid at protocol version `protocol_version`.
+pub(crate) fn to_user(list: ListKind, cursor: &str, protocol_version: u16) -> Result<UserId, Problem> {
+    decode(tag(list), cursor)
+        .and_then(|user| UserId::new_for_protocol_version(protocol_version, &user).ok())
+        .ok_or_else(malformed)
 }
 
 /// The cursor of the page that starts before the history entry `seq`.
@@ -40,20 +42,21 @@ pub(crate) fn to_entry(cursor: &str) -> Result<u64, Problem> {
     decode(HISTORY, cursor).and_then(|seq| seq.parse().ok()).ok_or_else(malformed)
 }
 
-/// The cursor of the page of all users that starts at `place`.
-pub(crate) fn after_place(place: &UserPlace) -> String {
+/// The cursor of the page of all users that starts at `position`.
+pub(crate) fn after_position(position: &UserPosition) -> String {
     // No user id contains a slash.
-    encode(USERS, &format!("{}/{}", place.partition.0, place.after.as_deref().unwrap_or_default()))
+    encode(USERS, &format!("{}/{}", position.partition.0, position.after.as_deref().unwrap_or_default()))
 }
 
-/// The position at which the page of all users starts, if its id is valid at protocol version `rules`.
-pub(crate) fn to_place(cursor: &str, rules: u16) -> Result<UserPlace, Problem> {
-    let place = |text: String| {
+/// The position at which the page of all users starts, if its id is valid at protocol version `protocol_version`.
+pub(crate) fn to_position(cursor: &str, protocol_version: u16) -> Result<UserPosition, Problem> {
+    let position = |text: String| {
         let (partition, user) = text.split_once('/')?;
-        let after = if user.is_empty() { None } else { Some(UserId::new_for_protocol_version(rules, user).ok()?) };
-        Some(UserPlace { partition: PartitionId(partition.parse().ok()?), after })
+        let after =
+            if user.is_empty() { None } else { Some(UserId::new_for_protocol_version(protocol_version, user).ok()?) };
+        Some(UserPosition { partition: PartitionId(partition.parse().ok()?), after })
     };
-    decode(USERS, cursor).and_then(place).ok_or_else(malformed)
+    decode(USERS, cursor).and_then(position).ok_or_else(malformed)
 }
 
 /// The cursor of the page of a room that starts after `member`.
@@ -73,11 +76,11 @@ pub(crate) fn after_room(last: &RoomTotal) -> String {
 
 /// The room after which the page starts, with its size then.
 pub(crate) fn to_room(cursor: &str) -> Result<RoomTotal, Problem> {
-    let place = |text: String| {
+    let position = |text: String| {
         let (total, room) = text.split_once('/')?;
         Some(RoomTotal { total: total.parse().ok()?, room: RoomId::new(room).ok()? })
     };
-    decode(ROOMS, cursor).and_then(place).ok_or_else(malformed)
+    decode(ROOMS, cursor).and_then(position).ok_or_else(malformed)
 }
 
 fn encode(tag: char, position: &str) -> String {
@@ -111,8 +114,8 @@ mod tests {
         let member = MemberId::from_hash([7; 12]);
         assert_eq!(to_member(&after_member(&member)).unwrap(), member);
         for after in [None, Some(user)] {
-            let place = UserPlace { partition: PartitionId(1_023), after };
-            assert_eq!(to_place(&after_place(&place), PROTOCOL_VERSION).unwrap(), place);
+            let position = UserPosition { partition: PartitionId(1_023), after };
+            assert_eq!(to_position(&after_position(&position), PROTOCOL_VERSION).unwrap(), position);
         }
     }
 
@@ -123,7 +126,7 @@ mod tests {
         for bad in ["", "!", "aGFsbG8", "ä", &"a".repeat(300)] {
             assert!(to_user(ListKind::Contacts, bad, PROTOCOL_VERSION).is_err(), "{bad}");
             assert!(to_entry(bad).is_err(), "{bad}");
-            assert!(to_place(bad, PROTOCOL_VERSION).is_err(), "{bad}");
+            assert!(to_position(bad, PROTOCOL_VERSION).is_err(), "{bad}");
             assert!(to_member(bad).is_err() && to_room(bad).is_err(), "{bad}");
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::{
     api::Api,
-    http::request::{Answered, json},
+    http::request::{HandlerResult, json},
     problem::{Code, Problem},
 };
 use axum::extract::State;
@@ -17,12 +17,12 @@ struct Health {
 const OK: Health = Health { status: "ok" };
 
 /// `GET /healthz`
-pub(crate) async fn lives() -> Answered {
+pub(crate) async fn live() -> HandlerResult {
     json(StatusCode::OK, &OK)
 }
 
 /// `GET /readyz`
-pub(crate) async fn ready(State(api): State<Api>) -> Answered {
+pub(crate) async fn ready(State(api): State<Api>) -> HandlerResult {
     api.shutdown().watch();
     if api.shutdown().is_announced() {
         return Err(Problem::new(Code::Unavailable, "this node is shutting down"));

@@ -4,8 +4,8 @@ use super::cursor;
 use crate::{
     api::Api,
     http::{
-        json_object::bounded,
-        request::{Answered, Call, Need, json, no_content, unexpected},
+        json_object::check_id_count,
+        request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     },
     problem::Problem,
     service::Page,
@@ -39,14 +39,14 @@ struct Total {
     total: u32,
 }
 
-async fn page(list: ListKind, api: Api, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Own)?;
+async fn page(list: ListKind, api: Api, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Own)?;
     let user = call.user()?;
     let query = call.query(&["limit", "cursor"])?;
-    let after = query.get("cursor").map(|c| cursor::to_user(list, c, call.service().rules())).transpose()?;
+    let after = query.get("cursor").map(|c| cursor::to_user(list, c, call.service().protocol_version())).transpose()?;
     call.charge(1)?;
     let Page { items, next } = call.service().list(&user, list, after, query.limit()?).await?;
-    call.has_read(items.len());
+    call.charge_results(items.len());
     let listed = items.iter().map(|(user, added)| ListedUsers { user, added: *added }).collect();
     let next = next.map(|user| cursor::after_user(list, &user));
     match list {
@@ -56,7 +56,7 @@ async fn page(list: ListKind, api: Api, request: Request) -> Answered {
 }
 
 /// Rejects the user's own id, because users cannot add or block themselves.
-fn another(field: &str, user: &UserId, other: &UserId) -> Result<(), Problem> {
+fn reject_self(field: &str, user: &UserId, other: &UserId) -> Result<(), Problem> {
     if user == other { Err(Problem::invalid(field, "must not be the user's own id")) } else { Ok(()) }
 }
 
@@ -66,36 +66,36 @@ async fn write(call: &Call, user: &UserId, changes: ListChanges) -> Result<Comma
     Ok(call.service().write(user, Intent::ChangeList(changes), key).await?)
 }
 
-async fn add(list: ListKind, api: Api, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+async fn add(list: ListKind, api: Api, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let (user, other) = (call.user()?, call.other()?);
-    call.nothing_else()?;
-    another("other", &user, &other)?;
+    call.expect_empty()?;
+    reject_self("other", &user, &other)?;
     write(&call, &user, ListChanges { list, add: vec![other], remove: Vec::new() }).await?;
     no_content()
 }
 
-async fn remove(list: ListKind, api: Api, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+async fn remove(list: ListKind, api: Api, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let (user, other) = (call.user()?, call.other()?);
-    call.nothing_else()?;
+    call.expect_empty()?;
     write(&call, &user, ListChanges { list, add: Vec::new(), remove: vec![other] }).await?;
     no_content()
 }
 
-async fn change(list: ListKind, api: Api, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+async fn change(list: ListKind, api: Api, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let user = call.user()?;
     let mut body = call.members()?;
     let add: BTreeSet<UserId> = body.users("add")?.unwrap_or_default().into_iter().collect();
     let remove: BTreeSet<UserId> = body.users("remove")?.unwrap_or_default().into_iter().collect();
     body.finish()?;
-    bounded("add and remove together", add.len() + remove.len(), limits::LIST_CHANGE_MAX_IDS)?;
+    check_id_count("add and remove together", add.len() + remove.len(), limits::LIST_CHANGE_MAX_IDS)?;
     if let Some(both) = add.intersection(&remove).next() {
         return Err(Problem::invalid("remove", format_args!("{both} cannot be in both add and remove")));
     }
     for (field, ids) in [("add", &add), ("remove", &remove)] {
-        ids.iter().try_for_each(|other| another(field, &user, other))?;
+        ids.iter().try_for_each(|other| reject_self(field, &user, other))?;
     }
     let changes = ListChanges { list, add: add.into_iter().collect(), remove: remove.into_iter().collect() };
     match write(&call, &user, changes).await? {
@@ -106,16 +106,16 @@ async fn change(list: ListKind, api: Api, request: Request) -> Answered {
 
 macro_rules! list_calls {
     ($($list:ident: $page:ident $change:ident $add:ident $remove:ident;)*) => {$(
-        pub(crate) async fn $page(State(api): State<Api>, request: Request) -> Answered {
+        pub(crate) async fn $page(State(api): State<Api>, request: Request) -> HandlerResult {
             page(ListKind::$list, api, request).await
         }
-        pub(crate) async fn $change(State(api): State<Api>, request: Request) -> Answered {
+        pub(crate) async fn $change(State(api): State<Api>, request: Request) -> HandlerResult {
             change(ListKind::$list, api, request).await
         }
-        pub(crate) async fn $add(State(api): State<Api>, request: Request) -> Answered {
+        pub(crate) async fn $add(State(api): State<Api>, request: Request) -> HandlerResult {
             add(ListKind::$list, api, request).await
         }
-        pub(crate) async fn $remove(State(api): State<Api>, request: Request) -> Answered {
+        pub(crate) async fn $remove(State(api): State<Api>, request: Request) -> HandlerResult {
             remove(ListKind::$list, api, request).await
         }
     )*};

@@ -2,7 +2,7 @@
 
 use crate::{
     api::Api,
-    http::{header_list, page_headers::page, request::Answered},
+    http::{header_list, page_headers::page, request::HandlerResult},
     openapi,
     problem::{Code, Problem},
 };
@@ -71,7 +71,7 @@ pub(crate) async fn docs() -> Response {
 }
 
 /// `GET /docs/{file}`
-pub(crate) async fn docs_file(Path(name): Path<String>, headers: HeaderMap) -> Answered {
+pub(crate) async fn docs_file(Path(name): Path<String>, headers: HeaderMap) -> HandlerResult {
     file(&[VIEWER, DOCS_SCRIPT, DOCS_STYLE], &name, &headers)
 }
 
@@ -81,28 +81,28 @@ pub(crate) async fn dashboard() -> Response {
 }
 
 /// `GET /dashboard/{file}`
-pub(crate) async fn dashboard_file(Path(name): Path<String>, headers: HeaderMap) -> Answered {
+pub(crate) async fn dashboard_file(Path(name): Path<String>, headers: HeaderMap) -> HandlerResult {
     file(&DASHBOARD, &name, &headers)
 }
 
-fn file(files: &[File], name: &str, headers: &HeaderMap) -> Answered {
+fn file(files: &[File], name: &str, headers: &HeaderMap) -> HandlerResult {
     let found = files.iter().find(|file| file.name == name);
     let file = found.ok_or_else(|| Problem::new(Code::NotFound, "no such file"))?;
     let Some(gzip) = file.gzip else { return Ok(page(file.kind, file.bytes)) };
-    let packed = takes_gzip(headers);
-    let mut response = page(file.kind, if packed { gzip } else { file.bytes });
-    let answer = response.headers_mut();
-    answer.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
+    let use_gzip = accepts_gzip(headers);
+    let mut response = page(file.kind, if use_gzip { gzip } else { file.bytes });
+    let response_headers = response.headers_mut();
+    response_headers.insert(header::VARY, HeaderValue::from_static("Accept-Encoding"));
     // The files belong to one build. After an update, browsers load the new files within an hour.
-    answer.insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
-    if packed {
-        answer.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    response_headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("public, max-age=3600"));
+    if use_gzip {
+        response_headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
     Ok(response)
 }
 
 /// Whether the client accepts gzip: it lists gzip with a quality other than zero.
-fn takes_gzip(headers: &HeaderMap) -> bool {
+fn accepts_gzip(headers: &HeaderMap) -> bool {
     header_list::members(headers, &header::ACCEPT_ENCODING).any(|coding| {
         let mut pieces = coding.split(';').map(str::trim);
         let gzip = pieces.next().is_some_and(|name| name.eq_ignore_ascii_case("gzip"));
@@ -116,11 +116,11 @@ mod tests {
 
     #[test]
     fn gzip_is_sent_only_to_whom_takes_it() {
-        let asked = |with: &str| {
+        let requested = |with: &str| {
             let headers = HeaderMap::from_iter([(header::ACCEPT_ENCODING, HeaderValue::from_str(with).unwrap())]);
             file(&[VIEWER], "viewer.js", &headers).unwrap().headers().contains_key(header::CONTENT_ENCODING)
         };
-        assert!(asked("gzip") && asked("br, GZIP;q=0.5"));
-        assert!(!asked("br") && !asked("gzip;q=0") && !asked("xgzip"));
+        assert!(requested("gzip") && requested("br, GZIP;q=0.5"));
+        assert!(!requested("br") && !requested("gzip;q=0") && !requested("xgzip"));
     }
 }

@@ -4,11 +4,11 @@ use super::cursor;
 use crate::{
     api::Api,
     http::{
-        json_object::{INTEGER_MAX, bounded},
-        request::{Answered, Call, Need, json, no_content},
+        json_object::{INTEGER_MAX, check_id_count},
+        request::{Call, HandlerResult, Permission, json, no_content},
     },
     problem::{Code, Problem},
-    service::{HistoryQuery, Page, Seen},
+    service::{HistoryQuery, Page, VisiblePresence},
     wire::PresenceJson,
 };
 use axum::extract::{Request, State};
@@ -43,25 +43,25 @@ struct Entries<'a> {
 }
 
 /// `GET /v1/users/{user}/presence`
-pub(crate) async fn presence(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Token)?;
+pub(crate) async fn presence(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Token)?;
     let user = call.user()?;
     call.query(&[])?;
     call.charge(1)?;
     let seen = call.service().presences(&call.viewer(), std::slice::from_ref(&user)).await?;
     match seen.first() {
-        Some(Seen { presence, stale }) => json(StatusCode::OK, &PresenceJson::new(presence, *stale)),
+        Some(VisiblePresence { presence, stale }) => json(StatusCode::OK, &PresenceJson::new(presence, *stale)),
         None => Err(Problem::new(Code::Internal, "internal error")),
     }
 }
 
 /// `POST /v1/presence/query`
-pub(crate) async fn query(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Token).await?;
+pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Token).await?;
     let mut body = call.members()?;
     let users = body.users("users")?.ok_or_else(|| Problem::invalid("users", "is required"))?;
     body.finish()?;
-    bounded("users", users.len(), limits::QUERY_MAX_IDS)?;
+    check_id_count("users", users.len(), limits::QUERY_MAX_IDS)?;
     call.charge(users.len())?;
     let seen = call.service().presences(&call.viewer(), &users).await?;
     let presences = seen.iter().map(|s| PresenceJson::new(&s.presence, s.stale)).collect();
@@ -69,8 +69,8 @@ pub(crate) async fn query(State(api): State<Api>, request: Request) -> Answered 
 }
 
 /// `GET /v1/users/{user}/history`
-pub(crate) async fn history(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Own)?;
+pub(crate) async fn history(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Own)?;
     let user = call.user()?;
     let given = call.query(&["from", "to", "limit", "cursor"])?;
     let query = HistoryQuery {
@@ -81,16 +81,16 @@ pub(crate) async fn history(State(api): State<Api>, request: Request) -> Answere
     };
     call.charge(1)?;
     let Page { items, next } = call.service().history(&user, query).await?;
-    call.has_read(items.len());
+    call.charge_results(items.len());
     let next = next.map(cursor::before_entry);
     json(StatusCode::OK, &Entries { entries: items.iter().map(EntryJson::from).collect(), next })
 }
 
 /// `DELETE /v1/users/{user}`
-pub(crate) async fn delete_user(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Service).await?;
+pub(crate) async fn delete_user(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Service).await?;
     let user = call.user()?;
-    call.nothing_else()?;
+    call.expect_empty()?;
     let key = call.key()?;
     call.charge_write(0)?;
     call.service().write(&user, Intent::DeleteUser, key).await?;

@@ -2,7 +2,7 @@
 
 use crate::{
     api::Api,
-    http::request::{Answered, Call, Need, json, unexpected},
+    http::request::{Call, HandlerResult, Permission, json, unexpected},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
@@ -17,33 +17,33 @@ struct PrivacyJson {
     devices: Audience,
 }
 
-fn answer(privacy: Privacy) -> Answered {
+fn respond(privacy: Privacy) -> HandlerResult {
     json(StatusCode::OK, &PrivacyJson { last_seen: privacy.last_seen, devices: privacy.devices })
 }
 
 /// `GET /v1/users/{user}/privacy`
-pub(crate) async fn get(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Own)?;
+pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Own)?;
     let user = call.user()?;
     call.query(&[])?;
     call.charge(0)?;
-    answer(call.service().privacy(&user).await?)
+    respond(call.service().privacy(&user).await?)
 }
 
 /// `PUT /v1/users/{user}/privacy`
-pub(crate) async fn put(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let user = call.user()?;
     let mut body = call.members()?;
     let privacy = Privacy {
-        last_seen: body.word("last_seen", AUDIENCES)?.unwrap_or(Audience::Contacts),
-        devices: body.word("devices", AUDIENCES)?.unwrap_or(Audience::Contacts),
+        last_seen: body.keyword("last_seen", AUDIENCES)?.unwrap_or(Audience::Contacts),
+        devices: body.keyword("devices", AUDIENCES)?.unwrap_or(Audience::Contacts),
     };
     body.finish()?;
     let key = call.key()?;
     call.charge_write(0)?;
     match call.service().write(&user, Intent::PutPrivacy(privacy), key).await? {
-        CommandReply::Privacy(privacy) => answer(privacy),
+        CommandReply::Privacy(privacy) => respond(privacy),
         other => Err(unexpected(&other)),
     }
 }

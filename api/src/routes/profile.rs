@@ -2,7 +2,7 @@
 
 use crate::{
     api::Api,
-    http::request::{Answered, Call, Need, json, no_content, unexpected},
+    http::request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     wire::raw,
 };
 use axum::extract::{Request, State};
@@ -17,42 +17,42 @@ struct ProfileJson<'a> {
     meta: &'a RawValue,
 }
 
-fn answer(profile: &Profile) -> Answered {
+fn respond(profile: &Profile) -> HandlerResult {
     json(StatusCode::OK, &ProfileJson { name: profile.name.as_deref(), meta: raw(profile.meta.as_json()) })
 }
 
 /// `GET /v1/users/{user}/profile`
-pub(crate) async fn get(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Token)?;
+pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Token)?;
     let user = call.user()?;
     call.query(&[])?;
     call.charge(1)?;
-    answer(&call.service().profile(&call.viewer(), &user).await?)
+    respond(&call.service().profile(&call.viewer(), &user).await?)
 }
 
 /// `PUT /v1/users/{user}/profile`
-pub(crate) async fn put(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let user = call.user()?;
     let mut body = call.members()?;
     let profile = Profile {
-        name: body.line("name", limits::PROFILE_NAME_MAX_BYTES)?,
+        name: body.single_line("name", limits::PROFILE_NAME_MAX_BYTES)?,
         meta: body.meta("meta", limits::PROFILE_META_MAX_BYTES)?,
     };
     body.finish()?;
     let key = call.key()?;
     call.charge_write(0)?;
     match call.service().write(&user, Intent::PutProfile(profile), key).await? {
-        CommandReply::Profile(profile) => answer(&profile),
+        CommandReply::Profile(profile) => respond(&profile),
         other => Err(unexpected(&other)),
     }
 }
 
 /// `DELETE /v1/users/{user}/profile`
-pub(crate) async fn delete(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+pub(crate) async fn delete(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let user = call.user()?;
-    call.nothing_else()?;
+    call.expect_empty()?;
     let key = call.key()?;
     call.charge_write(0)?;
     call.service().write(&user, Intent::DeleteProfile, key).await?;

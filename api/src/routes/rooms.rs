@@ -4,8 +4,8 @@ use super::cursor;
 use crate::{
     api::Api,
     http::{
-        json_object::bounded,
-        request::{Answered, Call, Need, json, no_content},
+        json_object::check_id_count,
+        request::{Call, HandlerResult, Permission, json, no_content},
     },
     problem::Problem,
     rooms::{MemberPage, RoomPage, RoomSummary},
@@ -38,8 +38,8 @@ struct Totals {
 }
 
 /// `GET /v1/rooms/{room}`
-pub(crate) async fn members(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Service)?;
+pub(crate) async fn members(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Service)?;
     let room = call.room()?;
     let query = call.query(&["limit", "cursor"])?;
     let after: Option<MemberId> = query.get("cursor").map(cursor::to_member).transpose()?;
@@ -51,8 +51,8 @@ pub(crate) async fn members(State(api): State<Api>, request: Request) -> Answere
 }
 
 /// `GET /v1/rooms`
-pub(crate) async fn list(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Service)?;
+pub(crate) async fn list(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Service)?;
     let query = call.query(&["limit", "cursor"])?;
     let after = query.get("cursor").map(cursor::to_room).transpose()?;
     let limit = query.limit()?;
@@ -62,22 +62,22 @@ pub(crate) async fn list(State(api): State<Api>, request: Request) -> Answered {
 }
 
 /// `POST /v1/rooms/query`
-pub(crate) async fn query(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Service).await?;
+pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Service).await?;
     let mut body = call.members()?;
     let rooms = body.rooms("rooms")?.ok_or_else(|| Problem::invalid("rooms", "is required"))?;
     body.finish()?;
-    bounded("rooms", rooms.len(), limits::QUERY_MAX_IDS)?;
+    check_id_count("rooms", rooms.len(), limits::QUERY_MAX_IDS)?;
     call.charge(rooms.len())?;
     let rooms = call.service().room_totals(&rooms).await?;
     json(StatusCode::OK, &Totals { rooms })
 }
 
 /// `DELETE /v1/rooms/{room}/users/{user}`
-pub(crate) async fn remove_user(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Service).await?;
+pub(crate) async fn remove_user(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Service).await?;
     let (room, user) = (call.room()?, call.room_user()?);
-    call.nothing_else()?;
+    call.expect_empty()?;
     call.charge(1)?;
     call.service().remove_from_room(&room, &user).await?;
     no_content()

@@ -5,7 +5,7 @@ use crate::{
     clock::now_ms,
     http::{
         json_object::ObjectMembers,
-        request::{Answered, Call, Need, json, no_content, unexpected},
+        request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     },
     problem::{Code, Problem},
     service::{LiveSession, ServiceError},
@@ -51,32 +51,32 @@ struct ListedSessions {
 
 impl From<LiveSession> for ListedSessions {
     fn from(live: LiveSession) -> Self {
-        let LiveSession { session, device, activity, carried, kind, opened, last_heartbeat } = live;
-        let SessionStatus { status, text } = carried;
+        let LiveSession { session, device, activity, session_status, kind, opened, last_heartbeat } = live;
+        let SessionStatus { status, text } = session_status;
         Self { session, device, activity, status, text, kind, opened, last_heartbeat }
     }
 }
 
 /// Reads the session status and its text. `absent` is the status if the client sends none; if both are missing, the session status
 /// is unchanged.
-pub(crate) fn carried(
+pub(crate) fn session_status(
     members: &mut ObjectMembers<'_>,
     absent: Option<SessionStatusKind>,
 ) -> Result<Option<SessionStatus>, Problem> {
-    let status = members.word("status", "must be \"online\" or \"dnd\"")?.or(absent);
-    let text = members.line("text", limits::TEXT_MAX_BYTES)?;
-    let carried = status.map(|status| SessionStatus { status, text });
-    if members.rules() >= PROTOCOL_WITH_SESSION_STATUS {
-        return Ok(carried);
+    let status = members.keyword("status", "must be \"online\" or \"dnd\"")?.or(absent);
+    let text = members.single_line("text", limits::TEXT_MAX_BYTES)?;
+    let session_status = status.map(|status| SessionStatus { status, text });
+    if members.protocol_version() >= PROTOCOL_WITH_SESSION_STATUS {
+        return Ok(session_status);
     }
-    match carried.filter(|carried| *carried != SessionStatus::default()) {
+    match session_status.filter(|session_status| *session_status != SessionStatus::default()) {
         Some(_) => Err(Problem::invalid("status", "is not supported until every node in the cluster is upgraded")),
         None => Ok(None), // no session has a session status yet
     }
 }
 
 /// Creates an unguessable session id.
-fn fresh_id() -> Result<SessionId, Problem> {
+fn generate_id() -> Result<SessionId, Problem> {
     let mut bytes = [0; ID_BYTES];
     let random = getrandom::fill(&mut bytes).ok().and_then(|()| SessionId::new(&URL_SAFE_NO_PAD.encode(bytes)).ok());
     random.ok_or_else(|| Problem::new(Code::Internal, "cannot generate a random session id"))
@@ -88,18 +88,18 @@ pub(crate) fn unknown_device() -> Result<Device, Problem> {
 }
 
 /// `POST /v1/users/{user}/sessions`
-pub(crate) async fn open(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+pub(crate) async fn open(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let user = call.user()?;
     let mut body = call.members()?;
     let device = body.id("device", Device::new)?.map_or_else(unknown_device, Ok)?;
-    let activity = body.word("activity", ACTIVITIES)?.unwrap_or(Activity::Active);
-    let carried =
-        carried(&mut body, Some(SessionStatusKind::Online))?.filter(|carried| *carried != SessionStatus::default());
+    let activity = body.keyword("activity", ACTIVITIES)?.unwrap_or(Activity::Active);
+    let session_status = session_status(&mut body, Some(SessionStatusKind::Online))?
+        .filter(|session_status| *session_status != SessionStatus::default());
     body.finish()?;
-    let session = fresh_id()?;
-    let intent = match carried {
-        Some(carried) => Intent::OpenSessionWithStatus { session, device, activity, session_status: carried },
+    let session = generate_id()?;
+    let intent = match session_status {
+        Some(session_status) => Intent::OpenSessionWithStatus { session, device, activity, session_status },
         None => {
             let kind = SessionKind::Http;
             Intent::OpenSession { session, device, activity, kind, held_by: None, resume_hash: None }
@@ -114,36 +114,36 @@ pub(crate) async fn open(State(api): State<Api>, request: Request) -> Answered {
     let presence = &call.api().options().presence;
     let opened =
         CreatedSession { session: &session, heartbeat_ms: presence.heartbeat_ms, ttl_ms: presence.session_ttl_ms };
-    let mut answer = json(StatusCode::CREATED, &opened)?;
+    let mut response = json(StatusCode::CREATED, &opened)?;
     // `|` is the only character of these ids that a path must escape.
     let user = user.as_str().replace('|', "%7C");
     if let Ok(location) = HeaderValue::try_from(format!("/v1/users/{user}/sessions/{session}")) {
-        answer.headers_mut().insert(header::LOCATION, location);
+        response.headers_mut().insert(header::LOCATION, location);
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// `PUT /v1/users/{user}/sessions/{session}`
-pub(crate) async fn heartbeat(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+pub(crate) async fn heartbeat(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let (user, session) = (call.user()?, call.session()?);
     let mut body = call.members()?;
-    let activity = body.word("activity", ACTIVITIES)?;
-    let carried = carried(&mut body, None)?;
+    let activity = body.keyword("activity", ACTIVITIES)?;
+    let session_status = session_status(&mut body, None)?;
     body.finish()?;
     let key = call.key()?;
     let session = session.ok_or(ServiceError::UnknownSession)?;
     // A heartbeat that changes nothing is never written to disk.
-    if activity.is_some() || carried.is_some() { call.charge_write(0) } else { call.charge(0) }?;
-    call.service().heartbeat(&user, &session, activity, carried, key).await?;
+    if activity.is_some() || session_status.is_some() { call.charge_write(0) } else { call.charge(0) }?;
+    call.service().heartbeat(&user, &session, activity, session_status, key).await?;
     no_content()
 }
 
 /// `DELETE /v1/users/{user}/sessions/{session}`
-pub(crate) async fn end(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+pub(crate) async fn end(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let (user, session) = (call.user()?, call.session()?);
-    call.nothing_else()?;
+    call.expect_empty()?;
     let key = call.key()?;
     if let Some(session) = session {
         let intent = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: now_ms() };
@@ -154,8 +154,8 @@ pub(crate) async fn end(State(api): State<Api>, request: Request) -> Answered {
 }
 
 /// `GET /v1/users/{user}/sessions`
-pub(crate) async fn list(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Own)?;
+pub(crate) async fn list(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Own)?;
     let user = call.user()?;
     call.query(&[])?;
     call.charge(0)?;
@@ -169,14 +169,15 @@ mod tests {
 
     #[test]
     fn a_text_alone_is_carried_by_a_new_session_and_changes_no_other() {
-        let read =
-            |json: &str, rules, absent| carried(&mut ObjectMembers::parse(json.as_bytes(), "body", rules)?, absent);
+        let read = |json: &str, protocol_version, absent| {
+            session_status(&mut ObjectMembers::parse(json.as_bytes(), "body", protocol_version)?, absent)
+        };
         let (new, text) = (Some(SessionStatusKind::Online), r#"{"text":"at work"}"#);
         let at_work = SessionStatus { status: SessionStatusKind::Online, text: Some("at work".into()) };
-        let rules = PROTOCOL_WITH_SESSION_STATUS;
-        assert_eq!(read(text, rules, new).unwrap(), Some(at_work));
-        assert_eq!(read(text, rules, None).unwrap(), None);
-        assert!(read(text, rules - 1, new).is_err(), "some node would not know it");
-        assert_eq!(read("{}", rules - 1, new).unwrap(), None, "a client that names neither is served");
+        let protocol_version = PROTOCOL_WITH_SESSION_STATUS;
+        assert_eq!(read(text, protocol_version, new).unwrap(), Some(at_work));
+        assert_eq!(read(text, protocol_version, None).unwrap(), None);
+        assert!(read(text, protocol_version - 1, new).is_err(), "some node would not know it");
+        assert_eq!(read("{}", protocol_version - 1, new).unwrap(), None, "a client that names neither is served");
     }
 }

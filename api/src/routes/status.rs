@@ -4,10 +4,10 @@ use crate::{
     api::Api,
     http::{
         json_object::ObjectMembers,
-        request::{Answered, Call, Need, json, unexpected},
+        request::{Call, HandlerResult, Permission, json, unexpected},
     },
     problem::Problem,
-    service::Seen,
+    service::VisiblePresence,
     wire::{PresenceJson, raw},
 };
 use axum::extract::{Request, State};
@@ -18,14 +18,14 @@ use serde_json::value::RawValue;
 
 /// The manual status on the wire.
 #[derive(Serialize)]
-pub(crate) struct SettingJson<'a> {
+pub(crate) struct ManualStatusJson<'a> {
     status: ManualStatus,
     text: Option<&'a str>,
     meta: &'a RawValue,
     expires_at: Option<UnixMs>,
 }
 
-impl<'a> From<&'a StatusSetting> for SettingJson<'a> {
+impl<'a> From<&'a StatusSetting> for ManualStatusJson<'a> {
     fn from(setting: &'a StatusSetting) -> Self {
         let StatusSetting { status, text, meta, expires_at } = setting;
         Self { status: *status, text: text.as_deref(), meta: raw(meta.as_json()), expires_at: *expires_at }
@@ -34,7 +34,7 @@ impl<'a> From<&'a StatusSetting> for SettingJson<'a> {
 
 #[derive(Serialize)]
 struct StatusJson<'a> {
-    setting: SettingJson<'a>,
+    setting: ManualStatusJson<'a>,
     presence: PresenceJson<'a>,
 }
 
@@ -42,30 +42,30 @@ struct StatusJson<'a> {
 pub(crate) fn read_status(members: &mut ObjectMembers<'_>) -> Result<Intent, Problem> {
     const STATUSES: &str = "must be \"online\", \"away\", \"dnd\" or \"invisible\"";
     Ok(Intent::PutStatus {
-        status: members.word("status", STATUSES)?.ok_or_else(|| Problem::invalid("status", "is required"))?,
-        text: members.line("text", limits::TEXT_MAX_BYTES)?,
+        status: members.keyword("status", STATUSES)?.ok_or_else(|| Problem::invalid("status", "is required"))?,
+        text: members.single_line("text", limits::TEXT_MAX_BYTES)?,
         meta: members.meta("meta", limits::STATUS_META_MAX_BYTES)?,
         expires_in_s: members.integer("expires_in_s", 1, limits::EXPIRES_IN_MAX_S)?,
     })
 }
 
-fn answer(setting: &StatusSetting, presence: &PublicPresence, stale: bool) -> Answered {
+fn respond(setting: &StatusSetting, presence: &PublicPresence, stale: bool) -> HandlerResult {
     json(StatusCode::OK, &StatusJson { setting: setting.into(), presence: PresenceJson::new(presence, stale) })
 }
 
-async fn write(call: &Call, intent: Intent) -> Answered {
+async fn write(call: &Call, intent: Intent) -> HandlerResult {
     let key = call.key()?;
     let user = call.user()?;
     call.charge_write(0)?;
     match call.service().write(&user, intent, key).await? {
-        CommandReply::Status { setting, presence } => answer(&setting, &presence, false),
+        CommandReply::Status { setting, presence } => respond(&setting, &presence, false),
         other => Err(unexpected(&other)),
     }
 }
 
 /// `PUT /v1/users/{user}/status`
-pub(crate) async fn put(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
+pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
     let mut body = call.members()?;
     let intent = read_status(&mut body)?;
     body.finish()?;
@@ -74,18 +74,18 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> Answered {
 }
 
 /// `DELETE /v1/users/{user}/status`
-pub(crate) async fn clear(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::write(api, request, Need::Own).await?;
-    call.nothing_else()?;
+pub(crate) async fn clear(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Own).await?;
+    call.expect_empty()?;
     write(&call, Intent::ClearStatus).await
 }
 
 /// `GET /v1/users/{user}/status`
-pub(crate) async fn get(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Own)?;
+pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Own)?;
     let user = call.user()?;
     call.query(&[])?;
     call.charge(0)?;
-    let (setting, Seen { presence, stale }) = call.service().status(&user).await?;
-    answer(&setting, &presence, stale)
+    let (setting, VisiblePresence { presence, stale }) = call.service().status(&user).await?;
+    respond(&setting, &presence, stale)
 }

@@ -5,10 +5,10 @@ use crate::{
     api::Api,
     http::{
         query::Query,
-        request::{Answered, Call, Need, json},
+        request::{Call, HandlerResult, Permission, json},
     },
     problem::Problem,
-    service::{ByStatus, Page},
+    service::{Page, StatusQuery},
     wire::PresenceJson,
 };
 use axum::extract::{Request, State};
@@ -36,13 +36,13 @@ fn statuses(query: &Query) -> Result<Vec<Status>, Problem> {
 }
 
 /// `GET /v1/users`
-pub(crate) async fn list(State(api): State<Api>, request: Request) -> Answered {
-    let call = Call::read(api, request, Need::Service)?;
+pub(crate) async fn list(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Service)?;
     let query = call.query(&["status", "limit", "cursor"])?;
-    let after = query.get("cursor").map(|c| cursor::to_place(c, call.service().rules())).transpose()?;
-    let wanted = ByStatus { statuses: statuses(&query)?, limit: query.limit()?, after };
+    let after = query.get("cursor").map(|c| cursor::to_position(c, call.service().protocol_version())).transpose()?;
+    let wanted = StatusQuery { statuses: statuses(&query)?, limit: query.limit()?, after };
     call.charge(0)?;
     let Page { items, next } = call.service().users_by_status(wanted).await?;
     let presences = items.iter().map(|presence| PresenceJson::new(presence, false)).collect();
-    json(StatusCode::OK, &Users { presences, next: next.as_ref().map(cursor::after_place) })
+    json(StatusCode::OK, &Users { presences, next: next.as_ref().map(cursor::after_position) })
 }

@@ -3,18 +3,18 @@
 //! A stream starts with a snapshot. A client that reconnects with `Last-Event-ID` receives only what is newer or what
 //! it missed.
 
-mod everybody;
+mod change_feed;
 pub(crate) mod resume;
 mod stream;
 
 use crate::{
     api::Api,
-    everybody::{FollowFrom, FollowedPlace},
+    change_feed::{FeedPosition, FeedStart},
     http::{
-        failed_home::apart,
-        json_object::bounded,
+        failed_home::spawn_detached,
+        json_object::check_id_count,
         rates::Cost,
-        request::{Answered, Call, Need},
+        request::{Call, HandlerResult, Permission},
     },
     problem::{Code, Problem},
     service::{ConnectRequest, Connection, ServiceError},
@@ -28,7 +28,7 @@ use http::{HeaderName, HeaderValue, Method, header};
 use resume::{EventId, KnownPresences};
 use rollcall_presence::{UserId, limits::WATCH_FRAME_MAX_IDS};
 use std::collections::BTreeSet;
-use stream::{ClientEvents, Opening};
+use stream::{ClientEvents, InitialState};
 
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
@@ -41,30 +41,30 @@ pub(crate) fn read_any_id(text: &str) {
 }
 
 /// `GET /v1/events`
-pub(crate) async fn events(State(api): State<Api>, request: Request) -> Answered {
+pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerResult {
     let head = request.method() == Method::HEAD;
     let last = request.headers().get(LAST_EVENT_ID).and_then(|id| EventId::parse(id.to_str().ok()?));
-    let place = request.headers().get(LAST_EVENT_ID).map(|id| id.to_str().ok().and_then(FollowedPlace::parse));
-    let call = Call::read(api.clone(), request, Need::Token)?;
+    let position = request.headers().get(LAST_EVENT_ID).map(|id| id.to_str().ok().and_then(FeedPosition::parse));
+    let call = Call::read(api.clone(), request, Permission::Token)?;
     let users = match selected(&call)? {
-        Selected::Everybody { from_start } => {
-            let from = match place {
-                Some(Some(place)) => FollowFrom::Place(place),
+        Selected::ChangeFeed { from_start } => {
+            let from = match position {
+                Some(Some(position)) => FeedStart::Position(position),
                 // The id is not a position in the change feed.
-                Some(None) => FollowFrom::Start,
-                None if from_start => FollowFrom::Start,
-                None => FollowFrom::Now,
+                Some(None) => FeedStart::Start,
+                None if from_start => FeedStart::Start,
+                None => FeedStart::Now,
             };
             if head {
-                return Ok(answer(Body::empty()));
+                return Ok(event_stream_response(Body::empty()));
             }
-            return Ok(answer(Body::from_stream(everybody::open(api, &call, from).await?)));
+            return Ok(event_stream_response(Body::from_stream(change_feed::open(api, &call, from).await?)));
         }
         Selected::Users(users) => Some(users),
         Selected::Contacts => None,
     };
     if head {
-        return Ok(answer(Body::empty()));
+        return Ok(event_stream_response(Body::empty()));
     }
     call.charge_all(Cost { contacts: users.is_none(), ..Cost::write(users.as_ref().map_or(0, Vec::len)) })?;
     let viewer = call.viewer();
@@ -72,23 +72,23 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> Answered
     let wanted = ConnectRequest { viewer, session: None, watch_contacts: users.is_none(), setting: false };
     let service = api.options().service.clone();
     // This runs in a separate task, because a client that disconnects now must not stop the opening halfway.
-    let opened = apart(async move {
+    let opened = spawn_detached(async move {
         let (_, mut connection) = service.connect(wanted).await?;
-        let opening = opening(&mut *connection, users, known).await?;
-        Ok::<_, ServiceError>((connection, opening))
+        let initial_state = initial_state(&mut *connection, users, known).await?;
+        Ok::<_, ServiceError>((connection, initial_state))
     });
-    let (connection, opening) = opened.await.ok_or(ServiceError::Internal)??;
+    let (connection, initial_state) = opened.await.ok_or(ServiceError::Internal)??;
     let mut random = [0; 8];
     getrandom::fill(&mut random).map_err(|_| Problem::new(Code::Internal, "cannot generate a random event id"))?;
     let stream = u64::from_le_bytes(random);
-    if let Some(contacts) = opening.contacts {
-        api.rates().follows(call.identity(), contacts);
+    if let Some(contacts) = initial_state.contacts {
+        api.rates().charge_contacts(call.identity(), contacts);
     }
-    let events = ClientEvents::new(api, call.identity().clone(), connection, stream, opening);
-    Ok(answer(Body::from_stream(events)))
+    let events = ClientEvents::new(api, call.identity().clone(), connection, stream, initial_state);
+    Ok(event_stream_response(Body::from_stream(events)))
 }
 
-fn answer(body: Body) -> axum::response::Response {
+fn event_stream_response(body: Body) -> axum::response::Response {
     const EVENTS: HeaderValue = HeaderValue::from_static("text/event-stream");
     // Some proxies buffer responses, which would delay the events.
     const UNBUFFERED: (HeaderName, HeaderValue) =
@@ -101,7 +101,7 @@ enum Selected {
     /// The user's contacts.
     Contacts,
     Users(Vec<UserId>),
-    Everybody {
+    ChangeFeed {
         /// Whether the feed starts with every user who is not offline.
         from_start: bool,
     },
@@ -118,34 +118,34 @@ fn selected(call: &Call) -> Result<Selected, Problem> {
     match (query.get("watch"), query.get("users")) {
         (Some(_), Some(_)) => Err(Problem::invalid("users", "cannot be combined with watch")),
         (None | Some("contacts"), None) => Ok(Selected::Contacts),
-        (Some("all"), None) if call.identity().service => Ok(Selected::Everybody { from_start }),
+        (Some("all"), None) if call.identity().service => Ok(Selected::ChangeFeed { from_start }),
         (Some("all"), None) => Err(Problem::new(Code::Forbidden, "insufficient scope: watch=all requires `service`")),
         (Some(_), None) => Err(query.invalid("watch", "must be contacts, or all with a service token")),
         (None, Some(users)) => {
-            let rules = call.service().rules();
-            let ids = users.split(',').map(|user| UserId::new_for_protocol_version(rules, user));
+            let protocol_version = call.service().protocol_version();
+            let ids = users.split(',').map(|user| UserId::new_for_protocol_version(protocol_version, user));
             let ids: BTreeSet<UserId> = ids.collect::<Result<_, _>>().map_err(|e| query.invalid("users", e))?;
-            bounded("users", ids.len(), WATCH_FRAME_MAX_IDS)?;
+            check_id_count("users", ids.len(), WATCH_FRAME_MAX_IDS)?;
             Ok(Selected::Users(ids.into_iter().collect()))
         }
     }
 }
 
 /// Starts to watch, and finds out what the client does not know yet.
-async fn opening(
+async fn initial_state(
     connection: &mut dyn Connection,
     users: Option<Vec<UserId>>,
     known: KnownPresences,
-) -> Result<Opening, ServiceError> {
+) -> Result<InitialState, ServiceError> {
     if let Some(users) = users {
         let users = users.into_iter().map(|user| (user.clone(), known.version(&user))).collect();
         let mut snapshot = connection.watch(users).await?;
         snapshot.retain(|presence| known.lacks(presence));
-        return Ok(Opening { snapshot, unwatched: Vec::new(), known, contacts: None });
+        return Ok(InitialState { snapshot, unwatched: Vec::new(), known, contacts: None });
     }
     let mut snapshot = connection.contacts_snapshot().await?;
     let contacts = Some(snapshot.len());
-    let unwatched = known.no_longer(&snapshot);
+    let unwatched = known.missing_from(&snapshot);
     snapshot.retain(|presence| known.lacks(presence));
-    Ok(Opening { snapshot, unwatched, known, contacts })
+    Ok(InitialState { snapshot, unwatched, known, contacts })
 }

@@ -16,7 +16,7 @@ use std::{
 use tokio::time::Instant;
 
 /// How long an ended stream is remembered. When a node restarts, its clients reconnect sooner than this.
-const REMEMBERED: Duration = Duration::from_secs(300);
+const RETENTION: Duration = Duration::from_secs(300);
 /// The largest number of users that is remembered for all ended streams together: about 16 MiB.
 const USERS_MAX: usize = 250_000;
 /// How many users that are no longer watched are remembered for one stream.
@@ -104,15 +104,15 @@ impl KnownPresences {
     /// Whether the client lacks `presence`: it is newer, its `stale` flag changed, or the user is hidden now
     /// although the client knows a version.
     pub(crate) fn lacks(&self, presence: &EncodedPresence) -> bool {
-        let is_news = |(version, stale)| match presence.version {
+        let is_update = |(version, stale)| match presence.version {
             0 => (version, stale) != (0, presence.stale),
             newer => newer > version || (newer == version && presence.stale != stale),
         };
-        self.0.get(&presence.user).copied().flatten().is_none_or(is_news)
+        self.0.get(&presence.user).copied().flatten().is_none_or(is_update)
     }
 
     /// The users that the client may still show although they are not in `watched`.
-    pub(crate) fn no_longer(&self, watched: &[Arc<EncodedPresence>]) -> Vec<UserId> {
+    pub(crate) fn missing_from(&self, watched: &[Arc<EncodedPresence>]) -> Vec<UserId> {
         let watched: std::collections::BTreeSet<&UserId> = watched.iter().map(|p| &p.user).collect();
         self.0.keys().filter(|user| !watched.contains(user)).cloned().collect()
     }
@@ -134,16 +134,16 @@ impl Streams {
     /// Returns the presences that a client knows after the event `last`. The result is empty if the id is unknown or belongs to
     /// another viewer.
     pub(crate) fn known(&self, viewer: &Viewer, last: EventId) -> KnownPresences {
-        let Some(told) = self.0.lock().streams.get(&last.stream).cloned() else { return KnownPresences::default() };
-        let told = told.lock();
-        if told.viewer != *viewer || last.seq > told.seq {
+        let Some(sent) = self.0.lock().streams.get(&last.stream).cloned() else { return KnownPresences::default() };
+        let sent = sent.lock();
+        if sent.viewer != *viewer || last.seq > sent.seq {
             return KnownPresences::default();
         }
         let read = |(user, at): (&UserId, &Last)| match at.presence {
             None if at.seq <= last.seq => None, // the client has read that the user is gone
             presence => Some((user.clone(), presence.filter(|_| at.seq <= last.seq))),
         };
-        KnownPresences(told.users.iter().filter_map(read).collect())
+        KnownPresences(sent.users.iter().filter_map(read).collect())
     }
 
     /// Registers a new stream. `known` is what its client already knows.
@@ -151,20 +151,20 @@ impl Streams {
         let before =
             |(user, presence): (UserId, Option<(u64, bool)>)| presence.map(|_| (user, Last { presence, seq: 0 }));
         let users = known.0.into_iter().filter_map(before).collect();
-        let told = Arc::new(Mutex::new(SentEvents { viewer, users, gone: 0, seq: 0 }));
-        self.0.lock().streams.insert(stream, told.clone());
-        told
+        let sent = Arc::new(Mutex::new(SentEvents { viewer, users, gone: 0, seq: 0 }));
+        self.0.lock().streams.insert(stream, sent.clone());
+        sent
     }
 
     /// Marks the stream as ended. It is remembered for a while.
     pub(crate) fn end(&self, stream: u64) {
         let mut inner = self.0.lock();
         // The extra one is for the stream itself, which takes memory even if it sent nothing.
-        let Some(users) = inner.streams.get(&stream).map(|told| told.lock().users.len() + 1) else { return };
+        let Some(users) = inner.streams.get(&stream).map(|sent| sent.lock().users.len() + 1) else { return };
         inner.users += users;
         inner.ended.push_back((Instant::now(), stream, users));
         while let Some((at, oldest, users)) = inner.ended.front().copied()
-            && (at.elapsed() > REMEMBERED || inner.users > USERS_MAX)
+            && (at.elapsed() > RETENTION || inner.users > USERS_MAX)
         {
             inner.ended.pop_front();
             inner.streams.remove(&oldest);
@@ -192,30 +192,31 @@ mod tests {
     #[test]
     fn what_was_sent_but_not_read_is_not_known() {
         let streams = Streams::default();
-        let told = streams.begin(7, viewer("alice"), KnownPresences::default());
-        told.lock().presences(1, &[presence("b", 5), presence("c", 6), presence("d", 7)]);
-        told.lock().presences(2, &[presence("c", 8)]);
-        told.lock().unwatched(3, &[user("d")]);
+        let sent = streams.begin(7, viewer("alice"), KnownPresences::default());
+        sent.lock().presences(1, &[presence("b", 5), presence("c", 6), presence("d", 7)]);
+        sent.lock().presences(2, &[presence("c", 8)]);
+        sent.lock().unwatched(3, &[user("d")]);
         streams.end(7);
         let known = streams.known(&viewer("alice"), EventId { stream: 7, seq: 1 });
         assert!(!known.lacks(&presence("b", 5)));
         assert!(known.lacks(&presence("b", 6)) && known.lacks(&presence("b", 0)));
         assert!(known.lacks(&presence("c", 8)), "sent, but not read");
-        assert_eq!(known.no_longer(&[presence("b", 5), presence("c", 8)]), [user("d")]);
+        assert_eq!(known.missing_from(&[presence("b", 5), presence("c", 8)]), [user("d")]);
         let later = streams.known(&viewer("alice"), EventId { stream: 7, seq: 3 });
-        assert_eq!(later.no_longer(&[presence("b", 5), presence("c", 8)]), []);
+        assert_eq!(later.missing_from(&[presence("b", 5), presence("c", 8)]), []);
     }
 
     #[test]
     fn who_was_told_that_something_is_stale_is_told_once_it_is_not() {
         let streams = Streams::default();
         let of = |version, stale| EncodedPresence { user: user("b"), version, stale, json: "{}".into() };
-        let told = streams.begin(7, viewer("alice"), KnownPresences::default());
-        told.lock().presences(1, &[Arc::new(of(5, true))]);
+        let sent = streams.begin(7, viewer("alice"), KnownPresences::default());
+        sent.lock().presences(1, &[Arc::new(of(5, true))]);
         let known = streams.known(&viewer("alice"), EventId { stream: 7, seq: 1 });
         assert_eq!(known.version(&user("b")), None, "it is asked for anew");
-        let news = [of(5, true), of(5, false), of(4, false), of(6, true), of(0, false)].map(|held| known.lacks(&held));
-        assert_eq!(news, [false, true, false, true, true]);
+        let update =
+            [of(5, true), of(5, false), of(4, false), of(6, true), of(0, false)].map(|held| known.lacks(&held));
+        assert_eq!(update, [false, true, false, true, true]);
     }
 
     #[test]
@@ -251,7 +252,7 @@ mod tests {
             streams.end(n);
         }
         assert_eq!(streams.0.lock().streams.len(), 2);
-        tokio::time::advance(REMEMBERED * 2).await;
+        tokio::time::advance(RETENTION * 2).await;
         streams.begin(9, viewer("alice"), KnownPresences::default());
         streams.end(9);
         assert_eq!(streams.0.lock().streams.len(), 1);

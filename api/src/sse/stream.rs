@@ -6,8 +6,8 @@ use crate::{
     api::{Api, CountedConnection},
     auth::token::Identity,
     clock::now_ms,
-    service::{Connection, Delivery, Ending, GoodbyeReason},
-    websocket::{ConnectionTimers, Due, fitting, goodbye_json},
+    service::{Connection, Delivery, Disconnect, GoodbyeReason},
+    websocket::{ConnectionTimers, Due, fit_count, goodbye_json},
     wire::EncodedPresence,
 };
 use bytes::Bytes;
@@ -25,7 +25,7 @@ use std::{
 };
 
 /// What the client receives first.
-pub(crate) struct Opening {
+pub(crate) struct InitialState {
     pub(crate) snapshot: Vec<Arc<EncodedPresence>>,
     /// Contacts that the client may still show although they are no longer watched.
     pub(crate) unwatched: Vec<UserId>,
@@ -43,8 +43,8 @@ pub(crate) struct ClientEvents {
     api: Api,
     identity: Arc<Identity>,
     connection: Option<Box<dyn Connection>>,
-    pace: ConnectionTimers,
-    told: Arc<Mutex<SentEvents>>,
+    timers: ConnectionTimers,
+    sent: Arc<Mutex<SentEvents>>,
     id: EventId,
     ready: VecDeque<Bytes>,
     _open: CountedConnection,
@@ -57,14 +57,14 @@ impl ClientEvents {
         identity: Arc<Identity>,
         connection: Box<dyn Connection>,
         stream: u64,
-        opening: Opening,
+        opening: InitialState,
     ) -> Self {
         let flush = Duration::from_millis(api.options().presence.flush_ms);
-        let Opening { snapshot, unwatched, known, .. } = opening;
+        let InitialState { snapshot, unwatched, known, .. } = opening;
         let mut events = Self {
             connection: Some(connection),
-            pace: ConnectionTimers::new(COMMENT_EVERY, flush, identity.until, &api.options().keys),
-            told: api.streams().begin(stream, identity.viewer(), known),
+            timers: ConnectionTimers::new(COMMENT_EVERY, flush, identity.until, &api.options().keys),
+            sent: api.streams().begin(stream, identity.viewer(), known),
             id: EventId { stream, seq: 0 },
             ready: VecDeque::new(),
             _open: api.options().connections.enter(),
@@ -84,7 +84,7 @@ impl ClientEvents {
     fn split(&mut self, event: &str, presences: &[Arc<EncodedPresence>]) {
         let mut rest = presences;
         while !rest.is_empty() {
-            let (now, later) = rest.split_at(fitting(rest));
+            let (now, later) = rest.split_at(fit_count(rest));
             self.presences(event, now);
             rest = later;
         }
@@ -101,14 +101,14 @@ impl ClientEvents {
         }
         data.push_str("]}");
         let seq = self.event(event, &data);
-        self.told.lock().presences(seq, presences);
+        self.sent.lock().presences(seq, presences);
     }
 
     fn unwatched(&mut self, users: &[UserId]) {
         // User ids need no JSON escapes.
         let quoted: Vec<String> = users.iter().map(|user| format!("\"{user}\"")).collect();
         let seq = self.event("unwatched", &format!("{{\"users\":[{}]}}", quoted.join(",")));
-        self.told.lock().unwatched(seq, users);
+        self.sent.lock().unwatched(seq, users);
     }
 
     fn event(&mut self, event: &str, data: &str) -> u64 {
@@ -118,7 +118,7 @@ impl ClientEvents {
     /// Adds an event. `more` contains further lines after its data, each starting with a line feed.
     fn event_ending(&mut self, event: &str, data: &str, more: &str) -> u64 {
         self.id.seq += 1;
-        self.told.lock().event(self.id.seq);
+        self.sent.lock().event(self.id.seq);
         self.ready.push_back(format!("event: {event}\nid: {}\ndata: {data}{more}\n\n", self.id).into());
         self.id.seq
     }
@@ -129,18 +129,18 @@ impl ClientEvents {
         self.event_ending("goodbye", &goodbye_json(reason, after_ms), &format!("\nretry: {after_ms}"));
         // An event stream is an observer without a session, so nothing has to wait for the end of this call.
         if let Some(connection) = self.connection.take() {
-            tokio::spawn(connection.close(Ending::Lost { heard_at: now_ms() }));
+            tokio::spawn(connection.close(Disconnect::Lost { last_contact: now_ms() }));
         }
     }
 
-    fn due(&mut self) {
+    fn handle_timer(&mut self) {
         // The client never sends anything on an event stream. A dead client is detected by writes that time out.
-        self.pace.heard();
-        match self.pace.take() {
+        self.timers.record_contact();
+        match self.timers.take() {
             Due::Nothing | Due::Dead => {}
             Due::Keys => {
                 if !self.api.options().keys.trusts(&self.identity) {
-                    self.pace.revoked();
+                    self.timers.revoked();
                 }
             }
             Due::Ping => self.ready.push_back(Bytes::from_static(b":\n\n")),
@@ -156,10 +156,11 @@ impl ClientEvents {
             }
             Delivery::Unwatched(users) => self.unwatched(&users),
             // An event stream never subscribes to these.
-            Delivery::Setting(_) | Delivery::RoomList(_) | Delivery::RoomChanges(_) | Delivery::RoomRemoved(_) => {}
+            Delivery::ManualStatus(_) | Delivery::RoomList(_) | Delivery::RoomChanges(_) | Delivery::RoomRemoved(_) => {
+            }
             Delivery::Goodbye { reason, after_ms } => self.goodbye(reason, after_ms),
         }
-        self.pace.sent();
+        self.timers.sent();
     }
 }
 
@@ -173,21 +174,21 @@ impl Stream for ClientEvents {
             }
             let this = &mut *self;
             let Some(connection) = &mut this.connection else { return Poll::Ready(None) };
-            if this.pace.poll(cx).is_ready() {
-                this.due();
+            if this.timers.poll(cx).is_ready() {
+                this.handle_timer();
                 continue;
             }
-            if this.pace.may_send() {
+            if this.timers.may_send() {
                 match connection.poll_delivery(cx) {
                     Poll::Ready(delivery) => this.deliver(delivery),
                     Poll::Pending => return Poll::Pending,
                 }
             } else if connection.poll_pending(cx).is_ready() {
-                this.pace.resume();
-                if this.pace.poll(cx).is_pending() {
+                this.timers.resume();
+                if this.timers.poll(cx).is_pending() {
                     return Poll::Pending;
                 }
-                this.due();
+                this.handle_timer();
             } else {
                 return Poll::Pending;
             }

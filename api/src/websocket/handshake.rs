@@ -14,12 +14,12 @@ use tokio_tungstenite::tungstenite::handshake::server::create_response_with_body
 
 /// The response that upgrades the connection, with our subprotocol if the client offers it. `None` if `request` is not a valid
 /// handshake.
-pub(crate) fn answer<T>(request: &Request<T>) -> Option<Response<Body>> {
+pub(crate) fn upgrade_response<T>(request: &Request<T>) -> Option<Response<Body>> {
     let headers = request.headers();
     // Some clients separate the words only with spaces.
     let mut connection = header_list::members(headers, &CONNECTION).flat_map(str::split_ascii_whitespace);
-    let asked = connection.any(|word| word.eq_ignore_ascii_case("upgrade"));
-    if !asked || !header_list::has(headers, &UPGRADE, "websocket") {
+    let wants_upgrade = connection.any(|word| word.eq_ignore_ascii_case("upgrade"));
+    if !wants_upgrade || !header_list::has(headers, &UPGRADE, "websocket") {
         return None;
     }
     let mut plain = Request::new(());
@@ -31,15 +31,15 @@ pub(crate) fn answer<T>(request: &Request<T>) -> Option<Response<Body>> {
         lines.insert(name.clone(), headers.get(name)?.clone());
     }
     let mut response = create_response_with_body(&plain, Body::empty).ok()?;
-    if auth::offered(headers).any(|protocol| protocol == SUBPROTOCOL) {
+    if auth::offered_subprotocols(headers).any(|protocol| protocol == SUBPROTOCOL) {
         response.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(SUBPROTOCOL));
     }
     Some(response)
 }
 
 /// Whether the client offers our subprotocol or none at all.
-pub(crate) fn offers_ours(headers: &HeaderMap) -> bool {
-    let mut offered = auth::offered(headers).peekable();
+pub(crate) fn offers_our_subprotocol(headers: &HeaderMap) -> bool {
+    let mut offered = auth::offered_subprotocols(headers).peekable();
     offered.peek().is_none() || offered.any(|protocol| protocol == SUBPROTOCOL)
 }
 
@@ -50,7 +50,7 @@ mod tests {
     fn upgrades(lines: &[(&str, &str)]) -> bool {
         let key = [("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ=="), ("sec-websocket-version", "13")];
         let request = key.iter().chain(lines).fold(Request::builder(), |r, (name, value)| r.header(*name, *value));
-        answer(&request.body(()).unwrap()).is_some_and(|response| response.status() == 101)
+        upgrade_response(&request.body(()).unwrap()).is_some_and(|response| response.status() == 101)
     }
 
     #[test]

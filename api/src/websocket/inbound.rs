@@ -2,7 +2,7 @@
 
 use crate::{
     http::{
-        json_object::{ObjectMembers, bounded, clipped},
+        json_object::{ObjectMembers, check_id_count, truncate_name},
         rates::Cost,
     },
     problem::Problem,
@@ -23,7 +23,7 @@ pub(crate) enum ClientRequest {
     Activity(Option<Activity>, Option<SessionStatus>),
     Write(Intent),
     Token(String),
-    Join(RoomId, WantedEntry),
+    Join(RoomId, JoinOptions),
     State(RoomId, Meta),
     Leave(RoomId),
     Ping,
@@ -31,12 +31,12 @@ pub(crate) enum ClientRequest {
 
 /// The options of a `join` frame. `None` selects the default.
 #[derive(Debug)]
-pub(crate) struct WantedEntry {
+pub(crate) struct JoinOptions {
     pub(crate) state: Option<Meta>,
     pub(crate) is_listed: Option<bool>,
 }
 
-impl WantedEntry {
+impl JoinOptions {
     /// Whether the client set any option.
     pub(crate) fn is_given(&self) -> bool {
         self.state.is_some() || self.is_listed.is_some()
@@ -67,7 +67,7 @@ impl ClientRequest {
 
 /// Why a frame is rejected.
 #[derive(Debug)]
-pub(crate) struct RefusedFrame {
+pub(crate) struct RejectedFrame {
     /// The frame's id, if it could be read.
     pub(crate) id: Option<i64>,
     pub(crate) problem: Problem,
@@ -75,12 +75,12 @@ pub(crate) struct RefusedFrame {
     pub(crate) malformed: bool,
 }
 
-/// Parses a text frame into its id and request. `rules` is the cluster's protocol version.
-pub(crate) fn parse(text: &str, rules: u16) -> Result<(Option<i64>, ClientRequest), RefusedFrame> {
-    let malformed = |problem| RefusedFrame { id: None, problem, malformed: true };
-    let mut frame = ObjectMembers::parse(text.as_bytes(), "frame", rules).map_err(malformed)?;
+/// Parses a text frame into its id and request. `protocol_version` is the cluster's protocol version.
+pub(crate) fn parse(text: &str, protocol_version: u16) -> Result<(Option<i64>, ClientRequest), RejectedFrame> {
+    let malformed = |problem| RejectedFrame { id: None, problem, malformed: true };
+    let mut frame = ObjectMembers::parse(text.as_bytes(), "frame", protocol_version).map_err(malformed)?;
     let id = frame.echo("id").map_err(malformed)?;
-    let kind = frame.text("type").map_err(|problem| RefusedFrame { id, ..malformed(problem) })?;
+    let kind = frame.text("type").map_err(|problem| RejectedFrame { id, ..malformed(problem) })?;
     let request = match kind.as_deref() {
         Some("watch") => watch(&mut frame, id),
         Some("unwatch") => unwatch(&mut frame),
@@ -93,12 +93,12 @@ pub(crate) fn parse(text: &str, rules: u16) -> Result<(Option<i64>, ClientReques
         Some("leave") => room(&mut frame).map(ClientRequest::Leave),
         Some("ping") => Ok(ClientRequest::Ping),
         other => {
-            let rule = other.map_or("is required".into(), |kind| format!("unknown frame type {}", clipped(kind)));
-            return Err(RefusedFrame { id, ..malformed(Problem::invalid("type", rule)) });
+            let rule = other.map_or("is required".into(), |kind| format!("unknown frame type {}", truncate_name(kind)));
+            return Err(RejectedFrame { id, ..malformed(Problem::invalid("type", rule)) });
         }
     };
     let request = request.and_then(|request| frame.finish().map(|()| request));
-    request.map(|request| (id, request)).map_err(|problem| RefusedFrame { id, problem, malformed: false })
+    request.map(|request| (id, request)).map_err(|problem| RejectedFrame { id, problem, malformed: false })
 }
 
 fn watch(frame: &mut ObjectMembers<'_>, id: Option<i64>) -> Result<ClientRequest, Problem> {
@@ -106,7 +106,7 @@ fn watch(frame: &mut ObjectMembers<'_>, id: Option<i64>) -> Result<ClientRequest
     if frame.has("users") {
         return Err(Problem::invalid("users", "cannot be combined with `contacts`: send two frames"));
     }
-    let more = frame.word("more", "must be true or false")?.unwrap_or(false);
+    let more = frame.keyword("more", "must be true or false")?.unwrap_or(false);
     if more && id.is_some() {
         return Err(Problem::invalid("id", "is allowed only on the last contacts frame, the one without `more`"));
     }
@@ -116,17 +116,17 @@ fn watch(frame: &mut ObjectMembers<'_>, id: Option<i64>) -> Result<ClientRequest
 fn unwatch(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
     let users = frame.users("users")?.ok_or_else(|| Problem::invalid("users", "is required"))?;
     let users: BTreeSet<UserId> = users.into_iter().collect();
-    bounded("users", users.len(), WATCH_FRAME_MAX_IDS)?;
+    check_id_count("users", users.len(), WATCH_FRAME_MAX_IDS)?;
     Ok(ClientRequest::Unwatch(users.into_iter().collect()))
 }
 
 fn activity(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
-    let state = frame.word("state", "must be \"active\" or \"idle\"")?;
-    let carried = sessions::carried(frame, None)?;
-    if state.is_none() && carried.is_none() {
+    let state = frame.keyword("state", "must be \"active\" or \"idle\"")?;
+    let session_status = sessions::session_status(frame, None)?;
+    if state.is_none() && session_status.is_none() {
         return Err(Problem::invalid("state", "is required"));
     }
-    Ok(ClientRequest::Activity(state, carried))
+    Ok(ClientRequest::Activity(state, session_status))
 }
 
 fn token(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
@@ -140,8 +140,8 @@ fn room(frame: &mut ObjectMembers<'_>) -> Result<RoomId, Problem> {
 fn join(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
     let room = room(frame)?;
     let state = frame.optional_meta("state", ROOM_STATE_MAX_BYTES)?;
-    let is_listed = frame.word("listed", "must be true or false")?;
-    Ok(ClientRequest::Join(room, WantedEntry { state, is_listed }))
+    let is_listed = frame.keyword("listed", "must be true or false")?;
+    Ok(ClientRequest::Join(room, JoinOptions { state, is_listed }))
 }
 
 fn state(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
@@ -156,7 +156,7 @@ mod tests {
     use super::*;
     use rollcall_presence::PROTOCOL_VERSION;
 
-    fn parse(text: &str) -> Result<(Option<i64>, ClientRequest), RefusedFrame> {
+    fn parse(text: &str) -> Result<(Option<i64>, ClientRequest), RejectedFrame> {
         super::parse(text, PROTOCOL_VERSION)
     }
 

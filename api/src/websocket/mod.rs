@@ -3,51 +3,51 @@
 //! The upgrade completes once the session is durable. A browser is upgraded even if it is rejected, because pages
 //! cannot read a rejected handshake. It then receives the reason in a frame.
 
-mod conversation;
-mod courier;
-mod ending;
+mod close_cause;
+mod connection_handle;
+mod handler;
 pub(crate) mod handshake;
 mod inbound;
-mod line;
 mod outbound;
-mod pace;
 mod room_frames;
 mod room_states;
 mod socket;
+mod socket_writer;
+mod timers;
 
 use crate::{
     api::Api,
     auth::{
         self,
-        token::{Identity, RefusedToken},
+        token::{Identity, TokenError},
     },
     http::{
         connection_limit::ConnectionPermit,
-        envelope::{Caller, HELD_BACK},
-        failed_home::apart,
+        envelope::{Caller, RATE_LIMITED_DELAY},
+        failed_home::spawn_detached,
         query::Query,
         rates::Cost,
-        request::{Answered, require_any_scope},
+        request::{HandlerResult, require_any_scope},
     },
     problem::{Code, Problem},
     routes::sessions::unknown_device,
     service::{ConnectRequest, Connection, NewSession, ServiceError, Welcome},
 };
 use axum::extract::{Request, State};
-use conversation::Conversation;
-pub(crate) use courier::Couriers;
-use handshake::offers_ours;
+use connection_handle::ConnectionHandle;
+use handler::ConnectionHandler;
+use handshake::offers_our_subprotocol;
 use http::header;
 use hyper::upgrade::OnUpgrade;
-use line::Line;
-pub(crate) use outbound::{fitting, goodbye_json};
-pub(crate) use pace::{ConnectionTimers, Due};
+pub(crate) use outbound::{fit_count, goodbye_json};
 use rollcall_presence::{Device, PROTOCOL_WITH_SETTING_FRAME};
 use socket::ServedSocket;
+pub(crate) use socket_writer::SocketWriters;
 use std::{
     hash::{BuildHasher, RandomState},
     sync::Arc,
 };
+pub(crate) use timers::{ConnectionTimers, Due};
 
 /// Parses any text as a frame.
 #[cfg(any(test, fuzzing))]
@@ -63,11 +63,11 @@ const RETRY_MIN_MS: u64 = 1_000;
 /// The jitter that is added to this delay, ms.
 const RETRY_SPREAD_MS: u64 = 4_000;
 /// The base of the close codes for a rejected handshake. The HTTP status is added to it.
-const REFUSED_BASE: u16 = 4_000;
+const REJECTED_CLOSE_BASE: u16 = 4_000;
 
 /// Why a browser was rejected, for the log. The response itself says only that the protocols are switched.
 #[derive(Debug, Clone)]
-pub(crate) struct RefusedInFrame(pub(crate) Problem);
+pub(crate) struct RejectedInFrame(pub(crate) Problem);
 
 /// A connection that the service has accepted.
 struct Admitted {
@@ -78,37 +78,37 @@ struct Admitted {
 }
 
 /// `GET /v1/connect`
-pub(crate) async fn connect(State(api): State<Api>, request: Request) -> Answered {
+pub(crate) async fn connect(State(api): State<Api>, request: Request) -> HandlerResult {
     let mut request = request.map(drop);
-    let shaken = handshake::answer(&request);
+    let handshake_response = handshake::upgrade_response(&request);
     let upgrade = hyper::upgrade::on(&mut request);
-    let place = request.extensions_mut().remove::<ConnectionPermit>();
+    let slot = request.extensions_mut().remove::<ConnectionPermit>();
     let caller = request.extensions_mut().remove::<Caller>().ok_or(ServiceError::Internal)?;
-    let readable = auth::offered_token(request.headers()).is_none();
-    let reachable = api.cors().allows_socket(request.headers()) && offers_ours(request.headers());
+    let can_read_http_errors = auth::offered_token(request.headers()).is_none();
+    let reachable = api.cors().allows_socket(request.headers()) && offers_our_subprotocol(request.headers());
     let admitted = match caller.limited {
         Some(limited) => Err(limited),
-        None => admitted(&api, &request, shaken.is_some()).await,
+        None => admitted(&api, &request, handshake_response.is_some()).await,
     };
-    match (admitted, shaken) {
+    match (admitted, handshake_response) {
         (Ok(admitted), Some(response)) => {
-            tokio::spawn(converse(api, upgrade, admitted, place));
+            tokio::spawn(serve_socket(api, upgrade, admitted, slot));
             Ok(response)
         }
-        (Err(mut problem), Some(mut response)) if !readable && reachable => {
+        (Err(mut problem), Some(mut response)) if !can_read_http_errors && reachable => {
             // A guessed token is charged to its address, as it is with any other request.
             if problem.code == Code::Unauthenticated {
-                problem = api.rates().refusal(caller.address).err().unwrap_or(problem);
+                problem = api.rates().charge_rejection(caller.address).err().unwrap_or(problem);
             }
             if problem.code == Code::RateLimited {
                 // Many clients may share the address. They must not retry immediately, or all at the same time.
                 let spread = RandomState::new().hash_one(()) % RETRY_SPREAD_MS;
                 problem.after_ms = problem.after_ms.map(|after| after.max(RETRY_MIN_MS) + spread);
-                tokio::time::sleep(HELD_BACK).await;
+                tokio::time::sleep(RATE_LIMITED_DELAY).await;
             }
-            api.metrics().refused(problem.code);
-            response.extensions_mut().insert(RefusedInFrame(problem.clone()));
-            tokio::spawn(refuse(upgrade, problem, place));
+            api.metrics().count_rejection(problem.code);
+            response.extensions_mut().insert(RejectedInFrame(problem.clone()));
+            tokio::spawn(reject(upgrade, problem, slot));
             Ok(response)
         }
         (Err(problem), _) => Err(problem),
@@ -121,47 +121,47 @@ fn no_upgrade() -> Problem {
 }
 
 /// The rejection of a page whose origin is not allowed.
-pub(crate) fn foreign() -> Problem {
+pub(crate) fn origin_not_allowed() -> Problem {
     Problem::new(Code::Forbidden, "this origin is not allowed; add it to http.allowed_origins")
 }
 
 /// Performs all checks of a handshake in the documented order, then opens the connection.
-async fn admitted(api: &Api, request: &Request<()>, shaken: bool) -> Result<Admitted, Problem> {
+async fn admitted(api: &Api, request: &Request<()>, handshake_response: bool) -> Result<Admitted, Problem> {
     let headers = request.headers();
     let identity = match auth::offered_token(headers) {
         Some(token) if !headers.contains_key(header::AUTHORIZATION) => api.options().keys.verify(token),
-        _ => auth::by_header(&api.options().keys, headers),
+        _ => auth::authenticate(&api.options().keys, headers),
     };
-    let stranger = !api.cors().allows_socket(headers);
+    let is_foreign_origin = !api.cors().allows_socket(headers);
     let identity = match identity {
         // A page of a foreign origin is rejected for its origin, even if its token is invalid too.
-        Err(refused) if !stranger || refused == RefusedToken::Missing => return Err(refused.into()),
-        Ok(identity) if !stranger => identity,
+        Err(rejected) if !is_foreign_origin || rejected == TokenError::Missing => return Err(rejected.into()),
+        Ok(identity) if !is_foreign_origin => identity,
         _ => {
-            headers.get(header::ORIGIN).into_iter().for_each(|origin| api.cors().refuse(origin));
-            return Err(foreign());
+            headers.get(header::ORIGIN).into_iter().for_each(|origin| api.cors().log_rejection(origin));
+            return Err(origin_not_allowed());
         }
     };
     require_any_scope(&identity)?;
-    if !shaken {
+    if !handshake_response {
         return Err(no_upgrade());
     }
-    if !offers_ours(headers) {
+    if !offers_our_subprotocol(headers) {
         return Err(Problem::invalid("Sec-WebSocket-Protocol", "must include rollcall.v1"));
     }
-    api.knows(&identity)?;
-    let request = asked(&identity, request.uri().query(), api.service().rules())?;
+    api.check_user_id_supported(&identity)?;
+    let request = connect_request(&identity, request.uri().query(), api.service().protocol_version())?;
     api.rates().user(&identity, Cost { contacts: request.watch_contacts, ..Cost::write(0) })?;
     let service = api.options().service.clone();
-    let asked = request.clone();
+    let connect_request = request.clone();
     // This runs in a separate task, because a client that disconnects now must not stop the opening halfway.
-    let connected = apart(async move { service.connect(asked).await });
+    let connected = spawn_detached(async move { service.connect(connect_request).await });
     let (welcome, connection) = connected.await.ok_or(ServiceError::Internal)??;
     Ok(Admitted { identity, request, welcome, connection })
 }
 
-/// Parses the query parameters. `rules` is the cluster's protocol version.
-fn asked(identity: &Identity, query: Option<&str>, rules: u16) -> Result<ConnectRequest, Problem> {
+/// Parses the query parameters. `protocol_version` is the cluster's protocol version.
+fn connect_request(identity: &Identity, query: Option<&str>, protocol_version: u16) -> Result<ConnectRequest, Problem> {
     let query = Query::parse(query, &["device", "watch", "session", "setting", "resume"])?;
     let one_of = |name, yes, no| match query.get(name) {
         None => Ok(true),
@@ -178,37 +178,37 @@ fn asked(identity: &Identity, query: Option<&str>, rules: u16) -> Result<Connect
         None
     };
     let setting = query.get("setting").is_some() && one_of("setting", "true", "false")?;
-    if setting && rules < PROTOCOL_WITH_SETTING_FRAME {
+    if setting && protocol_version < PROTOCOL_WITH_SETTING_FRAME {
         return Err(query.invalid("setting", "is not supported until every node in the cluster is upgraded"));
     }
     Ok(ConnectRequest { viewer: identity.viewer(), session, watch_contacts, setting })
 }
 
 /// Serves an upgraded connection until it ends. If the upgrade fails, the connection is dropped and counts as lost.
-async fn converse(api: Api, upgrade: OnUpgrade, admitted: Admitted, place: Option<ConnectionPermit>) {
+async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Admitted, slot: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
     let open = api.options().connections.enter();
     let Admitted { identity, request, welcome, connection } = admitted;
-    let (line, socket) = (Line::new(api.couriers().calls()), ServedSocket::new(upgraded).await);
-    let mut conversation = Box::new(Conversation::new(api, socket, connection, identity, &request, &line));
-    let greeted = Box::pin(conversation.greet(&welcome, request.watch_contacts)).await;
+    let (handle, socket) = (ConnectionHandle::new(api.socket_writers().queue()), ServedSocket::new(upgraded).await);
+    let mut handler = Box::new(ConnectionHandler::new(api, socket, connection, identity, &request, &handle));
+    let greeted = Box::pin(handler.send_welcome(&welcome, request.watch_contacts)).await;
     drop((request, welcome));
     let ended = match greeted {
-        Ok(()) => conversation.go_on(&line).await,
-        Err(end) => Some((conversation, end)),
+        Ok(()) => handler.run(&handle).await,
+        Err(end) => Some((handler, end)),
     };
-    if let Some((conversation, end)) = ended {
-        Box::pin(conversation.finish(end)).await;
+    if let Some((handler, end)) = ended {
+        Box::pin(handler.finish(end)).await;
     }
-    drop((open, place));
+    drop((open, slot));
 }
 
 /// Sends a browser the reason for a rejection in a frame, because it cannot read an HTTP rejection.
-pub(crate) async fn refuse(upgrade: OnUpgrade, problem: Problem, place: Option<ConnectionPermit>) {
+pub(crate) async fn reject(upgrade: OnUpgrade, problem: Problem, slot: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
     let mut socket = ServedSocket::new(upgraded).await;
     if socket.send(&mut outbound::error(None, &problem)).await.is_ok() {
-        socket.close(REFUSED_BASE + problem.code.status().as_u16(), problem.code.name()).await;
+        socket.close(REJECTED_CLOSE_BASE + problem.code.status().as_u16(), problem.code.name()).await;
     }
-    drop(place);
+    drop(slot);
 }

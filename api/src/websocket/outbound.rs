@@ -6,7 +6,7 @@
 
 use crate::{
     problem::Problem,
-    routes::status::SettingJson,
+    routes::status::ManualStatusJson,
     service::{GoodbyeReason, Welcome},
     wire::EncodedPresence,
 };
@@ -23,14 +23,14 @@ pub(super) const FRAME_MAX_BYTES: usize = 256 * 1_024;
 /// The longest WebSocket header that a server sends, bytes.
 const HEADER_MAX_BYTES: usize = 10;
 /// Space for the JSON around the presences of a frame, bytes.
-const AROUND_MAX_BYTES: usize = 96;
+const OVERHEAD_MAX_BYTES: usize = 96;
 
 /// The bytes of a frame. The position marks how much of them was sent.
 pub(crate) type Frame = Cursor<Vec<u8>>;
 
-/// Builds a frame. `write` appends the payload, for which `room` bytes are reserved.
-pub(super) fn frame(room: usize, write: impl FnOnce(&mut Vec<u8>)) -> Frame {
-    let mut bytes = Vec::with_capacity(HEADER_MAX_BYTES + room);
+/// Builds a frame. `write` appends the payload, for which `capacity` bytes are reserved.
+pub(super) fn frame(capacity: usize, write: impl FnOnce(&mut Vec<u8>)) -> Frame {
+    let mut bytes = Vec::with_capacity(HEADER_MAX_BYTES + capacity);
     bytes.resize(HEADER_MAX_BYTES, 0);
     write(&mut bytes);
     let payload = (bytes.len() - HEADER_MAX_BYTES) as u64;
@@ -74,17 +74,17 @@ pub(crate) fn welcome(user: &UserId, welcome: &Welcome, ping_ms: u64) -> Frame {
 }
 
 #[derive(Serialize)]
-struct AnswerFrame {
+struct ResponseFrame {
     r#type: &'static str,
     id: Option<i64>,
 }
 
 pub(crate) fn ok(id: i64) -> Frame {
-    object(&AnswerFrame { r#type: "ok", id: Some(id) })
+    object(&ResponseFrame { r#type: "ok", id: Some(id) })
 }
 
 pub(crate) fn pong(id: Option<i64>) -> Frame {
-    object(&AnswerFrame { r#type: "pong", id })
+    object(&ResponseFrame { r#type: "pong", id })
 }
 
 pub(crate) fn error(id: Option<i64>, problem: &Problem) -> Frame {
@@ -113,7 +113,7 @@ pub(crate) fn setting(setting: &StatusSetting) -> Frame {
     #[derive(Serialize)]
     struct SettingBody<'a> {
         r#type: &'static str,
-        setting: SettingJson<'a>,
+        setting: ManualStatusJson<'a>,
     }
     object(&SettingBody { r#type: "setting", setting: setting.into() })
 }
@@ -131,8 +131,8 @@ pub(crate) fn goodbye_json(reason: GoodbyeReason, after_ms: u64) -> String {
 }
 
 /// How many of `presences` fit into one frame.
-pub(crate) fn fitting(presences: &[Arc<EncodedPresence>]) -> usize {
-    let mut bytes = AROUND_MAX_BYTES;
+pub(crate) fn fit_count(presences: &[Arc<EncodedPresence>]) -> usize {
+    let mut bytes = OVERHEAD_MAX_BYTES;
     let fits = |presence: &&Arc<EncodedPresence>| {
         bytes += presence.json.len() + 1;
         bytes <= FRAME_MAX_BYTES
@@ -143,8 +143,8 @@ pub(crate) fn fitting(presences: &[Arc<EncodedPresence>]) -> usize {
 }
 
 fn listed(head: &str, presences: &[Arc<EncodedPresence>], tail: &str) -> Frame {
-    let room = presences.iter().map(|p| p.json.len() + 1).sum::<usize>() + head.len() + tail.len();
-    frame(room, |bytes| {
+    let capacity = presences.iter().map(|p| p.json.len() + 1).sum::<usize>() + head.len() + tail.len();
+    frame(capacity, |bytes| {
         bytes.extend_from_slice(head.as_bytes());
         for (at, presence) in presences.iter().enumerate() {
             if at > 0 {
@@ -161,7 +161,7 @@ pub(crate) fn snapshot(
     id: Option<i64>,
     presences: &[Arc<EncodedPresence>],
 ) -> (Frame, Option<&[Arc<EncodedPresence>]>) {
-    let (now, later) = presences.split_at(fitting(presences));
+    let (now, later) = presences.split_at(fit_count(presences));
     let id = id.map_or_else(|| "null".to_owned(), |id| id.to_string());
     let head = format!("{{\"type\":\"snapshot\",\"id\":{id},\"presences\":[");
     let more = !later.is_empty();
@@ -171,7 +171,7 @@ pub(crate) fn snapshot(
 
 /// The first frame of changed presences, and the presences for the following frames.
 pub(crate) fn presences(changed: &[Arc<EncodedPresence>]) -> (Frame, &[Arc<EncodedPresence>]) {
-    let (now, later) = changed.split_at(fitting(changed));
+    let (now, later) = changed.split_at(fit_count(changed));
     (listed("{\"type\":\"presence\",\"presences\":[", now, "]}"), later)
 }
 
@@ -191,10 +191,10 @@ mod tests {
 
     #[test]
     fn the_header_stands_right_before_the_payload() {
-        for (room, header) in [(10, 2), (200, 4), (70_000, 10)] {
-            let frame = frame(room, |b| b.resize(HEADER_MAX_BYTES + room, b'x'));
+        for (capacity, header) in [(10, 2), (200, 4), (70_000, 10)] {
+            let frame = frame(capacity, |b| b.resize(HEADER_MAX_BYTES + capacity, b'x'));
             let sent = &frame.get_ref()[usize::try_from(frame.position()).unwrap()..];
-            assert_eq!((sent.len(), sent[0]), (room + header, 0x81));
+            assert_eq!((sent.len(), sent[0]), (capacity + header, 0x81));
         }
     }
 

@@ -9,7 +9,7 @@ use std::io::Write as _;
 /// The maximum number of members in one `members` frame.
 const MEMBERS_MAX: usize = 500;
 /// Space for the JSON around the lists of a frame, bytes: a room's id of 128 bytes, a member's id, and the names of the fields.
-const AROUND_MAX_BYTES: usize = 512;
+const OVERHEAD_MAX_BYTES: usize = 512;
 
 /// Appends a frame's part. Writing to memory never fails.
 fn put(bytes: &mut Vec<u8>, text: std::fmt::Arguments<'_>) {
@@ -27,7 +27,7 @@ fn put_all<T>(bytes: &mut Vec<u8>, items: &[T], item: impl Fn(&mut Vec<u8>, &T))
 }
 
 /// How many of the items fit into `left` bytes. Takes their sizes from `left`.
-fn fitting<T>(items: &[T], left: &mut usize, size: impl Fn(&T) -> usize) -> usize {
+fn fit_count<T>(items: &[T], left: &mut usize, size: impl Fn(&T) -> usize) -> usize {
     let fits = |item: &&T| {
         let size = size(item) + 1;
         let fits = size <= *left;
@@ -47,10 +47,10 @@ fn state_size(member: &std::sync::Arc<EncodedMember>) -> usize {
 
 /// The frame of a room's list that begins with the member number `from`, and where the next one begins.
 pub(crate) fn members(id: Option<i64>, list: &RoomList, from: usize) -> (Frame, Option<usize>) {
-    let mut left = FRAME_MAX_BYTES - AROUND_MAX_BYTES;
+    let mut left = FRAME_MAX_BYTES - OVERHEAD_MAX_BYTES;
     let rest = &list.members[from.min(list.members.len())..];
     // A member has a few KiB, so one always fits.
-    let now = &rest[..fitting(rest, &mut left, member_size).min(MEMBERS_MAX)];
+    let now = &rest[..fit_count(rest, &mut left, member_size).min(MEMBERS_MAX)];
     let next = (now.len() < rest.len()).then_some(from + now.len());
     let frame = frame(FRAME_MAX_BYTES - left, |bytes| {
         put(bytes, format_args!("{{\"type\":\"members\",\"id\":"));
@@ -81,13 +81,13 @@ pub(crate) struct Sent {
 
 /// Builds the next frame of a room's changes, after the part in `sent`. Also returns the new position, or `None` after the last frame.
 pub(crate) fn changes(changes: &RoomChanges, sent: Sent) -> (Frame, Option<Sent>) {
-    let mut left = FRAME_MAX_BYTES - AROUND_MAX_BYTES;
+    let mut left = FRAME_MAX_BYTES - OVERHEAD_MAX_BYTES;
     let joined = &changes.joined[sent.joined..];
-    let joined = &joined[..fitting(joined, &mut left, member_size)];
+    let joined = &joined[..fit_count(joined, &mut left, member_size)];
     let changed = &changes.changed[sent.changed..];
-    let changed = &changed[..fitting(changed, &mut left, state_size)];
+    let changed = &changed[..fit_count(changed, &mut left, state_size)];
     let gone = &changes.left[sent.left..];
-    let gone = &gone[..fitting(gone, &mut left, |member: &MemberId| member.len() + 2)];
+    let gone = &gone[..fit_count(gone, &mut left, |member: &MemberId| member.len() + 2)];
     let now = Sent {
         joined: sent.joined + joined.len(),
         changed: sent.changed + changed.len(),

@@ -76,25 +76,25 @@ impl ServedSocket {
     /// The polling form of `send`. Another task may continue the write.
     pub(crate) fn poll_send(&mut self, cx: &mut Context<'_>, frame: &mut Frame) -> Poll<io::Result<()>> {
         if self.has_unsent {
-            ready!(Pin::new(&mut self.frames).poll_flush(cx)).map_err(broken)?;
+            ready!(Pin::new(&mut self.frames).poll_flush(cx)).map_err(to_io_error)?;
             self.has_unsent = false;
         }
-        let mut below = Pin::new(self.frames.get_mut());
+        let mut stream = Pin::new(self.frames.get_mut());
         while frame.has_remaining() {
-            let sent = ready!(below.as_mut().poll_write(cx, frame.chunk()))?;
+            let sent = ready!(stream.as_mut().poll_write(cx, frame.chunk()))?;
             if sent == 0 {
                 return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
             }
             frame.advance(sent);
         }
         // TLS may hold back the end of a frame.
-        below.poll_flush(cx)
+        stream.poll_flush(cx)
     }
 
     /// Sends a ping.
     pub(crate) async fn ping(&mut self) -> io::Result<()> {
         self.has_unsent = true;
-        self.frames.send(Message::Ping(bytes::Bytes::new())).await.map_err(broken)
+        self.frames.send(Message::Ping(bytes::Bytes::new())).await.map_err(to_io_error)
     }
 
     /// Acknowledges the client's close.
@@ -112,16 +112,16 @@ impl ServedSocket {
             while let Some(Ok(_)) = self.frames.next().await {}
             // After a protocol error tungstenite stops reading. Unread data would reset the connection, and the client
             // would lose the close frame.
-            let below = self.frames.get_mut();
-            let _ = below.shutdown().await;
+            let stream = self.frames.get_mut();
+            let _ = stream.shutdown().await;
             let mut rest = [0; READ_BUFFER_BYTES];
-            while below.read(&mut rest).await.is_ok_and(|n| n > 0) {}
+            while stream.read(&mut rest).await.is_ok_and(|n| n > 0) {}
         };
         let _ = timeout(LINGER_MAX, Box::pin(closing)).await;
     }
 }
 
-fn broken(error: Error) -> io::Error {
+fn to_io_error(error: Error) -> io::Error {
     match error {
         Error::Io(error) => error,
         other => io::Error::other(other),

@@ -3,7 +3,7 @@
 use crate::stage::{DEADLINE, Stage, until};
 use futures::SinkExt;
 use reqwest::Method;
-use rollcall_api::service::{Ending, GoodbyeReason};
+use rollcall_api::service::{Disconnect, GoodbyeReason};
 use rollcall_config::Presence;
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::atomic::Ordering, time::Duration};
@@ -28,7 +28,7 @@ async fn each_goodbye_has_its_reason_and_close_code() {
         assert_eq!(goodbye, json!({ "type": "goodbye", "reason": name, "reconnect": reconnect, "after_ms": 1_200 }));
         assert_eq!(socket.closed().await, code);
         let endings = timeout(DEADLINE, stage.fake.endings()).await.expect("the connection has ended");
-        assert_eq!(endings[0] == Ending::Closed, reason == GoodbyeReason::Revoked, "{name}");
+        assert_eq!(endings[0] == Disconnect::Closed, reason == GoodbyeReason::Revoked, "{name}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::stage::{Socket, problem, token};
 use reqwest::{Method, Response};
-use rollcall_api::{answer_while_starting, bind};
+use rollcall_api::{bind, serve_while_starting};
 use tokio::task::JoinHandle;
 use tokio_tungstenite::tungstenite::{client::IntoClientRequest, handshake::client::Request};
 
@@ -25,7 +25,7 @@ impl Starting {
         let listener = bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let answering = tokio::spawn(async move {
-            answer_while_starting(&listener, None, &[ORIGIN.to_owned()]).await;
+            serve_while_starting(&listener, None, &[ORIGIN.to_owned()]).await;
         });
         Self { address, answering }
     }

@@ -14,7 +14,7 @@ async fn who_waited_for_its_disk_answers_whatever_came_meanwhile() {
     three.start_node(1).await;
     let node = &three.nodes[&1];
     node.replica_set.open(P).await.unwrap();
-    // The writer completes no work until `go_on` is dropped.
+    // The writer completes no work until `run` is dropped.
     let (go_on, stands_still) = std::sync::mpsc::channel::<()>();
     let stand_still = Box::new(move || {
         let _ = stands_still.recv();

@@ -1,7 +1,7 @@
 //! Commit latency, from proposal to outcome, as a histogram with buckets that are a fifth apart.
 
 use parking_lot::Mutex;
-use rollcall_api::figures::Durations;
+use rollcall_api::stats::DurationHistogram;
 use std::{
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
@@ -68,7 +68,7 @@ impl CommitTimes {
     }
 
     /// All times since the start, for the metrics.
-    pub(crate) fn all(&self) -> Durations {
+    pub(crate) fn all(&self) -> DurationHistogram {
         let counts = self.counts();
         let mut begin = 0;
         let within = TOLD_DOUBLINGS.map(|doubling| {
@@ -76,9 +76,9 @@ impl CommitTimes {
             let count = counts[std::mem::replace(&mut begin, end)..end].iter().sum();
             (1 << doubling, count)
         });
-        let within = within.collect();
-        let longer = counts[begin..].iter().sum();
-        Durations { within, longer, sum_us: self.sum_us.load(Ordering::Relaxed) }
+        let buckets = within.collect();
+        let overflow = counts[begin..].iter().sum();
+        DurationHistogram { buckets, overflow, sum_us: self.sum_us.load(Ordering::Relaxed) }
     }
 }
 
@@ -99,9 +99,9 @@ mod tests {
         assert!((500_000..=625_000).contains(&half), "{half}");
         assert!((990_000..=1_240_000).contains(&most), "{most}");
         assert_eq!(times.take(), CommitPercentiles::default(), "they were taken");
-        let Durations { within, longer, sum_us } = times.all();
-        let up_to = |us: u64| within.iter().filter(|(bound, _)| *bound <= us).map(|(_, count)| count).sum::<u64>();
-        assert_eq!((up_to(1 << 14), up_to(1 << 19), longer, sum_us), (16, 524, 0, 500_500_000), "none is forgotten");
+        let DurationHistogram { buckets, overflow, sum_us } = times.all();
+        let up_to = |us: u64| buckets.iter().filter(|(bound, _)| *bound <= us).map(|(_, count)| count).sum::<u64>();
+        assert_eq!((up_to(1 << 14), up_to(1 << 19), overflow, sum_us), (16, 524, 0, 500_500_000), "none is forgotten");
         times.record(Duration::ZERO);
         times.record(Duration::MAX);
         assert!(times.take().p50_us.is_some());

@@ -26,7 +26,7 @@ pub(crate) fn most() -> u64 {
 pub(crate) fn fit(limits: &mut Limits) -> u32 {
     let files = raise();
     let sockets = for_clients(files);
-    let (fit, asked) = (rollcall_api::streams_among(sockets), limits.connections);
+    let (fit, asked) = (rollcall_api::max_streams(sockets), limits.connections);
     if fit < asked {
         tracing::info!(
             "the open file limit of {files} allows {fit} clients, not {asked} (limits.connections); raise it if \
@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn clients_leave_files_for_the_node_and_streams_leave_some_for_requests() {
         for (files, sockets, streams) in [(1_024, 768, 384), (1 << 20, (1 << 20) - 1_024, (1 << 20) - 2_048)] {
-            assert_eq!((for_clients(files), rollcall_api::streams_among(for_clients(files))), (sockets, streams));
+            assert_eq!((for_clients(files), rollcall_api::max_streams(for_clients(files))), (sockets, streams));
         }
         assert_eq!(for_clients(u64::MAX), u32::MAX);
     }

@@ -279,7 +279,7 @@ impl Reloader {
         let file = local_key(&self.settings);
         let local = file.as_deref().map(key_file::read).transpose().map_err(|e| e.to_string())?;
         let reloaded = self.keys.reload(&self.settings.auth, local.as_deref());
-        reloaded.map_err(|error| error.of_local(file.as_deref()).to_string())
+        reloaded.map_err(|error| error.with_local_path(file.as_deref()).to_string())
     }
 }
 

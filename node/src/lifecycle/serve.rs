@@ -98,7 +98,7 @@ impl ServeError {
     pub fn is_configuration(&self) -> bool {
         match self {
             Self::Name(_) | Self::Keys(_) | Self::ClusterKey(ClusterKeyError::Empty(_)) => true,
-            Self::Certificates(error) => !error.may_pass(),
+            Self::Certificates(error) => !error.is_transient(),
             Self::Webhook(error) => error.is_configuration(),
             Self::KeyFile(error) | Self::ClusterKey(ClusterKeyError::File(error)) => error.is_missing(),
             _ => false,
@@ -197,7 +197,8 @@ fn check_signing_keys(settings: &Settings) -> Result<(), ServeError> {
         (file, _) => file.map(|file| key_file::read(&file)).transpose()?,
     };
     if local.is_some() || !settings.auth.keys.is_empty() {
-        Keys::load(&settings.auth, local.as_deref()).map_err(|error| error.of_local(local_key(settings).as_deref()))?;
+        Keys::load(&settings.auth, local.as_deref())
+            .map_err(|error| error.with_local_path(local_key(settings).as_deref()))?;
     }
     Ok(())
 }
@@ -224,7 +225,7 @@ impl Secrets {
         let cluster_keys = ClusterSecrets::read_or_make(settings)?;
         let seen = FileStamps::of(source, settings);
         let keys = Keys::load(&settings.auth, local.as_deref());
-        let keys = keys.map_err(|error| error.of_local(local_key(settings).as_deref()))?;
+        let keys = keys.map_err(|error| error.with_local_path(local_key(settings).as_deref()))?;
         let keys = keys.with_rooms_limit(settings.limits.rooms);
         let in_use = CertificatesInUse::default();
         let certificates = certificates::load_http(settings)?.map(|http| Arc::new(in_use.start_with(http)));
@@ -344,12 +345,12 @@ async fn answer_meanwhile(
 ) -> Infallible {
     let at_ops = async {
         match operators {
-            Some(ops) => rollcall_api::answer_while_starting(ops, None, &[]).await,
+            Some(ops) => rollcall_api::serve_while_starting(ops, None, &[]).await,
             None => std::future::pending().await,
         }
     };
     tokio::select! {
-        never = rollcall_api::answer_while_starting(clients, certificates, origins) => never,
+        never = rollcall_api::serve_while_starting(clients, certificates, origins) => never,
         never = at_ops => never,
     }
 }
@@ -388,7 +389,7 @@ async fn assemble(
     };
     let assembled = AssembledNode::new(parts).await?;
     let present = cluster.clone();
-    let keys = Arc::new(keys.judged_by(TokenClock::new(move || present.steady_unix_ms())));
+    let keys = Arc::new(keys.with_clock(TokenClock::new(move || present.steady_unix_ms())));
     let local = LocalSettings::new(settings.clone(), identity.clone(), keys.clone(), cluster_keys);
     let (node, home_sync) = (assembled.node.clone(), assembled.home_sync.clone());
     let cluster_settings = ClusterSettings::new(ClusterSettingsParts { local, node, home_sync, policy });

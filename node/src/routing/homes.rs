@@ -17,7 +17,7 @@ use crate::{
     },
     peers::{PeerError, PeerNodes},
 };
-use rollcall_api::{FailedRequest, TellHome, note_failed_home};
+use rollcall_api::{FailedRequest, NotifyHome, record_failed_home};
 use rollcall_cluster::Role;
 use rollcall_presence::{NodeName, PROTOCOL_WITH_ROOMS, PartitionId, RoomId, UserId, partition_of, partition_of_room};
 use std::{sync::Arc, time::Duration};
@@ -195,13 +195,13 @@ impl Homes {
                 Role::Leader { .. } => Some(self.peers.this().node.clone()),
                 Role::Follower { leader } => leader,
             };
-            note_failed_home(partition.id(), home.clone(), self.tell_failed(partition.id(), home));
+            record_failed_home(partition.id(), home.clone(), self.tell_failed(partition.id(), home));
         }
         answer
     }
 
     /// Sends `home` the id of a request that it did not serve, for its log. The message is lost if the home cannot be reached.
-    fn tell_failed(&self, partition: PartitionId, home: Option<NodeName>) -> TellHome {
+    fn tell_failed(&self, partition: PartitionId, home: Option<NodeName>) -> NotifyHome {
         let peers = Arc::clone(&self.peers);
         Box::new(move |failed: FailedRequest| {
             let Some(home) = home.filter(|home| *home != peers.this().node && peers.rules() >= PROTOCOL_WITH_ROOMS)

@@ -8,7 +8,7 @@ use crate::{
     messages::request::{HomeReply, HomeRequest},
 };
 use futures::future::try_join_all;
-use rollcall_api::service::{ByStatus, Page, ServiceError, UserPlace};
+use rollcall_api::service::{Page, ServiceError, StatusQuery, UserPosition};
 use rollcall_presence::{PROTOCOL_WITH_USERS_BY_STATUS, PartitionId, PublicPresence, Status, UserId};
 
 /// The response of a home.
@@ -23,13 +23,16 @@ impl Homes {
     ///
     /// # Errors
     /// `Unavailable` if a home does not respond, and while a node runs a version that cannot list users.
-    pub async fn users_by_status(&self, wanted: ByStatus) -> Result<Page<PublicPresence, UserPlace>, ServiceError> {
+    pub async fn users_by_status(
+        &self,
+        wanted: StatusQuery,
+    ) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
         if self.peers().rules() < PROTOCOL_WITH_USERS_BY_STATUS {
             let why = "a node runs an older version that cannot list users by status; upgrade all nodes";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }
-        let ByStatus { statuses, limit, after } = wanted;
-        let mut place = after.unwrap_or(UserPlace { partition: PartitionId(0), after: None });
+        let StatusQuery { statuses, limit, after } = wanted;
+        let mut place = after.unwrap_or(UserPosition { partition: PartitionId(0), after: None });
         let mut items = Vec::new();
         // One partition may fill the page. If it does not, the others are probably as empty: query more of them concurrently.
         let mut at_once = 1;
@@ -44,8 +47,8 @@ impl Homes {
                 }
                 items.extend(presences);
                 place = match last {
-                    Some(user) => UserPlace { after: Some(user), ..place },
-                    None => UserPlace { partition: PartitionId(place.partition.0 + 1), after: None },
+                    Some(user) => UserPosition { after: Some(user), ..place },
+                    None => UserPosition { partition: PartitionId(place.partition.0 + 1), after: None },
                 };
                 if place.after.is_some() || items.len() >= limit {
                     break; // what later partitions have found is not next in the order
@@ -66,7 +69,7 @@ impl Homes {
     /// Queries the partitions from `place` up to `end`, which is not included.
     async fn found(
         &self,
-        place: &UserPlace,
+        place: &UserPosition,
         end: usize,
         statuses: &[Status],
         room: usize,

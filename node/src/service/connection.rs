@@ -22,7 +22,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
-    service::{Connection, Delivery, Ending, FollowedContacts, ServiceError},
+    service::{Connection, Delivery, Disconnect, ServiceError, WatchedContacts},
     wire::EncodedPresence,
 };
 use rollcall_presence::{
@@ -82,16 +82,16 @@ impl LiveConnection {
     }
 
     /// Cleans up after the connection, once. Returns the task that ends its session, if it has one.
-    fn clean_up(&mut self, ending: Ending) -> Option<JoinHandle<()>> {
+    fn clean_up(&mut self, ending: Disconnect) -> Option<JoinHandle<()>> {
         if std::mem::replace(&mut self.cleaned_up, true) {
             return None;
         }
         self.following = None;
         self.node.unwatch_all(&self.outbox);
-        self.node.end_in_rooms(self.at.number, matches!(ending, Ending::Lost { .. }));
+        self.node.end_in_rooms(self.at.number, matches!(ending, Disconnect::Lost { .. }));
         let user = self.user().clone();
-        let closing = matches!(ending, Ending::Closed).then(|| self.node.sockets.closing());
-        if let (Some(held), Ending::Lost { heard_at: at }) = (&self.session, ending) {
+        let closing = matches!(ending, Disconnect::Closed).then(|| self.node.sockets.closing());
+        if let (Some(held), Disconnect::Lost { last_contact: at }) = (&self.session, ending) {
             // Report to the home when the session was last seen: what it knows may be older, and this node may be gone before the grace
             // period is over.
             self.node.homes.tell(&user, HomeRequest::Heard { user: user.clone(), session: held.id.clone(), at });
@@ -128,12 +128,12 @@ pub(crate) enum LostSession {
 }
 
 /// Ends a session, immediately or after its grace period. Repeats the request until the home responds.
-pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession, ending: Ending) {
+pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession, ending: Disconnect) {
     let (cause, heard_at) = match ending {
-        Ending::Closed => (EndCause::Closed, node.clock.unix_ms()),
-        Ending::Lost { heard_at } => {
+        Disconnect::Closed => (EndCause::Closed, node.clock.unix_ms()),
+        Disconnect::Lost { last_contact } => {
             pass(node.presence.grace_ms).await;
-            (EndCause::Expired, heard_at)
+            (EndCause::Expired, last_contact)
         }
     };
     loop {
@@ -249,7 +249,7 @@ impl Connection for LiveConnection {
         Ok(self.outbox.snapshot(&users))
     }
 
-    async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<FollowedContacts, ServiceError> {
+    async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
         self.follow_known(known).await
     }
 
@@ -293,7 +293,7 @@ impl Connection for LiveConnection {
         self.node.sockets.rooms().of_connection(self.at.number).iter().map(|room| room.id.clone()).collect()
     }
 
-    fn heard(&mut self, _: UnixMs) {
+    fn record_contact(&mut self, _: UnixMs) {
         let at = self.node.clock.unix_ms();
         self.heard_at = at;
         // The difference counts in both directions: after a clock that was ahead is corrected, the session must still be reported.
@@ -308,13 +308,13 @@ impl Connection for LiveConnection {
         }
     }
 
-    async fn close(mut self: Box<Self>, ending: Ending) {
+    async fn close(mut self: Box<Self>, ending: Disconnect) {
         let ending = match ending {
-            Ending::Lost { .. } => Ending::Lost { heard_at: self.heard_at },
+            Disconnect::Lost { .. } => Disconnect::Lost { last_contact: self.heard_at },
             closed => closed,
         };
         let ends = self.clean_up(ending);
-        if let (Some(ends), Ending::Closed) = (ends, ending) {
+        if let (Some(ends), Disconnect::Closed) = (ends, ending) {
             let _ = ends.await; // the task is canceled only when the process ends
         }
     }
@@ -323,7 +323,7 @@ impl Connection for LiveConnection {
 impl Drop for LiveConnection {
     fn drop(&mut self) {
         let heard_at = self.node.clock.unix_ms();
-        drop(self.clean_up(Ending::Lost { heard_at }));
+        drop(self.clean_up(Disconnect::Lost { last_contact: heard_at }));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::connection::LiveConnection;
 use crate::messages::request::{HomeReply, HomeRequest};
-use rollcall_api::service::{FollowedContacts, ServiceError};
+use rollcall_api::service::{ServiceError, WatchedContacts};
 use rollcall_presence::UserId;
 use std::collections::HashMap;
 
@@ -24,7 +24,7 @@ impl LiveConnection {
     }
 
     /// Follows the contacts for a client that knows the given versions of them. (`&mut` alone lets the future move between threads.)
-    pub(super) async fn follow_known(&mut self, known: Vec<(UserId, u64)>) -> Result<FollowedContacts, ServiceError> {
+    pub(super) async fn follow_known(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
         let followed_before = self.node.sockets.follows(self.at.number) && !self.outbox.ignores_contacts();
         self.outbox.take_contacts();
         let contacts = match self.follow_contacts().await {
@@ -45,7 +45,7 @@ impl LiveConnection {
         // Users that are still watched for another reason are not named.
         let mut unwatched: Vec<UserId> = known.into_keys().filter(|user| !self.outbox.is_watched(user)).collect();
         unwatched.sort_unstable();
-        Ok(FollowedContacts { presences, unwatched, count })
+        Ok(WatchedContacts { presences, unwatched, count })
     }
 
     /// Ignores from now on the contact changes that the home sends. There is no message that would make the home stop, so the node goes on

@@ -14,7 +14,7 @@ use futures::{
     stream::{BoxStream, StreamExt as _, poll_fn},
 };
 use rollcall_api::{
-    everybody::{EverybodyNews, FollowFrom, FollowedPlace},
+    change_feed::{FeedPosition, FeedStart, FeedUpdate},
     service::ServiceError,
     wire::EncodedPresence,
 };
@@ -46,9 +46,9 @@ async fn follow(
 
 /// Forwards the changes of all partitions to one client. If a partition no longer knows what has changed, the client gets a reset and a new
 /// list.
-async fn serve(node: Arc<Node>, mut place: FollowedPlace, mut is_reset: bool, client: mpsc::Sender<EverybodyNews>) {
+async fn serve(node: Arc<Node>, mut place: FeedPosition, mut is_reset: bool, client: mpsc::Sender<FeedUpdate>) {
     loop {
-        let begins = EverybodyNews { is_reset, presences: Vec::new(), place: Arc::new(place.clone()) };
+        let begins = FeedUpdate { is_reset, presences: Vec::new(), position: Arc::new(place.clone()) };
         if client.send(begins).await.is_err() {
             return;
         }
@@ -73,7 +73,7 @@ async fn serve(node: Arc<Node>, mut place: FollowedPlace, mut is_reset: bool, cl
             }
             place.at = node.clock.unix_ms();
             let presences = presences.iter().map(|presence| Arc::new(EncodedPresence::new(presence, false))).collect();
-            let news = EverybodyNews { is_reset: false, presences, place: Arc::new(place.clone()) };
+            let news = FeedUpdate { is_reset: false, presences, position: Arc::new(place.clone()) };
             if client.send(news).await.is_err() {
                 return;
             }
@@ -87,22 +87,22 @@ impl Node {
     /// The change feed from this position on. The first event is empty, and only gives the position.
     pub(super) async fn follow_everybody(
         self: &Arc<Self>,
-        from: FollowFrom,
+        from: FeedStart,
         cluster: u64,
-    ) -> Result<BoxStream<'static, EverybodyNews>, ServiceError> {
+    ) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
         if self.homes.peers().rules() < PROTOCOL_WITH_DELETIONS {
             let why = "a node runs an older version that does not support the change feed; upgrade all nodes";
             return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
         }
         let (now, partitions) = (self.clock.unix_ms(), self.homes.partitions().len());
         let (revisions, is_reset) = match from {
-            FollowFrom::Now => (self.revisions().await?, false),
-            FollowFrom::Place(place) if place.is_good(now, cluster, partitions) => (place.revisions, false),
+            FeedStart::Now => (self.revisions().await?, false),
+            FeedStart::Position(place) if place.is_resumable(now, cluster, partitions) => (place.revisions, false),
             // Until all are listed, this place stands for the beginning.
-            FollowFrom::Place(_) | FollowFrom::Start => (vec![0; partitions], true),
+            FeedStart::Position(_) | FeedStart::Start => (vec![0; partitions], true),
         };
         let (sender, mut receiver) = mpsc::channel(CHANGES_AHEAD);
-        tokio::spawn(serve(self.clone(), FollowedPlace { at: now, cluster, revisions }, is_reset, sender));
+        tokio::spawn(serve(self.clone(), FeedPosition { at: now, cluster, revisions }, is_reset, sender));
         Ok(poll_fn(move |cx| receiver.poll_recv(cx)).boxed())
     }
 

@@ -145,7 +145,7 @@ impl LatestPresence {
         }
         let restaled = revision >= held.until && held.presence.stale != stale;
         if restaled {
-            held.presence = Arc::new(held.presence.restaled(stale));
+            held.presence = Arc::new(held.presence.with_stale(stale));
         }
         (held.from, held.until) = (held.from.min(revision), held.until.max(revision));
         let was_complete = self.decisions == KnownDecisions::Complete;
@@ -201,7 +201,7 @@ impl LatestPresence {
     pub(super) fn set_stale(&mut self, stale: bool) -> bool {
         let before = self.before.iter_mut().filter(|_| stale).flat_map(|before| &mut before.held);
         let differing = self.held.iter_mut().chain(before).filter(|held| held.presence.stale != stale);
-        differing.map(|held| held.presence = Arc::new(held.presence.restaled(stale))).count() > 0
+        differing.map(|held| held.presence = Arc::new(held.presence.with_stale(stale))).count() > 0
     }
 
     /// How many earlier presences are kept.

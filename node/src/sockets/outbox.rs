@@ -383,7 +383,7 @@ impl Outbox {
             return Poll::Ready(OutboxItem::Follows(std::mem::take(&mut inner.follows)));
         }
         if let Some(setting) = inner.setting.as_mut().and_then(|own| own.take()) {
-            return Poll::Ready(OutboxItem::Delivery(Delivery::Setting(setting)));
+            return Poll::Ready(OutboxItem::Delivery(Delivery::ManualStatus(setting)));
         }
         if !inner.unwatched.is_empty() {
             return Poll::Ready(OutboxItem::Delivery(Delivery::Unwatched(std::mem::take(&mut inner.unwatched))));

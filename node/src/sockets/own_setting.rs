@@ -58,7 +58,7 @@ mod tests {
         let outbox = Outbox::new(Viewer { user: user("alice"), service: false });
         let setting = |text: &str| StatusSetting { text: Some(text.into()), ..StatusSetting::automatic() };
         let sent = || match outbox.poll(&Context::from_waker(Waker::noop()), true) {
-            Poll::Ready(OutboxItem::Delivery(Delivery::Setting(sent))) => sent.text.clone(),
+            Poll::Ready(OutboxItem::Delivery(Delivery::ManualStatus(sent))) => sent.text.clone(),
             _ => None,
         };
         outbox.set_setting(setting("unasked"), 1);

@@ -24,7 +24,7 @@ use futures::future::join_all;
 use receiver::Receiver;
 use registration::Registration;
 use reset::ResetSender;
-use rollcall_api::figures::WebhookFigures;
+use rollcall_api::stats::WebhookStats;
 use rollcall_cluster::spawn_supervised;
 use rollcall_config::Webhook;
 use rollcall_presence::{
@@ -142,7 +142,7 @@ impl Webhooks {
     }
 
     /// The metrics of each webhook by its name, including those that only other nodes have.
-    pub(crate) fn figures(&self, node: &Node) -> BTreeMap<String, WebhookFigures> {
+    pub(crate) fn figures(&self, node: &Node) -> BTreeMap<String, WebhookStats> {
         monitor::metrics(node, &self.receivers)
     }
 }

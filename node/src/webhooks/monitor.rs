@@ -5,7 +5,7 @@
 use super::{TICK, receiver::Receiver, stores_state};
 use crate::{home::partition::HomePartition, node::Node};
 use futures::future::join_all;
-use rollcall_api::{figures::WebhookFigures, warnings::WarningCode};
+use rollcall_api::{stats::WebhookStats, warnings::WarningCode};
 use rollcall_cluster::Role;
 use rollcall_presence::{
     UnixMs,
@@ -53,11 +53,11 @@ fn lags<'a>(node: &'a Node, receivers: &[Arc<Receiver>]) -> Vec<Lag<'a>> {
 }
 
 /// The metrics of each webhook, by its name.
-pub(super) fn metrics(node: &Node, receivers: &[Arc<Receiver>]) -> BTreeMap<String, WebhookFigures> {
+pub(super) fn metrics(node: &Node, receivers: &[Arc<Receiver>]) -> BTreeMap<String, WebhookStats> {
     let mut metrics = BTreeMap::new();
     for receiver in receivers {
         let status = receiver.status.lock();
-        let counts = WebhookFigures { sent: status.accepted, failed: status.failed, behind_s: None };
+        let counts = WebhookStats { sent: status.accepted, failed: status.failed, behind_s: None };
         metrics.insert(receiver.settings.name.clone(), counts);
     }
     for Lag { webhook, since, .. } in lags(node, receivers) {

@@ -91,7 +91,7 @@ impl Client {
                 match poll_fn(|cx| self.connection.poll_delivery(cx)).await {
                     Delivery::Presences(presences) => self.take(presences.iter().map(|p| p.json.as_ref())),
                     Delivery::Unwatched(users) => users.iter().for_each(|u| drop(self.held.remove(u))),
-                    Delivery::Setting(setting) => self.settings.push(setting.text.clone()),
+                    Delivery::ManualStatus(setting) => self.settings.push(setting.text.clone()),
                     // No test here joins a room.
                     Delivery::RoomList(_) | Delivery::RoomChanges(_) | Delivery::RoomRemoved(_) => {}
                     Delivery::Goodbye { reason, .. } => {

@@ -5,7 +5,7 @@ use super::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{Ending, GoodbyeReason, PresenceService};
+use rollcall_api::service::{Disconnect, GoodbyeReason, PresenceService};
 use rollcall_node::{
     bounds::TAKEN_FOR_DEAD_MS,
     clock::Clock,
@@ -92,7 +92,7 @@ async fn an_older_connection_hears_that_it_was_replaced_on_another_node() {
     assert!(second.welcome.resumed);
     first.until("replaced", |c| c.goodbye == Some(GoodbyeReason::Replaced)).await;
     let Client { connection, .. } = first;
-    connection.close(Ending::Lost { heard_at: 0 }).await;
+    connection.close(Disconnect::Lost { last_contact: 0 }).await;
     assert_eq!(stage.reasons(0, &alice).await, [Reason::Connected]);
     drop(second);
     stage.end().await;
@@ -340,7 +340,7 @@ async fn a_node_is_not_empty_while_somebody_who_closes_waits_for_the_session_to_
     let Client { connection, .. } = Client::connect(&stage, 2, &alice).await;
     let sockets = &stage.nodes[2].assembled.node.sockets;
     stage.no_home(partition_of(&alice, PARTITIONS));
-    let closing = tokio::spawn(connection.close(Ending::Closed));
+    let closing = tokio::spawn(connection.close(Disconnect::Closed));
     stage.until("the connection is gone", || sockets.count() == 0).await;
     assert!(!sockets.have_all_ended() && !closing.is_finished(), "nobody has ended the session yet");
     stage.make_home(partition_of(&alice, PARTITIONS), 1);

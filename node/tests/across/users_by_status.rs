@@ -4,7 +4,7 @@ use super::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{ByStatus, Page, PresenceService, ServiceError};
+use rollcall_api::service::{Page, PresenceService, ServiceError, StatusQuery};
 use rollcall_presence::{PROTOCOL_VERSION, PartitionId, Status, UserId};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -17,7 +17,7 @@ async fn users_are_not_listed_while_the_home_of_some_cannot_answer() {
         online.push(Client::connect(&stage, 1, user).await);
     }
     let page = async |limit| {
-        let wanted = ByStatus { statuses: vec![Status::Online], limit, after: None };
+        let wanted = StatusQuery { statuses: vec![Status::Online], limit, after: None };
         stage.service(2).users_by_status(wanted).await
     };
     let refused = |page: Result<Page<_, _>, ServiceError>| matches!(page, Err(ServiceError::Unavailable { .. }));

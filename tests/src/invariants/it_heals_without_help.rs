@@ -52,7 +52,7 @@ pub(super) fn judge_moments(history: &History, moments: &[Moment<'_>], verdict: 
     judge_tries(history, moments, "has only stale reads", |op| op.kind == OpKind::Read, is_fresh, verdict);
 }
 
-/// Judges the requests that `of` selects. For each user, one of them must be acknowledged and fulfil `is_good` within the time limit.
+/// Judges the requests that `of` selects. For each user, one of them must be acknowledged and fulfil `is_resumable` within the time limit.
 fn judge_tries(
     history: &History,
     moments: &[Moment<'_>],

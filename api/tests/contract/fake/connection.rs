@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
-    service::{Connection, Delivery, Ending, FollowedContacts, GoodbyeReason, ServiceError},
+    service::{Connection, Delivery, Disconnect, GoodbyeReason, ServiceError, WatchedContacts},
     wire::EncodedPresence,
 };
 use rollcall_presence::{Activity, Intent, Meta, RoomId, SessionId, SessionStatus, UnixMs, UserId};
@@ -79,7 +79,7 @@ impl Outbox {
 pub(super) struct FakeConnection {
     pub(super) fake: Arc<Fake>,
     pub(super) number: u64,
-    pub(super) ending: Option<Ending>,
+    pub(super) ending: Option<Disconnect>,
 }
 
 impl FakeConnection {
@@ -122,8 +122,8 @@ impl Connection for FakeConnection {
         self.fake.contacts_refusal.lock().take().map_or(Ok(Vec::new()), Err)
     }
 
-    async fn watch_contacts(&mut self, _: Vec<(UserId, u64)>) -> Result<FollowedContacts, ServiceError> {
-        Ok(FollowedContacts::default())
+    async fn watch_contacts(&mut self, _: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
+        Ok(WatchedContacts::default())
     }
 
     async fn unwatch(&mut self, _: Vec<UserId>) -> Result<(), ServiceError> {
@@ -164,11 +164,11 @@ impl Connection for FakeConnection {
         Vec::new()
     }
 
-    fn heard(&mut self, _: UnixMs) {
+    fn record_contact(&mut self, _: UnixMs) {
         self.with(|outbox| outbox.heard += 1);
     }
 
-    async fn close(mut self: Box<Self>, ending: Ending) {
+    async fn close(mut self: Box<Self>, ending: Disconnect) {
         self.ending = Some(ending);
     }
 }
@@ -176,7 +176,7 @@ impl Connection for FakeConnection {
 impl Drop for FakeConnection {
     fn drop(&mut self) {
         self.fake.connections.lock().remove(&self.number);
-        let ending = self.ending.unwrap_or(Ending::Lost { heard_at: now() });
+        let ending = self.ending.unwrap_or(Disconnect::Lost { last_contact: now() });
         self.fake.endings.send_modify(|endings| endings.push(ending));
     }
 }

@@ -9,13 +9,13 @@ use connection::{FakeConnection, Outbox};
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use rollcall_api::{
-    everybody::{EverybodyNews, FollowFrom},
-    figures::Figures,
+    change_feed::{FeedStart, FeedUpdate},
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ByStatus, ConnectRequest, Connection, Ending, GoodbyeReason, HistoryQuery, LiveSession, Page, PresenceService,
-        RestoreCounts, Seen, ServiceError, UserPlace, Welcome,
+        ConnectRequest, Connection, Disconnect, GoodbyeReason, HistoryQuery, LiveSession, Page, PresenceService,
+        RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
     },
+    stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, Located},
 };
 use rollcall_presence::{
@@ -48,7 +48,7 @@ pub(crate) struct Fake {
     connections: Mutex<BTreeMap<u64, Outbox>>,
     next: AtomicU64,
     /// How the connections ended, in order.
-    endings: watch::Sender<Vec<Ending>>,
+    endings: watch::Sender<Vec<Disconnect>>,
     /// The error that every call returns.
     pub(crate) refusal: Mutex<Option<ServiceError>>,
     /// The error that the contacts' snapshot returns.
@@ -117,7 +117,7 @@ impl Fake {
     }
 
     /// How the connections ended. Waits until at least one has ended.
-    pub(crate) async fn endings(&self) -> Vec<Ending> {
+    pub(crate) async fn endings(&self) -> Vec<Disconnect> {
         self.endings.subscribe().wait_for(|endings| !endings.is_empty()).await.unwrap().clone()
     }
 
@@ -158,8 +158,8 @@ impl Fake {
         Ok(session)
     }
 
-    fn seen(&self, user: &UserId) -> Seen {
-        Seen { presence: self.users.lock().seen(user), stale: *self.stale.lock() }
+    fn seen(&self, user: &UserId) -> VisiblePresence {
+        VisiblePresence { presence: self.users.lock().seen(user), stale: *self.stale.lock() }
     }
 }
 
@@ -197,7 +197,7 @@ impl PresenceService for Fake {
         unreachable!("{NOT_ASKED}")
     }
 
-    async fn status(&self, user: &UserId) -> Result<(StatusSetting, Seen), ServiceError> {
+    async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {
         self.allowed()?;
         let setting = self.users.lock().record(user).setting;
         Ok((setting, self.seen(user)))
@@ -221,16 +221,16 @@ impl PresenceService for Fake {
         unreachable!("{NOT_ASKED}")
     }
 
-    async fn presences(&self, _: &Viewer, asked: &[UserId]) -> Result<Vec<Seen>, ServiceError> {
+    async fn presences(&self, _: &Viewer, asked: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError> {
         self.allowed()?;
         Ok(asked.iter().map(|user| self.seen(user)).collect())
     }
 
-    async fn users_by_status(&self, _: ByStatus) -> Result<Page<PublicPresence, UserPlace>, ServiceError> {
+    async fn users_by_status(&self, _: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
         self.allowed().map(|()| Page { items: Vec::new(), next: None })
     }
 
-    async fn follow_everybody(&self, _: FollowFrom) -> Result<BoxStream<'static, EverybodyNews>, ServiceError> {
+    async fn change_feed(&self, _: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
         unreachable!("{NOT_ASKED}")
     }
 
@@ -266,20 +266,20 @@ impl PresenceService for Fake {
         self.allowed()
     }
 
-    async fn figures(&self) -> Figures {
+    async fn stats(&self) -> NodeStats {
         let frames_sent = [(name(), 3)].into();
-        Figures { node: "n1".into(), frames_sent, rss_bytes: Some(1), ..Figures::default() }
+        NodeStats { node: "n1".into(), frames_sent, rss_bytes: Some(1), ..NodeStats::default() }
     }
 
     async fn cluster_status(&self) -> ClusterStatus {
         unreachable!("{NOT_ASKED}")
     }
 
-    async fn cluster_figures(&self) -> ClusterFigures {
+    async fn cluster_stats(&self) -> ClusterFigures {
         unreachable!("{NOT_ASKED}")
     }
 
-    fn rules(&self) -> u16 {
+    fn protocol_version(&self) -> u16 {
         *self.rules.lock()
     }
 

@@ -1,8 +1,8 @@
 //! Executes `activity` frames. A client that sends one with each input event outpaces the commits, so identical frames that have queued
 //! up behind a commit are acknowledged by that commit. Frames that differ are never merged: the history records each change.
 
-use super::Conversation;
-use crate::websocket::ending::End;
+use super::ConnectionHandler;
+use crate::websocket::close_cause::CloseCause;
 use rollcall_presence::{Activity, SessionStatus};
 use std::{
     future::poll_fn,
@@ -19,15 +19,15 @@ pub(super) struct Backlog {
     peeked: Option<Received>,
 }
 
-impl Conversation {
+impl ConnectionHandler {
     pub(super) async fn set_activity(
         &mut self,
         id: Option<i64>,
         activity: Option<Activity>,
-        carried: Option<SessionStatus>,
-    ) -> Result<(), End> {
-        let Some(connection) = &mut self.connection else { return Err(End::Gone) };
-        let wanted = (activity, carried);
+        session_status: Option<SessionStatus>,
+    ) -> Result<(), CloseCause> {
+        let Some(connection) = &mut self.connection else { return Err(CloseCause::Gone) };
+        let wanted = (activity, session_status);
         let is_repeated = self.backlog.take().is_some_and(|backlog| backlog.committed == wanted);
         let result = if is_repeated { Ok(()) } else { connection.activity(activity, wanted.1.clone()).await };
         // Peek before the response is sent. A client that waits for each response then never has a backlog.
@@ -41,7 +41,7 @@ impl Conversation {
                 return Ok(());
             }
         }
-        self.answer(id, result).await
+        self.respond(id, result).await
     }
 
     /// Returns the client's next message.

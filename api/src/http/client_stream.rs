@@ -16,29 +16,29 @@ use tokio_rustls::server::TlsStream;
 
 /// The stream of one connection.
 #[derive(Debug)]
-pub(crate) enum WireStream {
+pub(crate) enum ClientStream {
     Plain(TcpStream),
     /// Boxed, so that plain connections do not need the memory.
     Tls(Box<TlsStream<TcpStream>>),
 }
 
-impl WireStream {
+impl ClientStream {
     /// Creates the stream over `tcp`. If there are certificates, this performs a TLS handshake.
     ///
     /// # Errors
     /// Any error of the handshake, or `TimedOut` if it takes longer than `within`.
-    pub(crate) async fn over(
+    pub(crate) async fn accept(
         tcp: TcpStream,
         certificates: Option<&Certificates>,
         within: Duration,
     ) -> io::Result<Self> {
         let Some(certificates) = certificates else { return Ok(Self::Plain(tcp)) };
-        let shaken = timeout(within, certificates.acceptor().accept(tcp)).await;
-        Ok(Self::Tls(Box::new(shaken.map_err(|_| io::ErrorKind::TimedOut)??)))
+        let handshake = timeout(within, certificates.acceptor().accept(tcp)).await;
+        Ok(Self::Tls(Box::new(handshake.map_err(|_| io::ErrorKind::TimedOut)??)))
     }
 }
 
-impl AsyncRead for WireStream {
+impl AsyncRead for ClientStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Self::Plain(tcp) => Pin::new(tcp).poll_read(cx, buf),
@@ -47,7 +47,7 @@ impl AsyncRead for WireStream {
     }
 }
 
-impl AsyncWrite for WireStream {
+impl AsyncWrite for ClientStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Self::Plain(tcp) => Pin::new(tcp).poll_write(cx, buf),

@@ -24,9 +24,9 @@ struct Generations {
 
 /// The cache of verified tokens.
 #[derive(Debug, Default)]
-pub(crate) struct Verified(Mutex<Generations>);
+pub(crate) struct TokenCache(Mutex<Generations>);
 
-impl Verified {
+impl TokenCache {
     /// The identity of `token` if the token is cached and not expired.
     pub(crate) fn look_up(&self, token: &str, now: UnixMs) -> Option<Arc<Identity>> {
         let mut generations = self.0.lock();
@@ -78,7 +78,7 @@ mod tests {
 
     #[test]
     fn a_remembered_token_is_no_longer_true_once_it_expires() {
-        let verified = Verified::default();
+        let verified = TokenCache::default();
         verified.remember("t", &identity(10));
         assert!(verified.look_up("t", 9).is_some());
         assert!(verified.look_up("t", 10).is_none());
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn what_is_used_stays_and_the_number_is_bounded() {
-        let verified = Verified::default();
+        let verified = TokenCache::default();
         for n in 0..GENERATION_MAX * 5 {
             verified.remember(&n.to_string(), &identity(10));
             assert!(verified.look_up("0", 9).is_some());
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn a_long_token_is_not_remembered() {
-        let verified = Verified::default();
+        let verified = TokenCache::default();
         let long = "t".repeat(TOKEN_MAX_BYTES + 1);
         verified.remember(&long, &identity(10));
         assert!(verified.look_up(&long, 9).is_none());

@@ -20,21 +20,21 @@ const TOKEN_LINES: [&[u8]; 2] = [b"authorization:", b"sec-websocket-protocol:"];
 /// Headers that are removed from a rejected request.
 const FRAMING: [&str; 6] = ["content-length", "transfer-encoding", "expect", "upgrade", "connection", "trailer"];
 /// The request that replaces a head that cannot be parsed.
-pub(crate) const UNREADABLE: &[u8] = b"GET /v1/ HTTP/1.1\r\n\r\n";
+pub(crate) const PLACEHOLDER_REQUEST: &[u8] = b"GET /v1/ HTTP/1.1\r\n\r\n";
 
 /// What the gate reports to the service about a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[repr(u8)]
-pub(crate) enum Note {
+pub(crate) enum HeadVerdict {
     /// Nothing special.
     #[default]
-    Plain,
+    Valid,
     /// The gate does not check what follows this request. Unless it is an upgrade, it is the last request of the connection.
     Last,
     /// The body has several lengths or an invalid one.
-    Lengths,
+    InvalidLength,
     /// There are several `Host` headers.
-    Hosts,
+    MultipleHosts,
     /// The target contains characters that must be percent-encoded.
     Unencoded,
     /// The head is not valid HTTP.
@@ -42,53 +42,53 @@ pub(crate) enum Note {
     /// The head is too large.
     TooLarge,
     /// The head did not arrive in time.
-    Late,
+    TimedOut,
 }
 
 /// The result of parsing the bytes that have arrived.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Look {
+pub(crate) enum ParsedHead {
     /// The head is incomplete.
     Partial,
     /// A head of `len` bytes. `body` is the length of its body, or `None` if the gate does not look for the body's end.
-    Whole { len: usize, body: Option<u64> },
+    Complete { len: usize, body: Option<u64> },
     /// The head is rejected. The bytes are the request that is passed on instead.
-    Refused(Note, Vec<u8>),
+    Rejected(HeadVerdict, Vec<u8>),
 }
 
 /// Parses the bytes that follow the last request.
-pub(crate) fn look(bytes: &[u8]) -> Look {
+pub(crate) fn parse(bytes: &[u8]) -> ParsedHead {
     let mut lines = [const { MaybeUninit::uninit() }; LINES_MAX];
     let mut request = httparse::Request::new(&mut []);
     match request.parse_with_uninit_headers(bytes, &mut lines) {
-        Ok(httparse::Status::Partial) => Look::Partial,
-        Ok(httparse::Status::Complete(len)) => match judged(&request) {
-            Ok(body) => Look::Whole { len, body },
-            Err(note) => Look::Refused(note, instead(&request)),
+        Ok(httparse::Status::Partial) => ParsedHead::Partial,
+        Ok(httparse::Status::Complete(len)) => match body_length(&request) {
+            Ok(body) => ParsedHead::Complete { len, body },
+            Err(verdict) => ParsedHead::Rejected(verdict, replacement_request(&request)),
         },
-        Err(httparse::Error::TooManyHeaders) => Look::Refused(Note::TooLarge, UNREADABLE.into()),
-        Err(_) if line_is_unencoded(bytes) => Look::Refused(Note::Unencoded, UNREADABLE.into()),
-        Err(_) => Look::Refused(Note::Malformed, UNREADABLE.into()),
+        Err(httparse::Error::TooManyHeaders) => ParsedHead::Rejected(HeadVerdict::TooLarge, PLACEHOLDER_REQUEST.into()),
+        Err(_) if line_is_unencoded(bytes) => ParsedHead::Rejected(HeadVerdict::Unencoded, PLACEHOLDER_REQUEST.into()),
+        Err(_) => ParsedHead::Rejected(HeadVerdict::Malformed, PLACEHOLDER_REQUEST.into()),
     }
 }
 
 /// The length of the body, or the reason to reject the request.
-fn judged(request: &httparse::Request<'_, '_>) -> Result<Option<u64>, Note> {
+fn body_length(request: &httparse::Request<'_, '_>) -> Result<Option<u64>, HeadVerdict> {
     let (mut length, mut chunked, mut hosts) = (None, false, 0);
-    let newer = request.version == Some(1);
+    let is_http_1_1 = request.version == Some(1);
     let mut upgrade = request.method == Some("CONNECT");
     for line in request.headers.iter() {
         let is = |name: &str| line.name.eq_ignore_ascii_case(name);
         match line.name.len() {
             4 if is("host") => hosts += 1,
-            7 if is("upgrade") => upgrade |= newer,
+            7 if is("upgrade") => upgrade |= is_http_1_1,
             14 if is("content-length") => {
-                let before = length.replace(digits(line.value).ok_or(Note::Lengths)?);
-                before.map_or(Ok(()), |_| Err(Note::Lengths))?;
+                let before = length.replace(digits(line.value).ok_or(HeadVerdict::InvalidLength)?);
+                before.map_or(Ok(()), |_| Err(HeadVerdict::InvalidLength))?;
             }
             17 if is("transfer-encoding") => {
-                if chunked || !newer || !line.value.trim_ascii().eq_ignore_ascii_case(b"chunked") {
-                    return Err(Note::Lengths);
+                if chunked || !is_http_1_1 || !line.value.trim_ascii().eq_ignore_ascii_case(b"chunked") {
+                    return Err(HeadVerdict::InvalidLength);
                 }
                 chunked = true;
             }
@@ -97,14 +97,14 @@ fn judged(request: &httparse::Request<'_, '_>) -> Result<Option<u64>, Note> {
     }
     let target = request.path.unwrap_or("");
     if target.len() > TARGET_MAX_BYTES {
-        return Err(Note::TooLarge);
+        return Err(HeadVerdict::TooLarge);
     }
     if !plain(target) && target.parse::<Uri>().is_err() {
-        return Err(if is_unencoded(target) { Note::Unencoded } else { Note::Malformed });
+        return Err(if is_unencoded(target) { HeadVerdict::Unencoded } else { HeadVerdict::Malformed });
     }
     match (length, chunked) {
-        (Some(_), true) => Err(Note::Lengths),
-        _ if hosts > 1 => Err(Note::Hosts),
+        (Some(_), true) => Err(HeadVerdict::InvalidLength),
+        _ if hosts > 1 => Err(HeadVerdict::MultipleHosts),
         (_, true) => Ok(None),
         _ if upgrade => Ok(None),
         (length, false) => Ok(Some(length.unwrap_or(0))),
@@ -138,7 +138,7 @@ fn line_is_unencoded(head: &[u8]) -> bool {
 }
 
 /// The rejected request as it is passed on. It has no headers that describe a body, so it ends after its head.
-fn instead(request: &httparse::Request<'_, '_>) -> Vec<u8> {
+fn replacement_request(request: &httparse::Request<'_, '_>) -> Vec<u8> {
     let target = request.path.filter(|t| t.len() <= TARGET_MAX_BYTES && t.parse::<Uri>().is_ok()).unwrap_or("/v1/");
     let mut bytes = format!("{} {target} HTTP/1.1\r\n", request.method.unwrap_or("GET")).into_bytes();
     for line in request.headers.iter().filter(|l| !FRAMING.iter().any(|name| l.name.eq_ignore_ascii_case(name))) {
@@ -152,7 +152,7 @@ fn instead(request: &httparse::Request<'_, '_>) -> Vec<u8> {
 }
 
 /// Whether `bytes` contain an empty line that ends after `from`.
-pub(crate) fn ends(bytes: &[u8], from: usize) -> bool {
+pub(crate) fn has_blank_line(bytes: &[u8], from: usize) -> bool {
     let tail = &bytes[from.saturating_sub(2).min(bytes.len())..];
     let ended = |(at, _): (usize, &u8)| matches!(&tail[at + 1..], [b'\n', ..] | [b'\r', b'\n', ..]);
     tail.iter().enumerate().filter(|(_, b)| **b == b'\n').any(ended)
@@ -183,11 +183,11 @@ pub(crate) fn clip(head: &mut BytesMut) -> bool {
 mod tests {
     use super::*;
 
-    fn body(lines: &str) -> Result<Option<u64>, Note> {
-        match look(format!("PUT /x HTTP/1.1\r\nHost: h\r\n{lines}\r\n").as_bytes()) {
-            Look::Whole { body, .. } => Ok(body),
-            Look::Refused(note, _) => Err(note),
-            Look::Partial => panic!("{lines} is incomplete"),
+    fn body(lines: &str) -> Result<Option<u64>, HeadVerdict> {
+        match parse(format!("PUT /x HTTP/1.1\r\nHost: h\r\n{lines}\r\n").as_bytes()) {
+            ParsedHead::Complete { body, .. } => Ok(body),
+            ParsedHead::Rejected(verdict, _) => Err(verdict),
+            ParsedHead::Partial => panic!("{lines} is incomplete"),
         }
     }
 
@@ -212,57 +212,57 @@ mod tests {
             "Transfer-Encoding: identity\r\n",
             "Transfer-Encoding: \u{b}chunked\r\n",
         ] {
-            let refused = body(two);
-            assert!(matches!(refused, Err(Note::Lengths | Note::Malformed)), "{two} {refused:?}");
+            let rejected = body(two);
+            assert!(matches!(rejected, Err(HeadVerdict::InvalidLength | HeadVerdict::Malformed)), "{two} {rejected:?}");
         }
-        assert_eq!(body("Host: other\r\n"), Err(Note::Hosts));
+        assert_eq!(body("Host: other\r\n"), Err(HeadVerdict::MultipleHosts));
         for bad in ["Content-Length : 7\r\n", "Content-Length: 7\r\n folded\r\n", "Transfer-Encoding\r\n"] {
-            assert_eq!(body(bad), Err(Note::Malformed), "{bad}");
+            assert_eq!(body(bad), Err(HeadVerdict::Malformed), "{bad}");
         }
     }
 
     #[test]
     fn a_head_of_too_many_lines_is_too_large() {
         let many = format!("GET / HTTP/1.1\r\nHost: x\r\n{}\r\n", "X-A: b\r\n".repeat(200));
-        assert_eq!(look(many.as_bytes()), Look::Refused(Note::TooLarge, UNREADABLE.into()));
+        assert_eq!(parse(many.as_bytes()), ParsedHead::Rejected(HeadVerdict::TooLarge, PLACEHOLDER_REQUEST.into()));
     }
 
     #[test]
     fn what_must_be_percent_encoded_is_no_other_mistake() {
-        let note = |line: &[u8], behind: &[u8]| match look(&[line, b"\r\n", behind, b"\r\n"].concat()) {
-            Look::Refused(note, _) => Some(note),
+        let verdict = |line: &[u8], behind: &[u8]| match parse(&[line, b"\r\n", behind, b"\r\n"].concat()) {
+            ParsedHead::Rejected(verdict, _) => Some(verdict),
             _ => None,
         };
         for target in [&b"a b"[..], b"\"alice\"", b"<id>", b"\xfc", b"a\tb", b"a b HTTP/1.1"] {
             let line = [&b"GET /v1/events?users="[..], target, b" HTTP/1.1"].concat();
-            assert_eq!(note(&line, b"Host: x\r\n"), Some(Note::Unencoded), "{}", line.escape_ascii());
+            assert_eq!(verdict(&line, b"Host: x\r\n"), Some(HeadVerdict::Unencoded), "{}", line.escape_ascii());
         }
         for line in
             [&b"GET /a HTTP/2.0"[..], b"GET a b HTTP/1.1", b"GET  /a HTTP/1.1", b"get a", b"/a b HTTP/1.1", b"\x16\x03"]
         {
-            assert_eq!(note(line, b""), Some(Note::Malformed), "{}", line.escape_ascii());
+            assert_eq!(verdict(line, b""), Some(HeadVerdict::Malformed), "{}", line.escape_ascii());
         }
-        assert_eq!(note(b"GET /a?b=%20 HTTP/1.1", b"Bad Header: x\r\n"), Some(Note::Malformed));
-        assert_eq!(note(b"GET /a?b=%20 HTTP/1.1", b""), None);
+        assert_eq!(verdict(b"GET /a?b=%20 HTTP/1.1", b"Bad Header: x\r\n"), Some(HeadVerdict::Malformed));
+        assert_eq!(verdict(b"GET /a?b=%20 HTTP/1.1", b""), None);
     }
 
     #[test]
     fn a_refused_request_goes_on_without_what_frames_it() {
         let head = b"PUT /v1/a?b HTTP/1.1\r\nX-Request-Id: r\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\n";
-        let Look::Refused(_, instead) = look(head) else { panic!("two lengths") };
-        assert_eq!(instead, b"PUT /v1/a?b HTTP/1.1\r\nX-Request-Id: r\r\n\r\n");
-        assert!(matches!(look(&instead), Look::Whole { body: Some(0), .. }));
-        assert!(matches!(look(UNREADABLE), Look::Whole { body: Some(0), .. }));
+        let ParsedHead::Rejected(_, replacement_request) = parse(head) else { panic!("two lengths") };
+        assert_eq!(replacement_request, b"PUT /v1/a?b HTTP/1.1\r\nX-Request-Id: r\r\n\r\n");
+        assert!(matches!(parse(&replacement_request), ParsedHead::Complete { body: Some(0), .. }));
+        assert!(matches!(parse(PLACEHOLDER_REQUEST), ParsedHead::Complete { body: Some(0), .. }));
     }
 
     #[test]
     fn an_empty_line_is_found_wherever_pieces_part() {
         for head in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"GET / HTTP/1.1\n\n", b"GET / HTTP/1.1\n\r\n"] {
             for at in 0..head.len() {
-                assert!(!ends(&head[..at], 0) && ends(head, at), "{at}");
+                assert!(!has_blank_line(&head[..at], 0) && has_blank_line(head, at), "{at}");
             }
         }
-        assert!(!ends(b"GET / HTTP/1.1\r\nA: b\r\n", 0));
+        assert!(!has_blank_line(b"GET / HTTP/1.1\r\nA: b\r\n", 0));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 /// Delivery statistics of a webhook.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct WebhookFigures {
+pub struct WebhookStats {
     /// Requests that the endpoint accepted.
     pub sent: u64,
     /// Requests that failed. They are retried.
@@ -19,11 +19,11 @@ pub struct WebhookFigures {
 
 /// A histogram of durations.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Durations {
+pub struct DurationHistogram {
     /// The upper bound of each bucket, µs, and its number of samples.
-    pub within: Vec<(u64, u64)>,
+    pub buckets: Vec<(u64, u64)>,
     /// The number of samples above the last bucket.
-    pub longer: u64,
+    pub overflow: u64,
     /// The sum of all times, µs.
     pub sum_us: u64,
 }
@@ -39,7 +39,7 @@ pub struct DiskSpace {
 
 /// The statistics of one node. Counters start at zero when the process starts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Figures {
+pub struct NodeStats {
     /// The node's name; empty if it has none.
     pub node: String,
     /// Time since the node started, seconds.
@@ -59,7 +59,7 @@ pub struct Figures {
     /// Partitions for which no reachable node has a confirmed lease.
     pub partitions_leaderless: u64,
     /// Partitions that this node leads and that have fewer replicas on live nodes than they should.
-    pub partitions_short: u64,
+    pub partitions_under_replicated: u64,
     /// The other nodes of the cluster.
     pub peers: u64,
     /// Those of them that are up, as far as this node knows.
@@ -81,11 +81,11 @@ pub struct Figures {
     /// Proposed commands that were committed and applied.
     pub commits: u64,
     /// How long these commands took.
-    pub commits_took: Durations,
+    pub commit_durations: DurationHistogram,
     /// Frames that the homes on this node sent, by watching node: one for each change and watching node.
     pub frames_sent: BTreeMap<NodeName, u64>,
     /// The webhooks, by name.
-    pub webhooks: BTreeMap<String, WebhookFigures>,
+    pub webhooks: BTreeMap<String, WebhookStats>,
     /// When each kind of certificate in use expires, Unix seconds.
     pub certificate_expiry_s: BTreeMap<&'static str, u64>,
     /// Resident memory of the process, bytes; `None` if the system does not report it.

@@ -9,19 +9,19 @@ use std::{
 };
 
 /// Lines for each minute, and the largest burst: twenty. This shows several causes at once and cannot fill a disk.
-const LINES_A_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(19);
+const LINES_PER_MINUTE: NonZeroU32 = NonZeroU32::MIN.saturating_add(19);
 
 /// Limits the lines about one kind of rejection.
-pub(crate) struct RefusalLog {
-    pace: DefaultDirectRateLimiter,
+pub(crate) struct RejectionLog {
+    limiter: DefaultDirectRateLimiter,
     left_out: AtomicU64,
 }
 
-impl RefusalLog {
+impl RejectionLog {
     /// Calls `write` with the number of lines that were skipped before this one. If the limit is reached, it skips this line
     /// too.
-    pub(crate) fn line(&self, write: impl FnOnce(u64)) {
-        match self.pace.check() {
+    pub(crate) fn log(&self, write: impl FnOnce(u64)) {
+        match self.limiter.check() {
             Ok(()) => write(self.left_out.swap(0, Ordering::Relaxed)),
             Err(_) => {
                 self.left_out.fetch_add(1, Ordering::Relaxed);
@@ -30,13 +30,13 @@ impl RefusalLog {
     }
 }
 
-impl Default for RefusalLog {
+impl Default for RejectionLog {
     fn default() -> Self {
-        Self { pace: RateLimiter::direct(Quota::per_minute(LINES_A_MINUTE)), left_out: AtomicU64::new(0) }
+        Self { limiter: RateLimiter::direct(Quota::per_minute(LINES_PER_MINUTE)), left_out: AtomicU64::new(0) }
     }
 }
 
-impl fmt::Debug for RefusalLog {
+impl fmt::Debug for RejectionLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("RefusalLog").finish_non_exhaustive()
     }
@@ -48,10 +48,10 @@ mod tests {
 
     #[test]
     fn a_flood_of_refusals_is_a_few_lines() {
-        let log = RefusalLog::default();
+        let log = RejectionLog::default();
         let mut lines = 0;
         for _ in 0..10_000 {
-            log.line(|_| lines += 1);
+            log.log(|_| lines += 1);
         }
         // The burst of one minute, and a few more lines while the test runs.
         assert!((20..100).contains(&lines), "{lines}");

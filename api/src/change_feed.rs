@@ -6,7 +6,7 @@ use rollcall_presence::{UnixMs, codec};
 use std::sync::Arc;
 
 /// How long a client can resume from a position, ms. Deletions are not retained for longer.
-const GOOD_FOR_MS: u64 = 86_400_000;
+const RESUMABLE_FOR_MS: u64 = 86_400_000;
 /// The prefix of an event id that encodes a position. No other event id has it.
 const PREFIX: &str = "all.";
 /// The longest encoded position that is parsed, bytes: 1,024 partitions with ten bytes each, in base64.
@@ -14,7 +14,7 @@ const TEXT_MAX_BYTES: usize = 16 * 1_024;
 
 /// A position in the change feed, from which a client can resume.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct FollowedPlace {
+pub struct FeedPosition {
     /// The time at which the client was at this position.
     pub at: UnixMs,
     /// Identifies the cluster. A position is valid only in its own cluster.
@@ -23,7 +23,7 @@ pub struct FollowedPlace {
     pub revisions: Vec<u64>,
 }
 
-impl FollowedPlace {
+impl FeedPosition {
     /// The text of an event id.
     #[must_use]
     pub fn to_text(&self) -> String {
@@ -41,32 +41,32 @@ impl FollowedPlace {
 
     /// Whether a client can resume from this position.
     #[must_use]
-    pub fn is_good(&self, now: UnixMs, cluster: u64, partitions: usize) -> bool {
+    pub fn is_resumable(&self, now: UnixMs, cluster: u64, partitions: usize) -> bool {
         let age_ms = now.saturating_sub(self.at);
-        age_ms < GOOD_FOR_MS && self.cluster == cluster && self.revisions.len() == partitions
+        age_ms < RESUMABLE_FOR_MS && self.cluster == cluster && self.revisions.len() == partitions
     }
 }
 
 /// Where a client starts in the change feed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FollowFrom {
+pub enum FeedStart {
     /// Now: the client gets only new changes.
     Now,
     /// The start: the client first gets every user who is not offline.
     Start,
     /// The position at which the client stopped.
-    Place(FollowedPlace),
+    Position(FeedPosition),
 }
 
 /// An update from the change feed.
 #[derive(Debug, Clone)]
-pub struct EverybodyNews {
+pub struct FeedUpdate {
     /// Whether the client must discard its state. It then gets every user who is not offline.
     pub is_reset: bool,
     /// The latest presence of each user that changed.
     pub presences: Vec<Arc<EncodedPresence>>,
     /// The client's position after these changes.
-    pub place: Arc<FollowedPlace>,
+    pub position: Arc<FeedPosition>,
 }
 
 #[cfg(test)]
@@ -75,15 +75,20 @@ mod tests {
 
     #[test]
     fn a_place_is_read_as_it_was_written_and_is_good_for_a_day_in_its_cluster() {
-        let place = FollowedPlace { at: 1_790_000_000_000, cluster: u64::MAX, revisions: vec![0, 7, u64::MAX] };
-        assert_eq!(FollowedPlace::parse(&place.to_text()).as_ref(), Some(&place));
-        for other in
-            ["", "all.", "all.!", "00000000000000ff-7", &place.to_text()[..20], &format!("all.{}", "A".repeat(20_000))]
-        {
-            assert_eq!(FollowedPlace::parse(other), None, "{other:.40}");
+        let position = FeedPosition { at: 1_790_000_000_000, cluster: u64::MAX, revisions: vec![0, 7, u64::MAX] };
+        assert_eq!(FeedPosition::parse(&position.to_text()).as_ref(), Some(&position));
+        for other in [
+            "",
+            "all.",
+            "all.!",
+            "00000000000000ff-7",
+            &position.to_text()[..20],
+            &format!("all.{}", "A".repeat(20_000)),
+        ] {
+            assert_eq!(FeedPosition::parse(other), None, "{other:.40}");
         }
-        assert!(place.is_good(place.at + GOOD_FOR_MS - 1, u64::MAX, 3));
-        assert!(!place.is_good(place.at + GOOD_FOR_MS, u64::MAX, 3));
-        assert!(!place.is_good(place.at, 1, 3) && !place.is_good(place.at, u64::MAX, 4));
+        assert!(position.is_resumable(position.at + RESUMABLE_FOR_MS - 1, u64::MAX, 3));
+        assert!(!position.is_resumable(position.at + RESUMABLE_FOR_MS, u64::MAX, 3));
+        assert!(!position.is_resumable(position.at, 1, 3) && !position.is_resumable(position.at, u64::MAX, 4));
     }
 }

@@ -1,25 +1,25 @@
 //! Serves one WebSocket connection: sends what the service delivers and executes what the client requests.
 //!
-//! While the client is silent, a [socket writer](super::courier) sends it changed presences. Everything else is done by the
+//! While the client is silent, a [socket writer](super::writer_waker) sends it changed presences. Everything else is done by the
 //! connection's own task. Nothing queues up here. A frame is built when the socket can take it, and the client's next frame
 //! is read after the response to the last one. A status write runs alongside the deliveries; other requests block them until
 //! they complete. Only [room states](super::room_states) block neither the deliveries nor the next frame.
 
 mod activity;
-mod at_once;
+mod close;
 mod contacts;
-mod parting;
+mod fast_path;
 mod rooms;
 
 use super::{
-    ending::{End, OrElse, broken, no_session, stopped},
-    inbound::{self, ClientRequest, RefusedFrame},
-    line::Line,
+    close_cause::{CloseCause, OrElse, from_read_error, from_write_error, no_session},
+    connection_handle::ConnectionHandle,
+    inbound::{self, ClientRequest, RejectedFrame},
     outbound::{self, Frame},
-    pace::{ConnectionTimers, Due},
     room_frames,
     room_states::{CompletedState, RoomStates},
     socket::ServedSocket,
+    timers::{ConnectionTimers, Due},
 };
 use crate::{
     api::Api,
@@ -46,15 +46,15 @@ use tokio_tungstenite::tungstenite::{Error, Message, protocol::frame::coding::Cl
 /// How many malformed frames in a row end a connection.
 const MALFORMED_MAX: u8 = 10;
 /// The shortest pause in reading from a client that sends too much. It limits how many rejections the node sends.
-const REST_MIN: Duration = Duration::from_millis(100);
+const THROTTLE_MIN: Duration = Duration::from_millis(100);
 /// The longest such pause. The client must not be considered dead meanwhile, and a frame that requests fewer ids may be
 /// allowed earlier.
-const REST_MAX: Duration = Duration::from_secs(1);
+const THROTTLE_MAX: Duration = Duration::from_secs(1);
 const POLICY: u16 = 1_008;
 const TRY_AGAIN: u16 = 1_013;
 
 /// The next thing that the task handles.
-pub(super) enum ConversationEvent {
+pub(super) enum HandlerEvent {
     Due,
     Unsent(Frame),
     Delivery(Delivery),
@@ -69,16 +69,16 @@ enum Unsent {
     Delivery(Delivery),
 }
 
-type Rest = Pin<Box<Sleep>>;
-type Writing = BoxFuture<'static, Result<CommandReply, ServiceError>>;
+type ThrottleTimer = Pin<Box<Sleep>>;
+type PendingWrite = BoxFuture<'static, Result<CommandReply, ServiceError>>;
 
 /// One connection with all its state.
-pub(crate) struct Conversation {
+pub(crate) struct ConnectionHandler {
     api: Api,
     socket: ServedSocket,
     connection: Option<Box<dyn Connection>>,
     /// Schedules a socket writer, which sends the connection's pending deliveries.
-    courier: Waker,
+    writer_waker: Waker,
     unsent: Option<Unsent>,
     identity: Arc<Identity>,
     has_session: bool,
@@ -87,50 +87,50 @@ pub(crate) struct Conversation {
     /// The contacts that the client has named as known, while more of them follow.
     known_contacts: BTreeMap<UserId, u64>,
     /// Whether one of these frames was rejected, which makes the list incomplete.
-    refused_part: bool,
+    has_rejected_part: bool,
     sees_all: bool,
-    pace: ConnectionTimers,
-    heard_at: UnixMs,
+    timers: ConnectionTimers,
+    last_contact: UnixMs,
     malformed: u8,
     /// Whether the client is polled before the service.
-    clients_turn: bool,
-    writing: Option<(Option<i64>, Writing)>,
+    poll_client_first: bool,
+    pending_write: Option<(Option<i64>, PendingWrite)>,
     states: RoomStates,
     /// Set while frames that queued up behind an `activity` frame are read.
     backlog: Option<Box<Backlog>>,
     /// The end of the current pause in reading, if the client sends too much.
-    rest: Option<Rest>,
+    rest: Option<ThrottleTimer>,
 }
 
-impl Conversation {
+impl ConnectionHandler {
     pub(crate) fn new(
         api: Api,
         socket: ServedSocket,
         connection: Box<dyn Connection>,
         identity: Arc<Identity>,
         request: &ConnectRequest,
-        line: &Arc<Line>,
+        handle: &Arc<ConnectionHandle>,
     ) -> Self {
         let presence = &api.options().presence;
         let (ping, flush) = (presence.ping_interval_ms, presence.flush_ms);
         let (ping, flush) = (Duration::from_millis(ping), Duration::from_millis(flush));
-        let pace = ConnectionTimers::new(ping, flush, identity.until, &api.options().keys);
+        let timers = ConnectionTimers::new(ping, flush, identity.until, &api.options().keys);
         Self {
             socket,
             connection: Some(connection),
-            courier: line.clone().into(),
+            writer_waker: handle.clone().into(),
             unsent: None,
             has_session: request.session.is_some(),
             watches_contacts: request.watch_contacts,
             known_contacts: BTreeMap::new(),
-            refused_part: false,
+            has_rejected_part: false,
             sees_all: request.viewer.service,
             identity,
-            pace,
-            heard_at: now_ms(),
+            timers,
+            last_contact: now_ms(),
             malformed: 0,
-            clients_turn: false,
-            writing: None,
+            poll_client_first: false,
+            pending_write: None,
             states: RoomStates::default(),
             backlog: None,
             rest: None,
@@ -139,41 +139,41 @@ impl Conversation {
     }
 
     /// Sends `welcome`, and the snapshot of the contacts if the connection watches them.
-    pub(crate) async fn greet(&mut self, welcome: &Welcome, contacts: bool) -> Result<(), End> {
+    pub(crate) async fn send_welcome(&mut self, welcome: &Welcome, contacts: bool) -> Result<(), CloseCause> {
         let ping_ms = self.api.options().presence.ping_interval_ms;
         self.send(outbound::welcome(&self.identity.user, welcome, ping_ms)).await?;
         if contacts && let Some(connection) = &mut self.connection {
             match connection.contacts_snapshot().await {
                 Ok(presences) => {
-                    self.api.rates().follows(&self.identity, presences.len());
+                    self.api.rates().charge_contacts(&self.identity, presences.len());
                     self.send_snapshot(None, &presences).await?;
                 }
                 Err(error) => {
                     self.error(None, &error.into()).await?;
-                    return Err(End::Refused(TRY_AGAIN, "contacts unavailable"));
+                    return Err(CloseCause::Rejected(TRY_AGAIN, "contacts unavailable"));
                 }
             }
         }
         Ok(())
     }
 
-    /// Serves the connection until it ends, parking it in `line` while idle. `None` if a socket writer panicked while serving it; the
+    /// Serves the connection until it ends, parking it in `handle` while idle. `None` if a socket writer panicked while serving it; the
     /// connection is then lost.
-    pub(crate) async fn go_on(mut self: Box<Self>, line: &Line) -> Option<(Box<Self>, End)> {
+    pub(crate) async fn run(mut self: Box<Self>, handle: &ConnectionHandle) -> Option<(Box<Self>, CloseCause)> {
         loop {
             let event;
-            (self, event) = line.next_event(self).await?;
+            (self, event) = handle.next_event(self).await?;
             let done = match event {
-                ConversationEvent::Due => self.due().await,
-                ConversationEvent::Unsent(frame) => {
+                HandlerEvent::Due => self.handle_timer().await,
+                HandlerEvent::Unsent(frame) => {
                     let sent = self.send_rest(frame).await;
-                    self.pace.sent();
+                    self.timers.sent();
                     sent
                 }
-                ConversationEvent::Delivery(delivery) => self.deliver(delivery).await,
-                ConversationEvent::Message(message) => Box::pin(self.hear(message)).await,
-                ConversationEvent::Written(id, result) => self.answer(id, result.map(|_| ())).await,
-                ConversationEvent::StateCompleted(completed) => Box::pin(self.answer_state(completed)).await,
+                HandlerEvent::Delivery(delivery) => self.deliver(delivery).await,
+                HandlerEvent::Message(message) => Box::pin(self.handle_message(message)).await,
+                HandlerEvent::Written(id, result) => self.respond(id, result.map(|_| ())).await,
+                HandlerEvent::StateCompleted(completed) => Box::pin(self.respond_to_state(completed)).await,
             };
             if let Err(end) = done {
                 return Some((self, end));
@@ -181,71 +181,71 @@ impl Conversation {
         }
     }
 
-    pub(super) fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<ConversationEvent> {
+    pub(super) fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<HandlerEvent> {
         match self.unsent.take() {
-            Some(Unsent::Frame(frame)) => return Poll::Ready(ConversationEvent::Unsent(frame)),
-            Some(Unsent::Delivery(delivery)) => return Poll::Ready(ConversationEvent::Delivery(delivery)),
+            Some(Unsent::Frame(frame)) => return Poll::Ready(HandlerEvent::Unsent(frame)),
+            Some(Unsent::Delivery(delivery)) => return Poll::Ready(HandlerEvent::Delivery(delivery)),
             None => {}
         }
-        if self.pace.poll(cx).is_ready() {
-            return Poll::Ready(ConversationEvent::Due);
+        if self.timers.poll(cx).is_ready() {
+            return Poll::Ready(HandlerEvent::Due);
         }
-        if let Some((id, writing)) = &mut self.writing
-            && let Poll::Ready(result) = writing.as_mut().poll(cx)
+        if let Some((id, pending_write)) = &mut self.pending_write
+            && let Poll::Ready(result) = pending_write.as_mut().poll(cx)
         {
             let id = *id;
-            self.writing = None;
-            return Poll::Ready(ConversationEvent::Written(id, result));
+            self.pending_write = None;
+            return Poll::Ready(HandlerEvent::Written(id, result));
         }
         if let Poll::Ready(Some(completed)) = self.poll_state(cx, None) {
-            return Poll::Ready(ConversationEvent::StateCompleted(completed));
+            return Poll::Ready(HandlerEvent::StateCompleted(completed));
         }
         // Client and service take turns at being polled first, so that neither starves the other.
-        self.clients_turn = !self.clients_turn;
-        if self.clients_turn {
+        self.poll_client_first = !self.poll_client_first;
+        if self.poll_client_first {
             self.poll_client(cx).map_or_pending(|| self.poll_service())
         } else {
             self.poll_service().map_or_pending(|| self.poll_client(cx))
         }
     }
 
-    fn poll_client(&mut self, cx: &mut Context<'_>) -> Poll<ConversationEvent> {
-        if self.writing.is_some()
+    fn poll_client(&mut self, cx: &mut Context<'_>) -> Poll<HandlerEvent> {
+        if self.pending_write.is_some()
             || self.states.is_full()
             || self.rest.as_mut().is_some_and(|rest| rest.as_mut().poll(cx).is_pending())
         {
             return Poll::Pending;
         }
         self.rest = None;
-        self.poll_message(cx).map(ConversationEvent::Message)
+        self.poll_message(cx).map(HandlerEvent::Message)
     }
 
-    fn poll_service(&mut self) -> Poll<ConversationEvent> {
+    fn poll_service(&mut self) -> Poll<HandlerEvent> {
         let Some(connection) = &mut self.connection else { return Poll::Pending };
-        let mut calls = Context::from_waker(&self.courier);
-        if self.pace.may_send() {
-            return connection.poll_delivery(&mut calls).map(ConversationEvent::Delivery);
+        let mut writer_cx = Context::from_waker(&self.writer_waker);
+        if self.timers.may_send() {
+            return connection.poll_delivery(&mut writer_cx).map(HandlerEvent::Delivery);
         }
-        if connection.poll_pending(&mut calls).is_ready() {
-            self.courier.wake_by_ref(); // it comes when the pause is over
+        if connection.poll_pending(&mut writer_cx).is_ready() {
+            self.writer_waker.wake_by_ref(); // it comes when the pause is over
         }
         Poll::Pending
     }
 
-    async fn send(&mut self, frame: Frame) -> Result<(), End> {
+    async fn send(&mut self, frame: Frame) -> Result<(), CloseCause> {
         self.api.metrics().frames_out.inc();
         self.send_rest(frame).await
     }
 
     /// Sends the unsent part of a frame.
-    async fn send_rest(&mut self, mut frame: Frame) -> Result<(), End> {
+    async fn send_rest(&mut self, mut frame: Frame) -> Result<(), CloseCause> {
         match self.socket.send(&mut frame).await {
             Ok(()) => Ok(()),
-            Err(error) => Err(stopped(&error, frame)),
+            Err(error) => Err(from_write_error(&error, frame)),
         }
     }
 
-    async fn send_snapshot(&mut self, id: Option<i64>, presences: &[Arc<EncodedPresence>]) -> Result<(), End> {
+    async fn send_snapshot(&mut self, id: Option<i64>, presences: &[Arc<EncodedPresence>]) -> Result<(), CloseCause> {
         let mut rest = Some(presences);
         while let Some(presences) = rest {
             let (frame, later) = outbound::snapshot(id, presences);
@@ -255,19 +255,19 @@ impl Conversation {
         Ok(())
     }
 
-    async fn due(&mut self) -> Result<(), End> {
+    async fn handle_timer(&mut self) -> Result<(), CloseCause> {
         self.count_conflated();
-        match self.pace.take() {
+        match self.timers.take() {
             Due::Nothing => Ok(()),
-            Due::Dead => Err(End::Gone),
-            Due::Expired => Err(End::Goodbye(GoodbyeReason::TokenExpired, 0)),
+            Due::Dead => Err(CloseCause::Gone),
+            Due::Expired => Err(CloseCause::Goodbye(GoodbyeReason::TokenExpired, 0)),
             Due::Keys => {
                 if !self.api.options().keys.trusts(&self.identity) {
-                    self.pace.revoked();
+                    self.timers.revoked();
                 }
                 Ok(())
             }
-            Due::Ping => self.socket.ping().await.map_err(|e| stopped(&e, Frame::default())),
+            Due::Ping => self.socket.ping().await.map_err(|e| from_write_error(&e, Frame::default())),
         }
     }
 
@@ -277,7 +277,7 @@ impl Conversation {
         }
     }
 
-    async fn deliver(&mut self, delivery: Delivery) -> Result<(), End> {
+    async fn deliver(&mut self, delivery: Delivery) -> Result<(), CloseCause> {
         match delivery {
             Delivery::Presences(changed) => {
                 self.api.metrics().delivered.inc_by(changed.len() as u64);
@@ -289,48 +289,49 @@ impl Conversation {
                 }
             }
             Delivery::Unwatched(users) => self.send(outbound::unwatched(&users)).await?,
-            Delivery::Setting(setting) => self.send(outbound::setting(&setting)).await?,
+            Delivery::ManualStatus(setting) => self.send(outbound::setting(&setting)).await?,
             Delivery::RoomList(list) => self.send_room_list(None, &list).await?,
             Delivery::RoomChanges(changes) => self.send_room_changes(&changes).await?,
             Delivery::RoomRemoved(room) => self.send(room_frames::removed(&room)).await?,
-            Delivery::Goodbye { reason, after_ms } => return Err(End::Goodbye(reason, after_ms)),
+            Delivery::Goodbye { reason, after_ms } => return Err(CloseCause::Goodbye(reason, after_ms)),
         }
-        self.pace.sent();
+        self.timers.sent();
         Ok(())
     }
 
-    async fn hear(&mut self, message: Option<Result<Message, Error>>) -> Result<(), End> {
+    async fn handle_message(&mut self, message: Option<Result<Message, Error>>) -> Result<(), CloseCause> {
         let message = match message {
-            None => return Err(End::Gone),
-            Some(Err(error)) => return Err(broken(&error)),
+            None => return Err(CloseCause::Gone),
+            Some(Err(error)) => return Err(from_read_error(&error)),
             Some(Ok(message)) => message,
         };
-        self.pace.heard();
-        self.heard_at = now_ms();
+        self.timers.record_contact();
+        self.last_contact = now_ms();
         if let Some(connection) = &mut self.connection {
-            connection.heard(self.heard_at);
+            connection.record_contact(self.last_contact);
         }
         if matches!(message, Message::Text(_) | Message::Binary(_)) {
             self.api.metrics().frames_in.inc();
         }
         match message {
             Message::Text(text) => {
-                let asked = inbound::parse(&text, self.api.service().rules());
+                let parsed = inbound::parse(&text, self.api.service().protocol_version());
                 drop(text);
-                match asked {
+                match parsed {
                     Ok((id, request)) => {
                         self.malformed = 0;
                         match self.charge(request.cost()) {
-                            Ok(()) => self.carry_out(id, request).await,
+                            Ok(()) => self.execute(id, request).await,
                             Err(limited) => {
-                                self.refused_part |= matches!(request, ClientRequest::WatchContacts(part) if part.more);
+                                self.has_rejected_part |=
+                                    matches!(request, ClientRequest::WatchContacts(part) if part.more);
                                 self.error(id, &limited).await
                             }
                         }
                     }
-                    Err(refused) => {
+                    Err(rejected) => {
                         let _ = self.charge(Cost::default()); // rejected anyway; this may pause the client
-                        self.refuse(refused).await
+                        self.reject(rejected).await
                     }
                 }
             }
@@ -338,12 +339,14 @@ impl Conversation {
                 let _ = self.charge(Cost::default());
                 let problem =
                     Problem::new(Code::InvalidRequest, "binary frames are not supported; send JSON in text frames");
-                self.refuse(RefusedFrame { id: None, problem, malformed: true }).await
+                self.reject(RejectedFrame { id: None, problem, malformed: true }).await
             }
-            Message::Close(frame) if frame.as_ref().is_none_or(|f| f.code == CloseCode::Normal) => Err(End::Closed),
+            Message::Close(frame) if frame.as_ref().is_none_or(|f| f.code == CloseCode::Normal) => {
+                Err(CloseCause::Closed)
+            }
             Message::Close(_) => {
                 self.socket.acknowledge().await;
-                Err(End::Gone)
+                Err(CloseCause::Gone)
             }
             Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => {
                 let _ = self.charge(Cost::default()); // cannot be rejected; this may pause the client
@@ -357,47 +360,51 @@ impl Conversation {
     fn charge(&mut self, cost: Cost) -> Result<(), Problem> {
         let charged = self.api.rates().user(&self.identity, cost);
         if let Err(limited) = &charged {
-            let rest = Duration::from_millis(limited.after_ms.unwrap_or(0)).clamp(REST_MIN, REST_MAX);
+            let rest = Duration::from_millis(limited.after_ms.unwrap_or(0)).clamp(THROTTLE_MIN, THROTTLE_MAX);
             self.rest = Some(Box::pin(sleep(rest)));
         }
         charged
     }
 
-    async fn error(&mut self, id: Option<i64>, problem: &Problem) -> Result<(), End> {
-        self.api.metrics().refused(problem.code);
+    async fn error(&mut self, id: Option<i64>, problem: &Problem) -> Result<(), CloseCause> {
+        self.api.metrics().count_rejection(problem.code);
         self.send(outbound::error(id, problem)).await
     }
 
-    async fn refuse(&mut self, refused: RefusedFrame) -> Result<(), End> {
-        self.error(refused.id, &refused.problem).await?;
-        self.malformed = if refused.malformed { self.malformed + 1 } else { 0 };
-        if self.malformed < MALFORMED_MAX { Ok(()) } else { Err(End::Refused(POLICY, "too many malformed frames")) }
+    async fn reject(&mut self, rejected: RejectedFrame) -> Result<(), CloseCause> {
+        self.error(rejected.id, &rejected.problem).await?;
+        self.malformed = if rejected.malformed { self.malformed + 1 } else { 0 };
+        if self.malformed < MALFORMED_MAX {
+            Ok(())
+        } else {
+            Err(CloseCause::Rejected(POLICY, "too many malformed frames"))
+        }
     }
 
-    async fn carry_out(&mut self, id: Option<i64>, request: ClientRequest) -> Result<(), End> {
-        let Some(connection) = &mut self.connection else { return Err(End::Gone) };
+    async fn execute(&mut self, id: Option<i64>, request: ClientRequest) -> Result<(), CloseCause> {
+        let Some(connection) = &mut self.connection else { return Err(CloseCause::Gone) };
         match request {
             ClientRequest::Ping => self.send(outbound::pong(id)).await,
             ClientRequest::Watch(users) => match connection.watch(users).await {
                 Ok(presences) => self.send_snapshot(id, &presences).await,
-                Err(error) => self.answer(id, Err(error)).await,
+                Err(error) => self.respond(id, Err(error)).await,
             },
             ClientRequest::WatchContacts(part) => Box::pin(self.watch_contacts(id, part)).await,
             ClientRequest::Unwatch(users) => {
                 let done = connection.unwatch(users).await;
-                self.answer(id, done).await
+                self.respond(id, done).await
             }
-            ClientRequest::Activity(activity, carried) if self.has_session => {
-                Box::pin(self.set_activity(id, activity, carried)).await
+            ClientRequest::Activity(activity, session_status) if self.has_session => {
+                Box::pin(self.set_activity(id, activity, session_status)).await
             }
             ClientRequest::Activity(..) => self.error(id, &no_session()).await,
             ClientRequest::Write(intent) => {
-                self.writing = Some((id, self.write(intent)));
+                self.pending_write = Some((id, self.write(intent)));
                 Ok(())
             }
             ClientRequest::Token(token) => match self.replace_token(&token) {
                 Ok(()) => {
-                    self.answer(id, Ok(())).await?;
+                    self.respond(id, Ok(())).await?;
                     Box::pin(self.leave_forbidden_rooms()).await
                 }
                 Err(problem) => self.error(id, &problem).await,
@@ -409,12 +416,12 @@ impl Conversation {
             }
             ClientRequest::Leave(room) => {
                 Box::pin(self.leave_room(&room)).await?;
-                self.answer(id, Ok(())).await
+                self.respond(id, Ok(())).await
             }
         }
     }
 
-    fn write(&self, intent: Intent) -> Writing {
+    fn write(&self, intent: Intent) -> PendingWrite {
         let (service, user): (_, UserId) = (self.api.options().service.clone(), self.identity.user.clone());
         Box::pin(async move { service.write(&user, intent, None).await })
     }
@@ -430,14 +437,14 @@ impl Conversation {
                 "the new token must be for the same user and keep the scope that this connection requires",
             ));
         }
-        self.pace.expires(identity.until);
+        self.timers.expires(identity.until);
         self.identity = identity;
         Ok(())
     }
 
     /// Responds to a frame whose response has no content. Success is reported only if the frame has an id; errors always
     /// are.
-    async fn answer(&mut self, id: Option<i64>, done: Result<(), ServiceError>) -> Result<(), End> {
+    async fn respond(&mut self, id: Option<i64>, done: Result<(), ServiceError>) -> Result<(), CloseCause> {
         match (done, id) {
             (Ok(()), Some(id)) => self.send(outbound::ok(id)).await,
             (Ok(()), None) => Ok(()),

@@ -1,12 +1,12 @@
 //! Joins and leaves rooms, as far as the connection's token permits.
 
-use super::Conversation;
+use super::ConnectionHandler;
 use crate::{
     problem::{Code, Problem},
     rooms::{RoomChanges, RoomEntry, RoomList},
     websocket::{
-        ending::End,
-        inbound::WantedEntry,
+        close_cause::CloseCause,
+        inbound::JoinOptions,
         room_frames::{self, Sent},
         room_states::CompletedState,
     },
@@ -17,38 +17,43 @@ use std::{
     task::{Context, Poll},
 };
 
-impl Conversation {
-    pub(super) async fn join_room(&mut self, id: Option<i64>, room: RoomId, wanted: WantedEntry) -> Result<(), End> {
+impl ConnectionHandler {
+    pub(super) async fn join_room(
+        &mut self,
+        id: Option<i64>,
+        room: RoomId,
+        options: JoinOptions,
+    ) -> Result<(), CloseCause> {
         self.flush_states(&room).await?;
         if !self.identity.may_join(&room) {
             // The session may still be there from an earlier connection, whose token had the room.
             if let Some(connection) = self.connection.as_mut().filter(|_| self.has_session) {
                 connection.leave_room(&room).await;
             }
-            let why = self.identity.rooms.denial(&room);
-            return self.error(id, &Problem::new(Code::Forbidden, why)).await;
+            let detail = self.identity.rooms.forbidden_detail(&room);
+            return self.error(id, &Problem::new(Code::Forbidden, detail)).await;
         }
-        if !self.has_session && wanted.is_given() {
-            let why = "an observer can only watch a room: omit state and listed";
-            return self.error(id, &Problem::new(Code::InvalidRequest, why)).await;
+        if !self.has_session && options.is_given() {
+            let detail = "an observer can only watch a room: omit state and listed";
+            return self.error(id, &Problem::new(Code::InvalidRequest, detail)).await;
         }
-        let Some(connection) = &mut self.connection else { return Err(End::Gone) };
+        let Some(connection) = &mut self.connection else { return Err(CloseCause::Gone) };
         let entry = self.has_session.then(|| RoomEntry {
-            state: wanted.state.unwrap_or_else(Meta::empty),
-            is_listed: wanted.is_listed.unwrap_or(true),
+            state: options.state.unwrap_or_else(Meta::empty),
+            is_listed: options.is_listed.unwrap_or(true),
         });
         match connection.join_room(room, entry).await {
             Ok(list) => {
-                self.api.rates().named(&self.identity, list.members.len());
+                self.api.rates().charge_results(&self.identity, list.members.len());
                 self.send_room_list(id, &list).await
             }
-            Err(error) => self.answer(id, Err(error)).await,
+            Err(error) => self.respond(id, Err(error)).await,
         }
     }
 
     /// Leaves the rooms that the token does not permit any more.
-    pub(super) async fn leave_forbidden_rooms(&mut self) -> Result<(), End> {
-        let Some(connection) = &mut self.connection else { return Err(End::Gone) };
+    pub(super) async fn leave_forbidden_rooms(&mut self) -> Result<(), CloseCause> {
+        let Some(connection) = &mut self.connection else { return Err(CloseCause::Gone) };
         let forbidden: Vec<RoomId> =
             connection.rooms().into_iter().filter(|room| !self.identity.may_join(room)).collect();
         for room in forbidden {
@@ -58,7 +63,7 @@ impl Conversation {
         Ok(())
     }
 
-    pub(super) async fn leave_room(&mut self, room: &RoomId) -> Result<(), End> {
+    pub(super) async fn leave_room(&mut self, room: &RoomId) -> Result<(), CloseCause> {
         self.flush_states(room).await?;
         if let Some(connection) = &mut self.connection {
             connection.leave_room(room).await;
@@ -73,25 +78,28 @@ impl Conversation {
     }
 
     /// Completes the state updates of a room, so that none of them takes effect after a later `join` or `leave`.
-    async fn flush_states(&mut self, room: &RoomId) -> Result<(), End> {
+    async fn flush_states(&mut self, room: &RoomId) -> Result<(), CloseCause> {
         while let Some(completed) = poll_fn(|cx| self.poll_state(cx, Some(room))).await {
-            self.answer_state(completed).await?;
+            self.respond_to_state(completed).await?;
         }
         Ok(())
     }
 
     /// Responds to each frame of an update. If none has an id, an error is still sent once.
-    pub(super) async fn answer_state(&mut self, CompletedState { ids, result }: CompletedState) -> Result<(), End> {
+    pub(super) async fn respond_to_state(
+        &mut self,
+        CompletedState { ids, result }: CompletedState,
+    ) -> Result<(), CloseCause> {
         if ids.is_empty() {
-            return self.answer(None, result).await;
+            return self.respond(None, result).await;
         }
         for id in ids {
-            self.answer(Some(id), result.clone()).await?;
+            self.respond(Some(id), result.clone()).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn send_room_list(&mut self, id: Option<i64>, list: &RoomList) -> Result<(), End> {
+    pub(super) async fn send_room_list(&mut self, id: Option<i64>, list: &RoomList) -> Result<(), CloseCause> {
         let mut from = Some(0);
         while let Some(at) = from {
             let (frame, next) = room_frames::members(id, list, at);
@@ -101,7 +109,7 @@ impl Conversation {
         Ok(())
     }
 
-    pub(super) async fn send_room_changes(&mut self, changes: &RoomChanges) -> Result<(), End> {
+    pub(super) async fn send_room_changes(&mut self, changes: &RoomChanges) -> Result<(), CloseCause> {
         let mut sent = Some(Sent::default());
         while let Some(at) = sent {
             let (frame, next) = room_frames::changes(changes, at);

@@ -17,7 +17,7 @@ const BAD_TEXT: u16 = 1_007;
 
 /// How a connection ends.
 #[derive(Debug)]
-pub(crate) enum End {
+pub(crate) enum CloseCause {
     /// The client closed the connection on purpose.
     Closed,
     /// The connection is lost, or the client closed it with another code.
@@ -25,27 +25,27 @@ pub(crate) enum End {
     /// The server closes the connection with a reason.
     Goodbye(GoodbyeReason, u64),
     /// The client broke a rule or could not be served. The connection closes with this code and text.
-    Refused(u16, &'static str),
+    Rejected(u16, &'static str),
     /// The client stopped reading in the middle of a frame. The frame contains the rest to send.
     Slow(Frame),
 }
 
 /// Maps a write error. `rest` is the unsent part of the frame.
-pub(crate) fn stopped(error: &io::Error, rest: Frame) -> End {
-    if error.kind() == io::ErrorKind::TimedOut { End::Slow(rest) } else { End::Gone }
+pub(crate) fn from_write_error(error: &io::Error, rest: Frame) -> CloseCause {
+    if error.kind() == io::ErrorKind::TimedOut { CloseCause::Slow(rest) } else { CloseCause::Gone }
 }
 
 /// Maps a read error.
-pub(crate) fn broken(error: &Error) -> End {
+pub(crate) fn from_read_error(error: &Error) -> CloseCause {
     match error {
-        Error::Capacity(CapacityError::MessageTooLong { .. }) => End::Refused(TOO_BIG, "frame too large"),
+        Error::Capacity(CapacityError::MessageTooLong { .. }) => CloseCause::Rejected(TOO_BIG, "frame too large"),
         Error::Utf8(_) => {
-            End::Refused(BAD_TEXT, "text frame is not valid UTF-8; truncate text at character boundaries")
+            CloseCause::Rejected(BAD_TEXT, "text frame is not valid UTF-8; truncate text at character boundaries")
         }
         Error::Protocol(p) if !matches!(p, ProtocolError::ResetWithoutClosingHandshake) => {
-            End::Refused(BAD_PROTOCOL, "protocol error")
+            CloseCause::Rejected(BAD_PROTOCOL, "protocol error")
         }
-        _ => End::Gone,
+        _ => CloseCause::Gone,
     }
 }
 

@@ -1,6 +1,6 @@
 //! The schemas of string enums. Each has a name, so that generated clients have one type for it.
 
-use super::schema::{Shape, word};
+use super::schema::{Shape, string_enum};
 use crate::{problem::Code, service::GoodbyeReason};
 
 const REASONS: [&str; 11] = [
@@ -29,22 +29,25 @@ fn statuses() -> Vec<(&'static str, Shape)> {
     vec![
         (
             "PresenceStatus",
-            word("The status that others see. dnd means do not disturb.", &["online", "away", "dnd", "offline"]),
+            string_enum("The status that others see. dnd means do not disturb.", &["online", "away", "dnd", "offline"]),
         ),
         (
             "ManualStatus",
-            word(
+            string_enum(
                 "A user's manual status. `online` means automatic: the presence follows the user's sessions.",
                 &["online", "away", "dnd", "invisible"],
             ),
         ),
         (
             "SessionStatus",
-            word("A session status. `online` means that the session has no status of its own.", &["online", "dnd"]),
+            string_enum(
+                "A session status. `online` means that the session has no status of its own.",
+                &["online", "dnd"],
+            ),
         ),
         (
             "HistoryStatus",
-            word(
+            string_enum(
                 "The actual status at that time, including `invisible`. Only the user and services can read it.",
                 &["online", "away", "dnd", "offline", "invisible"],
             ),
@@ -54,41 +57,47 @@ fn statuses() -> Vec<(&'static str, Shape)> {
 
 fn others() -> Vec<(&'static str, Shape)> {
     vec![
-        ("Activity", word("Whether the device is in use.", &["active", "idle"])),
+        ("Activity", string_enum("Whether the device is in use.", &["active", "idle"])),
         (
             "SessionKind",
-            word("How the session is kept alive: by heartbeats or by a WebSocket.", &["http", "websocket"]),
+            string_enum("How the session is kept alive: by heartbeats or by a WebSocket.", &["http", "websocket"]),
         ),
         (
             "Audience",
-            word(
+            string_enum(
                 "`contacts` shows the field to every user who can see the presence. `nobody` hides it.",
                 &["contacts", "nobody"],
             ),
         ),
-        ("HistoryReason", word("Why the presence changed.", &REASONS)),
-        ("ProblemCode", word("The error code.", &Code::ALL.map(Code::name))),
+        ("HistoryReason", string_enum("Why the presence changed.", &REASONS)),
+        ("ProblemCode", string_enum("The error code.", &Code::ALL.map(Code::name))),
         (
             "GoodbyeReason",
-            word(
+            string_enum(
                 "Why the server closes the connection. The close codes are 4000 to 4006 in this order.",
                 &GoodbyeReason::ALL.map(GoodbyeReason::name),
             ),
         ),
         (
             "NodeState",
-            word("The state of a node. `unknown` means that the responding node cannot determine it.", &NODE_STATES),
+            string_enum(
+                "The state of a node. `unknown` means that the responding node cannot determine it.",
+                &NODE_STATES,
+            ),
         ),
-        ("MoveState", word("The progress of a new replica.", &["waiting", "joining", "catching_up"])),
-        ("Flag", word("A boolean query parameter.", &["true", "false"])),
+        ("MoveState", string_enum("The progress of a new replica.", &["waiting", "joining", "catching_up"])),
+        ("Flag", string_enum("A boolean query parameter.", &["true", "false"])),
         (
             "StreamWatch",
-            word(
+            string_enum(
                 "Which users to stream when `users` is not given. `all` is the change feed and requires the `service` \
              scope.",
                 &["contacts", "all"],
             ),
         ),
-        ("FirstWatch", word("Whether a connection watches the user's contacts from the start.", &["contacts", "none"])),
+        (
+            "FirstWatch",
+            string_enum("Whether a connection watches the user's contacts from the start.", &["contacts", "none"]),
+        ),
     ]
 }

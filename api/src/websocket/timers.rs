@@ -4,7 +4,7 @@
 //! One timer serves all of these except the key check. It is moved only if something is due earlier.
 
 use crate::{
-    auth::{key_changes::Hearing, keys::Keys},
+    auth::{key_changes::KeyChangeListener, keys::Keys},
     clock::TokenClock,
     http::stall::STALL_MAX,
 };
@@ -50,60 +50,60 @@ pub(crate) struct ConnectionTimers {
     ping_every: Duration,
     flush_every: Duration,
     ping_at: Instant,
-    heard_at: Instant,
-    rests_until: Instant,
+    last_contact: Instant,
+    next_flush_at: Instant,
     expires_at: UnixMs,
     clock: TokenClock,
-    keys: Hearing,
+    keys: KeyChangeListener,
     keys_changed: bool,
 }
 
 impl ConnectionTimers {
     pub(crate) fn new(ping_every: Duration, flush_every: Duration, expires_at: UnixMs, keys: &Keys) -> Self {
-        let (clock, keys) = (keys.clock(), keys.hear());
+        let (clock, keys) = (keys.clock(), keys.subscribe());
         let now = Instant::now();
         let ping_at = now + ping_every;
         let timer = Box::pin(sleep_until(ping_at));
-        let (heard_at, rests_until, keys_changed) = (now, now, false);
-        let mut pace = Self {
+        let (last_contact, next_flush_at, keys_changed) = (now, now, false);
+        let mut timers = Self {
             timer,
             ping_every,
             flush_every,
             ping_at,
-            heard_at,
-            rests_until,
+            last_contact,
+            next_flush_at,
             expires_at,
             clock,
             keys,
             keys_changed,
         };
-        pace.arm();
-        pace
+        timers.arm();
+        timers
     }
 
     /// Records contact with the client.
-    pub(crate) fn heard(&mut self) {
-        self.heard_at = Instant::now();
+    pub(crate) fn record_contact(&mut self) {
+        self.last_contact = Instant::now();
     }
 
     /// Records that changes were sent. The next ones wait for a short time, so that a busy connection causes fewer writes.
     pub(crate) fn sent(&mut self) {
-        self.rests_until = Instant::now() + self.flush_every;
+        self.next_flush_at = Instant::now() + self.flush_every;
     }
 
     /// The end of the current flush interval.
-    pub(crate) fn rests_until(&self) -> Instant {
-        self.rests_until
+    pub(crate) fn next_flush_at(&self) -> Instant {
+        self.next_flush_at
     }
 
     /// Whether changes may be sent now.
     pub(crate) fn may_send(&self) -> bool {
-        Instant::now() >= self.rests_until
+        Instant::now() >= self.next_flush_at
     }
 
     /// Sets the timer to the end of the pause, because there is something to send.
     pub(crate) fn resume(&mut self) {
-        self.no_later_than(self.rests_until);
+        self.no_later_than(self.next_flush_at);
     }
 
     /// Sets the expiry of a new token.
@@ -138,7 +138,7 @@ impl ConnectionTimers {
         // not count.
         let late = now.saturating_duration_since(self.timer.deadline());
         if late > LATE_MAX {
-            self.heard_at = now.min(self.heard_at + late);
+            self.last_contact = now.min(self.last_contact + late);
         }
         let due = if self.clock.now_ms() >= self.expires_at {
             Due::Expired
@@ -156,7 +156,7 @@ impl ConnectionTimers {
     }
 
     fn dead_at(&self) -> Instant {
-        self.heard_at + self.ping_every * 2 + DEAD_SLACK
+        self.last_contact + self.ping_every * 2 + DEAD_SLACK
     }
 
     fn arm(&mut self) {
@@ -187,14 +187,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_of_this_process_is_no_silence_of_the_client() {
         let keys = Keys::load(&Auth::default(), Some(&[b'k'; 32])).unwrap();
-        let mut pace = ConnectionTimers::new(PING, Duration::ZERO, UnixMs::MAX, &keys);
+        let mut timers = ConnectionTimers::new(PING, Duration::ZERO, UnixMs::MAX, &keys);
         advance(Duration::from_secs(60)).await;
-        assert_eq!(pace.take(), Due::Ping);
+        assert_eq!(timers.take(), Due::Ping);
         let mut dead = Duration::ZERO;
         while dead < Duration::from_secs(20) {
             advance(PING).await;
             dead += PING;
-            match pace.take() {
+            match timers.take() {
                 Due::Ping => {}
                 due => return assert!(due == Due::Dead && dead > PING * 2, "{due:?} after {dead:?}"),
             }

@@ -1,27 +1,27 @@
 //! Lets a socket writer send changed presences while the connection's task is idle.
 
-use super::{Conversation, Unsent};
+use super::{ConnectionHandler, Unsent};
 use crate::{service::Delivery, websocket::outbound};
 use std::task::{Context, Poll};
 use tokio::time::Instant;
 
-impl Conversation {
+impl ConnectionHandler {
     /// The end of the flush interval after the last frame.
-    pub(in crate::websocket) fn rests_until(&self) -> Instant {
-        self.pace.rests_until()
+    pub(in crate::websocket) fn next_flush_at(&self) -> Instant {
+        self.timers.next_flush_at()
     }
 
     /// Sends the pending presences if the socket accepts them without blocking. Returns `false` if the connection's task has to take
     /// over, with the rest of a frame or another kind of delivery. `cx` is that task's context.
-    pub(in crate::websocket) fn send_at_once(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(in crate::websocket) fn try_send(&mut self, cx: &mut Context<'_>) -> bool {
         if self.unsent.is_some() {
             return false; // the connection's task has not finished the last handoff yet
         }
         let Some(connection) = &mut self.connection else { return false };
-        let mut calls = Context::from_waker(&self.courier);
-        let changed = match connection.poll_delivery(&mut calls) {
+        let mut writer_cx = Context::from_waker(&self.writer_waker);
+        let changed = match connection.poll_delivery(&mut writer_cx) {
             Poll::Pending => return true,
-            Poll::Ready(Delivery::Presences(changed)) if outbound::fitting(&changed) == changed.len() => changed,
+            Poll::Ready(Delivery::Presences(changed)) if outbound::fit_count(&changed) == changed.len() => changed,
             Poll::Ready(other) => {
                 self.unsent = Some(Unsent::Delivery(other));
                 return false;
@@ -35,9 +35,9 @@ impl Conversation {
             self.unsent = Some(Unsent::Frame(frame));
             return false;
         }
-        self.pace.sent();
-        if connection.poll_pending(&mut calls).is_ready() {
-            self.courier.wake_by_ref();
+        self.timers.sent();
+        if connection.poll_pending(&mut writer_cx).is_ready() {
+            self.writer_waker.wake_by_ref();
         }
         true
     }

@@ -1,7 +1,7 @@
 //! Sends changed presences on many connections, from a few tasks.
 //!
 //! A change fans out to all watchers of a user at once. Waking a task for each of them, with its timers and its read, costs as much as
-//! the write itself. So an idle connection is [parked](super::line), and a socket writer writes to its socket. The connection's own
+//! the write itself. So an idle connection is [parked](super::connection), and a socket writer writes to its socket. The connection's own
 //! task is woken only for what the writer cannot send without blocking.
 //!
 //! While a writer is behind, more changes accumulate on each connection and go out in one frame.
@@ -25,41 +25,41 @@ use tokio::{
 
 /// How many connections a writer serves before it yields to other tasks: about a third of a millisecond, and well below the
 /// number of reads and writes that tokio lets a task do at a time.
-const SERVED_AT_ONCE: usize = 32;
+const YIELD_EVERY: usize = 32;
 
 /// A connection that a socket writer serves.
-pub(super) trait Served: Debug + Send + Sync {
+pub(super) trait Flush: Debug + Send + Sync {
     /// Sends the pending deliveries. Within the flush interval, returns its end instead; the writer must retry then.
-    fn serve(&self) -> Option<Instant>;
+    fn flush(&self) -> Option<Instant>;
 }
 
 /// The socket writers of a node. They start with the first connection, and stop when this is dropped.
 #[derive(Debug, Default)]
-pub(crate) struct Couriers {
-    all: OnceLock<Vec<Courier>>,
+pub(crate) struct SocketWriters {
+    all: OnceLock<Vec<SocketWriter>>,
     next: AtomicUsize,
 }
 
 #[derive(Debug)]
-struct Courier {
-    calls: Arc<Calls>,
+struct SocketWriter {
+    queue: Arc<WriteQueue>,
     task: JoinHandle<()>,
 }
 
-impl Couriers {
+impl SocketWriters {
     /// The queue of the writer that is assigned to a new connection. Call it within a Tokio runtime.
-    pub(super) fn calls(&self) -> Arc<Calls> {
+    pub(super) fn queue(&self) -> Arc<WriteQueue> {
         let begin = |_| {
-            let calls = Arc::<Calls>::default();
-            Courier { task: tokio::spawn(calls.clone().answer()), calls }
+            let queue = Arc::<WriteQueue>::default();
+            SocketWriter { task: tokio::spawn(queue.clone().run()), queue }
         };
         let all = self.all.get_or_init(|| (0..Handle::current().metrics().num_workers()).map(begin).collect());
         let next = self.next.fetch_add(1, Relaxed);
-        all[next % all.len()].calls.clone()
+        all[next % all.len()].queue.clone()
     }
 }
 
-impl Drop for Courier {
+impl Drop for SocketWriter {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -67,46 +67,46 @@ impl Drop for Courier {
 
 /// The connections that wait for one writer. Each is queued at most once.
 #[derive(Debug, Default)]
-pub(super) struct Calls {
-    lines: Mutex<Vec<Arc<dyn Served>>>,
-    came: Notify,
+pub(super) struct WriteQueue {
+    connections: Mutex<Vec<Arc<dyn Flush>>>,
+    notify: Notify,
 }
 
-impl Calls {
-    /// Queues `line` for the writer.
-    pub(super) fn push(&self, line: Arc<dyn Served>) {
+impl WriteQueue {
+    /// Queues `connection` for the writer.
+    pub(super) fn push(&self, connection: Arc<dyn Flush>) {
         let is_first = {
-            let mut lines = self.lines.lock();
-            lines.push(line);
-            lines.len() == 1
+            let mut connections = self.connections.lock();
+            connections.push(connection);
+            connections.len() == 1
         };
         if is_first {
-            self.came.notify_one();
+            self.notify.notify_one();
         }
     }
 
     /// The writer's main loop.
-    async fn answer(self: Arc<Self>) {
-        let mut lines = Vec::new();
-        let mut resting = BinaryHeap::<RestingLine>::new();
+    async fn run(self: Arc<Self>) {
+        let mut connections = Vec::new();
+        let mut delayed = BinaryHeap::<DelayedConnection>::new();
         let mut served = 0;
         loop {
-            match resting.peek() {
-                Some(first) => drop(timeout_at(first.until, self.came.notified()).await),
-                None => self.came.notified().await,
+            match delayed.peek() {
+                Some(first) => drop(timeout_at(first.until, self.notify.notified()).await),
+                None => self.notify.notified().await,
             }
-            std::mem::swap(&mut lines, &mut self.lines.lock());
+            std::mem::swap(&mut connections, &mut self.connections.lock());
             let now = Instant::now();
-            while resting.peek().is_some_and(|first| first.until <= now) {
-                lines.extend(resting.pop().map(|rested| rested.line));
+            while delayed.peek().is_some_and(|first| first.until <= now) {
+                connections.extend(delayed.pop().map(|due| due.connection));
             }
-            for line in lines.drain(..) {
+            for connection in connections.drain(..) {
                 served += 1;
-                if served % SERVED_AT_ONCE == 0 {
+                if served % YIELD_EVERY == 0 {
                     yield_now().await;
                 }
-                if let Some(until) = line.serve() {
-                    resting.push(RestingLine { until, line });
+                if let Some(until) = connection.flush() {
+                    delayed.push(DelayedConnection { until, connection });
                 }
             }
         }
@@ -115,27 +115,27 @@ impl Calls {
 
 /// A connection that has more to send but is within its flush interval. The earliest deadline compares as greatest.
 #[derive(Debug)]
-struct RestingLine {
+struct DelayedConnection {
     until: Instant,
-    line: Arc<dyn Served>,
+    connection: Arc<dyn Flush>,
 }
 
-impl Ord for RestingLine {
+impl Ord for DelayedConnection {
     fn cmp(&self, other: &Self) -> Ordering {
         other.until.cmp(&self.until)
     }
 }
 
-impl PartialOrd for RestingLine {
+impl PartialOrd for DelayedConnection {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for RestingLine {
+impl PartialEq for DelayedConnection {
     fn eq(&self, other: &Self) -> bool {
         self.until == other.until
     }
 }
 
-impl Eq for RestingLine {}
+impl Eq for DelayedConnection {}
