@@ -8,7 +8,7 @@
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use rollcall_node::program::{configuration::ConfigOptions, recover::RecoverOptions, serve::ServeOptions};
+use rollcall_node::commands::{configuration::ConfigOptions, recover::RecoverOptions, serve::ServeOptions};
 use rollcall_presence::NodeName;
 use std::{path::PathBuf, time::Duration};
 

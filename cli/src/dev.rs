@@ -83,12 +83,12 @@ pub(crate) async fn run(options: &DevOptions) -> Result<(), Failure> {
     let plans = plans(options)?;
     are_free(&plans)?;
     let failed = |path: &Path, source| DevError::Directory { path: path.to_owned(), source };
-    data_dir::make_all_private();
+    data_dir::set_private_umask();
     let left_open = data_dir::prepare_cluster(&options.data_dir).map_err(|source| failed(&options.data_dir, source))?;
     left_open.into_iter().for_each(|why| note(&why));
     let keys = [options.data_dir.join("auth.key"), options.data_dir.join("cluster.key")];
     for key in &keys {
-        key_file::read_or_make(key).map_err(DevError::from)?;
+        key_file::read_or_create(key).map_err(DevError::from)?;
     }
     // The nodes have their own process groups, so only this process receives SIGHUP when the terminal closes.
     let stopped = async {

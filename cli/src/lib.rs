@@ -2,7 +2,7 @@
 //!
 //! Owns the command line, the client commands and the exit codes: 0 for a clean stop, 2 for bad usage or configuration, 1
 //! for anything else. Client commands use only the server's public API, like any other client. The commands that need the
-//! server's internals are in `rollcall_node::program`.
+//! server's internals are in `rollcall_node::commands`.
 
 mod atomic_file;
 mod backup;
@@ -32,7 +32,7 @@ use command_line::{Command, CommandLine};
 use connect::note;
 use failure::{FAILED, Failure};
 use rollcall_client::{ClientError, SocketError};
-use rollcall_node::program::{
+use rollcall_node::commands::{
     configuration::{self, ConfigError},
     recover::{self, RecoverError},
     serve::{self, ServeCommandError},
@@ -72,7 +72,7 @@ impl From<token::MintError> for Failure {
 impl From<ServeCommandError> for Failure {
     fn from(error: ServeCommandError) -> Self {
         let failure = if error.is_configuration() { Self::usage(&error) } else { Self::failed(&error) };
-        let is_said = matches!(error, ServeCommandError::Said(_));
+        let is_said = matches!(error, ServeCommandError::Logged(_));
         Self { message: failure.message.filter(|_| !is_said), ..failure }
     }
 }

@@ -4,35 +4,35 @@ use async_trait::async_trait;
 use rollcall_api::{repair::RepairStatus, service::ServiceError};
 use rollcall_presence::NodeName;
 
-/// Why the cluster rejects an operator's request. Nothing has changed, except possibly after `Unsure`.
+/// Why the cluster rejects an operator's request. Nothing has changed, except possibly after `OutcomeUnknown`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum AdminRefusal {
+pub enum AdminRejection {
     /// No member has this name.
     #[error("no such node")]
-    Unknown,
+    UnknownNode,
     /// The node has the last replica of a partition.
     #[error("the node holds the last replica of a partition")]
     LastReplica,
     /// The state of the cluster does not allow it.
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
     /// No majority can be reached to decide.
     #[error("a majority of the cluster is unreachable")]
     NoLeader,
     /// The request was sent, but no response came.
     #[error("the outcome is unknown: the request may still take effect")]
-    Unsure,
+    OutcomeUnknown,
 }
 
-impl From<AdminRefusal> for ServiceError {
-    fn from(refusal: AdminRefusal) -> Self {
-        let after_ms = crate::bounds::RETRY_AFTER_MS;
-        match refusal {
-            AdminRefusal::Unknown => Self::UnknownNode,
-            AdminRefusal::LastReplica => Self::Conflict(AdminRefusal::LastReplica.to_string()),
-            AdminRefusal::Refused(why) => Self::Conflict(why),
-            AdminRefusal::NoLeader => Self::Unavailable { why: "a majority of the cluster is unreachable", after_ms },
-            AdminRefusal::Unsure => {
+impl From<AdminRejection> for ServiceError {
+    fn from(rejection: AdminRejection) -> Self {
+        let after_ms = crate::limits::RETRY_AFTER_MS;
+        match rejection {
+            AdminRejection::UnknownNode => Self::UnknownNode,
+            AdminRejection::LastReplica => Self::Conflict(AdminRejection::LastReplica.to_string()),
+            AdminRejection::Rejected(reason) => Self::Conflict(reason),
+            AdminRejection::NoLeader => Self::Unavailable { why: "a majority of the cluster is unreachable", after_ms },
+            AdminRejection::OutcomeUnknown => {
                 Self::Unavailable { why: "the outcome is unknown: the request may still take effect", after_ms }
             }
         }
@@ -45,18 +45,18 @@ pub trait Admin: Send + Sync + 'static {
     /// Begins to move all partitions away from a node.
     ///
     /// # Errors
-    /// [`AdminRefusal`].
-    async fn drain(&self, node: &NodeName) -> Result<(), AdminRefusal>;
+    /// [`AdminRejection`].
+    async fn drain(&self, node: &NodeName) -> Result<(), AdminRejection>;
 
     /// Begins to rebuild a node's replicas on other nodes. The node is forgotten afterwards.
     ///
     /// # Errors
-    /// [`AdminRefusal`].
-    async fn remove(&self, node: &NodeName) -> Result<(), AdminRefusal>;
+    /// [`AdminRejection`].
+    async fn remove(&self, node: &NodeName) -> Result<(), AdminRejection>;
 
     /// Returns what a repair without the nodes `lost` still has to do. Unless `dry_run`, it also takes the next step.
     ///
     /// # Errors
-    /// [`AdminRefusal`].
-    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, AdminRefusal>;
+    /// [`AdminRejection`].
+    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, AdminRejection>;
 }

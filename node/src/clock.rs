@@ -1,7 +1,7 @@
 //! The clocks of a node: a wall clock for the times that users see, and a monotonic one for deadlines. Both are passed in, so that tests
 //! can control them.
 
-use crate::bounds::{LEAP_WAIT_MS, UNCONFIRMED_WAIT_MS};
+use crate::limits::{CLOCK_JUMP_WAIT_MS, UNCONFIRMED_WAIT_MS};
 use rollcall_cluster::Cluster;
 use rollcall_presence::{UnixMs, limits::AHEAD_MAX_MS};
 use std::{
@@ -74,20 +74,20 @@ impl Clock for ClusterClock {
 
 /// Notices when the wall clock jumps ahead. The jump may be a mistake, and an expiry that was executed because of it cannot be undone.
 #[derive(Debug, Default)]
-pub struct LeapDetector {
+pub struct ClockJumpDetector {
     /// The wall clock minus the monotonic one, at the last look.
     offset_ms: Option<i128>,
     waits_until_ms: u64,
 }
 
-impl LeapDetector {
+impl ClockJumpDetector {
     /// Whether the wall clock can be trusted for expiries. After a jump, it is not trusted until this node had time to compare it with the
     /// clocks of the other nodes. While no one confirms it, it has to run without jumps for longer.
-    pub fn are_over(&mut self, unix_ms: UnixMs, monotonic_ms: u64, is_confirmed: bool) -> bool {
+    pub fn is_trusted(&mut self, unix_ms: UnixMs, monotonic_ms: u64, is_confirmed: bool) -> bool {
         let offset_ms = i128::from(unix_ms) - i128::from(monotonic_ms);
         let before = self.offset_ms.replace(offset_ms);
         if before.is_some_and(|before| offset_ms - before > i128::from(AHEAD_MAX_MS)) {
-            self.waits_until_ms = monotonic_ms + LEAP_WAIT_MS;
+            self.waits_until_ms = monotonic_ms + CLOCK_JUMP_WAIT_MS;
         }
         let more_ms = if is_confirmed || self.waits_until_ms == 0 { 0 } else { UNCONFIRMED_WAIT_MS };
         monotonic_ms >= self.waits_until_ms + more_ms
@@ -100,22 +100,22 @@ mod tests {
 
     #[test]
     fn a_clock_that_leaps_ahead_is_waited_with_and_one_that_goes_on_or_back_is_not() {
-        let mut leaps = LeapDetector::default();
-        assert!(leaps.are_over(1_000_000, 10, true));
-        assert!(leaps.are_over(1_060_000, 60_010, true), "a late look is no leap");
-        assert!(!leaps.are_over(4_660_000, 60_110, true));
-        assert!(!leaps.are_over(4_660_000 + LEAP_WAIT_MS - 1, 60_109 + LEAP_WAIT_MS, true));
-        assert!(leaps.are_over(4_660_000 + LEAP_WAIT_MS, 60_110 + LEAP_WAIT_MS, true));
-        assert!(leaps.are_over(1_070_000, 70_010, true));
+        let mut leaps = ClockJumpDetector::default();
+        assert!(leaps.is_trusted(1_000_000, 10, true));
+        assert!(leaps.is_trusted(1_060_000, 60_010, true), "a late look is no leap");
+        assert!(!leaps.is_trusted(4_660_000, 60_110, true));
+        assert!(!leaps.is_trusted(4_660_000 + CLOCK_JUMP_WAIT_MS - 1, 60_109 + CLOCK_JUMP_WAIT_MS, true));
+        assert!(leaps.is_trusted(4_660_000 + CLOCK_JUMP_WAIT_MS, 60_110 + CLOCK_JUMP_WAIT_MS, true));
+        assert!(leaps.is_trusted(1_070_000, 70_010, true));
     }
 
     #[test]
     fn a_leap_that_nobody_confirms_is_waited_with_for_longer() {
-        let mut leaps = LeapDetector::default();
-        assert!(leaps.are_over(1_000_000, 10, false), "there was none yet");
-        assert!(!leaps.are_over(4_600_000, 10, false));
-        assert!(!leaps.are_over(4_600_000 + LEAP_WAIT_MS, 10 + LEAP_WAIT_MS, false));
-        let late = LEAP_WAIT_MS + UNCONFIRMED_WAIT_MS;
-        assert!(leaps.are_over(4_600_000 + late, 10 + late, false));
+        let mut leaps = ClockJumpDetector::default();
+        assert!(leaps.is_trusted(1_000_000, 10, false), "there was none yet");
+        assert!(!leaps.is_trusted(4_600_000, 10, false));
+        assert!(!leaps.is_trusted(4_600_000 + CLOCK_JUMP_WAIT_MS, 10 + CLOCK_JUMP_WAIT_MS, false));
+        let late = CLOCK_JUMP_WAIT_MS + UNCONFIRMED_WAIT_MS;
+        assert!(leaps.is_trusted(4_600_000 + late, 10 + late, false));
     }
 }

@@ -3,7 +3,7 @@
 use crate::{
     cluster_settings::ClusterSettings,
     home_sync::HomeSync,
-    messages::peer::{self, PeerMessage, PeerQuestion, PeerReply},
+    messages::peer::{self, PeerMessage, PeerReply, PeerRequest},
     node::Node,
     peers::PeerNodes,
     report,
@@ -35,8 +35,8 @@ pub struct LaneServer(OnceLock<LaneParts>, OnceLock<Weak<ClusterSettings>>);
 
 impl LaneServer {
     /// Starts to serve requests.
-    pub fn begin(&self, served: LaneParts) {
-        let _ = self.0.set(served);
+    pub fn begin(&self, parts: LaneParts) {
+        let _ = self.0.set(parts);
     }
 
     /// Starts to serve exchanges of settings.
@@ -46,23 +46,23 @@ impl LaneServer {
 
     /// The function that the cluster calls before a planned transfer of a partition.
     #[must_use]
-    pub fn handing_over(self: &Arc<Self>) -> BeforeTransfer {
+    pub fn transfer_hook(self: &Arc<Self>) -> BeforeTransfer {
         let lane = self.clone();
         Arc::new(move |partition, next| {
             let lane = lane.clone();
-            Box::pin(async move { lane.hand_over(partition, &next).await })
+            Box::pin(async move { lane.transfer_state(partition, &next).await })
         })
     }
 
     /// Before a planned transfer of `partition`, sends `next` what only this home knows: when sessions were last seen.
-    pub async fn hand_over(&self, partition: PartitionId, next: &NodeName) {
+    pub async fn transfer_state(&self, partition: PartitionId, next: &NodeName) {
         let Some(LaneParts { homes, .. }) = self.0.get() else { return };
         let Some(home) = homes.partition(partition) else { return };
         let peers: &Arc<PeerNodes> = homes.peers();
-        for heard in home.last_heard(true) {
-            let handed = PeerQuestion::HandOver { partition, heard };
-            let deadline = Duration::from_millis(crate::bounds::HAND_OVER_MS);
-            if peers.ask(next, &handed, deadline).await.is_err() {
+        for last_seen in home.last_seen(true) {
+            let transfer = PeerRequest::Transfer { partition, last_seen };
+            let deadline = Duration::from_millis(crate::limits::TRANSFER_TIMEOUT_MS);
+            if peers.request(next, &transfer, deadline).await.is_err() {
                 tracing::warn!(%partition, %next, "failed to transfer session timers to the next leader; their TTLs restart there");
                 return;
             }
@@ -71,60 +71,60 @@ impl LaneServer {
 }
 
 impl PresenceLane for LaneServer {
-    fn on_request<'a>(&'a self, from: &'a Peer, question: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
+    fn on_request<'a>(&'a self, from: &'a Peer, request: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
         Box::pin(async move {
-            let served = self.0.get()?;
-            let question = peer::open_question(&question)?;
-            let of = match &question {
-                PeerQuestion::Announce { instance, .. } | PeerQuestion::Compare { instance, .. } => Some(instance),
+            let parts = self.0.get()?;
+            let request = peer::decode_request(&request)?;
+            let of = match &request {
+                PeerRequest::Announce { instance, .. } | PeerRequest::Compare { instance, .. } => Some(instance),
                 _ => None,
             };
             if of.is_some_and(|instance| instance.node != from.name || instance.generation != from.generation) {
                 return None; // a node can only announce for itself
             }
-            let reply = match question {
-                PeerQuestion::Report => PeerReply::Report(report::of(&served.node, served.started).await),
-                PeerQuestion::Recent => PeerReply::Recent(served.node.recent.all()),
-                PeerQuestion::Warnings => PeerReply::Warnings(report::warnings(&served.node)),
-                PeerQuestion::Settings(exchange) => {
+            let reply = match request {
+                PeerRequest::Report => PeerReply::Report(report::of(&parts.node, parts.started).await),
+                PeerRequest::Recent => PeerReply::Recent(parts.node.recent.all()),
+                PeerRequest::Warnings => PeerReply::Warnings(report::warnings(&parts.node)),
+                PeerRequest::Settings(exchange) => {
                     PeerReply::Settings(self.1.get()?.upgrade()?.respond(exchange).await)
                 }
-                PeerQuestion::RemoveFromRoom { room, user } => {
-                    served.node.remove_from_room(&room, &user).await;
+                PeerRequest::RemoveFromRoom { room, user } => {
+                    parts.node.remove_from_room(&room, &user).await;
                     PeerReply::Done
                 }
-                PeerQuestion::RefreshRoomDevices(user) => {
-                    served.node.refresh_devices(&user).await;
+                PeerRequest::RefreshRoomDevices(user) => {
+                    parts.node.refresh_devices(&user).await;
                     PeerReply::Done
                 }
-                question => served.homes.answer(question).await,
+                request => parts.homes.reply(request).await,
             };
-            Some(peer::seal_reply(&reply))
+            Some(peer::encode_reply(&reply))
         })
     }
 
     fn on_notification(&self, from: &Peer, message: Vec<u8>) {
-        let Some(served) = self.0.get() else { return };
-        match peer::open_message(&message) {
-            Some(PeerMessage::Request { partition, request }) => served.homes.handle_message(partition, request),
-            Some(PeerMessage::UpdateBatch(batch)) if batch.tenure.instance.node == from.name => {
-                served.home_sync.receive(batch)
+        let Some(parts) = self.0.get() else { return };
+        match peer::decode_message(&message) {
+            Some(PeerMessage::Request { partition, request }) => parts.homes.handle_message(partition, request),
+            Some(PeerMessage::UpdateBatch(batch)) if batch.leader_term.instance.node == from.name => {
+                parts.home_sync.receive(batch)
             }
-            Some(PeerMessage::TakenUp { partition, tenure }) if tenure.instance.node == from.name => {
-                if let Some(home) = served.homes.partition(partition) {
-                    home.group().heard_hint(Some(from.name.clone()));
+            Some(PeerMessage::TermStarted { partition, leader_term }) if leader_term.instance.node == from.name => {
+                if let Some(home) = parts.homes.partition(partition) {
+                    home.group().set_leader_hint(Some(from.name.clone()));
                 }
-                served.home_sync.taken_up(partition, tenure);
+                parts.home_sync.term_started(partition, leader_term);
             }
-            Some(PeerMessage::Heard { partition, heard }) => {
-                if let Some(home) = served.homes.partition(partition) {
-                    home.was_heard(heard, false);
+            Some(PeerMessage::LastSeen { partition, last_seen }) => {
+                if let Some(home) = parts.homes.partition(partition) {
+                    home.merge_last_seen(last_seen, false);
                 }
             }
-            Some(PeerMessage::SessionMoved { room, session }) => served.node.release_moved_session(&room, &session),
+            Some(PeerMessage::SessionMoved { room, session }) => parts.node.release_moved_session(&room, &session),
             Some(PeerMessage::Failed { partition, request_id, code }) => {
                 // The other node writes no more than 30 of these lines in ten seconds, and sends no more.
-                let is_home = served.homes.partition(partition).is_some_and(|home| home.tenure().is_some());
+                let is_home = parts.homes.partition(partition).is_some_and(|home| home.leader_term().is_some());
                 let (asked_by, partition) = (from.name.as_str(), partition.0);
                 tracing::warn!(
                     request_id,
@@ -143,14 +143,14 @@ impl PresenceLane for LaneServer {
     }
 
     fn on_linked(&self, peer: &Peer) {
-        if let Some(served) = self.0.get() {
-            served.home_sync.linked(&peer.name, true);
+        if let Some(parts) = self.0.get() {
+            parts.home_sync.set_linked(&peer.name, true);
         }
     }
 
     fn on_unlinked(&self, peer: &Peer) {
-        if let Some(served) = self.0.get() {
-            served.home_sync.linked(&peer.name, false);
+        if let Some(parts) = self.0.get() {
+            parts.home_sync.set_linked(&peer.name, false);
         }
     }
 }

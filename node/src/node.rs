@@ -4,18 +4,18 @@
 //! subject, and the subject's home says whether the viewer may see it.
 
 use crate::{
-    bounds::{GRANTS_RENEWED_MAX, RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
     clock::Clock,
     home_sync::delivery::AllNodes,
-    messages::request::{HomeError, HomeReply, HomeRequest, VettedUser},
-    recent_figures::RecentPoints,
+    limits::{GRANT_RENEWALS_MAX, RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
+    messages::request::{CheckedUser, HomeError, HomeReply, HomeRequest},
+    recent_stats::RecentPoints,
     routing::homes::Homes,
-    sockets::{
+    subscriptions::{
         admission::Admission,
         connect_queue::ConnectQueue,
         latest::KnownDecisions,
         outbox::Outbox,
-        registry::Sockets,
+        registry::ConnectionRegistry,
         slot::{Decision, WatchReason},
         subject::Subject,
     },
@@ -26,9 +26,9 @@ use rollcall_presence::{PartitionId, Rejection, UserId, Viewer};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The viewer's half of the visibility decision: the users that the viewer blocks.
-pub struct VettedSubjects {
+pub struct CheckedSubjects {
     /// The subjects, and which of them the viewer blocks.
-    pub subjects: Vec<VettedUser>,
+    pub subjects: Vec<CheckedUser>,
     /// The revision of the viewer's partition at which this was read.
     pub revision: u64,
     /// Whether the viewer's home could not confirm its lease.
@@ -46,7 +46,7 @@ pub struct Node {
     /// Finds the home of each user.
     pub homes: Arc<Homes>,
     /// The connections of this node.
-    pub sockets: Arc<Sockets>,
+    pub registry: Arc<ConnectionRegistry>,
     /// The nodes that this node's homes send updates to.
     pub nodes: Arc<AllNodes>,
     /// Decides whether this node accepts new connections.
@@ -61,7 +61,7 @@ pub struct Node {
 
 /// Subjects of one partition, whose home decides on their visibility.
 struct Subscription<'a> {
-    of: &'a [VettedUser],
+    of: &'a [CheckedUser],
     /// The subjects as they are when the request is sent. One that is dropped and watched again before the response comes has sent its own
     /// request, and this response is too old for it.
     held: Vec<Option<Arc<Subject>>>,
@@ -72,16 +72,16 @@ impl Node {
     ///
     /// # Errors
     /// `Unavailable` when the viewer's home does not respond.
-    pub async fn vet(&self, viewer: &Viewer, subjects: Vec<UserId>) -> Result<VettedSubjects, ServiceError> {
+    pub async fn check_blocks(&self, viewer: &Viewer, subjects: Vec<UserId>) -> Result<CheckedSubjects, ServiceError> {
         if viewer.service {
-            let subjects = subjects.into_iter().map(|user| VettedUser { user, blocked: false }).collect();
-            return Ok(VettedSubjects { subjects, revision: 0, stale: false });
+            let subjects = subjects.into_iter().map(|user| CheckedUser { user, blocked: false }).collect();
+            return Ok(CheckedSubjects { subjects, revision: 0, stale: false });
         }
-        let request = HomeRequest::Vet { viewer: viewer.user.clone(), subjects: subjects.clone() };
-        match self.homes.ask(&viewer.user, request).await? {
-            HomeReply::Vetted { blocked, revision, stale } if blocked.len() == subjects.len() => {
-                let subjects = subjects.into_iter().zip(blocked).map(|(user, blocked)| VettedUser { user, blocked });
-                Ok(VettedSubjects { subjects: subjects.collect(), revision, stale })
+        let request = HomeRequest::CheckBlocks { viewer: viewer.user.clone(), subjects: subjects.clone() };
+        match self.homes.request(&viewer.user, request).await? {
+            HomeReply::BlocksChecked { blocked, revision, stale } if blocked.len() == subjects.len() => {
+                let subjects = subjects.into_iter().zip(blocked).map(|(user, blocked)| CheckedUser { user, blocked });
+                Ok(CheckedSubjects { subjects: subjects.collect(), revision, stale })
             }
             _ => Err(ServiceError::Internal),
         }
@@ -95,23 +95,23 @@ impl Node {
     pub async fn watch(
         &self,
         outbox: &Arc<Outbox>,
-        vetted: &[VettedUser],
+        checked: &[CheckedUser],
         revision: u64,
         explicit: bool,
     ) -> Result<(), ServiceError> {
-        outbox.reserve(vetted.len());
-        let mut new = Vec::with_capacity(vetted.len());
-        for VettedUser { user, .. } in vetted {
-            if outbox.add(self.sockets.subjects(), user, explicit) {
+        outbox.reserve(checked.len());
+        let mut new = Vec::with_capacity(checked.len());
+        for CheckedUser { user, .. } in checked {
+            if outbox.add(self.registry.subjects(), user, explicit) {
                 new.push(user);
             }
         }
-        let mut granted = self.grants(outbox, vetted, revision).await;
-        for renewed in 0..GRANTS_RENEWED_MAX {
+        let mut granted = self.grants(outbox, checked, revision).await;
+        for renewed in 0..GRANT_RENEWALS_MAX {
             // Another connection may have brought a presence that is newer than the home's permission for this viewer. The permission may
             // have ended before it, so repeat the request. If only a replica responded, repeat it just once: it may have caught up, but
             // each request waits for the home first.
-            let outdated = outbox.outdated(vetted, renewed > 0);
+            let outdated = outbox.outdated(checked, renewed > 0);
             if granted.is_err() || outdated.is_empty() {
                 break;
             }
@@ -119,41 +119,43 @@ impl Node {
         }
         if granted.is_err() {
             for user in new {
-                self.unwatch(outbox, user, if explicit { WatchReason::Asked } else { WatchReason::Contact });
+                self.unwatch(outbox, user, if explicit { WatchReason::Explicit } else { WatchReason::Contact });
             }
         } else if !*self.homes.peers().links().reaches_majority().borrow() {
-            self.mark(vetted);
+            self.mark_stale(checked);
         }
         granted
     }
 
     /// Marks subjects as stale until their homes have confirmed them again. Needed when this node was cut off from the cluster while it
     /// waited for responses: the first of them may be outdated by now.
-    fn mark(&self, subjects: &[VettedUser]) {
-        for VettedUser { user, .. } in subjects {
-            if let Some(subject) = self.sockets.subjects().get(user) {
+    fn mark_stale(&self, subjects: &[CheckedUser]) {
+        for CheckedUser { user, .. } in subjects {
+            if let Some(subject) = self.registry.subjects().get(user) {
                 subject.set_stale(true);
             }
             // Only after the mark: the announcement that clears the doubt also makes the subjects fresh again.
-            self.sockets.doubt(self.homes.partition_of(user));
+            self.registry.flag_unconfirmed(self.homes.partition_of(user));
         }
     }
 
     /// Requests permission from the subjects' homes, and stores the responses in the outbox. The subjects are in the outbox already.
-    async fn grants(&self, outbox: &Outbox, vetted: &[VettedUser], revision: u64) -> Result<(), ServiceError> {
+    async fn grants(&self, outbox: &Outbox, checked: &[CheckedUser], revision: u64) -> Result<(), ServiceError> {
         // The viewer's home may have decided again after it checked the subjects, but before they were in the outbox. Such a decision is
         // lost, so check again.
-        let (vetted, revision) = if outbox.decided_since(revision) {
-            let vetted = self.vet(outbox.viewer(), vetted.iter().map(|subject| subject.user.clone()).collect()).await?;
-            if vetted.stale {
-                self.sockets.doubt(self.homes.partition_of(&outbox.viewer().user));
+        let (checked, revision) = if outbox.decided_since(revision) {
+            let checked = self
+                .check_blocks(outbox.viewer(), checked.iter().map(|subject| subject.user.clone()).collect())
+                .await?;
+            if checked.stale {
+                self.registry.flag_unconfirmed(self.homes.partition_of(&outbox.viewer().user));
             }
-            (vetted.subjects, vetted.revision)
+            (checked.subjects, checked.revision)
         } else {
-            (vetted.to_vec(), revision)
+            (checked.to_vec(), revision)
         };
-        let mut by_partition: BTreeMap<PartitionId, Vec<VettedUser>> = BTreeMap::new();
-        for subject in vetted {
+        let mut by_partition: BTreeMap<PartitionId, Vec<CheckedUser>> = BTreeMap::new();
+        for subject in checked {
             by_partition.entry(self.homes.partition_of(&subject.user)).or_default().push(subject);
         }
         let mut waiting = Vec::new();
@@ -167,56 +169,56 @@ impl Node {
             // Many contacts take a while. Others get their turn in between.
             tokio::task::consume_budget().await;
         }
-        let asked = waiting.into_iter().map(|(subscription, request)| async move {
-            let reply = self.homes.ask(&subscription.of[0].user, request).await?;
+        let requests = waiting.into_iter().map(|(subscription, request)| async move {
+            let reply = self.homes.request(&subscription.of[0].user, request).await?;
             self.subscribed(outbox, &subscription, reply, revision)
         });
-        try_join_all(asked).await?;
+        try_join_all(requests).await?;
         Ok(())
     }
 
     /// The request to the home of the subjects `of`, which all belong to the same partition.
-    fn subscription<'a>(&self, outbox: &Outbox, of: &'a [VettedUser]) -> (Subscription<'a>, HomeRequest) {
-        let held = of.iter().map(|subject| self.sockets.subjects().get(&subject.user)).collect();
+    fn subscription<'a>(&self, outbox: &Outbox, of: &'a [CheckedUser]) -> (Subscription<'a>, HomeRequest) {
+        let held = of.iter().map(|subject| self.registry.subjects().get(&subject.user)).collect();
         let request = HomeRequest::Subscribe {
-            instance: self.sockets.instance().clone(),
+            instance: self.registry.instance().clone(),
             viewer: outbox.viewer().clone(),
             subjects: of.iter().map(|subject| subject.user.clone()).collect(),
         };
         (Subscription { of, held }, request)
     }
 
-    /// Stores a home's response. The viewer's home checked the subjects at `vetted_at`.
+    /// Stores a home's response. The viewer's home checked the subjects at `checked_at`.
     fn subscribed(
         &self,
         outbox: &Outbox,
         Subscription { of, held }: &Subscription<'_>,
         reply: HomeReply,
-        vetted_at: u64,
+        checked_at: u64,
     ) -> Result<(), ServiceError> {
         let HomeReply::Subscribed { grants, revision, stale } = reply else { return Err(ServiceError::Internal) };
-        for ((VettedUser { user, blocked }, granted), subject) in of.iter().zip(grants).zip(held) {
+        for ((CheckedUser { user, blocked }, granted), subject) in of.iter().zip(grants).zip(held) {
             if let Some(subject) = subject {
                 subject.set_presence(&granted.presence, revision, stale, KnownDecisions::Ahead);
             }
             let viewer = outbox.viewer();
             let by_viewer = rollcall_presence::visibility::viewer_allows(user, viewer, *blocked);
-            let by_viewer = Decision { allowed: by_viewer, revision: vetted_at };
+            let by_viewer = Decision { allowed: by_viewer, revision: checked_at };
             outbox.granted(user, by_viewer, Decision { allowed: granted.allowed, revision }, stale);
         }
         if stale {
             // Only after the presences are stored: the announcement that clears the doubt also makes them fresh again.
-            self.sockets.doubt(self.homes.partition_of(&of[0].user));
+            self.registry.flag_unconfirmed(self.homes.partition_of(&of[0].user));
         }
         Ok(())
     }
 
-    /// Removes the reasons `why` for watching `user`. Returns `true` if the user is no longer watched.
-    pub fn unwatch(&self, outbox: &Outbox, user: &UserId, why: WatchReason) -> bool {
-        outbox.remove(self.sockets.subjects(), user, why, |gone| {
+    /// Removes the reasons `reason` for watching `user`. Returns `true` if the user is no longer watched.
+    pub fn unwatch(&self, outbox: &Outbox, user: &UserId, reason: WatchReason) -> bool {
+        outbox.remove(self.registry.subjects(), user, reason, |gone| {
             let request =
-                HomeRequest::Unsubscribe { instance: self.sockets.instance().clone(), subjects: vec![gone.clone()] };
-            self.homes.tell(gone, request);
+                HomeRequest::Unsubscribe { instance: self.registry.instance().clone(), subjects: vec![gone.clone()] };
+            self.homes.send(gone, request);
         })
     }
 
@@ -230,18 +232,18 @@ impl Node {
 
 impl From<HomeError> for ServiceError {
     fn from(error: HomeError) -> Self {
-        let unavailable = |why| Self::Unavailable { why, after_ms: RETRY_AFTER_MS };
+        let unavailable = |reason| Self::Unavailable { why: reason, after_ms: RETRY_AFTER_MS };
         match error {
-            HomeError::Refused(Rejection::UnknownSession | Rejection::OldAttachment) => Self::UnknownSession,
-            HomeError::Refused(Rejection::KeyReused) => Self::KeyReused,
-            HomeError::Refused(Rejection::LimitExceeded { what, max }) => Self::capacity(what, max),
-            HomeError::Refused(Rejection::Fenced { .. }) => {
+            HomeError::Rejected(Rejection::UnknownSession | Rejection::OldAttachment) => Self::UnknownSession,
+            HomeError::Rejected(Rejection::KeyReused) => Self::KeyReused,
+            HomeError::Rejected(Rejection::LimitExceeded { what, max }) => Self::capacity(what, max),
+            HomeError::Rejected(Rejection::Fenced { .. }) => {
                 unavailable("the leader of the user's partition has just changed")
             }
-            HomeError::Refused(Rejection::UnsupportedProtocol(_)) => Self::Internal,
+            HomeError::Rejected(Rejection::UnsupportedProtocol(_)) => Self::Internal,
             HomeError::Busy => unavailable("too many requests in flight"),
             HomeError::NoHome => unavailable("the partition leader for this user or room is unreachable"),
-            HomeError::Unknown => unavailable("the outcome is unknown: the request may still take effect"),
+            HomeError::OutcomeUnknown => unavailable("the outcome is unknown: the request may still take effect"),
             HomeError::Storage => Self::Internal,
         }
     }

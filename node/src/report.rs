@@ -6,7 +6,7 @@ use crate::{
         group::{self, Proposals},
     },
     lifecycle::open_files,
-    messages::peer::{LedReport, NodeReport, ReportedWarning},
+    messages::peer::{LeaderReport, NodeReport, ReportedWarning},
     node::Node,
 };
 use futures::future::join_all;
@@ -25,7 +25,7 @@ pub(crate) type Reports = BTreeMap<NodeName, NodeReport>;
 pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
     let mut report = NodeReport {
         uptime_s: started.elapsed().as_secs(),
-        connections: node.sockets.count() as u64,
+        connections: node.registry.count() as u64,
         rss_bytes: resident_bytes(),
         ..NodeReport::default()
     };
@@ -41,7 +41,7 @@ pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
         if confirmed.is_ok() {
             report.partitions_led += 1;
             report.sessions += home.group().read(|view| view.ledger().sessions).unwrap_or_default();
-            report.led.push(LedReport {
+            report.led.push(LeaderReport {
                 id: status.id,
                 term: status.term,
                 committed: status.committed,
@@ -56,12 +56,12 @@ pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
 
 /// The current warnings of `node`, for another node.
 pub(crate) fn warnings(node: &Node) -> Vec<ReportedWarning> {
-    let warnings = node.warnings.list(&node.sockets.instance().node).into_iter();
+    let warnings = node.warnings.list(&node.registry.instance().node).into_iter();
     warnings.map(|Warning { code, detail, nodes }| ReportedWarning { code, detail, nodes }).collect()
 }
 
 /// The metrics of `node`. Leaders are counted from `reports`, as in the cluster status. Some metrics visit every connection.
-pub(crate) fn all_figures(node: &Node, started: Instant, reports: &Reports) -> NodeStats {
+pub(crate) fn all_stats(node: &Node, started: Instant, reports: &Reports) -> NodeStats {
     let peers = node.homes.peers();
     let placement = peers.placement();
     let others = || placement.members.keys().filter(|name| **name != peers.this().node);
@@ -69,51 +69,52 @@ pub(crate) fn all_figures(node: &Node, started: Instant, reports: &Reports) -> N
     let led: BTreeSet<PartitionId> = reports.values().flat_map(|report| &report.led).map(|led| led.id).collect();
     NodeStats {
         partitions_led: led_here.len() as u64,
-        partitions_under_replicated: led_here.iter().filter(|led| is_short(&placement, led.id)).count() as u64,
+        partitions_under_replicated: led_here.iter().filter(|led| is_under_replicated(&placement, led.id)).count()
+            as u64,
         partitions_leaderless: node.homes.partitions().len().saturating_sub(led.len()) as u64,
         warnings: node.warnings.list(&peers.this().node),
         peers: others().count() as u64,
         peers_up: others().filter(|name| peers.links().reaches(name)).count() as u64,
         open_files: std::fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as u64),
-        open_files_max: Some(open_files::most()),
-        commit_durations: group::COMMIT_TIMES.all(),
-        watches: node.sockets.outboxes().iter().map(|outbox| outbox.watches() as u64).sum(),
-        ..figures(node, started)
+        open_files_max: Some(open_files::current_limit()),
+        commit_durations: group::COMMIT_LATENCY.all(),
+        watches: node.registry.outboxes().iter().map(|outbox| outbox.watches() as u64).sum(),
+        ..stats(node, started)
     }
 }
 
 /// The statistics that are cheap to collect.
-pub(crate) fn figures(node: &Node, started: Instant) -> NodeStats {
+pub(crate) fn stats(node: &Node, started: Instant) -> NodeStats {
     let peers = node.homes.peers();
     // A leader without a majority keeps its role until it learns of a newer term.
     let reaches_majority = *peers.links().reaches_majority().borrow();
-    let mut figures = NodeStats {
-        node: node.sockets.instance().node.to_string(),
+    let mut stats = NodeStats {
+        node: node.registry.instance().node.to_string(),
         uptime_s: started.elapsed().as_secs(),
         frames_sent: node.nodes.batches_sent(),
         rss_bytes: resident_bytes(),
         ..NodeStats::default()
     };
     for home in node.homes.partitions() {
-        figures.user_actors += home.live_users();
+        stats.user_actors += home.live_users();
         let RoomCounts { rooms, members } = home.room_counts();
-        figures.rooms += rooms;
-        figures.room_members += members;
+        stats.rooms += rooms;
+        stats.room_members += members;
         let Proposals { proposed, committed } = home.group().proposals();
-        figures.proposals += proposed;
-        figures.commits += committed;
+        stats.proposals += proposed;
+        stats.commits += committed;
         let Ok(sessions) = home.group().read(|view| view.ledger().sessions) else { continue };
-        figures.partitions_held += 1;
-        if reaches_majority && matches!(home.role(), Role::Leader { .. }) && !home.is_given_up() {
-            figures.sessions += sessions;
+        stats.partitions_held += 1;
+        if reaches_majority && matches!(home.role(), Role::Leader { .. }) && !home.is_suspended() {
+            stats.sessions += sessions;
         }
     }
-    figures
+    stats
 }
 
 /// Whether a partition has fewer voters on live nodes than it should. That is three where the cluster has three nodes, also while one is
 /// down.
-fn is_short(placement: &Placement, partition: PartitionId) -> bool {
+fn is_under_replicated(placement: &Placement, partition: PartitionId) -> bool {
     let wanted = if placement.replication >= 3 && placement.members.len() >= 3 { 3 } else { 1 };
     let is_live = |node: &NodeName| placement.members.get(node).is_some_and(|member| !member.is_down());
     let voters = placement.assignment(partition).map(|at| at.voters.iter().filter(|node| is_live(node)).count());

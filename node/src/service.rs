@@ -1,23 +1,23 @@
 //! The presence service that the API calls. It passes every call to the homes of the users that it concerns.
 
+mod change_feed;
 pub mod connection;
 mod contacts;
-mod everybody;
 mod rooms;
 
 use crate::{
     admin::Admin,
-    backups::{making::BackupMaker, restoring},
-    bounds::{RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
-    home_sync::settings::follow_settings,
+    backups::{create::BackupCreator, restore},
+    home_sync::manual_status::follow_manual_statuses,
     lifecycle::certificates::CertificatesInUse,
+    limits::{RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
     messages::{
         announcement::HeldSession,
-        request::{HomeError, HomeReply, HomeRequest, ListedSession, SessionWanted},
+        request::{HomeError, HomeReply, HomeRequest, ListedSession, RequestedSession},
     },
     node::Node,
-    sockets::{outbox::Outbox, registry::ConnectionOutbox},
     status::ClusterView,
+    subscriptions::{outbox::Outbox, registry::ConnectionOutbox},
     token,
     webhooks::Webhooks,
 };
@@ -50,7 +50,7 @@ pub struct NodeService {
     node: Arc<Node>,
     view: ClusterView,
     admin: Arc<dyn Admin>,
-    backups: BackupMaker,
+    backups: BackupCreator,
     webhooks: Arc<Webhooks>,
     certificates: CertificatesInUse,
 }
@@ -63,7 +63,7 @@ impl NodeService {
             node,
             view,
             admin,
-            backups: BackupMaker::default(),
+            backups: BackupCreator::default(),
             webhooks: Arc::default(),
             certificates: CertificatesInUse::default(),
         }
@@ -80,9 +80,9 @@ impl NodeService {
         Self { certificates, ..self }
     }
 
-    async fn ask(&self, user: &UserId, request: HomeRequest) -> Result<HomeReply, ServiceError> {
-        self.node.admission.ask()?;
-        Ok(self.node.homes.ask(user, request).await?)
+    async fn request(&self, user: &UserId, request: HomeRequest) -> Result<HomeReply, ServiceError> {
+        self.node.admission.admit_request()?;
+        Ok(self.node.homes.request(user, request).await?)
     }
 
     /// The presences that the subjects' homes allow, in the order of `users`. The viewer's own blocks are not applied yet.
@@ -95,12 +95,12 @@ impl NodeService {
         for (index, user) in users.iter().enumerate() {
             by_partition.entry(self.node.homes.partition_of(user)).or_default().push(index);
         }
-        let asked = by_partition.values().flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)).map(|of| async move {
+        let requests = by_partition.values().flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)).map(|of| async move {
             let subjects = of.iter().map(|i| users[*i].clone()).collect();
             Ok::<_, ServiceError>((of, self.subjects_of_one_home(viewer, subjects).await?))
         });
         let mut all: Vec<Option<VisiblePresence>> = vec![None; users.len()];
-        for (of, seen) in try_join_all(asked).await? {
+        for (of, seen) in try_join_all(requests).await? {
             for (index, seen) in of.iter().zip(seen) {
                 all[*index] = Some(seen);
             }
@@ -115,7 +115,7 @@ impl NodeService {
         subjects: Vec<UserId>,
     ) -> Result<Vec<VisiblePresence>, ServiceError> {
         let Some(first) = subjects.first().cloned() else { return Ok(Vec::new()) };
-        match self.ask(&first, HomeRequest::Presences { viewer: viewer.clone(), subjects }).await? {
+        match self.request(&first, HomeRequest::Presences { viewer: viewer.clone(), subjects }).await? {
             HomeReply::Presences { presences, stale } => {
                 Ok(presences.into_iter().map(|presence| VisiblePresence { presence, stale }).collect())
             }
@@ -133,10 +133,12 @@ impl NodeService {
         viewer: &Viewer,
         users: &[UserId],
     ) -> Result<Option<Vec<VisiblePresence>>, ServiceError> {
-        let vetted = self.node.vet(viewer, users.to_vec()).await?;
-        let all = vetted.subjects.iter().all(|subject| subject.blocked);
-        let unseen =
-            |user: &UserId| VisiblePresence { presence: PublicPresence::never_seen(user.clone()), stale: vetted.stale };
+        let checked = self.node.check_blocks(viewer, users.to_vec()).await?;
+        let all = checked.subjects.iter().all(|subject| subject.blocked);
+        let unseen = |user: &UserId| VisiblePresence {
+            presence: PublicPresence::never_seen(user.clone()),
+            stale: checked.stale,
+        };
         Ok(all.then(|| users.iter().map(unseen).collect()))
     }
 }
@@ -159,13 +161,13 @@ impl PresenceService for NodeService {
     ) -> Result<CommandReply, ServiceError> {
         tracing::trace!(target: "rollcall::path", hop = "NodeService::write");
         let is_privacy = matches!(intent, Intent::PutPrivacy(_));
-        match self.ask(user, HomeRequest::Write { user: user.clone(), intent, key }).await? {
-            HomeReply::Written(answer) => {
+        match self.request(user, HomeRequest::Write { user: user.clone(), intent, key }).await? {
+            HomeReply::Written(response) => {
                 if is_privacy {
                     let (node, user) = (self.node.clone(), user.clone());
                     tokio::spawn(async move { node.refresh_devices_everywhere(&user).await });
                 }
-                Ok(answer)
+                Ok(response)
             }
             _ => Err(ServiceError::Internal),
         }
@@ -176,36 +178,36 @@ impl PresenceService for NodeService {
         user: &UserId,
         session: &SessionId,
         activity: Option<Activity>,
-        carried: Option<SessionStatus>,
+        session_status: Option<SessionStatus>,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
         let (home, user, session) = (user, user.clone(), session.clone());
-        let request = match carried {
-            Some(carried) => HomeRequest::HeartbeatCarrying { user, session, activity, carried, key },
+        let request = match session_status {
+            Some(session_status) => HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key },
             None => HomeRequest::Heartbeat { user, session, activity, key },
         };
-        self.ask(home, request).await?;
+        self.request(home, request).await?;
         Ok(())
     }
 
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
-        let HomeReply::Sessions(sessions) = self.ask(user, HomeRequest::Sessions(user.clone())).await? else {
+        let HomeReply::Sessions(sessions) = self.request(user, HomeRequest::Sessions(user.clone())).await? else {
             return Err(ServiceError::Internal);
         };
-        let live = |ListedSession { session, last_heard }| LiveSession {
+        let live = |ListedSession { session, last_seen }| LiveSession {
             session: session.id,
             device: session.device,
             activity: session.activity,
             session_status: session.session_status,
             kind: session.kind,
             opened: session.opened_at,
-            last_heartbeat: last_heard,
+            last_heartbeat: last_seen,
         };
         Ok(sessions.into_iter().map(live).collect())
     }
 
     async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {
-        match self.ask(user, HomeRequest::Status(user.clone())).await? {
+        match self.request(user, HomeRequest::Status(user.clone())).await? {
             HomeReply::Status { setting, presence, stale } => Ok((setting, VisiblePresence { presence, stale })),
             _ => Err(ServiceError::Internal),
         }
@@ -220,7 +222,7 @@ impl PresenceService for NodeService {
     ) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError> {
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
         let request = HomeRequest::List { user: user.clone(), list, after, limit: one_more };
-        let HomeReply::List(mut items) = self.ask(user, request).await? else { return Err(ServiceError::Internal) };
+        let HomeReply::List(mut items) = self.request(user, request).await? else { return Err(ServiceError::Internal) };
         let more = items.len() > limit;
         items.truncate(limit);
         let next = if more { items.last().map(|(other, _)| other.clone()) } else { None };
@@ -228,20 +230,20 @@ impl PresenceService for NodeService {
     }
 
     async fn privacy(&self, user: &UserId) -> Result<Privacy, ServiceError> {
-        match self.ask(user, HomeRequest::Privacy(user.clone())).await? {
+        match self.request(user, HomeRequest::Privacy(user.clone())).await? {
             HomeReply::Privacy(privacy) => Ok(privacy),
             _ => Err(ServiceError::Internal),
         }
     }
 
     async fn profile(&self, viewer: &Viewer, user: &UserId) -> Result<Profile, ServiceError> {
-        let vetted = self.node.vet(viewer, vec![user.clone()]).await?;
-        if vetted.stale {
+        let checked = self.node.check_blocks(viewer, vec![user.clone()]).await?;
+        if checked.stale {
             return Err(HomeError::NoHome.into());
         }
-        let blocked = vetted.subjects.first().is_none_or(|subject| subject.blocked);
+        let blocked = checked.subjects.first().is_none_or(|subject| subject.blocked);
         let request = HomeRequest::Profile { viewer: viewer.clone(), user: user.clone() };
-        match self.ask(user, request).await? {
+        match self.request(user, request).await? {
             HomeReply::Profile(Some(profile)) if viewer_allows(user, viewer, blocked) => Ok(profile),
             HomeReply::Profile(_) => Ok(Profile::empty()),
             _ => Err(ServiceError::Internal),
@@ -257,20 +259,20 @@ impl PresenceService for NodeService {
             // No block binds a service.
             return self.subjects(viewer, users).await;
         }
-        let vetting = self.node.vet(viewer, users.to_vec());
-        let (vetted, seen) = futures::future::try_join(vetting, self.subjects(viewer, users)).await?;
-        let seen = seen.into_iter().map(|seen| VisiblePresence { stale: seen.stale || vetted.stale, ..seen });
-        Ok(seen.zip(vetted.subjects).map(|(seen, subject)| masked(viewer, subject.blocked, seen)).collect())
+        let checking = self.node.check_blocks(viewer, users.to_vec());
+        let (checked, seen) = futures::future::try_join(checking, self.subjects(viewer, users)).await?;
+        let seen = seen.into_iter().map(|seen| VisiblePresence { stale: seen.stale || checked.stale, ..seen });
+        Ok(seen.zip(checked.subjects).map(|(seen, subject)| masked(viewer, subject.blocked, seen)).collect())
     }
 
     async fn users_by_status(&self, wanted: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
-        self.node.admission.ask()?;
+        self.node.admission.admit_request()?;
         self.node.homes.users_by_status(wanted).await
     }
 
     async fn change_feed(&self, from: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
-        self.node.admission.ask()?;
-        self.node.follow_everybody(from, self.view.cluster_hash()).await
+        self.node.admission.admit_request()?;
+        self.node.follow_change_feed(from, self.view.cluster_hash()).await
     }
 
     async fn history(&self, user: &UserId, query: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
@@ -281,7 +283,9 @@ impl PresenceService for NodeService {
             before: query.before,
             limit: u32::try_from(query.limit + 1).unwrap_or(u32::MAX),
         };
-        let HomeReply::History(mut items) = self.ask(user, request).await? else { return Err(ServiceError::Internal) };
+        let HomeReply::History(mut items) = self.request(user, request).await? else {
+            return Err(ServiceError::Internal);
+        };
         let more = items.len() > query.limit;
         items.truncate(query.limit);
         let next = if more { items.last().map(|entry| entry.seq) } else { None };
@@ -289,13 +293,13 @@ impl PresenceService for NodeService {
     }
 
     async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
-        self.node.admission.enter()?;
+        self.node.admission.admit_connection()?;
         let _opening = self.node.connect_queue.begin()?;
         let outbox = Outbox::new(request.viewer);
         if request.setting {
-            outbox.follow_setting();
+            outbox.follow_manual_status();
         }
-        let admitted = ConnectionPlace::new(self.node.clone(), &outbox)?;
+        let admitted = ConnectionGuard::new(self.node.clone(), &outbox)?;
         // In its own task, so that nothing stays half open if the client gives up in the middle.
         let connecting = spawn_detached(connect(admitted, outbox, request.session, request.watch_contacts));
         connecting.await.ok_or(ServiceError::Internal)?
@@ -307,22 +311,22 @@ impl PresenceService for NodeService {
         after: Option<MemberId>,
         limit: usize,
     ) -> Result<MemberPage, ServiceError> {
-        self.node.admission.ask()?;
+        self.node.admission.admit_request()?;
         self.node.room_members(room, after, limit).await
     }
 
     async fn rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<RoomPage, ServiceError> {
-        self.node.admission.ask()?;
+        self.node.admission.admit_request()?;
         self.node.largest_rooms(after, limit).await
     }
 
     async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError> {
-        self.node.admission.ask()?;
+        self.node.admission.admit_request()?;
         self.node.room_totals(rooms).await
     }
 
     async fn remove_from_room(&self, room: &RoomId, user: &UserId) -> Result<(), ServiceError> {
-        self.node.admission.ask()?;
+        self.node.admission.admit_request()?;
         self.node.remove_everywhere(room, user).await
     }
 
@@ -331,11 +335,11 @@ impl PresenceService for NodeService {
     }
 
     async fn cluster_stats(&self) -> ClusterFigures {
-        self.view.cluster_figures(&self.node).await
+        self.view.cluster_stats(&self.node).await
     }
 
     fn protocol_version(&self) -> u16 {
-        self.node.homes.peers().rules()
+        self.node.homes.peers().protocol_version()
     }
 
     async fn locate(&self, user: &UserId) -> Located {
@@ -355,26 +359,26 @@ impl PresenceService for NodeService {
     }
 
     async fn backup(&self) -> Result<BoxStream<'static, Bytes>, ServiceError> {
-        self.node.admission.ask()?;
+        self.node.admission.admit_request()?;
         self.backups.begin(&self.node, self.view.cluster_id())
     }
 
     async fn restore(&self, items: Bytes, overwrite: bool) -> Result<RestoreCounts, ServiceError> {
-        self.node.admission.ask()?;
-        restoring::restore(&self.node, &items, overwrite).await
+        self.node.admission.admit_request()?;
+        restore::restore(&self.node, &items, overwrite).await
     }
 
     async fn stats(&self) -> NodeStats {
         NodeStats {
-            webhooks: self.webhooks.figures(&self.node),
+            webhooks: self.webhooks.stats(&self.node),
             certificate_expiry_s: self.certificates.expiry_s(),
-            ..self.view.figures(&self.node).await
+            ..self.view.stats(&self.node).await
         }
     }
 
     async fn ready(&self) -> Result<(), &'static str> {
-        self.node.admission.set_watched();
-        self.node.admission.ask().map_err(|_| "this node is starting")?;
+        self.node.admission.set_probed();
+        self.node.admission.admit_request().map_err(|_| "this node is starting")?;
         let homes = &self.node.homes;
         if homes.peers().links().is_removed() {
             return Err("this node was removed from the cluster");
@@ -399,25 +403,25 @@ impl PresenceService for NodeService {
 }
 
 /// The place of a connection in the node's table. Dropping it frees the place, so that a failed connect never leaves an entry behind.
-struct ConnectionPlace {
+struct ConnectionGuard {
     node: Arc<Node>,
     user: UserId,
     at: Option<ConnectionRef>,
 }
 
-impl ConnectionPlace {
+impl ConnectionGuard {
     fn new(node: Arc<Node>, outbox: &Arc<Outbox>) -> Result<Self, ServiceError> {
-        let at = Some(node.sockets.admit(outbox, node.clock.unix_ms())?);
+        let at = Some(node.registry.admit(outbox, node.clock.unix_ms())?);
         Ok(Self { node, user: outbox.viewer().user.clone(), at })
     }
 }
 
-impl Drop for ConnectionPlace {
+impl Drop for ConnectionGuard {
     fn drop(&mut self) {
         if let Some(at) = self.at.take() {
-            self.node.sockets.forget(at.number);
+            self.node.registry.forget(at.number);
             // The home may know the connection already, from the request or from an announcement of this node.
-            self.node.homes.tell(&self.user, HomeRequest::Disconnect { user: self.user.clone(), at });
+            self.node.homes.send(&self.user, HomeRequest::Disconnect { user: self.user.clone(), at });
         }
     }
 }
@@ -425,29 +429,29 @@ impl Drop for ConnectionPlace {
 /// Opens a session at the home, or takes one over. When the outcome is unknown, the client gets an error that says so, and a session that
 /// may have opened ends like any lost session.
 async fn connect(
-    mut admitted: ConnectionPlace,
+    mut admitted: ConnectionGuard,
     outbox: Arc<Outbox>,
     session: Option<NewSession>,
     watch_contacts: bool,
 ) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
     let (node, user) = (admitted.node.clone(), admitted.user.clone());
     let at = admitted.at.clone().ok_or(ServiceError::Internal)?;
-    if watch_contacts && !node.sockets.has_room_for(&outbox, node.limits.contacts) {
+    if watch_contacts && !node.registry.has_watch_capacity(&outbox, node.limits.contacts) {
         // Near the limit, the contacts are counted before the session opens, for the same reason as below.
         let request = HomeRequest::Follow { user: user.clone(), at: at.clone() };
-        let HomeReply::Contacts { contacts, .. } = node.homes.ask(&user, request).await? else {
+        let HomeReply::Contacts { contacts, .. } = node.homes.request(&user, request).await? else {
             return Err(ServiceError::Internal);
         };
-        node.sockets.has_room(&outbox, contacts.iter().map(|contact| &contact.user))?;
+        node.registry.check_watch_limit(&outbox, contacts.iter().map(|contact| &contact.user))?;
     }
-    if outbox.follows_setting() {
+    if outbox.follows_manual_status() {
         // Before the session opens, so that a client that is rejected is not shown online.
         let own = ConnectionOutbox { number: at.number, outbox: outbox.clone() };
-        follow_settings(&node.homes, &node.sockets, &[own]).await?;
+        follow_manual_statuses(&node.homes, &node.registry, &[own]).await?;
     }
-    let minted = token::mint().map_err(|_| ServiceError::Internal)?;
+    let minted = token::generate().map_err(|_| ServiceError::Internal)?;
     let offered = session.as_ref().and_then(|new| new.resume.clone());
-    let wanted = session.map(|new| SessionWanted {
+    let wanted = session.map(|new| RequestedSession {
         session: minted.session.clone(),
         device: new.device,
         resume_hash: token::hash(&minted.resume),
@@ -456,20 +460,20 @@ async fn connect(
     let holds = wanted.is_some();
     let request = HomeRequest::Connect { user: user.clone(), at: at.clone(), wanted };
     let lost_at = node.clock.unix_ms();
-    let (session, resumed) = match node.homes.ask(&user, request).await {
+    let (session, resumed) = match node.homes.request(&user, request).await {
         Ok(HomeReply::Connected { session, resumed }) => (session, resumed),
         Ok(_) => return Err(ServiceError::Internal),
-        Err(HomeError::Unknown) if holds => {
+        Err(HomeError::OutcomeUnknown) if holds => {
             tokio::spawn(end_session(node, user, LostSession::HeldBy(at), Disconnect::Lost { last_contact: lost_at }));
-            let why = "the outcome is unknown: if the session was opened, it will expire automatically";
-            return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
+            let reason = "the outcome is unknown: if the session was opened, it will expire automatically";
+            return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
         }
         Err(error) => return Err(error.into()),
     };
     let device = session.as_ref().map(|session| session.device.clone());
     let held = session.map(|s| HeldSession { id: s.id, attachment: s.attachment });
     if let Some(held) = held.clone() {
-        node.sockets.set_session(at.number, held);
+        node.registry.set_session(at.number, held);
     }
     admitted.at = None;
     let connection = LiveConnection::new(node.clone(), at, outbox, held.clone(), device);
@@ -478,5 +482,5 @@ async fn connect(
     // returned.
     let token = if resumed { offered } else { Some(minted.resume) };
     let resume = session.as_ref().and(token);
-    Ok((Welcome { session, resumed, node: node.sockets.instance().node.clone(), resume }, Box::new(connection)))
+    Ok((Welcome { session, resumed, node: node.registry.instance().node.clone(), resume }, Box::new(connection)))
 }

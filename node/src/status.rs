@@ -4,11 +4,11 @@
 //! in time is `null`. A partition has a leader only if that node has just confirmed its lease.
 
 use crate::{
-    bounds::REPORT_DEADLINE_MS,
     disk_space,
-    messages::peer::{LedReport, PeerQuestion, PeerReply, RULES_WITH_WARNINGS, RecentPoint, ReportedWarning},
+    limits::REPORT_DEADLINE_MS,
+    messages::peer::{LeaderReport, PROTOCOL_WITH_WARNINGS, PeerReply, PeerRequest, RecentPoint, ReportedWarning},
     node::Node,
-    recent_figures,
+    recent_stats,
     report::{self, Reports},
     routing::homes::Homes,
 };
@@ -28,7 +28,7 @@ use std::{
 use tokio::{sync::Mutex, task::spawn_blocking, time::timeout};
 
 /// How long the size of the data directory is waited for. It takes a millisecond.
-const DISK_LOOK_MAX: Duration = Duration::from_millis(500);
+const DISK_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Builds the responses for an operator.
 pub struct ClusterView {
@@ -50,7 +50,7 @@ impl ClusterView {
 
     /// The view of a node that keeps its data in `directory`.
     #[must_use]
-    pub fn of_data(self, directory: PathBuf) -> Self {
+    pub fn with_data_dir(self, directory: PathBuf) -> Self {
         Self { data_dir: Some(directory), ..self }
     }
 
@@ -67,7 +67,7 @@ impl ClusterView {
         let home = node.homes.partition(partition);
         let leader = match home.map(|home| (home, home.role())) {
             Some((home, Role::Leader { .. })) => {
-                home.confirm_lease().await.ok().map(|()| node.sockets.instance().node.clone())
+                home.confirm_lease().await.ok().map(|()| node.registry.instance().node.clone())
             }
             Some((_, Role::Follower { leader })) => {
                 leader.filter(|_| *node.homes.peers().links().reaches_majority().borrow())
@@ -79,15 +79,15 @@ impl ClusterView {
     }
 
     /// The statistics of this node for its metrics.
-    pub(crate) async fn figures(&self, node: &Node) -> NodeStats {
+    pub(crate) async fn stats(&self, node: &Node) -> NodeStats {
         // In a thread that may wait: the disk may hang, and metrics are needed most then.
         let measure = |directory: PathBuf| {
             spawn_blocking(move || (disk_space::used_bytes(&directory).ok(), disk_space::of_store(&directory).ok()))
         };
-        let measured = async { timeout(DISK_LOOK_MAX, self.data_dir.clone().map(measure)?).await.ok()?.ok() };
+        let measured = async { timeout(DISK_CHECK_TIMEOUT, self.data_dir.clone().map(measure)?).await.ok()?.ok() };
         let (measured, reports) = join(measured, self.shared_reports(node)).await;
         let (store_bytes, disk) = measured.unwrap_or_default();
-        NodeStats { store_bytes, disk, ..report::all_figures(node, self.started, &reports) }
+        NodeStats { store_bytes, disk, ..report::all_stats(node, self.started, &reports) }
     }
 
     /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one set of requests to the peers.
@@ -110,19 +110,19 @@ impl ClusterView {
     pub(crate) async fn status(&self, node: &Node) -> ClusterStatus {
         let homes = &node.homes;
         let placement = homes.peers().placement();
-        let is_led = homes.peers().links().is_led();
+        let has_placement_leader = homes.peers().links().has_placement_leader();
         let (reports, warnings) = join(self.reports(node), warnings(node, &placement)).await;
-        let nodes = self.nodes(node, &placement, is_led, &reports);
+        let nodes = self.nodes(node, &placement, has_placement_leader, &reports);
         let partitions: Vec<PartitionStatus> =
             homes.partitions().iter().map(|home| partition_status(homes, &placement, home.id(), &reports)).collect();
         let up = nodes.iter().filter(|n| !matches!(n.state, NodeState::Unreachable | NodeState::Unknown)).count();
         let replication = if placement.is_bootstrapped() { placement.voters_wanted() } else { 1 };
-        let moves = placement.incoming().filter_map(|incoming| moving(incoming, &reports)).collect();
+        let moves = placement.incoming().filter_map(|incoming| move_status(incoming, &reports)).collect();
         ClusterStatus {
             cluster_id: self.cluster_id.clone(),
             version: env!("CARGO_PKG_VERSION").into(),
-            healthy: is_led && partitions.iter().all(|p| p.healthy),
-            nodes_up: if is_led { u32::try_from(up).ok() } else { None },
+            healthy: has_placement_leader && partitions.iter().all(|p| p.healthy),
+            nodes_up: if has_placement_leader { u32::try_from(up).ok() } else { None },
             nodes_total: u32::try_from(placement.members.len().max(1)).unwrap_or(u32::MAX),
             ring: RingStatus {
                 partitions: u16::try_from(partitions.len()).unwrap_or(u16::MAX),
@@ -137,20 +137,20 @@ impl ClusterView {
     }
 
     /// The last minutes of all nodes. Nodes that do not respond in time have no points.
-    pub(crate) async fn cluster_figures(&self, node: &Node) -> ClusterFigures {
+    pub(crate) async fn cluster_stats(&self, node: &Node) -> ClusterFigures {
         let peers = node.homes.peers();
         let deadline = Duration::from_millis(REPORT_DEADLINE_MS);
         let placement = peers.placement();
-        let this = &node.sockets.instance().node;
+        let this = &node.registry.instance().node;
         let others = placement.members.keys().filter(|name| *name != this).map(|name| async move {
-            let answer = peers.ask(name, &PeerQuestion::Recent, deadline).await;
-            let points = if let Ok(PeerReply::Recent(points)) = answer { points } else { Vec::new() };
-            figures_of(name, points)
+            let response = peers.request(name, &PeerRequest::Recent, deadline).await;
+            let points = if let Ok(PeerReply::Recent(points)) = response { points } else { Vec::new() };
+            stats_of(name, points)
         });
         let mut nodes = join_all(others).await;
-        nodes.push(figures_of(this, node.recent.all()));
+        nodes.push(stats_of(this, node.recent.all()));
         nodes.sort_by(|one, other| one.name.cmp(&other.name));
-        ClusterFigures { every_ms: recent_figures::EVERY_MS, nodes }
+        ClusterFigures { every_ms: recent_stats::SAMPLE_INTERVAL_MS, nodes }
     }
 
     /// The reports of the live nodes that respond in time.
@@ -158,37 +158,43 @@ impl ClusterView {
         let peers = node.homes.peers();
         let deadline = Duration::from_millis(REPORT_DEADLINE_MS);
         let others = peers.live().into_iter().skip(1).map(|other| async move {
-            match peers.ask(&other.node, &PeerQuestion::Report, deadline).await {
+            match peers.request(&other.node, &PeerRequest::Report, deadline).await {
                 Ok(PeerReply::Report(report)) => Some((other.node, report)),
                 _ => None,
             }
         });
         let (own, others) = join(report::of(node, self.started), join_all(others)).await;
-        let this = node.sockets.instance().node.clone();
+        let this = node.registry.instance().node.clone();
         others.into_iter().flatten().chain(std::iter::once((this, own))).collect()
     }
 
-    fn nodes(&self, node: &Node, placement: &Placement, is_led: bool, reports: &Reports) -> Vec<NodeStatus> {
-        let this = &node.sockets.instance().node;
+    fn nodes(
+        &self,
+        node: &Node,
+        placement: &Placement,
+        has_placement_leader: bool,
+        reports: &Reports,
+    ) -> Vec<NodeStatus> {
+        let this = &node.registry.instance().node;
         let is_removed = node.homes.peers().links().is_removed() && !placement.members.contains_key(this);
         let status = |name: &NodeName, member: Option<&Member>| {
             let report = reports.get(name);
             let state = match member {
-                Some(member) => state(member, is_led, report.is_some()),
+                Some(member) => state(member, has_placement_leader, report.is_some()),
                 None if is_removed => NodeState::Removed,
                 None => NodeState::Up, // a cluster of one node
             };
             let own = name == this;
-            let told = |of: fn(&Member) -> &String, own_value: &str| {
+            let member_field = |of: fn(&Member) -> &String, own_value: &str| {
                 if own { Some(own_value.to_owned()) } else { member.map(|member| of(member).clone()) }
             };
             NodeStatus {
                 name: name.clone(),
                 zone: placement.zones.get(name).cloned(),
                 state,
-                http: told(|m| &m.http, &self.http),
-                peer: told(|m| &m.peer, &self.peer),
-                version: told(|m| &m.version, env!("CARGO_PKG_VERSION")),
+                http: member_field(|m| &m.http, &self.http),
+                peer: member_field(|m| &m.peer, &self.peer),
+                version: member_field(|m| &m.version, env!("CARGO_PKG_VERSION")),
                 uptime_s: report.map(|r| r.uptime_s),
                 sessions: report.map(|r| r.sessions),
                 connections: report.map(|r| r.connections),
@@ -210,10 +216,10 @@ impl ClusterView {
 async fn warnings(node: &Node, placement: &Placement) -> Vec<Warning> {
     let peers = node.homes.peers();
     let this = &peers.this().node;
-    let reports_them = |member: &Member| !member.is_down() && member.protocol_version >= RULES_WITH_WARNINGS;
+    let reports_them = |member: &Member| !member.is_down() && member.protocol_version >= PROTOCOL_WITH_WARNINGS;
     let others = placement.members.iter().filter(|(name, member)| *name != this && reports_them(member));
     let requests = others.map(|(name, _)| async move {
-        match peers.ask(name, &PeerQuestion::Warnings, Duration::from_millis(REPORT_DEADLINE_MS)).await {
+        match peers.request(name, &PeerRequest::Warnings, Duration::from_millis(REPORT_DEADLINE_MS)).await {
             Ok(PeerReply::Warnings(warnings)) => warnings,
             _ => Vec::new(),
         }
@@ -223,7 +229,7 @@ async fn warnings(node: &Node, placement: &Placement) -> Vec<Warning> {
     Warning::merge(reported.chain(node.warnings.list(this)))
 }
 
-fn figures_of(name: &NodeName, points: Vec<RecentPoint>) -> NodeFigures {
+fn stats_of(name: &NodeName, points: Vec<RecentPoint>) -> NodeFigures {
     let ms = |us: Option<u64>| us.map(|us| us as f64 / 1_000.0);
     let point = |point: RecentPoint| FigurePoint {
         at: point.at,
@@ -240,8 +246,8 @@ fn figures_of(name: &NodeName, points: Vec<RecentPoint>) -> NodeFigures {
 }
 
 /// The state of a member, as far as this node can tell.
-fn state(member: &Member, is_led: bool, reported: bool) -> NodeState {
-    if !is_led && !reported {
+fn state(member: &Member, has_placement_leader: bool, reported: bool) -> NodeState {
+    if !has_placement_leader && !reported {
         return NodeState::Unknown; // its last known state may be long outdated
     }
     match member.state {
@@ -256,14 +262,14 @@ fn state(member: &Member, is_led: bool, reported: bool) -> NodeState {
 }
 
 /// The leader of a partition, with its report. If two nodes claim to lead, the one with the newer term counts.
-fn led(reports: &Reports, partition: PartitionId) -> Option<(&NodeName, &LedReport)> {
+fn led(reports: &Reports, partition: PartitionId) -> Option<(&NodeName, &LeaderReport)> {
     let all = reports.iter().flat_map(|(node, report)| report.led.iter().map(move |led| (node, led)));
     all.filter(|(_, led)| led.id == partition).max_by_key(|(_, led)| led.term)
 }
 
 /// The nodes with replicas of a partition: as its leader reports them, else as the placement has them, else as the local replica knows
 /// them.
-fn replicas(homes: &Homes, placement: &Placement, partition: PartitionId, led: Option<&LedReport>) -> Vec<NodeName> {
+fn replicas(homes: &Homes, placement: &Placement, partition: PartitionId, led: Option<&LeaderReport>) -> Vec<NodeName> {
     if let Some(led) = led {
         return led.matched.iter().map(|(node, _)| node.clone()).collect();
     }
@@ -297,7 +303,7 @@ fn partition_status(homes: &Homes, placement: &Placement, id: PartitionId, repor
 }
 
 /// A replica that is being moved, with the share of the log that it has received according to the leader.
-fn moving(incoming: IncomingReplica, reports: &Reports) -> Option<MoveStatus> {
+fn move_status(incoming: IncomingReplica, reports: &Reports) -> Option<MoveStatus> {
     let IncomingReplica { partition, from, to } = incoming;
     let report = led(reports, partition).map(|(_, report)| report);
     let matched = report.and_then(|r| r.matched.iter().find(|(node, _)| *node == to)).and_then(|(_, matched)| *matched);

@@ -27,7 +27,7 @@ pub(crate) struct NoRandomness;
 ///
 /// # Errors
 /// [`NoRandomness`].
-pub(crate) fn mint() -> Result<SessionSecrets, NoRandomness> {
+pub(crate) fn generate() -> Result<SessionSecrets, NoRandomness> {
     let mut bytes = [0u8; SESSION_BYTES + RESUME_BYTES];
     getrandom::fill(&mut bytes).map_err(|_| NoRandomness)?;
     let session = SessionId::new(&URL_SAFE_NO_PAD.encode(&bytes[..SESSION_BYTES])).map_err(|_| NoRandomness)?;

@@ -3,7 +3,7 @@
 
 use crate::single_home::{self, DEADLINE, SingleHome, open, write};
 use rollcall_node::{
-    home::{expiring::drop_expired, partition::HomeRules},
+    home::{expiry::drop_expired, partition::HomeConfig},
     messages::request::{HomeReply, HomeRequest},
 };
 use rollcall_presence::{HistoryEntry, Intent, PartitionId, RequestKey, UserId, Visibility, limits::KEY_LIFETIME_MS};
@@ -11,8 +11,8 @@ use std::sync::atomic::Ordering;
 
 const AGE_MS: u64 = 100_000;
 
-fn rules() -> HomeRules {
-    HomeRules {
+fn rules() -> HomeConfig {
+    HomeConfig {
         visibility: Some(Visibility::Everyone),
         session_ttl_ms: 86_400_000,
         grace_ms: 1_000,
@@ -46,7 +46,7 @@ async fn with_history() -> SingleHome {
     for expires_in_s in 1_000..1_005 {
         write(&single_home.home, &alice(), single_home::status(expires_in_s)).await;
     }
-    single_home.pass(AGE_MS / 2);
+    single_home.advance(AGE_MS / 2);
     for expires_in_s in 2_000..2_003 {
         write(&single_home.home, &alice(), single_home::status(expires_in_s)).await;
     }
@@ -57,7 +57,7 @@ async fn with_history() -> SingleHome {
 async fn pages_end_where_history_is_too_old() {
     let single_home = with_history().await;
     assert_eq!(page(&single_home, None, 100).await, [8, 7, 6, 5, 4, 3, 2, 1, 0]);
-    single_home.pass(AGE_MS / 2);
+    single_home.advance(AGE_MS / 2);
     assert_eq!(stored(&single_home).len(), 9, "nothing was dropped yet");
     assert_eq!(page(&single_home, None, 2).await, [8, 7]);
     assert_eq!(page(&single_home, Some(7), 2).await, [6]);
@@ -68,7 +68,7 @@ async fn pages_end_where_history_is_too_old() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_is_too_old_is_dropped_of_users_who_do_nothing_more_and_nothing_else_is() {
     let single_home = with_history().await;
-    single_home.pass(AGE_MS / 2);
+    single_home.advance(AGE_MS / 2);
     let sweeping = tokio::spawn(drop_expired(vec![single_home.home.clone()]));
     until("half is dropped", || stored(&single_home).len() <= 3).await;
     assert_eq!(page(&single_home, None, 100).await, [8, 7, 6]);
@@ -128,7 +128,7 @@ async fn the_key_of_a_deletion_does_not_outlive_its_time() {
     let now =
         || single_home.cluster.partition(PartitionId(0)).read(|view| view.expired(None, 10, u64::MAX, 1).unwrap());
     assert_eq!(now().unwrap().users, [alice()], "its row is there, for who asks again");
-    single_home.pass(KEY_LIFETIME_MS);
+    single_home.advance(KEY_LIFETIME_MS);
     let sweeping = tokio::spawn(drop_expired(vec![single_home.home.clone()]));
     until("its row is gone", || now().unwrap().last.is_none()).await;
     sweeping.abort();

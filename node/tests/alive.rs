@@ -9,7 +9,7 @@ use rollcall_cluster::{
 use rollcall_node::home::{
     fanout::Fanout,
     group::RaftGroup,
-    partition::{HomePartition, HomeRules},
+    partition::{HomeConfig, HomePartition},
 };
 use rollcall_presence::{
     Command, CommandReply, Intent, Ledger, NodeName, Outcome, PartitionId, SessionId, UnixMs, UserId, Visibility,
@@ -27,7 +27,7 @@ fn alice() -> UserId {
 
 /// A home with one user online, who does not have to be seen for a day.
 async fn online() -> SingleHome {
-    let rules = HomeRules {
+    let rules = HomeConfig {
         visibility: Some(Visibility::Everyone),
         session_ttl_ms: DAY_MS,
         grace_ms: 1_000,
@@ -53,10 +53,10 @@ async fn a_client_that_is_not_heard_again_holds_up_a_new_home_for_less_than_a_mi
     let mut single_home = online().await;
     let group = single_home.cluster.partition(PartitionId(0)).clone();
     single_home.take_over(group, |_| ()).await;
-    until("her session is known", || !single_home.home.last_heard(true).is_empty()).await;
+    until("her session is known", || !single_home.home.last_seen(true).is_empty()).await;
     let before = single_home.home.alive_until();
     let goes_on = |_| {
-        single_home.pass(500);
+        single_home.advance(500);
         single_home.home.tick();
         single_home.home.alive_until() > before
     };
@@ -69,14 +69,14 @@ async fn a_client_that_is_not_heard_again_holds_up_a_new_home_for_less_than_a_mi
 async fn replicas_know_that_a_partition_is_alive_although_nobody_is_heard_for_long() {
     let mut single_home = online().await;
     let home = single_home.home.clone();
-    assert_eq!(home.last_heard(false).concat().len(), 1);
-    single_home.pass(DAY_MS / 2);
-    let told = home.last_heard(false).concat();
+    assert_eq!(home.last_seen(false).concat().len(), 1);
+    single_home.advance(DAY_MS / 2);
+    let told = home.last_seen(false).concat();
     let group = single_home.cluster.partition(PartitionId(0)).clone();
     let mut known = 0;
     single_home
         .take_over(group, |replica| {
-            replica.was_heard(told, false);
+            replica.merge_last_seen(told, false);
             known = replica.alive_until();
         })
         .await;
@@ -90,9 +90,9 @@ async fn a_machine_that_starts_in_1970_still_knows_until_when_its_users_were_onl
     let noted = single_home.home.alive_until();
     let group = single_home.cluster.partition(PartitionId(0)).clone();
     single_home.hands.ahead_ms.store(noted.wrapping_neg(), Ordering::Relaxed);
-    single_home.take_over(group, |home| home.was_alive(noted)).await;
-    until("her session is known", || !single_home.home.last_heard(true).is_empty()).await;
-    assert_eq!(single_home.home.last_heard(true)[0][0].at, noted);
+    single_home.take_over(group, |home| home.restore_alive_until(noted)).await;
+    until("her session is known", || !single_home.home.last_seen(true).is_empty()).await;
+    assert_eq!(single_home.home.last_seen(true)[0][0].at, noted);
     single_home.stop().await;
 }
 
@@ -111,7 +111,7 @@ impl RaftGroup for Read {
         self.inner.role()
     }
 
-    fn heard_hint(&self, _: Option<NodeName>) {}
+    fn set_leader_hint(&self, _: Option<NodeName>) {}
 
     fn propose(self: Arc<Self>, _: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>> {
         Box::pin(std::future::ready(Err(ProposeError::Busy)))
@@ -162,6 +162,6 @@ async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
     single_home.take_over(group.clone(), prepare).await;
     tokio::time::timeout(DEADLINE, ended).await.unwrap().unwrap();
     single_home.settle().await;
-    assert!(single_home.home.last_heard(true).is_empty());
+    assert!(single_home.home.last_seen(true).is_empty());
     single_home.stop().await;
 }

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_cluster::LinkError;
 use rollcall_node::{
-    admin::{Admin, AdminRefusal},
+    admin::{Admin, AdminRejection},
     peers::PeerLinks,
 };
 use rollcall_presence::{NodeName, Placement};
@@ -16,19 +16,19 @@ pub struct OnlyNode(pub NodeName);
 
 #[async_trait]
 impl Admin for OnlyNode {
-    async fn drain(&self, node: &NodeName) -> Result<(), AdminRefusal> {
+    async fn drain(&self, node: &NodeName) -> Result<(), AdminRejection> {
         if *node != self.0 {
-            return Err(AdminRefusal::Unknown);
+            return Err(AdminRejection::UnknownNode);
         }
-        Err(AdminRefusal::Refused("cannot drain the only node of a cluster: add another node first".into()))
+        Err(AdminRejection::Rejected("cannot drain the only node of a cluster: add another node first".into()))
     }
 
-    async fn remove(&self, node: &NodeName) -> Result<(), AdminRefusal> {
-        if *node == self.0 { Err(AdminRefusal::LastReplica) } else { Err(AdminRefusal::Unknown) }
+    async fn remove(&self, node: &NodeName) -> Result<(), AdminRejection> {
+        if *node == self.0 { Err(AdminRejection::LastReplica) } else { Err(AdminRejection::UnknownNode) }
     }
 
-    async fn repair(&self, _: &[NodeName], _: bool) -> Result<rollcall_api::repair::RepairStatus, AdminRefusal> {
-        Err(AdminRefusal::Refused("this cluster has one node, and it is running".into()))
+    async fn repair(&self, _: &[NodeName], _: bool) -> Result<rollcall_api::repair::RepairStatus, AdminRejection> {
+        Err(AdminRejection::Rejected("this cluster has one node, and it is running".into()))
     }
 }
 
@@ -46,11 +46,11 @@ impl Default for NoLinks {
 }
 
 impl PeerLinks for NoLinks {
-    fn ask<'a>(&'a self, peer: &'a NodeName, _: Vec<u8>, _: Duration) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
+    fn request<'a>(&'a self, peer: &'a NodeName, _: Vec<u8>, _: Duration) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
         Box::pin(std::future::ready(Err(LinkError::Unreachable(peer.clone()))))
     }
 
-    fn tell(&self, _: &NodeName, _: Vec<u8>) -> bool {
+    fn send(&self, _: &NodeName, _: Vec<u8>) -> bool {
         false
     }
 

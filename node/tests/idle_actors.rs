@@ -2,8 +2,8 @@
 
 use crate::single_home::{DEADLINE, SingleHome, status, write};
 use rollcall_node::{
-    home::partition::HomeRules,
-    messages::request::{HomeReply, HomeRequest, SessionWanted},
+    home::partition::HomeConfig,
+    messages::request::{HomeReply, HomeRequest, RequestedSession},
 };
 use rollcall_presence::{
     ConnectionRef, Device, NodeInstance, NodeName, SessionId, UserId, Visibility, command::HISTORY_AGE_NEVER,
@@ -11,7 +11,7 @@ use rollcall_presence::{
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_actor_stops_once_a_new_connection_has_its_contacts() {
-    let rules = HomeRules {
+    let rules = HomeConfig {
         visibility: Some(Visibility::Contacts),
         session_ttl_ms: 1_000,
         grace_ms: 1_000,
@@ -24,7 +24,7 @@ async fn an_actor_stops_once_a_new_connection_has_its_contacts() {
     write(home, &user, status(60)).await;
     let at = ConnectionRef { instance: NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }, number: 1 };
     let (session, device) = (SessionId::new("a-session").unwrap(), Device::new("web").unwrap());
-    let wanted = Some(SessionWanted { session, device, resume_hash: [1; 32], resume: None });
+    let wanted = Some(RequestedSession { session, device, resume_hash: [1; 32], resume: None });
     home.serve(HomeRequest::Connect { user: user.clone(), at: at.clone(), wanted }).await.unwrap();
     home.serve(HomeRequest::Follow { user: user.clone(), at }).await.unwrap();
     let stopped = async {

@@ -3,7 +3,7 @@
 
 use crate::single_home::{DEADLINE, SingleHome, open, write};
 use rollcall_node::{
-    home::partition::HomeRules,
+    home::partition::HomeConfig,
     messages::request::{HomeReply, HomeRequest},
 };
 use rollcall_presence::{Intent, ManualStatus, Meta, Status, UserId, Visibility, command::HISTORY_AGE_NEVER};
@@ -12,7 +12,7 @@ const PAUSE_MS: u64 = 60_000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_status_expires_at_its_time_although_the_process_stood_still_and_no_session_does() {
-    let rules = HomeRules {
+    let rules = HomeConfig {
         visibility: Some(Visibility::Everyone),
         session_ttl_ms: PAUSE_MS / 2,
         grace_ms: 1_000,
@@ -26,7 +26,7 @@ async fn a_status_expires_at_its_time_although_the_process_stood_still_and_no_se
     let (status, expires_in_s) = (ManualStatus::Dnd, Some(PAUSE_MS / 2_000));
     write(home, &alice, Intent::PutStatus { status, text: None, meta: Meta::empty(), expires_in_s }).await;
 
-    single_home.pass(PAUSE_MS);
+    single_home.advance(PAUSE_MS);
     let expired = async {
         loop {
             home.tick();

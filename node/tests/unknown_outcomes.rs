@@ -144,7 +144,7 @@ impl Stage {
             },
             presence: settings.presence,
             limits: settings.limits,
-            remembered: Vec::new(),
+            last_seen: Vec::new(),
             on_fatal: Arc::new(|why: &str| panic!("{why}")),
             alive_until: Default::default(),
         };

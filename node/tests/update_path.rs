@@ -102,7 +102,7 @@ fn named() -> Vec<String> {
 async fn until_ready(http: &reqwest::Client, base: &str) {
     let ready = async {
         loop {
-            if http.get(format!("{base}/readyz")).send().await.is_ok_and(|answer| answer.status() == 200) {
+            if http.get(format!("{base}/readyz")).send().await.is_ok_and(|response| response.status() == 200) {
                 return;
             }
             tokio::task::yield_now().await;

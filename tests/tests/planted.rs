@@ -11,7 +11,7 @@
 
 use rand::{Rng, SeedableRng, seq::IndexedRandom};
 use rand_chacha::ChaCha8Rng;
-use rollcall_node::planted;
+use rollcall_node::injected_bugs;
 use rollcall_tests::{
     Cut, FORMING_MAX, TestCluster, eventually, eventually_within,
     history::{
@@ -199,7 +199,7 @@ async fn run(seed: u64, fault: Option<&str>) -> Judgement {
     });
     let _turn = TURN.lock().await;
     let cluster = plan.start().await;
-    let _planted = fault.map(|name| planted::plant(name).expect("a fault of this name"));
+    let _planted = fault.map(|name| injected_bugs::inject(name).expect("a fault of this name"));
     let mut staged = Staged::begin(cluster, seed).await;
     let begun = staged.recorder.now();
     staged.observed.more(LOAD).await;

@@ -5,7 +5,7 @@
 //! on at another node. It needs the feature `planted-faults`.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its table")]
 
-use rollcall_node::planted;
+use rollcall_node::injected_bugs;
 use rollcall_tests::{
     Cut, FORMING_MAX, StatusAnswer, TestCluster, eventually_within,
     history::{RoomCrowd, RoomPlan},
@@ -52,7 +52,7 @@ async fn run(fault: Option<&str>) -> Judgement {
     let grace_ms = u64::try_from(GRACE.as_millis()).expect("a short time");
     let _turn = TURN.lock().await;
     let cluster = TestCluster::plan(NODES).with(move |settings| settings.presence.grace_ms = grace_ms).start().await;
-    let _planted = fault.map(|name| planted::plant(name).expect("a fault of this name"));
+    let _planted = fault.map(|name| injected_bugs::inject(name).expect("a fault of this name"));
     let alone = home(&cluster, 0).await;
     let (ping_every, silence_max) = (Duration::from_secs(1), Duration::from_secs(5));
     let mut crowd = RoomCrowd::new(&cluster.roll, RoomPlan { grace: GRACE, late: LATE, ping_every, silence_max });

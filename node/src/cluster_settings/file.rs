@@ -29,10 +29,10 @@ pub(super) fn read(data_dir: &Path) -> Vec<SettingsReport> {
 /// Replaces the file atomically and durably.
 pub(super) fn write(data_dir: &Path, reports: &[SettingsReport]) -> io::Result<()> {
     let path = data_dir.join(FILE);
-    let unfinished = path.with_extension("new");
-    let mut file = File::create(&unfinished)?;
+    let temp_path = path.with_extension("new");
+    let mut file = File::create(&temp_path)?;
     file.write_all(&codec::encode(&(FORMAT, reports)))?;
     file.sync_all()?;
-    fs::rename(&unfinished, path)?;
+    fs::rename(&temp_path, path)?;
     File::open(data_dir)?.sync_all()
 }

@@ -14,7 +14,7 @@ use crate::{
     home::effective_settings::EffectiveSettings,
     home_sync::HomeSync,
     messages::{
-        peer::{PeerQuestion, PeerReply},
+        peer::{PeerReply, PeerRequest},
         settings::{ReportVersions, SettingsExchange},
     },
     node::Node,
@@ -160,8 +160,8 @@ impl ClusterSettings {
 
     /// One exchange with a peer, and the pause before the next one. Returns the peer's Raft id.
     async fn exchange_with(&self, name: NodeName, raft_id: u64, request: SettingsExchange) -> u64 {
-        let (peers, request) = (self.parts.node.homes.peers(), PeerQuestion::Settings(request));
-        if let Ok(PeerReply::Settings(response)) = peers.ask(&name, &request, RESPONSE_TIMEOUT).await {
+        let (peers, request) = (self.parts.node.homes.peers(), PeerRequest::Settings(request));
+        if let Ok(PeerReply::Settings(response)) = peers.request(&name, &request, RESPONSE_TIMEOUT).await {
             self.update(|table| table.apply_response(raft_id, response));
             self.store().await;
         }

@@ -1,6 +1,6 @@
 //! The last report of each member, and the effective settings that follow from them. It has no clock and does no I/O.
 
-use crate::messages::settings::{RULES_WITH_SETTINGS_REPORTS, ReportVersions, SettingsExchange, SettingsReport};
+use crate::messages::settings::{PROTOCOL_WITH_SETTINGS_REPORTS, ReportVersions, SettingsExchange, SettingsReport};
 use rollcall_presence::{Member, MemberState, NodeName, Placement, Visibility};
 use std::collections::BTreeMap;
 
@@ -64,7 +64,7 @@ impl ReportTable {
         self.others.retain(|raft_id, report| {
             // A member that was downgraded could never replace its report.
             let reports = |m: &Member| {
-                m.protocol_version >= RULES_WITH_SETTINGS_REPORTS || m.generation <= report.version.generation
+                m.protocol_version >= PROTOCOL_WITH_SETTINGS_REPORTS || m.generation <= report.version.generation
             };
             member(*raft_id).is_some_and(reports)
         });
@@ -86,7 +86,7 @@ impl ReportTable {
         placement
             .members
             .iter()
-            .filter(move |(_, m)| m.raft_id != own && m.protocol_version >= RULES_WITH_SETTINGS_REPORTS)
+            .filter(move |(_, m)| m.raft_id != own && m.protocol_version >= PROTOCOL_WITH_SETTINGS_REPORTS)
     }
 
     pub(super) fn is_caught_up(&self) -> bool {

@@ -3,7 +3,7 @@
 //! Relies on every node announcing again to each leader term. Guarantees that everything a complete announcement did not name is forgotten,
 //! and that a home that cannot confirm its lease never reports a session as ended.
 
-use super::{actors::messages::PartitionMsg, partition::HomePartition, reads::shown};
+use super::{actors::messages::PartitionMsg, partition::HomePartition, reads::public_presence};
 use crate::messages::{
     announcement::{
         AnnouncementDigest, AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest,
@@ -27,43 +27,43 @@ impl HomePartition {
     }
 
     /// Handles one step of the announcement of `instance`.
-    pub async fn announced(self: &Arc<Self>, instance: &NodeInstance, step: AnnouncementStep) -> PeerReply {
-        let Some(tenure) = self.tenure() else { return self.not_home() };
+    pub async fn handle_announcement(self: &Arc<Self>, instance: &NodeInstance, step: AnnouncementStep) -> PeerReply {
+        let Some(leader_term) = self.leader_term() else { return self.not_home() };
         let stale = self.confirm_lease().await.is_err();
         match step {
             AnnouncementStep::Begin => {
-                self.make_room(instance);
-                match self.watching.begin(instance) {
-                    Some(number) => PeerReply::Begun { tenure, number, stale },
+                self.evict_if_full(instance);
+                match self.watch_table.begin(instance) {
+                    Some(number) => PeerReply::Begun { leader_term, number, stale },
                     None => PeerReply::NotLeader { leader: None },
                 }
             }
-            AnnouncementStep::Page(of, page) if of == tenure => {
+            AnnouncementStep::Page(of, page) if of == leader_term => {
                 self.page(instance, page, stale).unwrap_or_else(|| self.not_home())
             }
-            AnnouncementStep::End(of, below) if of == tenure => self.end(instance, below),
+            AnnouncementStep::End(of, below) if of == leader_term => self.end(instance, below),
             AnnouncementStep::Page(..) | AnnouncementStep::End(..) => self.not_home(),
         }
     }
 
     /// Whether this home knows the same connections and watches of `instance` as the node itself.
     pub async fn compare(&self, instance: &NodeInstance, digest: AnnouncementDigest) -> PeerReply {
-        let Some(tenure) = self.tenure() else { return self.not_home() };
+        let Some(leader_term) = self.leader_term() else { return self.not_home() };
         let stale = self.confirm_lease().await.is_err();
         let mut known = AnnouncementDigest::default();
-        self.connections.each_of(instance, |_, c| known.connection(c.at.number, c.session.as_ref(), c.follows));
-        self.watching.each_of(instance, |user| known.subject(user));
-        PeerReply::Compared { tenure, number: self.watching.sent(instance), same: known == digest, stale }
+        self.connections.for_each_of(instance, |_, c| known.connection(c.at.number, c.session.as_ref(), c.follows));
+        self.watch_table.for_each_of(instance, |user| known.subject(user));
+        PeerReply::Compared { leader_term, number: self.watch_table.sent(instance), same: known == digest, stale }
     }
 
     /// If the watch table is full, frees the place of a node that is no longer a member.
-    pub(super) fn make_room(&self, instance: &NodeInstance) {
-        self.watching.make_room(instance, |of| !self.nodes.is_member(of));
+    pub(super) fn evict_if_full(&self, instance: &NodeInstance) {
+        self.watch_table.evict_if_full(instance, |of| !self.nodes.is_member(of));
     }
 
     fn end(&self, instance: &NodeInstance, below: u64) -> PeerReply {
-        let Some(named) = self.watching.end(instance, below) else { return PeerReply::NotLeader { leader: None } };
-        self.connections.keep(instance, |c| c.at.number >= below || named.connections.contains(&c.at.number));
+        let Some(named) = self.watch_table.end(instance, below) else { return PeerReply::NotLeader { leader: None } };
+        self.connections.retain(instance, |c| c.at.number >= below || named.connections.contains(&c.at.number));
         self.sweep();
         PeerReply::Done
     }
@@ -81,16 +81,16 @@ impl HomePartition {
         }
         let mut connections = Vec::new();
         for entry in page.connections {
-            self.watching.name(instance, entry.number);
+            self.watch_table.record_connection(instance, entry.number);
             match self.connection(instance, &entry, stale) {
                 Ok(Some(what)) => {
-                    connections.extend(what.into_iter().map(|w| ConnectionCorrection { number: entry.number, what: w }))
+                    connections.extend(what.into_iter().map(|w| ConnectionCorrection { number: entry.number, fix: w }))
                 }
                 Ok(None) => return None,
                 Err(error) => tracing::error!(%error, "failed to look up an announced connection"),
             }
         }
-        if !self.watching.add(instance, page.subjects.iter().map(|entry| &entry.user)) {
+        if !self.watch_table.add(instance, page.subjects.iter().map(|entry| &entry.user)) {
             return None;
         }
         let read = self.group.read(|view| {
@@ -121,17 +121,17 @@ impl HomePartition {
     ) -> Result<Option<Vec<ConnectionFix>>, ReadError> {
         let at = ConnectionRef { instance: instance.clone(), number: entry.number };
         // Remember it before the read, so that it gets every change that is applied after the read.
-        self.connections.hold(&entry.user, &at, |c| {
+        self.connections.upsert(&entry.user, &at, |c| {
             if entry.session.is_some() {
                 c.session.clone_from(&entry.session);
             }
             c.follows |= entry.follows.is_some();
         });
         let what = self.connection_read(&at, entry, stale);
-        let goes = |what: &Vec<ConnectionFix>| {
+        let must_close = |what: &Vec<ConnectionFix>| {
             what.iter().any(|what| matches!(what, ConnectionFix::Revoked | ConnectionFix::Replaced))
         };
-        if !matches!(&what, Ok(Some(what)) if !goes(what)) {
+        if !matches!(&what, Ok(Some(what)) if !must_close(what)) {
             self.connections.remove(&entry.user, &at);
         }
         what
@@ -151,16 +151,16 @@ impl HomePartition {
             let follow = match entry.follows {
                 Some(known) if known.count != record.contacts => true,
                 Some(known) => {
-                    let mut is = ContactsDigest::default();
+                    let mut actual = ContactsDigest::default();
                     view.list(&entry.user, ListKind::Contacts, None, CONTACTS_MAX as usize * 20)?
                         .iter()
-                        .for_each(|(other, _)| is.add(other));
-                    is != known
+                        .for_each(|(other, _)| actual.add(other));
+                    actual != known
                 }
                 None => false,
             };
             // Still inside the read, while no entry can be applied: if the session ends later, this liveness signal is removed with it.
-            self.hear_entry(entry, &record, stale);
+            self.touch_entry(entry, &record, stale);
             Ok::<_, ReadError>((record, is_known, follow))
         });
         let Ok(read) = read else { return Ok(None) };
@@ -185,35 +185,35 @@ impl HomePartition {
             what.push(ConnectionFix::Follow);
         }
         if record.blocks > 0 || entry.blocks {
-            what.push(ConnectionFix::Vet);
+            what.push(ConnectionFix::CheckBlocks);
         }
         Ok(Some(what))
     }
 
     /// Records the time at which an announced connection was last seen as a liveness signal of its session, unless a newer connection holds
     /// the session.
-    fn hear_entry(&self, entry: &ConnectionEntry, record: &UserRecord, stale: bool) {
+    fn touch_entry(&self, entry: &ConnectionEntry, record: &UserRecord, stale: bool) {
         let Some(HeldSession { id, attachment }) = &entry.session else { return };
         let is_held = |s: &Session| s.kind == SessionKind::WebSocket && (stale || s.attachment <= *attachment);
         if record.session(id).is_some_and(is_held) {
-            let sign = self.sign(Some(entry.heard_at));
-            self.last_heard.lock().hear(&entry.user, id, sign);
+            let sign = self.liveness_signal(Some(entry.last_contact));
+            self.last_seen.lock().touch(&entry.user, id, sign);
         }
     }
 
     /// What the node must correct about a watched user: a newer presence, or other decisions about who may see it.
     fn subject(&self, view: &View<'_>, entry: SubjectEntry) -> Result<Option<SubjectCorrection>, ReadError> {
         let record = view.record(&entry.user)?;
-        let is = shown(&entry.user, record.as_ref());
+        let actual = public_presence(&entry.user, record.as_ref());
         let mut decisions = Vec::new();
-        for Permission { user, allowed: told } in entry.viewers {
+        for Permission { user, allowed: announced_allowed } in entry.viewers {
             let viewer = Viewer { user, service: false };
             let allowed = self.allows(view, &viewer, &entry.user, record.as_ref())?;
-            if allowed != told {
+            if allowed != announced_allowed {
                 decisions.push(Permission { user: viewer.user, allowed });
             }
         }
-        let presence = (entry.version != Some(is.version)).then_some(is);
+        let presence = (entry.version != Some(actual.version)).then_some(actual);
         let differs = presence.is_some() || !decisions.is_empty();
         Ok(differs.then_some(SubjectCorrection { user: entry.user, presence, decisions }))
     }

@@ -3,8 +3,8 @@
 
 use super::partition::HomePartition;
 use crate::{
-    bounds::{BACKUP_IDLE_MS, BACKUP_READERS_MAX},
-    messages::peer::{PeerReply, SectionFault, SectionPage},
+    limits::{BACKUP_IDLE_MS, BACKUP_READERS_MAX},
+    messages::peer::{PeerReply, SectionError, SectionPage},
 };
 use parking_lot::Mutex;
 use rollcall_cluster::{
@@ -42,21 +42,21 @@ impl BackupSections {
         self.0.lock().held.retain(|_, held| held.used.elapsed() < idle);
     }
 
-    fn begin(&self, home: &HomePartition, backup: u64) -> Result<SectionPage, SectionFault> {
+    fn begin(&self, home: &HomePartition, backup: u64) -> Result<SectionPage, SectionError> {
         let ticket = {
             let mut table = self.0.lock();
             if table.held.len() + table.reading >= BACKUP_READERS_MAX {
-                return Err(SectionFault::Busy);
+                return Err(SectionError::Busy);
             }
             table.reading += 1;
             table.last += 1;
             table.last
         };
-        let begun = home.group().begin_backup(backup, home.alive_until()).map_err(|_| SectionFault::NoHome);
-        self.read_on(home, ticket, begun)
+        let begun = home.group().begin_backup(backup, home.alive_until()).map_err(|_| SectionError::NoHome);
+        self.read_page(home, ticket, begun)
     }
 
-    fn next(&self, home: &HomePartition, ticket: u64) -> Result<SectionPage, SectionFault> {
+    fn next(&self, home: &HomePartition, ticket: u64) -> Result<SectionPage, SectionError> {
         let reader = {
             let mut table = self.0.lock();
             match table.held.remove(&ticket) {
@@ -64,27 +64,27 @@ impl BackupSections {
                     table.reading += 1;
                     held.reader
                 }
-                _ => return Err(SectionFault::Broken),
+                _ => return Err(SectionError::Broken),
             }
         };
-        self.read_on(home, ticket, Ok(reader))
+        self.read_page(home, ticket, Ok(reader))
     }
 
     /// Reads the next page of a section that was taken out of the table. Puts the section back if there is more.
-    fn read_on(
+    fn read_page(
         &self,
         home: &HomePartition,
         ticket: u64,
-        reader: Result<BackupReader, SectionFault>,
-    ) -> Result<SectionPage, SectionFault> {
+        reader: Result<BackupReader, SectionError>,
+    ) -> Result<SectionPage, SectionError> {
         let read = reader.and_then(|mut reader| match home.group().read_backup(&mut reader) {
             Ok(page) => Ok((page, reader)),
             Err(error) => {
                 tracing::warn!(partition = %home.id(), %error, "failed to read a partition for a backup");
                 Err(if matches!(error, ReadBackupError::NotHosted(_)) {
-                    SectionFault::NoHome
+                    SectionError::NoHome
                 } else {
-                    SectionFault::Broken
+                    SectionError::Broken
                 })
             }
         });
@@ -107,7 +107,7 @@ impl BackupSections {
             // The backup must contain every write that was acknowledged before it.
             Role::Leader { .. } => match home.confirm_lease().await {
                 Ok(()) => PeerReply::Section(self.begin(home, backup)),
-                Err(_) => PeerReply::Section(Err(SectionFault::NoHome)),
+                Err(_) => PeerReply::Section(Err(SectionError::NoHome)),
             },
         }
     }

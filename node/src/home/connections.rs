@@ -15,7 +15,7 @@ pub struct UserConnection {
     /// Whether it is notified when the user's contacts change.
     pub follows: bool,
     /// Whether it is notified when the user's manual status changes.
-    pub setting: bool,
+    pub follows_status: bool,
 }
 
 /// The connections of a partition's users.
@@ -31,10 +31,10 @@ impl UserConnections {
 
     /// The connections that are notified when the manual status of `user` changes.
     #[must_use]
-    pub fn told_setting(&self, user: &UserId) -> Vec<ConnectionRef> {
+    pub fn status_subscribers(&self, user: &UserId) -> Vec<ConnectionRef> {
         let table = self.0.lock();
         let all = table.get(user).into_iter().flatten();
-        all.filter(|c| c.setting).map(|c| c.at.clone()).collect()
+        all.filter(|c| c.follows_status).map(|c| c.at.clone()).collect()
     }
 
     /// Whether `at` is a connection of `user`.
@@ -44,12 +44,12 @@ impl UserConnections {
     }
 
     /// Remembers `at` as a connection of `user`, and applies `change` to the entry.
-    pub fn hold(&self, user: &UserId, at: &ConnectionRef, change: impl FnOnce(&mut UserConnection)) {
+    pub fn upsert(&self, user: &UserId, at: &ConnectionRef, change: impl FnOnce(&mut UserConnection)) {
         let mut table = self.0.lock();
         // Most users have one connection, and an empty list would grow to four places.
         let all = table.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
         let index = all.iter().position(|c| c.at == *at).unwrap_or_else(|| {
-            all.push(UserConnection { at: at.clone(), session: None, follows: false, setting: false });
+            all.push(UserConnection { at: at.clone(), session: None, follows: false, follows_status: false });
             all.len() - 1
         });
         change(&mut all[index]);
@@ -71,18 +71,18 @@ impl UserConnections {
         taken
     }
 
-    /// Forgets the connections of a node for which `keep` is false.
-    pub fn keep(&self, instance: &NodeInstance, mut keep: impl FnMut(&UserConnection) -> bool) {
+    /// Forgets the connections of a node for which `retain` is false.
+    pub fn retain(&self, instance: &NodeInstance, mut retain: impl FnMut(&UserConnection) -> bool) {
         self.0.lock().retain(|_, all| {
-            all.retain(|c| c.at.instance != *instance || keep(c));
+            all.retain(|c| c.at.instance != *instance || retain(c));
             !all.is_empty()
         });
     }
 
-    /// Calls `told` for each connection of a node, with its user.
-    pub fn each_of(&self, instance: &NodeInstance, mut told: impl FnMut(&UserId, &UserConnection)) {
+    /// Calls `visit` for each connection of a node, with its user.
+    pub fn for_each_of(&self, instance: &NodeInstance, mut visit: impl FnMut(&UserId, &UserConnection)) {
         for (user, all) in &*self.0.lock() {
-            all.iter().filter(|c| c.at.instance == *instance).for_each(|c| told(user, c));
+            all.iter().filter(|c| c.at.instance == *instance).for_each(|c| visit(user, c));
         }
     }
 

@@ -53,12 +53,12 @@ impl HomePartition {
             *effective = EffectiveSettings { visibility: new.visibility.or(before), ..new };
             before.is_some() && before != effective.visibility
         };
-        if !changed || !self.is_taken_up() {
+        if !changed || !self.has_leader_term() {
             return false;
         }
-        for node in self.watching.all_nodes().iter().filter(|node| *node != self.nodes.this()) {
+        for node in self.watch_table.all_nodes().iter().filter(|node| *node != self.nodes.this()) {
             // A node that sees a gap in the batch numbers withholds newer presences until its watches have been checked again.
-            self.watching.send_in_order(node, |_skipped| {});
+            self.watch_table.send_in_order(node, |_skipped| {});
             self.send_updates(node, Vec::new());
         }
         true

@@ -58,37 +58,37 @@ impl HomePartition {
     /// this home learns of that. If the batch is lost, the node notices the missing number.
     pub(super) fn send_updates(&self, instance: &NodeInstance, updates: Vec<Update>) {
         // Nodes learn what was committed between two leader terms from the next home.
-        let Some(tenure) = self.current_tenure.lock().current.clone() else { return };
-        if !self.nodes.is_of_now(instance) {
+        let Some(leader_term) = self.current_leader_term.lock().current.clone() else { return };
+        if !self.nodes.is_current_incarnation(instance) {
             return;
         }
         let partition = self.id();
         if instance == self.nodes.this() {
             // On this node nothing gets lost, so the batch needs no number. Taking the lock for numbers could deadlock: this node's
             // sockets call homes while they hold locks of their own.
-            self.nodes.send(instance, UpdateBatch { partition, tenure, number: 0, updates });
+            self.nodes.send(instance, UpdateBatch { partition, leader_term, number: 0, updates });
             return;
         }
-        self.watching.send_in_order(instance, |number| {
-            self.nodes.send(instance, UpdateBatch { partition, tenure, number, updates })
+        self.watch_table.send_in_order(instance, |number| {
+            self.nodes.send(instance, UpdateBatch { partition, leader_term, number, updates })
         });
     }
 
     /// Sends the changes of these outcomes to the nodes that watch the users: one batch for each node and log entry.
     fn publish(&self, outcomes: &[Arc<Outcome>]) {
-        self.remember_changes(outcomes);
+        self.record_changes(outcomes);
         let mut batches = Batches::new();
-        for (node, update) in self.setting_updates(outcomes) {
+        for (node, update) in self.manual_status_updates(outcomes) {
             add(&mut batches, node, [update]);
         }
         for outcome in outcomes {
             if !outcome.ended.is_empty() {
-                self.last_heard.lock().ended(&outcome.ended);
+                self.last_seen.lock().ended(&outcome.ended);
             }
             if outcome.presence.is_none() && outcome.rows.is_empty() && !outcome.deleted {
                 continue;
             }
-            let nodes = self.watching.nodes(&outcome.user);
+            let nodes = self.watch_table.nodes(&outcome.user);
             if nodes.is_empty() {
                 continue;
             }
@@ -109,11 +109,11 @@ impl HomePartition {
         let mut updates = Vec::new();
         if outcome.deleted {
             let allowed = self.visibility() == Visibility::Everyone;
-            updates.push(Update::SubjectForgotten { subject: subject.clone(), allowed, revision });
+            updates.push(Update::SubjectDeleted { subject: subject.clone(), allowed, revision });
         }
         let viewers = self.decisions(outcome);
         if !viewers.is_empty() {
-            updates.push(Update::SubjectDecides { subject: subject.clone(), viewers, revision });
+            updates.push(Update::SubjectDecision { subject: subject.clone(), viewers, revision });
         }
         if let Some(presence) = &outcome.presence {
             updates.push(Update::Presence { presence: presence.clone(), revision });

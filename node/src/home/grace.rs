@@ -2,7 +2,7 @@
 
 use super::partition::HomePartition;
 use crate::{
-    bounds::ROOM_JOIN_AGAIN_MS,
+    limits::ROOM_REJOIN_MS,
     messages::{
         grace::{GraceReply, GraceRequest, UserSnapshot},
         request::{HomeError, HomeReply},
@@ -47,7 +47,7 @@ impl HomePartition {
     }
 
     fn remaining_grace(&self, live: &[NodeInstance]) -> Option<u64> {
-        self.tenure()?;
+        self.leader_term()?;
         let lost = self.lost_sessions.lock();
         let checked = &lost.checked_against;
         let is_same = checked.len() == live.len() && live.iter().all(|node| checked.contains(node));
@@ -56,7 +56,7 @@ impl HomePartition {
 
     /// Records that the grace period of a session of a lost node starts now.
     pub(super) fn start_lost_node_grace(&self) {
-        self.lost_sessions.lock().until = self.clock.monotonic_ms() + self.rules.grace_ms + ROOM_JOIN_AGAIN_MS;
+        self.lost_sessions.lock().until = self.clock.monotonic_ms() + self.config.grace_ms + ROOM_REJOIN_MS;
     }
 
     /// Keeps a running grace period from ending. Session timers are paused while the home has no quorum.

@@ -1,6 +1,6 @@
 //! What a home needs from its partition's Raft group. It is a trait, so that a test can run many nodes over one store.
 
-use super::commit_times::CommitTimes;
+use super::commit_latency::CommitLatency;
 use futures::future::BoxFuture;
 use rollcall_cluster::{
     NotHosted, NotLeader, Partition, PartitionReport, ProposeError, Role, View,
@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Instant};
 use tokio::sync::watch;
 
 /// How long the commands of this process took.
-pub(crate) static COMMIT_TIMES: CommitTimes = CommitTimes::new();
+pub(crate) static COMMIT_LATENCY: CommitLatency = CommitLatency::new();
 
 /// Commands that this node has proposed to a group.
 #[derive(Debug, Clone, Copy, Default)]
@@ -31,7 +31,7 @@ pub trait RaftGroup: Send + Sync + 'static {
     fn role(&self) -> watch::Receiver<Role>;
 
     /// Stores a leader hint from another node. It is used only while no local replica knows better.
-    fn heard_hint(&self, leader: Option<NodeName>);
+    fn set_leader_hint(&self, leader: Option<NodeName>);
 
     /// Proposes `command`, and waits for its outcome as long as it takes. The first poll puts the command into the group's queue.
     fn propose(self: Arc<Self>, command: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>>;
@@ -101,7 +101,7 @@ impl RaftGroup for Partition {
         Self::role(self)
     }
 
-    fn heard_hint(&self, leader: Option<NodeName>) {
+    fn set_leader_hint(&self, leader: Option<NodeName>) {
         Self::set_leader_hint(self, leader);
     }
 
@@ -110,7 +110,7 @@ impl RaftGroup for Partition {
             let began = Instant::now();
             let outcome = Self::propose_until_applied(&self, command).await;
             if outcome.is_ok() {
-                COMMIT_TIMES.record(began.elapsed());
+                COMMIT_LATENCY.record(began.elapsed());
             }
             outcome
         })

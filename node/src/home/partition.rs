@@ -7,24 +7,24 @@ use super::{
         failures::Failures,
         messages::{PartitionMsg, UserMsg, UserTimer},
     },
+    change_feed::RecentChanges,
     connections::UserConnections,
-    current_tenure::CurrentTenure,
+    current_leader_term::CurrentLeaderTerm,
     effective_settings::EffectiveSettings,
-    everybody::RecentChanges,
     grace::LostSessions,
     group::RaftGroup,
-    last_heard::LastHeardTable,
+    last_seen::LastSeenTable,
     rooms::PartitionRooms,
-    watching::WatchTable,
+    watch_table::WatchTable,
     webhook_progress::WebhookTable,
 };
 use crate::{
-    bounds::{CONFIRM_MS, TICK_MS},
-    clock::{Clock, LeapDetector},
+    clock::{Clock, ClockJumpDetector},
+    limits::{CONFIRM_MS, TICK_MS},
     messages::{
+        leader_term::LeaderTerm,
         peer::UpdateBatch,
         request::{HomeError, HomeReply, HomeRequest},
-        tenure::Tenure,
     },
 };
 use parking_lot::{Mutex, RwLock};
@@ -43,7 +43,7 @@ use tokio::{sync::watch, task::JoinSet};
 
 /// The operator's settings for a home.
 #[derive(Debug, Clone, Copy)]
-pub struct HomeRules {
+pub struct HomeConfig {
     /// The initial [`EffectiveSettings::visibility`].
     pub visibility: Option<Visibility>,
     /// How long an HTTP session lasts without a heartbeat, ms.
@@ -72,9 +72,9 @@ pub trait Nodes: Send + Sync + 'static {
     /// Whether `instance` is a member of the cluster, even if it is down. An earlier incarnation of a member's node does not count.
     fn is_member(&self, instance: &NodeInstance) -> bool;
     /// Whether no later incarnation of the same node is known.
-    fn is_of_now(&self, instance: &NodeInstance) -> bool;
+    fn is_current_incarnation(&self, instance: &NodeInstance) -> bool;
     /// Notifies all live nodes that this node is now the home of `partition`.
-    fn taken_up(&self, partition: PartitionId, tenure: &Tenure);
+    fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm);
 }
 
 /// The actor of a user.
@@ -83,20 +83,20 @@ pub(super) struct UserEntry {
     /// Counts the messages in its mailbox.
     pub(super) queued: Arc<AtomicU32>,
     /// Idle checks since its last request.
-    pub(super) idle_looks: AtomicU32,
+    pub(super) idle_checks: AtomicU32,
 }
 
 /// A partition at its home. It exists on every node, and is active where the node leads the partition.
 pub struct HomePartition {
     pub(super) group: Arc<dyn RaftGroup>,
-    pub(super) rules: HomeRules,
+    pub(super) config: HomeConfig,
     pub(super) effective: RwLock<EffectiveSettings>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) nodes: Arc<dyn Nodes>,
-    pub(super) watching: WatchTable,
+    pub(super) watch_table: WatchTable,
     pub(super) connections: UserConnections,
-    pub(super) current_tenure: Mutex<CurrentTenure>,
-    pub(super) last_heard: Mutex<LastHeardTable>,
+    pub(super) current_leader_term: Mutex<CurrentLeaderTerm>,
+    pub(super) last_seen: Mutex<LastSeenTable>,
     pub(super) changes: RecentChanges,
     pub(super) webhooks: WebhookTable,
     /// The rooms whose home this is.
@@ -107,11 +107,11 @@ pub struct HomePartition {
     pub(super) lacks_quorum: AtomicBool,
     /// When manual statuses expire. This uses the wall clock, as the API guarantees, so a pause of this process does not delay them.
     pub(super) expiries: Mutex<Deadlines<UserId>>,
-    pub(super) leaps: Mutex<LeapDetector>,
+    pub(super) clock_jumps: Mutex<ClockJumpDetector>,
     role: watch::Receiver<Role>,
     pub(super) users: Mutex<HashMap<UserId, UserEntry>>,
     /// When the last idle check ran, ms of the monotonic clock.
-    pub(super) idle_looked_at: AtomicU64,
+    pub(super) idle_checked_at: AtomicU64,
     /// The partition's actor; `None` while it is restarted or suspended.
     pub(super) supervisor: Mutex<Option<ActorRef<PartitionMsg>>>,
     pub(super) failures: Failures,
@@ -120,32 +120,37 @@ pub struct HomePartition {
 impl HomePartition {
     /// The home side of `group`.
     #[must_use]
-    pub fn new(group: Arc<dyn RaftGroup>, rules: HomeRules, clock: Arc<dyn Clock>, nodes: Arc<dyn Nodes>) -> Arc<Self> {
+    pub fn new(
+        group: Arc<dyn RaftGroup>,
+        config: HomeConfig,
+        clock: Arc<dyn Clock>,
+        nodes: Arc<dyn Nodes>,
+    ) -> Arc<Self> {
         let deadlines = Mutex::new(Deadlines::new(clock.monotonic_ms(), TICK_MS));
         Arc::new(Self {
             role: group.role(),
             group,
-            rules,
+            config,
             effective: RwLock::new(EffectiveSettings {
-                visibility: rules.visibility,
-                history_age_ms: rules.history_age_ms,
+                visibility: config.visibility,
+                history_age_ms: config.history_age_ms,
             }),
             clock,
             nodes,
-            watching: WatchTable::default(),
+            watch_table: WatchTable::default(),
             connections: UserConnections::default(),
-            current_tenure: Mutex::default(),
-            last_heard: Mutex::default(),
+            current_leader_term: Mutex::default(),
+            last_seen: Mutex::default(),
             changes: RecentChanges::default(),
             webhooks: WebhookTable::default(),
             rooms: Mutex::default(),
             lost_sessions: Mutex::default(),
             deadlines,
             lacks_quorum: AtomicBool::new(false),
-            expiries: Mutex::new(unmoved()),
-            leaps: Mutex::default(),
+            expiries: Mutex::new(wall_clock_deadlines()),
+            clock_jumps: Mutex::default(),
             users: Mutex::default(),
-            idle_looked_at: AtomicU64::new(0),
+            idle_checked_at: AtomicU64::new(0),
             supervisor: Mutex::default(),
             failures: Failures::default(),
         })
@@ -184,7 +189,7 @@ impl HomePartition {
     }
 
     /// Sets the actor that supervises the users' actors.
-    pub(super) fn supervised_by(&self, supervisor: ActorRef<PartitionMsg>) {
+    pub(super) fn set_supervisor(&self, supervisor: ActorRef<PartitionMsg>) {
         *self.supervisor.lock() = Some(supervisor);
     }
 
@@ -201,7 +206,7 @@ impl HomePartition {
     /// How many users have live sessions or work in flight here. The actors of idle ones may be stopped.
     #[must_use]
     pub fn live_users(&self) -> u64 {
-        let online = self.tenure().and_then(|_| self.group.read(|view| view.ledger().online).ok());
+        let online = self.leader_term().and_then(|_| self.group.read(|view| view.ledger().online).ok());
         online.unwrap_or_default().max(self.user_actors() as u64)
     }
 
@@ -210,31 +215,39 @@ impl HomePartition {
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `Unknown`.
     pub async fn serve(self: &Arc<Self>, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        if self.is_given_up() || self.lacks_visibility_for(&request) {
+        if self.is_suspended() || self.lacks_visibility_for(&request) {
             return Err(HomeError::NoHome);
         }
         match request {
             HomeRequest::Write { user, intent, key } => {
-                self.ask_actor(user, |reply| UserMsg::Write { intent, key, reply }).await
+                self.call_actor(user, |reply| UserMsg::Write { intent, key, reply }).await
             }
             HomeRequest::Heartbeat { user, session, activity, key } => {
                 // A heartbeat usually proposes nothing, so nothing else would reveal that this home is cut off. It would accept
                 // heartbeats while another home ends the session.
                 self.confirm_lease().await?;
-                self.ask_actor(user, |reply| UserMsg::Heartbeat { session, activity, carried: None, key, reply }).await
+                self.call_actor(user, |reply| UserMsg::Heartbeat {
+                    session,
+                    activity,
+                    session_status: None,
+                    key,
+                    reply,
+                })
+                .await
             }
-            HomeRequest::HeartbeatCarrying { user, session, activity, carried, key } => {
+            HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key } => {
                 self.confirm_lease().await?; // as above
-                let carried = Some(carried);
-                self.ask_actor(user, |reply| UserMsg::Heartbeat { session, activity, carried, key, reply }).await
+                let session_status = Some(session_status);
+                self.call_actor(user, |reply| UserMsg::Heartbeat { session, activity, session_status, key, reply })
+                    .await
             }
             HomeRequest::Connect { user, at, wanted } => {
-                self.ask_actor(user, |reply| UserMsg::Connect { at, wanted, reply }).await
+                self.call_actor(user, |reply| UserMsg::Connect { at, wanted, reply }).await
             }
-            HomeRequest::Follow { user, at } => self.ask_actor(user, |reply| UserMsg::Follow { at, reply }).await,
+            HomeRequest::Follow { user, at } => self.call_actor(user, |reply| UserMsg::Follow { at, reply }).await,
             HomeRequest::Sessions(user) => {
                 self.confirm_lease().await?;
-                self.ask_actor(user, UserMsg::Sessions).await
+                self.call_actor(user, UserMsg::Sessions).await
             }
             HomeRequest::UsersByStatus { statuses, after, limit } => {
                 // In a task of its own: the reads would hold up everything else on the link of the requesting node. The task ends with
@@ -243,8 +256,8 @@ impl HomePartition {
                 reading.spawn(async move { home.users_by_status(&statuses, after, limit).await });
                 reading.join_next().await.and_then(Result::ok).unwrap_or(Err(HomeError::NoHome))
             }
-            HomeRequest::FollowSettings { instance, connections } => {
-                self.follow_settings(&instance, &connections).await
+            HomeRequest::FollowManualStatuses { instance, connections } => {
+                self.follow_manual_statuses(&instance, &connections).await
             }
             HomeRequest::Room(request) => self.serve_room(*request).await,
             HomeRequest::Grace(request) => self.serve_grace(*request).await,
@@ -253,7 +266,7 @@ impl HomePartition {
                 reading.spawn(async move { home.serve_changes(request).await });
                 reading.join_next().await.and_then(Result::ok).unwrap_or(Err(HomeError::NoHome))
             }
-            HomeRequest::Disconnect { .. } | HomeRequest::Heard { .. } | HomeRequest::Unsubscribe { .. } => {
+            HomeRequest::Disconnect { .. } | HomeRequest::Touch { .. } | HomeRequest::Unsubscribe { .. } => {
                 self.handle_message(request);
                 Ok(HomeReply::Done)
             }
@@ -265,12 +278,12 @@ impl HomePartition {
     pub fn handle_message(self: &Arc<Self>, request: HomeRequest) {
         match request {
             HomeRequest::Disconnect { user, at } => self.connections.remove(&user, &at),
-            HomeRequest::Heard { user, session, at } => {
+            HomeRequest::Touch { user, session, at } => {
                 // After a takeover the user may have no actor yet, but its sessions are alive.
-                self.hear_known(&session, at);
-                self.tell_actor(&user, UserMsg::Heard { session, at });
+                self.touch_known(&session, at);
+                self.notify_actor(&user, UserMsg::Touch { session, at });
             }
-            HomeRequest::Unsubscribe { instance, subjects } => self.watching.remove(&instance, &subjects),
+            HomeRequest::Unsubscribe { instance, subjects } => self.watch_table.remove(&instance, &subjects),
             other => {
                 tracing::debug!(partition = %self.id(), ?other, "dropped a request that needs a response but arrived as a one-way message")
             }
@@ -282,7 +295,7 @@ impl HomePartition {
     /// # Errors
     /// `NoHome` when it does not hold the lease, or cannot tell in time. A home that is cut off could wait for a majority forever.
     pub async fn confirm_lease(&self) -> Result<(), HomeError> {
-        if self.is_given_up() {
+        if self.is_suspended() {
             return Err(HomeError::NoHome);
         }
         if self.group.is_confirmed() {
@@ -299,18 +312,18 @@ impl HomePartition {
             entry.actor.stop(Some("the home moved".into()));
         }
         *self.deadlines.lock() = Deadlines::new(self.clock.monotonic_ms(), TICK_MS);
-        *self.expiries.lock() = unmoved();
-        self.watching.clear();
+        *self.expiries.lock() = wall_clock_deadlines();
+        self.watch_table.clear();
         self.connections.clear();
-        self.last_heard.lock().lay_down();
+        self.last_seen.lock().reset();
         *self.rooms.lock() = PartitionRooms::default();
         *self.lost_sessions.lock() = LostSessions::default();
         self.changes.end();
-        self.current_tenure.lock().lay_down();
+        self.current_leader_term.lock().reset();
     }
 }
 
 /// Deadlines that are not moved when ticks come late.
-fn unmoved() -> Deadlines<UserId> {
+fn wall_clock_deadlines() -> Deadlines<UserId> {
     Deadlines::new(0, u64::MAX)
 }

@@ -1,7 +1,7 @@
 //! The reads that a home serves from its store: manual statuses, lists, history, presences, and its half of each visibility decision.
 
 use super::partition::HomePartition;
-use crate::messages::request::{Grant, HomeError, HomeReply, HomeRequest, VettedUser};
+use crate::messages::request::{CheckedUser, Grant, HomeError, HomeReply, HomeRequest};
 use rollcall_cluster::{NotHosted, ReadError, View};
 use rollcall_presence::{
     ListKind, NodeInstance, PublicPresence, UserId, UserRecord, Viewer,
@@ -27,7 +27,8 @@ impl HomePartition {
     /// Serves a read immediately, if this node holds the lease. `None` for other requests, and where the lease must be confirmed first.
     #[must_use]
     pub fn read_now(&self, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
-        if !is_read(request) || self.is_given_up() || self.lacks_visibility_for(request) || !self.group.is_confirmed() {
+        if !is_read(request) || self.is_suspended() || self.lacks_visibility_for(request) || !self.group.is_confirmed()
+        {
             return None;
         }
         Some(match request {
@@ -85,7 +86,7 @@ impl HomePartition {
                 let read = |view: &View<'_>| view.history(user, from, *to, *before, *limit as usize);
                 Ok(HomeReply::History(self.group.read(read)??))
             }
-            other => Ok(self.group.read(|view| own(view, other, stale))??),
+            other => Ok(self.group.read(|view| read_own_data(view, other, stale))??),
         }
     }
 
@@ -96,9 +97,9 @@ impl HomePartition {
         subjects: &[UserId],
         stale: bool,
     ) -> Result<HomeReply, HomeError> {
-        self.make_room(instance);
+        self.evict_if_full(instance);
         // Register the watch before the read, so that the node gets every change that is applied after the read.
-        if !self.watching.add(instance, subjects.iter()) {
+        if !self.watch_table.add(instance, subjects.iter()) {
             return Err(HomeError::Busy);
         }
         self.grants(viewer, subjects, stale)
@@ -111,7 +112,7 @@ impl HomePartition {
                 .map(|subject| {
                     let record = view.cached_record(subject)?;
                     let allowed = self.allows_watch(view, viewer, subject, record.as_deref())?;
-                    Ok(Grant { allowed, presence: shown(subject, record.as_deref()) })
+                    Ok(Grant { allowed, presence: public_presence(subject, record.as_deref()) })
                 })
                 .collect();
             (grants, view.ledger().revision)
@@ -124,7 +125,11 @@ impl HomePartition {
             .map(|user| {
                 let record = view.cached_record(user)?;
                 let allowed = self.allows(view, viewer, user, record.as_deref())?;
-                Ok(if allowed { shown(user, record.as_deref()) } else { PublicPresence::never_seen(user.clone()) })
+                Ok(if allowed {
+                    public_presence(user, record.as_deref())
+                } else {
+                    PublicPresence::never_seen(user.clone())
+                })
             })
             .collect()
     }
@@ -181,7 +186,7 @@ impl HomePartition {
         let (contacts, revision) = self.group.read(|view| {
             let listed = view.contacts(user, CONTACTS_READ_MAX)?;
             let blocked = blocked(view, user, &listed)?;
-            let contacts = listed.into_iter().zip(blocked).map(|(user, blocked)| VettedUser { user, blocked });
+            let contacts = listed.into_iter().zip(blocked).map(|(user, blocked)| CheckedUser { user, blocked });
             Ok::<_, ReadError>((contacts.collect(), view.ledger().revision))
         })??;
         Ok(HomeReply::Contacts { contacts, revision })
@@ -211,12 +216,12 @@ pub fn may_be_stale(request: &HomeRequest) -> bool {
         HomeRequest::Presences { .. }
             | HomeRequest::Status(_)
             | HomeRequest::Subscribe { .. }
-            | HomeRequest::Vet { .. }
+            | HomeRequest::CheckBlocks { .. }
     )
 }
 
 /// What viewers are shown of a user with this record.
-pub(super) fn shown(user: &UserId, record: Option<&UserRecord>) -> PublicPresence {
+pub(super) fn public_presence(user: &UserId, record: Option<&UserRecord>) -> PublicPresence {
     record.map_or_else(|| PublicPresence::never_seen(user.clone()), |record| PublicPresence::of(user, record))
 }
 
@@ -229,11 +234,11 @@ fn blocked(view: &View<'_>, user: &UserId, others: &[UserId]) -> Result<Vec<bool
 }
 
 /// Reads that concern only the user's own settings and lists.
-fn own(view: &View<'_>, request: &HomeRequest, stale: bool) -> Result<HomeReply, ReadError> {
+fn read_own_data(view: &View<'_>, request: &HomeRequest, stale: bool) -> Result<HomeReply, ReadError> {
     Ok(match request {
-        HomeRequest::Vet { viewer, subjects } => {
+        HomeRequest::CheckBlocks { viewer, subjects } => {
             let blocked = blocked(view, viewer, subjects)?;
-            HomeReply::Vetted { blocked, revision: view.ledger().revision, stale }
+            HomeReply::BlocksChecked { blocked, revision: view.ledger().revision, stale }
         }
         HomeRequest::Privacy(user) => {
             HomeReply::Privacy(view.cached_record(user)?.map(|record| record.privacy).unwrap_or_default())

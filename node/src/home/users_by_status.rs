@@ -2,7 +2,7 @@
 
 use super::partition::HomePartition;
 use crate::{
-    bounds::{BY_STATUS_LOOK_USERS, BY_STATUS_STEP_USERS, SUBJECTS_PER_REQUEST},
+    limits::{BY_STATUS_SCAN_USERS, BY_STATUS_STEP_USERS, SUBJECTS_PER_REQUEST},
     messages::request::{HomeError, HomeReply},
 };
 use rollcall_cluster::ReadError;
@@ -22,7 +22,7 @@ impl HomePartition {
         self.confirm_lease().await?;
         let limit = (limit as usize).min(SUBJECTS_PER_REQUEST);
         let mut presences = Vec::new();
-        for _ in 0..BY_STATUS_LOOK_USERS / BY_STATUS_STEP_USERS {
+        for _ in 0..BY_STATUS_SCAN_USERS / BY_STATUS_STEP_USERS {
             let last = self.group.read(|view| {
                 // Every user with a session is among them.
                 let users = view.live_users(after.as_ref(), BY_STATUS_STEP_USERS)?;

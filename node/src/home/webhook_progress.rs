@@ -1,7 +1,7 @@
 //! Reads and stores what this partition knows about each webhook. It works whether or not this node has the webhook in its settings.
 
 use super::partition::HomePartition;
-use crate::{bounds::HOME_DEADLINE_MS, messages::request::HomeError};
+use crate::{limits::HOME_DEADLINE_MS, messages::request::HomeError};
 use parking_lot::Mutex;
 use rollcall_presence::{
     Command, Intent, NodeName, UserId,
@@ -14,7 +14,7 @@ use std::{
 use tokio::sync::watch;
 
 /// The user in the command that saves how far a webhook is. It concerns no user, but each command has one.
-const NOBODY: &str = "webhooks";
+const PLACEHOLDER_USER: &str = "webhooks";
 /// How long a registration lasts, ms. Nodes repeat theirs every 5 s, so a webhook that expires is configured on no running node.
 const REGISTRATION_TTL_MS: u64 = 15_000;
 /// How long a node's claim on a reset lasts unless it is renewed, ms. It outlasts a request to the receiver.
@@ -41,7 +41,7 @@ impl WebhookTable {
 
 impl HomePartition {
     /// Stores up to which revision everything was posted to a webhook's receiver. Returns whether that worked.
-    pub(crate) async fn save_posted(&self, webhook: &str, revision: u64) -> bool {
+    pub(crate) async fn save_progress(&self, webhook: &str, revision: u64) -> bool {
         self.propose_for_webhook(Intent::SaveWebhookProgress { webhook: webhook.into(), revision }).await
     }
 
@@ -51,7 +51,7 @@ impl HomePartition {
     }
 
     async fn propose_for_webhook(&self, intent: Intent) -> bool {
-        let (Some(term), Ok(user)) = (self.term(), UserId::new(NOBODY)) else { return false };
+        let (Some(term), Ok(user)) = (self.term(), UserId::new(PLACEHOLDER_USER)) else { return false };
         let proposal = self.group.clone().propose(Command { user, term, at: self.clock.unix_ms(), key: None, intent });
         let outcome = tokio::time::timeout(Duration::from_millis(HOME_DEADLINE_MS), proposal).await;
         matches!(outcome, Ok(Ok(outcome)) if outcome.reply.is_ok())
@@ -87,7 +87,7 @@ impl HomePartition {
         }
         if !is_registration || self.webhook_progress(webhook)?.is_none() {
             if !self.update_webhook(webhook, update).await {
-                return Err(HomeError::Unknown);
+                return Err(HomeError::OutcomeUnknown);
             }
             self.webhooks.notify();
         }
@@ -110,12 +110,12 @@ impl HomePartition {
     }
 
     /// Requests that this node resets a webhook.
-    pub(super) fn want_reset(&self, webhook: String) {
+    pub(super) fn request_reset(&self, webhook: String) {
         self.webhooks.wanted.lock().insert(webhook);
     }
 
     /// Whether a node has requested a reset of a webhook.
-    pub(crate) fn is_reset_wanted(&self, webhook: &str) -> bool {
+    pub(crate) fn is_reset_requested(&self, webhook: &str) -> bool {
         self.webhooks.wanted.lock().contains(webhook)
     }
 

@@ -4,9 +4,9 @@ use super::HomeSync;
 use crate::{
     home::partition::Nodes,
     messages::{
+        leader_term::LeaderTerm,
         peer::{PeerMessage, UpdateBatch},
-        request::{RULES_WITH_LOST_SESSIONS, Update},
-        tenure::Tenure,
+        request::{PROTOCOL_WITH_LOST_SESSIONS, Update},
     },
     peers::PeerNodes,
 };
@@ -62,20 +62,20 @@ impl Nodes for AllNodes {
         } else if instance.node != self.peers.this().node {
             for update in &mut batch.updates {
                 if let Update::Lost { number } = *update
-                    && self.peers.rules() < RULES_WITH_LOST_SESSIONS
+                    && self.peers.protocol_version() < PROTOCOL_WITH_LOST_SESSIONS
                 {
                     *update = Update::Revoked { number };
                 }
             }
             // If this fails, the node notices the missing number, or announces everything again when the link is back.
-            self.peers.tell(&instance.node, &PeerMessage::UpdateBatch(batch));
+            self.peers.send(&instance.node, &PeerMessage::UpdateBatch(batch));
         }
     }
 
     fn reachable(&self) -> Vec<NodeInstance> {
         let links = self.peers.links();
-        let is_heard = |node: &NodeInstance| node == self.peers.this() || links.reaches(&node.node);
-        self.peers.live().into_iter().filter(is_heard).collect()
+        let is_reachable = |node: &NodeInstance| node == self.peers.this() || links.reaches(&node.node);
+        self.peers.live().into_iter().filter(is_reachable).collect()
     }
 
     fn live(&self) -> Vec<NodeInstance> {
@@ -90,16 +90,16 @@ impl Nodes for AllNodes {
         self.peers.is_member(instance)
     }
 
-    fn is_of_now(&self, instance: &NodeInstance) -> bool {
-        self.peers.is_of_now(instance)
+    fn is_current_incarnation(&self, instance: &NodeInstance) -> bool {
+        self.peers.is_current_incarnation(instance)
     }
 
-    fn taken_up(&self, partition: PartitionId, tenure: &Tenure) {
+    fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm) {
         if let Some(home_sync) = self.home_sync() {
-            home_sync.taken_up(partition, tenure.clone());
+            home_sync.term_started(partition, leader_term.clone());
         }
         for node in self.peers.live().into_iter().skip(1) {
-            self.peers.tell(&node.node, &PeerMessage::TakenUp { partition, tenure: tenure.clone() });
+            self.peers.send(&node.node, &PeerMessage::TermStarted { partition, leader_term: leader_term.clone() });
         }
     }
 }

@@ -6,8 +6,8 @@
 
 pub(crate) mod delivery;
 pub(crate) mod driver;
+pub(crate) mod manual_status;
 pub(crate) mod partition_sync;
 mod rooms;
-pub(crate) mod settings;
 
 pub(crate) use driver::HomeSync;

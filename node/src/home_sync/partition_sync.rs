@@ -5,13 +5,13 @@
 //! presences may be stale.
 
 use crate::{
-    bounds::{COMPARE_AGAIN_MS, COMPARE_EVERY_MS, HOME_LOST_MS, SYNC_RETRY_MS},
-    messages::tenure::Tenure,
+    limits::{COMPARE_INTERVAL_MS, COMPARE_RETRY_MS, HOME_LOST_MS, SYNC_RETRY_MS},
+    messages::leader_term::LeaderTerm,
 };
 use rollcall_presence::NodeName;
 
 /// Comparisons in a row that must differ before everything is announced again. One may differ only because messages are in flight.
-const STRIKES_MAX: u8 = 3;
+const MISMATCHES_MAX: u8 = 3;
 
 /// What has happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,9 +19,9 @@ pub(crate) enum SyncEvent {
     /// Another node leads the partition, or no leader is known anymore.
     Leader(Option<NodeName>),
     /// A node reports that it is now the home.
-    TakenUp(Tenure),
+    TermStarted(LeaderTerm),
     /// A batch arrived, with its number; 0 if it came from this node itself.
-    UpdateBatch(Tenure, u64),
+    UpdateBatch(LeaderTerm, u64),
     /// The link to a node was established.
     Linked(NodeName),
     /// The link to a node was lost.
@@ -32,7 +32,7 @@ pub(crate) enum SyncEvent {
     /// users the viewers block.
     Decided {
         /// The home.
-        tenure: Tenure,
+        leader_term: LeaderTerm,
         /// The number of the last batch that the home had sent when the announcement began.
         number: u64,
         /// Whether the home could not confirm its lease.
@@ -41,7 +41,7 @@ pub(crate) enum SyncEvent {
     /// The whole announcement is complete.
     Announced {
         /// The home.
-        tenure: Tenure,
+        leader_term: LeaderTerm,
         /// The number of the last batch that the home had sent when the announcement began.
         number: u64,
         /// Whether the home could not confirm its lease.
@@ -52,7 +52,7 @@ pub(crate) enum SyncEvent {
     /// The home responded to a comparison.
     Compared {
         /// The home.
-        tenure: Tenure,
+        leader_term: LeaderTerm,
         /// The number of the last batch that the home has sent.
         number: u64,
         /// Whether the home knows the same connections and watches.
@@ -63,7 +63,7 @@ pub(crate) enum SyncEvent {
     /// The home did not respond a comparison.
     NotCompared,
     /// A presence was stored that no home has confirmed: it came through another node, from a replica, or from a home without a lease.
-    Doubted,
+    Unconfirmed,
     /// This node is the home, and its effective visibility has changed: its earlier decisions may be wrong.
     VisibilityChanged,
     /// There is a reason to compare earlier than planned.
@@ -91,7 +91,7 @@ pub(crate) enum SyncEffect {
 /// The batches received from one home, without a gap from the first to the last. An announcement may be in flight at the same time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct BatchNumbers {
-    tenure: Tenure,
+    leader_term: LeaderTerm,
     first: u64,
     last: u64,
 }
@@ -100,15 +100,15 @@ struct BatchNumbers {
 #[derive(Debug)]
 pub(crate) struct PartitionSync {
     leader: Option<NodeName>,
-    tenure: Option<Tenure>,
+    leader_term: Option<LeaderTerm>,
     batches: Option<BatchNumbers>,
     reaches_majority: bool,
     /// When everything must be announced, if it must be.
-    wants_at: Option<u64>,
+    announce_at: Option<u64>,
     busy: bool,
     compare_at: u64,
     comparing: bool,
-    strikes: u8,
+    mismatches: u8,
     lost_at: Option<u64>,
     stale: bool,
     /// Whether batches were lost, or came from a home that did not know everything, and no announcement has repaired that yet.
@@ -124,14 +124,14 @@ impl PartitionSync {
     pub(crate) fn new(now: u64, spread_ms: u64) -> Self {
         Self {
             leader: None,
-            tenure: None,
+            leader_term: None,
             batches: None,
             reaches_majority: true,
-            wants_at: None,
+            announce_at: None,
             busy: false,
-            compare_at: now + COMPARE_EVERY_MS + spread_ms,
+            compare_at: now + COMPARE_INTERVAL_MS + spread_ms,
             comparing: false,
-            strikes: 0,
+            mismatches: 0,
             lost_at: Some(now),
             stale: false,
             behind: false,
@@ -142,152 +142,156 @@ impl PartitionSync {
     /// Whether everything is announced, to a home that could confirm its lease.
     #[must_use]
     pub(crate) fn is_settled(&self) -> bool {
-        self.wants_at.is_none() && !self.busy && self.lost_at.is_none()
+        self.announce_at.is_none() && !self.busy && self.lost_at.is_none()
     }
 
     /// Whether this node knows all decisions that the home had made before it sent batch `number`, the last one received.
     #[must_use]
-    pub(crate) fn has_all_decisions(&self, tenure: &Tenure, number: u64) -> bool {
+    pub(crate) fn has_all_decisions(&self, leader_term: &LeaderTerm, number: u64) -> bool {
         // This node loses no batches to itself, once its own home knows all its connections and watches.
-        if number == 0 { self.tenure.as_ref() == Some(tenure) } else { !self.behind }
+        if number == 0 { self.leader_term.as_ref() == Some(leader_term) } else { !self.behind }
     }
 
     /// Whether a batch comes late from an earlier leader term of this node as the home. The later home, to which everything was announced,
     /// has sent this node the same.
     #[must_use]
-    pub(crate) fn is_outdated(&self, tenure: &Tenure, number: u64) -> bool {
-        number == 0 && self.tenure.as_ref().is_some_and(|known| known.is_after(tenure))
+    pub(crate) fn is_outdated(&self, leader_term: &LeaderTerm, number: u64) -> bool {
+        number == 0 && self.leader_term.as_ref().is_some_and(|known| known.is_after(leader_term))
     }
 
     /// Handles an event.
     pub(crate) fn on(&mut self, event: SyncEvent, now: u64) -> Vec<SyncEffect> {
         match event {
-            SyncEvent::Leader(leader) => self.leads(leader, now),
-            SyncEvent::TakenUp(tenure) => {
-                if self.tenure.as_ref() != Some(&tenure) {
-                    self.leader = Some(tenure.instance.node);
-                    self.wants_at = Some(now);
+            SyncEvent::Leader(leader) => self.set_leader(leader, now),
+            SyncEvent::TermStarted(leader_term) => {
+                if self.leader_term.as_ref() != Some(&leader_term) {
+                    self.leader = Some(leader_term.instance.node);
+                    self.announce_at = Some(now);
                 }
             }
-            SyncEvent::UpdateBatch(tenure, number) => self.received(tenure, number, now),
-            SyncEvent::Linked(peer) if self.leader.as_ref() == Some(&peer) => self.wants_at = Some(now),
-            SyncEvent::Unlinked(peer) if self.leader.as_ref() == Some(&peer) => self.lose(now),
+            SyncEvent::UpdateBatch(leader_term, number) => self.received(leader_term, number, now),
+            SyncEvent::Linked(peer) if self.leader.as_ref() == Some(&peer) => self.announce_at = Some(now),
+            SyncEvent::Unlinked(peer) if self.leader.as_ref() == Some(&peer) => self.mark_lost(now),
             // That node may have become the home without this node hearing of it.
             SyncEvent::Linked(_) => self.compare_at = now,
             SyncEvent::Unlinked(_) => {}
             SyncEvent::ReachesMajority(reaches_majority) => {
                 self.reaches_majority = reaches_majority;
                 if reaches_majority {
-                    self.wants_at = Some(now);
+                    self.announce_at = Some(now);
                 } else {
-                    self.lose(now);
+                    self.mark_lost(now);
                 }
             }
-            SyncEvent::Decided { tenure, number, stale } => {
-                if self.is_whole(&tenure, number) {
-                    self.tenure = Some(tenure);
+            SyncEvent::Decided { leader_term, number, stale } => {
+                if self.has_no_gap(&leader_term, number) {
+                    self.leader_term = Some(leader_term);
                     return if stale { Vec::new() } else { vec![SyncEffect::Decided] };
                 }
             }
-            SyncEvent::Announced { tenure, number, stale } => return self.announced(tenure, number, stale, now),
+            SyncEvent::Announced { leader_term, number, stale } => {
+                return self.announced(leader_term, number, stale, now);
+            }
             SyncEvent::NotAnnounced => {
                 self.busy = false;
-                self.wants_at = Some(now + SYNC_RETRY_MS);
-                self.lose(now);
+                self.announce_at = Some(now + SYNC_RETRY_MS);
+                self.mark_lost(now);
             }
-            SyncEvent::Compared { tenure, number, same, stale } => self.compared(&tenure, number, same, stale, now),
+            SyncEvent::Compared { leader_term, number, same, stale } => {
+                self.compared(&leader_term, number, same, stale, now)
+            }
             SyncEvent::NotCompared => {
                 self.comparing = false;
-                self.compare_at = now + COMPARE_AGAIN_MS;
-                self.lose(now);
-                self.wants_at = self.wants_at.or(Some(now + SYNC_RETRY_MS));
+                self.compare_at = now + COMPARE_RETRY_MS;
+                self.mark_lost(now);
+                self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
             }
-            SyncEvent::Doubted => {
-                self.lose(now);
-                self.wants_at = self.wants_at.or(Some(now + SYNC_RETRY_MS));
+            SyncEvent::Unconfirmed => {
+                self.mark_lost(now);
+                self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
             }
-            SyncEvent::VisibilityChanged => (self.tenure, self.wants_at) = (None, Some(now)),
+            SyncEvent::VisibilityChanged => (self.leader_term, self.announce_at) = (None, Some(now)),
             SyncEvent::CompareSoon => self.compare_at = now,
             SyncEvent::Tick { in_use } => return self.tick(in_use, now),
         }
         Vec::new()
     }
 
-    fn lose(&mut self, now: u64) {
+    fn mark_lost(&mut self, now: u64) {
         self.lost_at = self.lost_at.or(Some(now));
         if self.stale {
             self.mark_at = self.mark_at.or(Some(now + HOME_LOST_MS));
         }
     }
 
-    fn leads(&mut self, leader: Option<NodeName>, now: u64) {
+    fn set_leader(&mut self, leader: Option<NodeName>, now: u64) {
         if self.leader == leader {
             return;
         }
         match &leader {
-            Some(_) => self.wants_at = Some(now),
+            Some(_) => self.announce_at = Some(now),
             None => {
-                self.lose(now);
+                self.mark_lost(now);
                 // Search for a home.
-                self.wants_at = self.wants_at.or(Some(now + SYNC_RETRY_MS));
+                self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
             }
         }
         self.leader = leader;
     }
 
-    fn received(&mut self, tenure: Tenure, number: u64, now: u64) {
+    fn received(&mut self, leader_term: LeaderTerm, number: u64, now: u64) {
         if number == 0 {
             return;
         }
         match &mut self.batches {
-            Some(batches) if batches.tenure == tenure && number <= batches.last + 1 => {
+            Some(batches) if batches.leader_term == leader_term && number <= batches.last + 1 => {
                 batches.last = batches.last.max(number);
                 return;
             }
             // It comes late from an earlier home. The later home has reported what became of it.
-            Some(batches) if batches.tenure.is_after(&tenure) => return,
-            _ => self.batches = Some(BatchNumbers { tenure, first: number, last: number }),
+            Some(batches) if batches.leader_term.is_after(&leader_term) => return,
+            _ => self.batches = Some(BatchNumbers { leader_term, first: number, last: number }),
         }
         self.behind = true;
         if !self.busy {
-            self.wants_at = Some(now);
+            self.announce_at = Some(now);
         }
     }
 
     /// Whether every batch has arrived that the home sent after `number`, the last one before an announcement began. Nothing is missing
     /// then.
-    fn is_whole(&mut self, tenure: &Tenure, number: u64) -> bool {
+    fn has_no_gap(&mut self, leader_term: &LeaderTerm, number: u64) -> bool {
         self.behind = match &mut self.batches {
-            Some(batches) if batches.tenure == *tenure => {
+            Some(batches) if batches.leader_term == *leader_term => {
                 batches.last = batches.last.max(number);
                 batches.first > number + 1
             }
-            Some(batches) if batches.tenure.is_after(tenure) => true,
+            Some(batches) if batches.leader_term.is_after(leader_term) => true,
             _ => {
-                self.batches = Some(BatchNumbers { tenure: tenure.clone(), first: number + 1, last: number });
+                self.batches = Some(BatchNumbers { leader_term: leader_term.clone(), first: number + 1, last: number });
                 false
             }
         };
         !self.behind
     }
 
-    fn announced(&mut self, tenure: Tenure, number: u64, stale: bool, now: u64) -> Vec<SyncEffect> {
+    fn announced(&mut self, leader_term: LeaderTerm, number: u64, stale: bool, now: u64) -> Vec<SyncEffect> {
         self.busy = false;
         self.comparing = false;
-        self.strikes = 0;
-        self.compare_at = now + COMPARE_EVERY_MS;
-        let is_whole = self.is_whole(&tenure, number);
-        if !is_whole {
-            self.wants_at = Some(now + SYNC_RETRY_MS);
+        self.mismatches = 0;
+        self.compare_at = now + COMPARE_INTERVAL_MS;
+        let has_no_gap = self.has_no_gap(&leader_term, number);
+        if !has_no_gap {
+            self.announce_at = Some(now + SYNC_RETRY_MS);
         }
-        self.leader = Some(tenure.instance.node.clone());
-        self.tenure = Some(tenure);
+        self.leader = Some(leader_term.instance.node.clone());
+        self.leader_term = Some(leader_term);
         if stale || !self.reaches_majority {
-            self.lose(now);
-            self.wants_at = self.wants_at.or(Some(now + COMPARE_AGAIN_MS));
+            self.mark_lost(now);
+            self.announce_at = self.announce_at.or(Some(now + COMPARE_RETRY_MS));
             return Vec::new();
         }
-        if !is_whole {
+        if !has_no_gap {
             return Vec::new(); // the presences here may be older than a lost batch
         }
         self.lost_at = None;
@@ -297,32 +301,32 @@ impl PartitionSync {
         vec![SyncEffect::Stale(false)]
     }
 
-    fn compared(&mut self, tenure: &Tenure, number: u64, same: bool, stale: bool, now: u64) {
+    fn compared(&mut self, leader_term: &LeaderTerm, number: u64, same: bool, stale: bool, now: u64) {
         self.comparing = false;
-        self.compare_at = now + COMPARE_EVERY_MS;
+        self.compare_at = now + COMPARE_INTERVAL_MS;
         if stale {
-            self.lose(now);
-            self.compare_at = now + COMPARE_AGAIN_MS;
-        } else if self.lost_at.is_some() || self.tenure.as_ref() != Some(tenure) {
-            self.wants_at = Some(now);
+            self.mark_lost(now);
+            self.compare_at = now + COMPARE_RETRY_MS;
+        } else if self.lost_at.is_some() || self.leader_term.as_ref() != Some(leader_term) {
+            self.announce_at = Some(now);
         }
-        let known = self.batches.as_ref().filter(|p| p.tenure == *tenure).map_or(0, |p| p.last);
+        let known = self.batches.as_ref().filter(|p| p.leader_term == *leader_term).map_or(0, |p| p.last);
         if same && known >= number {
-            self.strikes = 0;
+            self.mismatches = 0;
             return;
         }
-        self.strikes += 1;
-        self.compare_at = now + COMPARE_AGAIN_MS;
-        if self.strikes >= STRIKES_MAX {
-            self.strikes = 0;
-            self.wants_at = Some(now);
+        self.mismatches += 1;
+        self.compare_at = now + COMPARE_RETRY_MS;
+        if self.mismatches >= MISMATCHES_MAX {
+            self.mismatches = 0;
+            self.announce_at = Some(now);
         }
     }
 
     fn tick(&mut self, in_use: bool, now: u64) -> Vec<SyncEffect> {
         let mut effects = Vec::new();
-        if !self.busy && self.wants_at.is_some_and(|at| at <= now) {
-            self.wants_at = None;
+        if !self.busy && self.announce_at.is_some_and(|at| at <= now) {
+            self.announce_at = None;
             self.busy = true;
             effects.push(SyncEffect::Announce);
         } else if in_use && !self.busy && !self.comparing && self.leader.is_some() && self.compare_at <= now {

@@ -7,8 +7,8 @@ fn node(name: &str) -> NodeName {
     NodeName::new(name).unwrap()
 }
 
-fn tenure(name: &str, number: u64) -> Tenure {
-    Tenure { instance: NodeInstance { node: node(name), generation: 1 }, term: number, number }
+fn leader_term(name: &str, number: u64) -> LeaderTerm {
+    LeaderTerm { instance: NodeInstance { node: node(name), generation: 1 }, term: number, number }
 }
 
 const TICK: SyncEvent = SyncEvent::Tick { in_use: true };
@@ -18,7 +18,7 @@ fn settled() -> PartitionSync {
     let mut sync = PartitionSync::new(0, 0);
     sync.on(SyncEvent::Leader(Some(node("n1"))), 0);
     assert_eq!(sync.on(TICK, 0), [SyncEffect::Announce]);
-    let announced = SyncEvent::Announced { tenure: tenure("n1", 1), number: 0, stale: false };
+    let announced = SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: false };
     // This also makes presences fresh that came from a replica.
     assert_eq!(sync.on(announced, 0), [SyncEffect::Stale(false)]);
     assert!(sync.is_settled());
@@ -29,19 +29,19 @@ fn settled() -> PartitionSync {
 fn everything_is_announced_to_a_new_home_once() {
     let mut sync = settled();
     assert!(sync.on(TICK, 1).is_empty());
-    sync.on(SyncEvent::TakenUp(tenure("n2", 2)), 1);
+    sync.on(SyncEvent::TermStarted(leader_term("n2", 2)), 1);
     sync.on(SyncEvent::Leader(Some(node("n2"))), 1);
     assert_eq!(sync.on(TICK, 1), [SyncEffect::Announce]);
     assert!(sync.on(TICK, 2).is_empty(), "one at a time");
-    sync.on(SyncEvent::Announced { tenure: tenure("n2", 2), number: 0, stale: false }, 3);
-    sync.on(SyncEvent::TakenUp(tenure("n2", 2)), 4);
+    sync.on(SyncEvent::Announced { leader_term: leader_term("n2", 2), number: 0, stale: false }, 3);
+    sync.on(SyncEvent::TermStarted(leader_term("n2", 2)), 4);
     assert!(sync.on(TICK, 5).is_empty(), "it is known already");
 }
 
 #[test]
 fn a_home_taken_up_again_in_the_same_term_hears_everything_again() {
     let mut sync = settled();
-    sync.on(SyncEvent::TakenUp(Tenure { number: 2, ..tenure("n1", 1) }), 1);
+    sync.on(SyncEvent::TermStarted(LeaderTerm { number: 2, ..leader_term("n1", 1) }), 1);
     assert_eq!(sync.on(TICK, 1), [SyncEffect::Announce]);
 }
 
@@ -49,10 +49,10 @@ fn a_home_taken_up_again_in_the_same_term_hears_everything_again() {
 fn a_gap_between_batches_is_repaired_and_none_is_not() {
     let mut sync = settled();
     for number in [1, 2, 3, 3] {
-        sync.on(SyncEvent::UpdateBatch(tenure("n1", 1), number), 1);
+        sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), number), 1);
     }
     assert!(sync.on(TICK, 1).is_empty());
-    sync.on(SyncEvent::UpdateBatch(tenure("n1", 1), 5), 1);
+    sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), 5), 1);
     assert_eq!(sync.on(TICK, 1), [SyncEffect::Announce]);
 }
 
@@ -61,23 +61,23 @@ fn a_gap_while_announcing_is_repaired_too() {
     let mut sync = settled();
     sync.on(SyncEvent::Linked(node("n1")), 1);
     assert_eq!(sync.on(TICK, 1), [SyncEffect::Announce]);
-    sync.on(SyncEvent::UpdateBatch(tenure("n1", 1), 7), 1);
-    let announced = sync.on(SyncEvent::Announced { tenure: tenure("n1", 1), number: 5, stale: false }, 1);
+    sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), 7), 1);
+    let announced = sync.on(SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 5, stale: false }, 1);
     assert_eq!(announced, [], "what is held may be older than 6, and is not to be called fresh");
     assert_eq!(sync.on(TICK, 1 + SYNC_RETRY_MS), [SyncEffect::Announce], "6 is missing");
-    sync.on(SyncEvent::UpdateBatch(tenure("n1", 1), 8), 2);
-    sync.on(SyncEvent::Announced { tenure: tenure("n1", 1), number: 7, stale: false }, 2);
+    sync.on(SyncEvent::UpdateBatch(leader_term("n1", 1), 8), 2);
+    sync.on(SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 7, stale: false }, 2);
     assert!(sync.on(TICK, 2 + SYNC_RETRY_MS).is_empty());
 }
 
 #[test]
 fn a_lost_last_batch_shows_when_digests_are_compared() {
     let mut sync = settled();
-    let mut now = COMPARE_EVERY_MS;
-    for _ in 0..STRIKES_MAX {
+    let mut now = COMPARE_INTERVAL_MS;
+    for _ in 0..MISMATCHES_MAX {
         assert_eq!(sync.on(TICK, now), [SyncEffect::Compare]);
-        sync.on(SyncEvent::Compared { tenure: tenure("n1", 1), number: 1, same: true, stale: false }, now);
-        now += COMPARE_AGAIN_MS;
+        sync.on(SyncEvent::Compared { leader_term: leader_term("n1", 1), number: 1, same: true, stale: false }, now);
+        now += COMPARE_RETRY_MS;
     }
     assert_eq!(sync.on(TICK, now), [SyncEffect::Announce]);
 }
@@ -85,10 +85,13 @@ fn a_lost_last_batch_shows_when_digests_are_compared() {
 #[test]
 fn what_is_the_same_on_both_sides_is_left_alone() {
     let mut sync = settled();
-    assert_eq!(sync.on(TICK, COMPARE_EVERY_MS), [SyncEffect::Compare]);
-    sync.on(SyncEvent::Compared { tenure: tenure("n1", 1), number: 0, same: true, stale: false }, COMPARE_EVERY_MS);
-    assert!(sync.on(TICK, COMPARE_EVERY_MS + COMPARE_AGAIN_MS).is_empty());
-    assert!(settled().on(SyncEvent::Tick { in_use: false }, COMPARE_EVERY_MS).is_empty(), "nothing is in use");
+    assert_eq!(sync.on(TICK, COMPARE_INTERVAL_MS), [SyncEffect::Compare]);
+    sync.on(
+        SyncEvent::Compared { leader_term: leader_term("n1", 1), number: 0, same: true, stale: false },
+        COMPARE_INTERVAL_MS,
+    );
+    assert!(sync.on(TICK, COMPARE_INTERVAL_MS + COMPARE_RETRY_MS).is_empty());
+    assert!(settled().on(SyncEvent::Tick { in_use: false }, COMPARE_INTERVAL_MS).is_empty(), "nothing is in use");
 }
 
 #[test]
@@ -101,7 +104,7 @@ fn what_is_held_is_stale_while_its_home_is_lost_and_fresh_once_it_was_told_again
     assert_eq!(sync.on(TICK, 20 + HOME_LOST_MS), [SyncEffect::Stale(true)]);
     sync.on(SyncEvent::Linked(node("n1")), 9_000);
     assert_eq!(sync.on(TICK, 9_000), [SyncEffect::Announce]);
-    let announced = SyncEvent::Announced { tenure: tenure("n1", 1), number: 0, stale: false };
+    let announced = SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: false };
     assert_eq!(sync.on(announced, 9_001), [SyncEffect::Stale(false)]);
 }
 
@@ -111,12 +114,12 @@ fn a_node_that_is_cut_off_believes_no_home_not_even_itself() {
     sync.on(SyncEvent::ReachesMajority(false), 0);
     sync.on(SyncEvent::Leader(Some(node("n3"))), 1);
     assert_eq!(sync.on(TICK, 1), [SyncEffect::Announce]);
-    assert!(sync.on(SyncEvent::Announced { tenure: tenure("n3", 1), number: 0, stale: false }, 2).is_empty());
+    assert!(sync.on(SyncEvent::Announced { leader_term: leader_term("n3", 1), number: 0, stale: false }, 2).is_empty());
     assert!(sync.on(SyncEvent::Tick { in_use: false }, HOME_LOST_MS).contains(&SyncEffect::Stale(true)));
     sync.on(SyncEvent::ReachesMajority(true), HOME_LOST_MS);
     sync.on(SyncEvent::NotAnnounced, HOME_LOST_MS);
     assert_eq!(sync.on(TICK, HOME_LOST_MS + SYNC_RETRY_MS), [SyncEffect::Announce]);
-    let announced = SyncEvent::Announced { tenure: tenure("n3", 1), number: 0, stale: false };
+    let announced = SyncEvent::Announced { leader_term: leader_term("n3", 1), number: 0, stale: false };
     assert_eq!(sync.on(announced, 9_000), [SyncEffect::Stale(false)]);
 }
 
@@ -125,25 +128,25 @@ fn a_home_that_cannot_confirm_itself_is_asked_again() {
     let mut sync = settled();
     sync.on(SyncEvent::Linked(node("n1")), 0);
     assert_eq!(sync.on(TICK, 0), [SyncEffect::Announce]);
-    sync.on(SyncEvent::Announced { tenure: tenure("n1", 1), number: 0, stale: true }, 0);
+    sync.on(SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: true }, 0);
     assert!(!sync.is_settled());
-    assert_eq!(sync.on(TICK, COMPARE_AGAIN_MS), [SyncEffect::Announce]);
+    assert_eq!(sync.on(TICK, COMPARE_RETRY_MS), [SyncEffect::Announce]);
 }
 
 #[test]
 fn what_no_home_confirmed_is_announced_again_and_fresh_after_that() {
     let mut sync = settled();
-    sync.on(SyncEvent::Doubted, 5);
+    sync.on(SyncEvent::Unconfirmed, 5);
     assert!(!sync.is_settled());
     assert_eq!(sync.on(TICK, 5 + SYNC_RETRY_MS), [SyncEffect::Announce]);
-    let announced = SyncEvent::Announced { tenure: tenure("n1", 1), number: 0, stale: false };
+    let announced = SyncEvent::Announced { leader_term: leader_term("n1", 1), number: 0, stale: false };
     assert_eq!(sync.on(announced, 400), [SyncEffect::Stale(false)]);
 }
 
 #[test]
 fn what_no_home_confirms_becomes_stale_as_a_whole_in_the_end() {
     let mut sync = settled();
-    sync.on(SyncEvent::Doubted, 5);
+    sync.on(SyncEvent::Unconfirmed, 5);
     assert_eq!(sync.on(TICK, 5 + SYNC_RETRY_MS), [SyncEffect::Announce]);
     sync.on(SyncEvent::NotAnnounced, 400);
     assert!(sync.on(TICK, 5 + HOME_LOST_MS).contains(&SyncEffect::Stale(true)));
@@ -165,7 +168,7 @@ fn a_home_of_which_nobody_told_is_looked_for_at_a_pace() {
     sync.on(SyncEvent::NotAnnounced, 1_000);
     assert!(sync.on(TICK, 999 + SYNC_RETRY_MS).is_empty());
     assert_eq!(sync.on(TICK, 1_000 + SYNC_RETRY_MS), [SyncEffect::Announce]);
-    let announced = SyncEvent::Announced { tenure: tenure("n2", 2), number: 0, stale: false };
+    let announced = SyncEvent::Announced { leader_term: leader_term("n2", 2), number: 0, stale: false };
     assert_eq!(sync.on(announced, 1_400), [SyncEffect::Stale(false)]);
     assert!(sync.is_settled());
 }
@@ -188,8 +191,8 @@ fn what_came_while_all_was_stale_is_marked_when_the_home_is_lost_again() {
 
 #[test]
 fn what_comes_after_a_gap_is_followed_only_once_the_home_has_heard_everything() {
-    let (mut sync, home) = (settled(), tenure("n1", 1));
-    let decided = |number| SyncEvent::Decided { tenure: tenure("n1", 1), number, stale: false };
+    let (mut sync, home) = (settled(), leader_term("n1", 1));
+    let decided = |number| SyncEvent::Decided { leader_term: leader_term("n1", 1), number, stale: false };
     sync.on(SyncEvent::UpdateBatch(home.clone(), 1), 1);
     assert!(sync.has_all_decisions(&home, 1));
     sync.on(SyncEvent::UpdateBatch(home.clone(), 3), 1);
@@ -199,7 +202,7 @@ fn what_comes_after_a_gap_is_followed_only_once_the_home_has_heard_everything() 
     sync.on(SyncEvent::UpdateBatch(home.clone(), 5), 2);
     assert!(sync.on(decided(3), 2).is_empty());
     assert!(!sync.has_all_decisions(&home, 5), "4 is missing");
-    sync.on(SyncEvent::Announced { tenure: home.clone(), number: 3, stale: false }, 2);
+    sync.on(SyncEvent::Announced { leader_term: home.clone(), number: 3, stale: false }, 2);
     assert_eq!(sync.on(TICK, 2 + SYNC_RETRY_MS), [SyncEffect::Announce]);
     assert_eq!(sync.on(decided(5), 400), [SyncEffect::Decided]);
     sync.on(SyncEvent::UpdateBatch(home.clone(), 6), 400);
@@ -208,10 +211,10 @@ fn what_comes_after_a_gap_is_followed_only_once_the_home_has_heard_everything() 
 
 #[test]
 fn a_home_that_cannot_be_told_is_followed_as_long_as_nothing_is_missing() {
-    let (mut sync, home) = (settled(), tenure("n1", 1));
+    let (mut sync, home) = (settled(), leader_term("n1", 1));
     sync.on(SyncEvent::Unlinked(node("n1")), 0);
     for number in 1..5 {
-        sync.on(SyncEvent::Doubted, number * 1_000);
+        sync.on(SyncEvent::Unconfirmed, number * 1_000);
         assert!(sync.on(TICK, number * 1_000 + SYNC_RETRY_MS).contains(&SyncEffect::Announce));
         sync.on(SyncEvent::UpdateBatch(home.clone(), number), number * 1_000 + SYNC_RETRY_MS);
         assert!(sync.has_all_decisions(&home, number), "{number}");
@@ -221,15 +224,18 @@ fn a_home_that_cannot_be_told_is_followed_as_long_as_nothing_is_missing() {
 
 #[test]
 fn a_new_home_is_followed_once_it_has_heard_everything_and_what_an_old_one_sent_comes_late() {
-    let (mut sync, old, new) = (settled(), tenure("n1", 1), tenure("n2", 2));
+    let (mut sync, old, new) = (settled(), leader_term("n1", 1), leader_term("n2", 2));
     assert!(!sync.has_all_decisions(&new, 0), "be it this very node");
-    sync.on(SyncEvent::TakenUp(new.clone()), 1);
+    sync.on(SyncEvent::TermStarted(new.clone()), 1);
     assert_eq!(sync.on(TICK, 1), [SyncEffect::Announce]);
     sync.on(SyncEvent::UpdateBatch(new.clone(), 1), 1);
     assert!(!sync.has_all_decisions(&new, 1));
-    assert_eq!(sync.on(SyncEvent::Decided { tenure: new.clone(), number: 0, stale: false }, 2), [SyncEffect::Decided]);
+    assert_eq!(
+        sync.on(SyncEvent::Decided { leader_term: new.clone(), number: 0, stale: false }, 2),
+        [SyncEffect::Decided]
+    );
     assert!(sync.has_all_decisions(&new, 1) && sync.has_all_decisions(&new, 0));
-    sync.on(SyncEvent::Announced { tenure: new.clone(), number: 0, stale: false }, 2);
+    sync.on(SyncEvent::Announced { leader_term: new.clone(), number: 0, stale: false }, 2);
     assert!(sync.is_outdated(&old, 0) && !sync.is_outdated(&new, 0), "what this node applies late as a home of before");
     sync.on(SyncEvent::UpdateBatch(old, 9), 3);
     assert!(sync.on(TICK, 3).is_empty(), "nothing is missing");

@@ -4,7 +4,7 @@
 //! were online then were online at least until the time in it. It has one number for each partition, and none where no user is online. If
 //! the file is missing, only `last_seen` is less exact.
 
-use crate::{bounds::ALIVE_NOTE_MS, routing::homes::Homes};
+use crate::{limits::ALIVE_WRITE_MS, routing::homes::Homes};
 use rollcall_presence::UnixMs;
 use std::{
     collections::BTreeMap,
@@ -26,7 +26,7 @@ pub type AliveUntil = BTreeMap<u16, UnixMs>;
 #[must_use]
 pub fn read(path: &Path) -> AliveUntil {
     match fs::read(path).map(|bytes| serde_json::from_slice(&bytes)) {
-        Ok(Ok(noted)) => noted,
+        Ok(Ok(stored)) => stored,
         Ok(Err(error)) => {
             tracing::warn!(path = %path.display(), %error, "cannot read the alive-until file; last_seen may be less accurate");
             AliveUntil::new()
@@ -36,21 +36,21 @@ pub fn read(path: &Path) -> AliveUntil {
 }
 
 /// Keeps the file up to date. Never returns.
-pub async fn keep(path: PathBuf, homes: Arc<Homes>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(ALIVE_NOTE_MS));
+pub async fn run(path: PathBuf, homes: Arc<Homes>) {
+    let mut ticks = tokio::time::interval(Duration::from_millis(ALIVE_WRITE_MS));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut noted = AliveUntil::new();
+    let mut stored = AliveUntil::new();
     loop {
         ticks.tick().await;
         let partitions = homes.partitions().iter().map(|home| (home.id().0, home.alive_until()));
         let now: AliveUntil = partitions.filter(|(_, until)| *until > 0).collect();
-        if now == noted {
+        if now == stored {
             continue;
         }
         let (path, written) = (path.clone(), now.clone());
         let writing = tokio::task::spawn_blocking(move || write(&path, &written)).await;
         match writing.unwrap_or_else(|panic| Err(io::Error::other(panic))) {
-            Ok(()) => noted = now,
+            Ok(()) => stored = now,
             Err(error) => {
                 tracing::warn!(%error, "cannot write the alive-until file; last_seen may be less accurate after a power loss")
             }
@@ -59,13 +59,13 @@ pub async fn keep(path: PathBuf, homes: Arc<Homes>) {
 }
 
 /// Replaces the file in one step.
-fn write(path: &Path, noted: &AliveUntil) -> io::Result<()> {
-    let unfinished = path.with_extension("new");
-    let mut file = File::create(&unfinished)?;
-    file.write_all(&serde_json::to_vec(noted)?)?;
+fn write(path: &Path, stored: &AliveUntil) -> io::Result<()> {
+    let temp_path = path.with_extension("new");
+    let mut file = File::create(&temp_path)?;
+    file.write_all(&serde_json::to_vec(stored)?)?;
     file.sync_all()?;
-    fs::rename(&unfinished, path)?;
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    fs::rename(&temp_path, path)?;
+    path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
 }
 
 #[cfg(test)]
@@ -74,13 +74,13 @@ mod tests {
 
     #[test]
     fn a_note_is_read_back_and_a_torn_or_missing_one_is_none() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join(FILE);
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(FILE);
         assert_eq!(read(&path), AliveUntil::new());
-        let noted = AliveUntil::from([(0, 1_732_400_000_000), (31, 5)]);
-        write(&path, &noted).unwrap();
-        write(&path, &noted).unwrap();
-        assert_eq!(read(&path), noted);
+        let stored = AliveUntil::from([(0, 1_732_400_000_000), (31, 5)]);
+        write(&path, &stored).unwrap();
+        write(&path, &stored).unwrap();
+        assert_eq!(read(&path), stored);
         fs::write(&path, b"{\"0\":17324").unwrap();
         assert_eq!(read(&path), AliveUntil::new());
     }

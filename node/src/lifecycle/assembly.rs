@@ -2,28 +2,28 @@
 //!
 //! The lane and the fan-out exist before the Raft groups, which call them. They start to work here.
 
-use super::{alive::AliveUntil, draining, remembered::RememberedSessions};
+use super::{alive::AliveUntil, draining, last_seen_file::SavedLastSeen};
 use crate::{
-    bounds::{QUORUM_LOOK_MS, ROOMS_LOOK_MS, TICK_MS},
     clock::Clock,
     home::{
         actors::{messages::SupervisorMsg, supervisor::Supervisor},
         effective_settings::EffectiveSettings,
-        expiring,
+        expiry,
         fanout::Fanout,
         group::RaftGroup,
-        partition::{HomePartition, HomeRules},
+        partition::{HomeConfig, HomePartition},
     },
     home_sync::{HomeSync, delivery::AllNodes},
     lane::{LaneParts, LaneServer},
+    limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, TICK_MS},
     node::Node,
     peers::{PeerLinks, PeerNodes},
-    recent_figures::{self, RecentPoints},
+    recent_stats::{self, RecentPoints},
     routing::homes::Homes,
-    sockets::{
+    subscriptions::{
         admission::Admission,
         connect_queue::ConnectQueue,
-        registry::{ConnectionLimits, Sockets},
+        registry::{ConnectionLimits, ConnectionRegistry},
     },
 };
 use futures::future::join_all;
@@ -59,7 +59,7 @@ pub struct NodeParts {
     /// The visibility and history age that the homes start with.
     pub effective: EffectiveSettings,
     /// When sessions were last seen, as this node knew it when it stopped.
-    pub remembered: RememberedSessions,
+    pub last_seen: SavedLastSeen,
     /// Called with the reason when something fails that all partitions need.
     pub on_fatal: OnFatal,
     /// Until when the partitions were alive before this node started.
@@ -98,7 +98,7 @@ impl AssembledNode {
     /// An actor does not start.
     pub async fn new(parts: NodeParts) -> Result<Self, ractor::SpawnErr> {
         let NodeParts { instance, groups, fanout, lane, links, clock, presence, limits, on_fatal, .. } = parts;
-        let rules = HomeRules {
+        let config = HomeConfig {
             visibility: parts.effective.visibility,
             session_ttl_ms: presence.session_ttl_ms,
             grace_ms: presence.grace_ms,
@@ -106,27 +106,27 @@ impl AssembledNode {
             room_members: limits.room_members,
         };
         let count = u16::try_from(groups.len()).unwrap_or(u16::MAX);
-        let sockets = Sockets::new(instance.clone(), connection_limits(&limits), count);
+        let registry = ConnectionRegistry::new(instance.clone(), connection_limits(&limits), count);
         let peers = PeerNodes::new(instance, links);
         let nodes = AllNodes::new(peers.clone());
         let partitions: Vec<Arc<HomePartition>> =
-            groups.into_iter().map(|group| HomePartition::new(group, rules, clock.clone(), nodes.clone())).collect();
+            groups.into_iter().map(|group| HomePartition::new(group, config, clock.clone(), nodes.clone())).collect();
         for home in &partitions {
-            home.was_alive(parts.alive_until.get(&home.id().0).copied().unwrap_or_default());
+            home.restore_alive_until(parts.alive_until.get(&home.id().0).copied().unwrap_or_default());
         }
-        for (partition, heard) in parts.remembered {
+        for (partition, entries) in parts.last_seen {
             if let Some(home) = partitions.get(usize::from(partition.0)) {
-                home.was_heard(heard, false);
+                home.merge_last_seen(entries, false);
             }
         }
         let homes = Homes::new(partitions.clone(), peers.clone());
-        let home_sync = HomeSync::new(homes.clone(), sockets.clone(), clock.clone());
+        let home_sync = HomeSync::new(homes.clone(), registry.clone(), clock.clone());
         let node = Arc::new(Node {
             clock,
             presence,
             limits: limits.clone(),
             homes: homes.clone(),
-            sockets,
+            registry,
             nodes: nodes.clone(),
             admission: Admission::default(),
             connect_queue: ConnectQueue::new(limits.connects_in_flight),
@@ -142,16 +142,16 @@ impl AssembledNode {
             panic!("the supervisor exited unexpectedly");
         };
         let of_rooms = node.clone();
-        let looking_after_rooms = move || look_after_rooms(of_rooms.clone());
+        let maintenance = move || maintain_rooms(of_rooms.clone());
         let (for_grace, for_losses) = (node.clone(), node.clone());
         let tasks = vec![
             spawn_critical("supervising partitions", &on_fatal, supervising),
             spawn_critical("advancing timers", &on_fatal, tick(node.clone(), home_sync.clone())),
-            spawn_supervised("maintaining rooms", looking_after_rooms),
+            spawn_supervised("maintaining rooms", maintenance),
             spawn_supervised("polling members in their grace period", move || for_grace.clone().poll_grace_members()),
             spawn_supervised("tracking lost nodes", move || for_losses.clone().track_node_losses()),
-            spawn_critical("sampling statistics", &on_fatal, recent_figures::keep(node.clone())),
-            spawn_critical("checking leader leases", &on_fatal, look_for_quorums(node.clone())),
+            spawn_critical("sampling statistics", &on_fatal, recent_stats::run(node.clone())),
+            spawn_critical("checking leader leases", &on_fatal, check_quorums(node.clone())),
             spawn_critical("watching the placement", &on_fatal, follow_placement(node.clone(), peers.clone())),
             spawn_critical(
                 "watching quorum connectivity",
@@ -160,8 +160,8 @@ impl AssembledNode {
             ),
             spawn_critical("watching for isolation", &on_fatal, draining::watch_isolation(node.clone(), peers.clone())),
             spawn_critical("watching for a drain", &on_fatal, draining::watch_drain(node.clone(), peers)),
-            spawn_critical("replicating last-seen times", &on_fatal, tell_heard(node.clone())),
-            spawn_critical("deleting expired data", &on_fatal, expiring::drop_expired(partitions)),
+            spawn_critical("replicating last-seen times", &on_fatal, send_last_seen(node.clone())),
+            spawn_critical("deleting expired data", &on_fatal, expiry::drop_expired(partitions)),
         ];
         Ok(Self { node, home_sync, nodes, on_fatal, supervisor, tasks: Mutex::new(tasks) })
     }
@@ -177,14 +177,14 @@ impl AssembledNode {
 }
 
 /// Checks at intervals whether each partition can receive liveness signals.
-async fn look_for_quorums(node: Arc<Node>) {
-    let mut looks = tokio::time::interval(Duration::from_millis(QUORUM_LOOK_MS));
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+async fn check_quorums(node: Arc<Node>) {
+    let mut ticks = tokio::time::interval(Duration::from_millis(QUORUM_CHECK_MS));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        looks.tick().await;
-        let looking =
-            node.homes.partitions().iter().map(|p| p.guard_async("checking the leader lease", p.look_for_quorum()));
-        join_all(looking).await;
+        ticks.tick().await;
+        let checks =
+            node.homes.partitions().iter().map(|p| p.guard_async("checking the leader lease", p.check_quorum()));
+        join_all(checks).await;
     }
 }
 
@@ -202,12 +202,12 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
 }
 
 /// Maintains the rooms of this node at intervals.
-async fn look_after_rooms(node: Arc<Node>) {
-    let mut looks = tokio::time::interval(Duration::from_millis(ROOMS_LOOK_MS));
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+async fn maintain_rooms(node: Arc<Node>) {
+    let mut ticks = tokio::time::interval(Duration::from_millis(ROOMS_CHECK_MS));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        looks.tick().await;
-        node.look_after_rooms();
+        ticks.tick().await;
+        node.maintain_rooms();
     }
 }
 
@@ -242,11 +242,11 @@ async fn follow_majority(home_sync: Arc<HomeSync>, peers: Arc<PeerNodes>) {
 }
 
 /// Periodically sends last-seen times to the replicas of the partitions that this node leads.
-async fn tell_heard(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(crate::bounds::LAST_HEARD_EVERY_MS));
+async fn send_last_seen(node: Arc<Node>) {
+    let mut ticks = tokio::time::interval(Duration::from_millis(crate::limits::LAST_SEEN_INTERVAL_MS));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        node.homes.tell_heard();
+        node.homes.replicate_last_seen();
     }
 }

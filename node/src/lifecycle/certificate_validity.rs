@@ -67,10 +67,10 @@ fn rfc_3339(unix_s: u64) -> String {
 }
 
 /// Verifies a chain like a handshake, except for the host name. Errors about dates are left to [`Validity::check`].
-fn verify(chain: &[CertificateDer<'_>], authorities: &[CertificateDer<'_>]) -> Result<(), rustls::Error> {
+fn verify(chain: &[CertificateDer<'_>], ca_certificates: &[CertificateDer<'_>]) -> Result<(), rustls::Error> {
     let (own, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(authorities.iter().cloned());
+    roots.add_parsable_certificates(ca_certificates.iter().cloned());
     let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
     let own = ParsedCertificate::try_from(own)?;
     match verify_server_cert_signed_by_trust_anchor(&own, &roots, intermediates, UnixTime::now(), algorithms) {
@@ -134,14 +134,14 @@ impl Validity {
         Self { kind, file: file.to_owned(), certificates: Certificate::parse_all(chain), untrusted: None }
     }
 
-    /// Also requires that `chain` leads to one of the `authorities` in `file`.
+    /// Also requires that `chain` leads to one of the `ca_certificates` in `file`.
     pub(crate) fn verified(
         self,
         chain: &[CertificateDer<'_>],
         file: &Path,
-        authorities: &[CertificateDer<'_>],
+        ca_certificates: &[CertificateDer<'_>],
     ) -> Self {
-        let untrusted = verify(chain, authorities).err().map(|error| {
+        let untrusted = verify(chain, ca_certificates).err().map(|error| {
             format!(
                 "{}: {} is not trusted by peer.authorities in {} ({error}): add its CA there on every node first, and put any \
                  intermediate certificates after the node's own",
@@ -153,10 +153,10 @@ impl Validity {
         Self { untrusted, ..self }
     }
 
-    /// The validity of the CA certificate that this chain depends on, among the `authorities` in `file`. Other entries do not count:
+    /// The validity of the CA certificate that this chain depends on, among the `ca_certificates` in `file`. Other entries do not count:
     /// a retired CA in the bundle must not block a renewal. If several could be the issuer, or none, the best one counts.
-    pub(crate) fn of_issuer(&self, file: &Path, authorities: &[impl AsRef<[u8]>], now_s: u64) -> Self {
-        let best = Certificate::parse_all(authorities).into_iter().max_by_key(|ca| {
+    pub(crate) fn of_issuer(&self, file: &Path, ca_certificates: &[impl AsRef<[u8]>], now_s: u64) -> Self {
+        let best = Certificate::parse_all(ca_certificates).into_iter().max_by_key(|ca| {
             let is_issuer = self.certificates.iter().any(|certificate| certificate.issuer == ca.subject);
             (is_issuer, (ca.not_before_s..=ca.not_after_s).contains(&now_s), ca.not_after_s)
         });
@@ -196,8 +196,8 @@ impl Validity {
 
     /// The warning that is due at `now_s`. Its text does not depend on `now_s`, so it is logged only once.
     pub(crate) fn warning(&self, now_s: u64) -> Option<(WarningCode, String)> {
-        if let Err(outside) = self.check_dates(now_s) {
-            return Some((WarningCode::CertificateExpired, outside.detail));
+        if let Err(invalid) = self.check_dates(now_s) {
+            return Some((WarningCode::CertificateExpired, invalid.detail));
         }
         let expiring = self.first_to_expire().filter(|certificate| certificate.not_after_s <= now_s + WARN_BEFORE_S)?;
         let detail = format!("{} expires at {}: renew it", self.name(expiring), rfc_3339(expiring.not_after_s));

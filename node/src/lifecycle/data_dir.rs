@@ -15,14 +15,14 @@ use std::{
 /// Access for the owner only.
 const OWNER_ONLY: u32 = 0o700;
 /// The access of the group and of all other OS users.
-const OTHERS: u32 = 0o077;
+const GROUP_AND_OTHER: u32 = 0o077;
 /// The access of all other OS users, without the group.
-const EVERYBODY: u32 = 0o007;
+const OTHER: u32 = 0o007;
 /// The sticky bit: set on directories that several OS users use, such as `/tmp`.
-const SHARED: u32 = 0o1000;
+const STICKY_BIT: u32 = 0o1000;
 
 /// The files and directories in a node's data directory.
-const OF_A_NODE: [&str; 10] = [
+const NODE_FILES: [&str; 10] = [
     "alive-until",
     "auth.key",
     "cluster.key",
@@ -35,12 +35,12 @@ const OF_A_NODE: [&str; 10] = [
     "watermark",
 ];
 /// The extension of a file while it is being written. It replaces the extension that the file has later.
-const UNFINISHED: &str = ".new";
+const TEMP_SUFFIX: &str = ".new";
 /// A directory that file systems create at their root.
-const OF_THE_SYSTEM: &str = "lost+found";
+const LOST_AND_FOUND: &str = "lost+found";
 
 /// Makes sure that only the owner can use the files that this process creates from now on, including those created by libraries.
-pub fn make_all_private() {
+pub fn set_private_umask() {
     let before = process::umask(Mode::RWXG | Mode::RWXO);
     process::umask(before | Mode::RWXG | Mode::RWXO);
 }
@@ -50,8 +50,8 @@ pub fn make_all_private() {
 /// # Errors
 /// The directory does not exist and cannot be created.
 pub(crate) fn prepare(path: &Path) -> io::Result<()> {
-    let left_open = prepare_for(path, is_of_a_node)?;
-    left_open.into_iter().for_each(|why| tracing::warn!("{why}"));
+    let warning = prepare_for(path, is_node_file)?;
+    warning.into_iter().for_each(|why| tracing::warn!("{why}"));
     Ok(())
 }
 
@@ -77,12 +77,13 @@ pub(crate) fn check(path: &Path) -> io::Result<()> {
 /// The directory does not exist and cannot be created.
 pub fn prepare_cluster(path: &Path) -> io::Result<Option<String>> {
     let is_node = |name: &str| name.strip_prefix('n').is_some_and(|number| number.parse::<u16>().is_ok());
-    prepare_for(path, |name| is_node(name) || is_of_a_node(name))
+    prepare_for(path, |name| is_node(name) || is_node_file(name))
 }
 
-fn is_of_a_node(name: &str) -> bool {
-    let is_begun = |known: &str| name.strip_suffix(UNFINISHED) == Some(known.strip_suffix(".key").unwrap_or(known));
-    OF_A_NODE.iter().any(|known| *known == name || is_begun(known))
+fn is_node_file(name: &str) -> bool {
+    let is_temp_file =
+        |known: &str| name.strip_suffix(TEMP_SUFFIX) == Some(known.strip_suffix(".key").unwrap_or(known));
+    NODE_FILES.iter().any(|known| *known == name || is_temp_file(known))
 }
 
 fn prepare_for(path: &Path, is_ours: impl Fn(&str) -> bool) -> io::Result<Option<String>> {
@@ -91,44 +92,44 @@ fn prepare_for(path: &Path, is_ours: impl Fn(&str) -> bool) -> io::Result<Option
     }
     match DirBuilder::new().mode(OWNER_ONLY).create(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => {}
-        made => return made.map(|()| None),
+        created => return created.map(|()| None),
     }
-    Ok(close(path, is_ours).unwrap_or_else(|error| {
+    Ok(restrict(path, is_ours).unwrap_or_else(|error| {
         Some(format!(
             "other users of this machine may be able to read {}: {error}; restrict access{}",
             path.display(),
-            fs::metadata(path).map_or("", |metadata| how_to_close(&metadata))
+            fs::metadata(path).map_or("", |metadata| chmod_advice(&metadata))
         ))
     }))
 }
 
 /// Closes the directory and a node's files in it to other OS users. Returns the reason if the directory stays open.
-fn close(path: &Path, is_ours: impl Fn(&str) -> bool) -> io::Result<Option<String>> {
+fn restrict(path: &Path, is_ours: impl Fn(&str) -> bool) -> io::Result<Option<String>> {
     let names = fs::read_dir(path)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let (ours, foreign): (Vec<String>, Vec<String>) =
         names.collect::<io::Result<Vec<_>>>()?.into_iter().partition(|name| is_ours(name));
-    let foreign = foreign.into_iter().find(|name| name != OF_THE_SYSTEM);
-    let left_open = close_directory(path, foreign.as_deref())?;
+    let foreign = foreign.into_iter().find(|name| name != LOST_AND_FOUND);
+    let warning = restrict_directory(path, foreign.as_deref())?;
     // Operators sometimes share keys on purpose. Keys that other OS users can read cause a warning of their own.
     ours.iter().filter(|name| !name.ends_with(".key")).try_for_each(|name| {
         let path = path.join(name);
-        close_all(&path, fs::metadata(&path)) // not `symlink_metadata`: the database may be a link to another disk
+        restrict_recursively(&path, fs::metadata(&path)) // not `symlink_metadata`: the database may be a link to another disk
     })?;
-    Ok(left_open)
+    Ok(warning)
 }
 
-fn close_directory(path: &Path, foreign: Option<&str>) -> io::Result<Option<String>> {
+fn restrict_directory(path: &Path, foreign: Option<&str>) -> io::Result<Option<String>> {
     let metadata = fs::metadata(path)?;
     let (shown, mode) = (path.display(), metadata.mode() & 0o7777);
-    if open_to(&metadata) == 0 {
+    if excess_permissions(&metadata) == 0 {
         return Ok(None);
     }
     let why = match foreign {
         _ if !is_own(&metadata) => "is owned by another user".to_owned(),
-        _ if mode & SHARED != 0 => "is a shared directory (sticky bit)".to_owned(),
+        _ if mode & STICKY_BIT != 0 => "is a shared directory (sticky bit)".to_owned(),
         Some(name) => format!("contains files that are not Rollcall's ({name})"),
         None => {
-            take_away(path, &metadata)?;
+            remove_access(path, &metadata)?;
             tracing::info!(
                 "tightened the permissions of {shown}, which was accessible to other users of this machine (mode {mode:o})"
             );
@@ -138,12 +139,12 @@ fn close_directory(path: &Path, foreign: Option<&str>) -> io::Result<Option<Stri
     Ok(Some(format!(
         "{shown} is accessible to other users of this machine (mode {mode:o}) and was left unchanged because it \
          {why}: give Rollcall a dedicated directory (node.data_dir), or restrict access{}",
-        how_to_close(&metadata)
+        chmod_advice(&metadata)
     )))
 }
 
 /// Restricts access to a file, or a directory with everything in it, if it belongs to this process's user. Does not follow links.
-fn close_all(path: &Path, metadata: io::Result<Metadata>) -> io::Result<()> {
+fn restrict_recursively(path: &Path, metadata: io::Result<Metadata>) -> io::Result<()> {
     let metadata = match metadata {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()), // a running node has removed it in the meantime
         metadata => metadata?,
@@ -154,14 +155,14 @@ fn close_all(path: &Path, metadata: io::Result<Metadata>) -> io::Result<()> {
     if metadata.is_dir() {
         fs::read_dir(path)?.try_for_each(|entry| {
             let entry = entry?;
-            close_all(&entry.path(), entry.metadata())
+            restrict_recursively(&entry.path(), entry.metadata())
         })?;
     }
-    if open_to(&metadata) == 0 { Ok(()) } else { take_away(path, &metadata) }
+    if excess_permissions(&metadata) == 0 { Ok(()) } else { remove_access(path, &metadata) }
 }
 
-fn take_away(path: &Path, metadata: &Metadata) -> io::Result<()> {
-    fs::set_permissions(path, Permissions::from_mode(metadata.mode() & 0o7777 & !OTHERS))
+fn remove_access(path: &Path, metadata: &Metadata) -> io::Result<()> {
+    fs::set_permissions(path, Permissions::from_mode(metadata.mode() & 0o7777 & !GROUP_AND_OTHER))
 }
 
 /// Whether the file belongs to this process's user.
@@ -171,12 +172,12 @@ pub(crate) fn is_own(metadata: &Metadata) -> bool {
 
 /// The access that others have and should not. A file of another OS user is shared with this process through its group, so the group's
 /// access is intended.
-pub(crate) fn open_to(metadata: &Metadata) -> u32 {
-    metadata.mode() & if is_own(metadata) { OTHERS } else { EVERYBODY }
+pub(crate) fn excess_permissions(metadata: &Metadata) -> u32 {
+    metadata.mode() & if is_own(metadata) { GROUP_AND_OTHER } else { OTHER }
 }
 
 /// What an operator should do, as the continuation of "restrict access". The advice must not take Rollcall's own access away.
-pub(crate) fn how_to_close(metadata: &Metadata) -> &'static str {
+pub(crate) fn chmod_advice(metadata: &Metadata) -> &'static str {
     if is_own(metadata) {
         " to its owner (chmod go-rwx)"
     } else {

@@ -3,7 +3,7 @@
 //! Clients are instructed to connect to another node, and reconnect with jitter. The only node of a cluster never sends its clients away.
 
 use crate::{
-    bounds::{DRAIN_BATCH, DRAIN_BATCH_MS, DRAIN_WAIT_MS, ISOLATED_AFTER_MS, RETURN_SPREAD_MS, TICK_MS},
+    limits::{DRAIN_BATCH, DRAIN_BATCH_MS, DRAIN_WAIT_MS, ISOLATED_AFTER_MS, RECONNECT_JITTER_MS, TICK_MS},
     node::Node,
     peers::PeerNodes,
 };
@@ -40,11 +40,11 @@ pub async fn watch_isolation(node: Arc<Node>, peers: Arc<PeerNodes>) {
             continue;
         }
         tracing::warn!(
-            connections = node.sockets.count(),
+            connections = node.registry.count(),
             "isolated from the cluster; disconnecting clients so that they reconnect to other nodes"
         );
         node.admission.set_isolated(true);
-        node.sockets.goodbye_all(GoodbyeReason::Isolated, crate::token::jitter(RETURN_SPREAD_MS));
+        node.registry.goodbye_all(GoodbyeReason::Isolated, crate::token::jitter(RECONNECT_JITTER_MS));
         if reaches_majority.wait_for(|reaches_majority| *reaches_majority).await.is_err() {
             return;
         }
@@ -58,7 +58,7 @@ pub async fn watch_drain(node: Arc<Node>, peers: Arc<PeerNodes>) {
     let mut placement = peers.links().placement();
     let this = peers.this().clone();
     let was_member = AtomicBool::new(false);
-    let emptied = move |placement: &Arc<rollcall_presence::Placement>| {
+    let is_draining = move |placement: &Arc<rollcall_presence::Placement>| {
         let leaves = |m: &rollcall_presence::Member| {
             matches!(m.state, MemberState::Draining | MemberState::Drained | MemberState::Removing)
         };
@@ -74,16 +74,16 @@ pub async fn watch_drain(node: Arc<Node>, peers: Arc<PeerNodes>) {
         }
     };
     loop {
-        if placement.wait_for(&emptied).await.is_err() {
+        if placement.wait_for(&is_draining).await.is_err() {
             return;
         }
         // `/readyz` says so already. Until load balancers have noticed, they send new clients here.
-        match timeout(node.admission.notice(), placement.wait_for(|placement| !emptied(placement))).await {
+        match timeout(node.admission.drain_delay(), placement.wait_for(|placement| !is_draining(placement))).await {
             Ok(Ok(_)) => continue, // the node was only about to join
             Ok(Err(_)) => return,
             Err(_) => {}
         }
-        tracing::info!(connections = node.sockets.count(), "this node is draining; moving clients to other nodes");
+        tracing::info!(connections = node.registry.count(), "this node is draining; moving clients to other nodes");
         node.admission.set_draining(true);
         let leads_nothing = async {
             while node.homes.partitions().iter().any(|p| matches!(p.role(), Role::Leader { .. })) {
@@ -93,12 +93,12 @@ pub async fn watch_drain(node: Arc<Node>, peers: Arc<PeerNodes>) {
         if timeout(Duration::from_millis(DRAIN_WAIT_MS), leads_nothing).await.is_err() {
             tracing::warn!("this node still leads partitions; moving its clients to other nodes anyway");
         }
-        for batch in node.sockets.outboxes().chunks(DRAIN_BATCH) {
-            let after = crate::token::jitter(RETURN_SPREAD_MS);
+        for batch in node.registry.outboxes().chunks(DRAIN_BATCH) {
+            let after = crate::token::jitter(RECONNECT_JITTER_MS);
             batch.iter().for_each(|outbox| outbox.goodbye(GoodbyeReason::Drain, after()));
             sleep(Duration::from_millis(DRAIN_BATCH_MS)).await;
         }
-        if placement.wait_for(|placement| !emptied(placement)).await.is_err() {
+        if placement.wait_for(|placement| !is_draining(placement)).await.is_err() {
             return;
         }
         node.admission.set_draining(false);

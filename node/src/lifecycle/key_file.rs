@@ -32,11 +32,11 @@ impl KeyFileError {
 ///
 /// # Errors
 /// [`KeyFileError`] naming the file.
-pub fn read_or_make(path: &Path) -> Result<Vec<u8>, KeyFileError> {
+pub fn read_or_create(path: &Path) -> Result<Vec<u8>, KeyFileError> {
     let failed = |source| KeyFileError { path: path.to_owned(), source };
     match std::fs::read(path) {
         Ok(content) => Ok(content),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => make(path).map_err(failed),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => create(path).map_err(failed),
         Err(error) => Err(failed(error)),
     }
 }
@@ -50,30 +50,30 @@ pub fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
 }
 
 /// The directory of `path`. A bare name has an empty parent.
-fn folder_of(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+fn parent_dir(path: &Path) -> &Path {
+    path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-fn make(path: &Path) -> io::Result<Vec<u8>> {
+fn create(path: &Path) -> io::Result<Vec<u8>> {
     let mut key = [0u8; KEY_BYTES];
     getrandom::fill(&mut key).map_err(io::Error::other)?;
     let mut content: Vec<u8> = key.iter().flat_map(|byte| format!("{byte:02x}").into_bytes()).collect();
     content.push(b'\n');
-    let unfinished = path.with_extension("new");
-    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(&unfinished)?;
+    let temp_path = path.with_extension("new");
+    let mut file = OpenOptions::new().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(&temp_path)?;
     file.write_all(&content)?;
     file.sync_all()?;
     // A hard link does not replace an existing file, so a key that another process has created in the meantime stays.
-    let linked = std::fs::hard_link(&unfinished, path);
-    std::fs::remove_file(&unfinished)?;
+    let linked = std::fs::hard_link(&temp_path, path);
+    std::fs::remove_file(&temp_path)?;
     match linked {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }
-    File::open(folder_of(path))?.sync_all()?;
-    let mut made = Vec::new();
-    File::open(path)?.read_to_end(&mut made)?;
-    Ok(made)
+    File::open(parent_dir(path))?.sync_all()?;
+    let mut stored = Vec::new();
+    File::open(path)?.read_to_end(&mut stored)?;
+    Ok(stored)
 }
 
 #[cfg(test)]
@@ -83,13 +83,13 @@ mod tests {
 
     #[test]
     fn a_key_is_made_once_and_is_the_owners_alone() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("auth.key");
-        let made = read_or_make(&path).unwrap();
-        assert_eq!(made.len(), 65);
-        assert!(made[..64].iter().all(u8::is_ascii_hexdigit));
-        assert_eq!(read_or_make(&path).unwrap(), made);
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("auth.key");
+        let stored = read_or_create(&path).unwrap();
+        assert_eq!(stored.len(), 65);
+        assert!(stored[..64].iter().all(u8::is_ascii_hexdigit));
+        assert_eq!(read_or_create(&path).unwrap(), stored);
         assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1, "nothing half-made is left");
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "nothing half-made is left");
     }
 }

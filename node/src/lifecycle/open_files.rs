@@ -6,18 +6,18 @@ use rollcall_config::Limits;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Files that are kept for the node itself if there are enough: for the store, links to other nodes, and the operators' address.
-const OWN_FILES: u64 = 1_024;
+const RESERVED_FILES: u64 = 1_024;
 
 /// Raises the limit as far as the system allows. Returns the new limit.
 pub fn raise() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit { current: limit.maximum, maximum: limit.maximum };
     let _ = setrlimit(Resource::Nofile, raised); // if it is rejected, the soft limit stays, and is returned
-    most()
+    current_limit()
 }
 
 /// How many files this process may open now.
-pub(crate) fn most() -> u64 {
+pub(crate) fn current_limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn fit(limits: &mut Limits) -> u32 {
 
 /// How many of `files` clients may use.
 fn for_clients(files: u64) -> u32 {
-    u32::try_from(files - OWN_FILES.min(files / 4)).unwrap_or(u32::MAX)
+    u32::try_from(files - RESERVED_FILES.min(files / 4)).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

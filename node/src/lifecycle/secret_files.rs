@@ -1,6 +1,6 @@
 //! The secret files that the settings name, and a warning if other OS users of this machine can use them.
 
-use super::data_dir::{how_to_close, is_own, open_to};
+use super::data_dir::{chmod_advice, excess_permissions, is_own};
 use rollcall_api::CertificateFiles;
 use rollcall_config::{Algorithm, Auth, Scope, Settings};
 use std::{
@@ -10,9 +10,9 @@ use std::{
 };
 
 /// Reading and writing: a user that can write a key can replace it.
-const USABLE: u32 = 0o066;
+const READ_WRITE_BITS: u32 = 0o066;
 /// Entering a directory. Without it, nothing in the directory can be opened.
-const ENTERED: u32 = 0o011;
+const EXECUTE_BITS: u32 = 0o011;
 
 /// The file of the key `local`, if the settings need it.
 pub(crate) fn local_key(settings: &Settings) -> Option<PathBuf> {
@@ -39,10 +39,10 @@ pub(crate) fn certificate_files(settings: &Settings) -> Option<CertificateFiles>
 }
 
 /// Warns of each secret file that other OS users can use. Public keys are not checked.
-pub(crate) fn warn_of_open_ones(settings: &Settings) {
+pub(crate) fn warn_if_exposed(settings: &Settings) {
     let signing = settings.auth.keys.iter().filter(|key| key.algorithm == Algorithm::HS256).map(|key| key.file.clone());
-    let proving = settings.cluster.key_file.clone().unwrap_or_else(|| settings.node.data_dir.join("cluster.key"));
-    let mut files: Vec<PathBuf> = signing.chain(local_key(settings)).chain([proving]).collect();
+    let cluster_key = settings.cluster.key_file.clone().unwrap_or_else(|| settings.node.data_dir.join("cluster.key"));
+    let mut files: Vec<PathBuf> = signing.chain(local_key(settings)).chain([cluster_key]).collect();
     files.extend(settings.cluster.old_key_file.clone());
     files.extend(certificate_files(settings).map(|files| files.private_key));
     files.extend(settings.peer.private_key.clone());
@@ -52,27 +52,27 @@ pub(crate) fn warn_of_open_ones(settings: &Settings) {
     for file in files {
         // A missing file is reported where it is needed.
         let Ok(metadata) = fs::metadata(&file) else { continue };
-        if is_in_closed_folder(&file) {
+        if is_in_private_dir(&file) {
             continue;
         }
-        if let Some(why) = why_open(&file, &metadata) {
+        if let Some(why) = exposure_warning(&file, &metadata) {
             tracing::warn!("{why}");
         }
     }
 }
 
 /// Whether other OS users cannot enter the directory of `file`.
-fn is_in_closed_folder(file: &Path) -> bool {
-    let folder = fs::canonicalize(file).ok().and_then(|file| fs::metadata(file.parent()?).ok());
-    folder.is_some_and(|folder| is_own(&folder) && open_to(&folder) & ENTERED == 0)
+fn is_in_private_dir(file: &Path) -> bool {
+    let dir = fs::canonicalize(file).ok().and_then(|file| fs::metadata(file.parent()?).ok());
+    dir.is_some_and(|dir| is_own(&dir) && excess_permissions(&dir) & EXECUTE_BITS == 0)
 }
 
 /// The warning about a key file, if other OS users can use it.
-fn why_open(file: &Path, metadata: &Metadata) -> Option<String> {
-    let (file, mode, how) = (file.display(), metadata.mode() & 0o777, how_to_close(metadata));
+fn exposure_warning(file: &Path, metadata: &Metadata) -> Option<String> {
+    let (file, mode, how) = (file.display(), metadata.mode() & 0o777, chmod_advice(metadata));
     // By default, Kubernetes mounts a Secret as a file of root that all users can read.
     let secret = if is_own(metadata) { "" } else { "; a Kubernetes Secret needs `defaultMode: 0440` and `fsGroup`" };
-    (open_to(metadata) & USABLE != 0).then(|| {
+    (excess_permissions(metadata) & READ_WRITE_BITS != 0).then(|| {
         format!(
             "the key file {file} can be read or modified by other users of this machine (mode {mode:o}): restrict \
              access{how}{secret}. Rotate the key if it may have been exposed"
@@ -90,32 +90,35 @@ mod tests {
 
     #[test]
     fn a_key_file_in_a_folder_that_is_closed_to_others_is_closed() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("auth.key");
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("auth.key");
         fs::write(&file, "x").unwrap();
         let closed = |mode| {
-            fs::set_permissions(folder.path(), Permissions::from_mode(mode)).unwrap();
-            is_in_closed_folder(&file)
+            fs::set_permissions(dir.path(), Permissions::from_mode(mode)).unwrap();
+            is_in_private_dir(&file)
         };
         assert_eq!([closed(0o700), closed(0o711), closed(0o755)], [true, false, false]);
     }
 
     #[test]
     fn advice_on_a_key_file_leaves_rollcall_its_own_access() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("auth.key");
-        let told = |mode| {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("auth.key");
+        let warning = |mode| {
             fs::set_permissions(&file, Permissions::from_mode(mode)).unwrap();
-            why_open(&file, &fs::metadata(&file).unwrap())
+            exposure_warning(&file, &fs::metadata(&file).unwrap())
         };
         fs::write(&file, "x").unwrap();
-        assert_eq!(told(0o600), None);
-        assert!(told(0o640).unwrap().contains("chmod go-rwx"));
+        assert_eq!(warning(0o600), None);
+        assert!(warning(0o640).unwrap().contains("chmod go-rwx"));
         if chown(&file, Some(12_345), None).is_err() {
             eprintln!("NOT RUN: only root can give a file away");
             return;
         }
-        assert_eq!(told(0o440), None, "its group is how this account reads it");
-        assert!(told(0o644).is_some_and(|told| told.contains("chmod o-rwx") && told.contains("defaultMode: 0440")));
+        assert_eq!(warning(0o440), None, "its group is how this account reads it");
+        assert!(
+            warning(0o644)
+                .is_some_and(|warning| warning.contains("chmod o-rwx") && warning.contains("defaultMode: 0440"))
+        );
     }
 }

@@ -1,18 +1,17 @@
 //! Starts a node in the order keys, store, groups, actors and API, and serves until it is stopped.
 
-mod stopping;
+mod shutdown;
 
 use super::{
     alive,
     assembly::{AssembledNode, NodeParts},
     certificate_validity::InvalidCertificate,
     certificates::{self, CertificatesInUse},
+    cluster_key::{self, ClusterKeyError, ClusterSecrets},
     data_dir,
     key_file::{self, KeyFileError},
-    link_guard::{self, ClusterKeyError, ClusterSecrets},
-    open_files,
-    reloading::{FileStamps, Reloader, SettingsSource},
-    remembered,
+    last_seen_file, open_files,
+    reload::{FileStamps, Reloader, SettingsSource},
     secret_files::{self, local_key},
     signals,
     welcome::WelcomeText,
@@ -113,13 +112,13 @@ impl ServeError {
 pub async fn run(settings: Settings, source: SettingsSource) -> Result<(), ServeError> {
     let signals::Signals { mut stop, reload } = signals::listen().map_err(ServeError::Signals)?;
     let started = tokio::select! {
-        started = start_from(settings, source.asked_by(reload), Environment::default()) => started?,
+        started = start_from(settings, source.triggered_by(reload), Environment::default()) => started?,
         _ = stop.changed() => return Ok(()),
     };
     tokio::select! {
-        () = started.served() => {}
+        () = started.listener_exited() => {}
         _ = stop.changed() => tokio::select! {
-            () = started.is_noticed() => {}
+            () = started.wait_shutdown_delay() => {}
             _ = stop.changed() => {}
         },
     }
@@ -138,10 +137,10 @@ pub struct RunningNode {
     shutdown_delay: Duration,
     stopping: watch::Sender<bool>,
     /// The file for the times when sessions were last seen.
-    remembered: PathBuf,
+    seen_file: PathBuf,
     /// The tasks that serve clients and operators. Each ends once it has served its last request.
     serving: Vec<JoinHandle<()>>,
-    tending: Vec<JoinHandle<()>>,
+    tasks: Vec<JoinHandle<()>>,
 }
 
 /// Starts a node. It serves when this returns.
@@ -166,14 +165,14 @@ pub async fn start_within(settings: Settings, surroundings: Environment) -> Resu
 /// # Errors
 /// Every [`ServeError`] that a start could return for them, and those that a start only warns of.
 pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> {
-    let mut wrong = Vec::new();
-    let mut note = |checked: Result<(), ServeError>| wrong.extend(checked.err());
+    let mut errors = Vec::new();
+    let mut note = |checked: Result<(), ServeError>| errors.extend(checked.err());
     let path = settings.node.data_dir.display().to_string();
     note(data_dir::check(&settings.node.data_dir).map_err(|source| ServeError::DataDir { path, source }));
     note(check_signing_keys(settings));
-    let cluster_keys = link_guard::check(settings);
+    let cluster_keys = cluster_key::check(settings);
     let warnings =
-        cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| link_guard::key_weaknesses(settings, keys)));
+        cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| cluster_key::key_weaknesses(settings, keys)));
     let mut warnings = warnings.ok().flatten().unwrap_or_default();
     warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
     note(cluster_keys.map(drop).map_err(ServeError::from));
@@ -188,12 +187,12 @@ pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> 
         note(validity.check(certificates::now_s()).map_err(ServeError::from));
         warnings.extend(validity.warning(certificates::now_s()).map(|(_, detail)| detail));
     }
-    if wrong.is_empty() { Ok(warnings) } else { Err(wrong) }
+    if errors.is_empty() { Ok(warnings) } else { Err(errors) }
 }
 
 fn check_signing_keys(settings: &Settings) -> Result<(), ServeError> {
     let local = match (local_key(settings), &settings.auth.key_file) {
-        (Some(made_at_first), None) if !made_at_first.exists() => None,
+        (Some(generated), None) if !generated.exists() => None,
         (file, _) => file.map(|file| key_file::read(&file)).transpose()?,
     };
     if local.is_some() || !settings.auth.keys.is_empty() {
@@ -217,12 +216,12 @@ struct Secrets {
 
 impl Secrets {
     /// Reads all files that the settings name. Generates the keys for which they name none.
-    fn read_or_make(settings: &Settings, source: &SettingsSource) -> Result<Self, ServeError> {
+    fn read_or_create(settings: &Settings, source: &SettingsSource) -> Result<Self, ServeError> {
         let local = match (local_key(settings), &settings.auth.key_file) {
-            (Some(file), None) => Some(key_file::read_or_make(&file)?),
+            (Some(file), None) => Some(key_file::read_or_create(&file)?),
             (file, _) => file.map(|file| key_file::read(&file)).transpose()?,
         };
-        let cluster_keys = ClusterSecrets::read_or_make(settings)?;
+        let cluster_keys = ClusterSecrets::read_or_create(settings)?;
         let seen = FileStamps::of(source, settings);
         let keys = Keys::load(&settings.auth, local.as_deref());
         let keys = keys.map_err(|error| error.with_local_path(local_key(settings).as_deref()))?;
@@ -246,32 +245,33 @@ async fn start_from(
     let data_dir = settings.node.data_dir.clone();
     data_dir::prepare(&data_dir)
         .map_err(|source| ServeError::DataDir { path: data_dir.display().to_string(), source })?;
-    secret_files::warn_of_open_ones(&settings);
+    secret_files::warn_if_exposed(&settings);
     let Secrets { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen } =
-        Secrets::read_or_make(&settings, &source)?;
+        Secrets::read_or_create(&settings, &source)?;
     let (listener, http, ops) = listeners(&settings).await?;
     let advertised = settings.http.advertise.clone().unwrap_or_else(|| http.clone());
     let options = options(&settings, name.clone(), advertised.clone(), &cluster_keys, peer_tls).await?;
-    for weakness in link_guard::weaknesses(&settings, &cluster_keys, options.peer_listen) {
+    for weakness in cluster_key::weaknesses(&settings, &cluster_keys, options.peer_listen) {
         tracing::warn!("{weakness}");
     }
-    let starting = answer_meanwhile(&listener, ops.as_ref(), certificates.as_ref(), &settings.http.allowed_origins);
+    let starting = serve_while_starting(&listener, ops.as_ref(), certificates.as_ref(), &settings.http.allowed_origins);
     let (cluster, assembled, keys, cluster_settings) = tokio::select! {
         assembled = assemble(&settings, options, keys, surroundings) => assembled?,
         never = starting => match never {},
     };
     let node = assembled.node.clone();
-    node.admission.set_notice_ms(settings.http.shutdown_delay_ms);
+    node.admission.set_drain_delay_ms(settings.http.shutdown_delay_ms);
     let peer = settings.peer.advertise.clone().unwrap_or_else(|| cluster.peer_addr().to_string());
-    let view = ClusterView::new(cluster.identity().cluster_id.clone(), advertised, peer).of_data(data_dir.clone());
+    let view =
+        ClusterView::new(cluster.identity().cluster_id.clone(), advertised, peer).with_data_dir(data_dir.clone());
     let service = NodeService::new(node.clone(), view, cluster.clone()).with_webhooks(webhooks.clone());
     let api = api(&settings, sockets_max, service.with_certificates(in_use.clone()), &keys, certificates.clone());
     node.admission.set_starting(true);
     let (stopping, stopped) = watch::channel(false);
     let (mut serving, vital) = (Vec::new(), &assembled.on_fatal);
     if let Some(ops) = ops {
-        let answering = rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone()));
-        serving.push(spawn_critical("serving operators", vital, answering));
+        let server = rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone()));
+        serving.push(spawn_critical("serving operators", vital, server));
     }
     serving.push(spawn_critical("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped))));
     let config = source.file().map(ToOwned::to_owned);
@@ -289,30 +289,30 @@ async fn start_from(
         seen,
         warnings: node.warnings.clone(),
     };
-    let mut tending = vec![spawn_supervised("reloading keys and certificates", move || reloading.clone().run())];
-    tending.push(cluster_settings.spawn());
-    if !settled(&node, &cluster, &cluster_settings).await {
-        tending.iter().for_each(JoinHandle::abort);
+    let mut tasks = vec![spawn_supervised("reloading keys and certificates", move || reloading.clone().run())];
+    tasks.push(cluster_settings.spawn());
+    if !wait_ready(&node, &cluster, &cluster_settings).await {
+        tasks.iter().for_each(JoinHandle::abort);
         assembled.stop();
         cluster.stop().await;
         return Err(StartError::Removed(data_dir).into());
     }
-    tending.extend(webhooks.start(&node).await);
+    tasks.extend(webhooks.start(&node).await);
     node.admission.set_starting(false);
     WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
-    tending.extend(tend_data_dir(&data_dir, &node));
-    let remembered = data_dir.join(remembered::FILE);
-    remembered::remove(&remembered);
+    tasks.extend(spawn_disk_tasks(&data_dir, &node));
+    let seen_file = data_dir.join(last_seen_file::FILE);
+    last_seen_file::remove(&seen_file);
     let shutdown_delay = Duration::from_millis(settings.http.shutdown_delay_ms);
-    Ok(RunningNode { http, node, cluster, assembled, api, shutdown_delay, stopping, remembered, serving, tending })
+    Ok(RunningNode { http, node, cluster, assembled, api, shutdown_delay, stopping, seen_file, serving, tasks })
 }
 
 /// Starts the tasks that maintain the data directory.
-fn tend_data_dir(data_dir: &std::path::Path, node: &Node) -> [JoinHandle<()>; 2] {
+fn spawn_disk_tasks(data_dir: &std::path::Path, node: &Node) -> [JoinHandle<()>; 2] {
     let (alive, homes) = (data_dir.join(alive::FILE), node.homes.clone());
     let (data_dir, warnings) = (data_dir.to_owned(), node.warnings.clone());
     [
-        spawn_supervised("updating the alive-until file", move || alive::keep(alive.clone(), homes.clone())),
+        spawn_supervised("updating the alive-until file", move || alive::run(alive.clone(), homes.clone())),
         spawn_supervised("monitoring disk space", move || disk_space::monitor(data_dir.clone(), warnings.clone())),
     ]
 }
@@ -337,7 +337,7 @@ fn api(
 }
 
 /// Responds to clients and operators that the node is alive and starting, for as long as this future is polled.
-async fn answer_meanwhile(
+async fn serve_while_starting(
     clients: &TcpListener,
     operators: Option<&TcpListener>,
     certificates: Option<&Arc<Certificates>>,
@@ -367,7 +367,7 @@ async fn assemble(
     let options = Options { policy: policy.subscribe(), ..options };
     let (fanout, lane) = (Arc::new(Fanout::default()), Arc::new(LaneServer::default()));
     let on_fatal = surroundings.on_fatal.clone().unwrap_or_else(exit_process);
-    let (before_transfer, fatal) = (Some(lane.handing_over()), Some(on_fatal.clone()));
+    let (before_transfer, fatal) = (Some(lane.transfer_hook()), Some(on_fatal.clone()));
     let surroundings = Environment { before_transfer, on_fatal: fatal, ..surroundings };
     let cluster = Cluster::start_with(options, fanout.clone(), lane.clone(), surroundings).await?;
     let clock: Arc<dyn Clock> = Arc::new(ClusterClock::new(cluster.clone()));
@@ -383,7 +383,7 @@ async fn assemble(
         presence: settings.presence.clone(),
         limits: settings.limits.clone(),
         effective: EffectiveSettings::initial(settings.presence.visibility),
-        remembered: remembered::read(&settings.node.data_dir.join(remembered::FILE)),
+        last_seen: last_seen_file::read(&settings.node.data_dir.join(last_seen_file::FILE)),
         on_fatal,
         alive_until: alive::read(&settings.node.data_dir.join(alive::FILE)),
     };
@@ -471,7 +471,7 @@ async fn options(
 /// Waits until every partition has a home and the placement has a leader, so that the commands in the welcome text work and the first
 /// status is correct. The wait is limited: a node that waits for others still reports where it listens. Returns `false` if the cluster
 /// says that this node was removed.
-async fn settled(node: &Node, cluster: &Cluster, cluster_settings: &ClusterSettings) -> bool {
+async fn wait_ready(node: &Node, cluster: &Cluster, cluster_settings: &ClusterSettings) -> bool {
     let mut removal = cluster.removal();
     let found = async {
         for partition in node.homes.partitions() {

@@ -26,9 +26,9 @@ pub(crate) struct Signals {
 pub(crate) fn listen() -> io::Result<Signals> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let mut hangup = signal(SignalKind::hangup())?;
-    let (told, stop) = watch::channel(false);
+    let (stop_sender, stop) = watch::channel(false);
     let reload = Arc::new(Notify::new());
-    let (asked, before) = (reload.clone(), terminals());
+    let (reload_trigger, before) = (reload.clone(), terminals());
     tokio::spawn(async move {
         loop {
             tokio::select! {
@@ -40,14 +40,14 @@ pub(crate) fn listen() -> io::Result<Signals> {
             if before != terminals() {
                 break;
             }
-            asked.notify_one();
+            reload_trigger.notify_one();
         }
-        let _ = told.send(true);
+        let _ = stop_sender.send(true);
         tokio::select! {
             _ = terminate.recv() => {}
             _ = interrupt.recv() => {}
         }
-        let _ = told.send(true);
+        let _ = stop_sender.send(true);
     });
     Ok(Signals { stop, reload })
 }

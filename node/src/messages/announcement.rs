@@ -35,7 +35,7 @@ pub struct ConnectionEntry {
     /// Whether its user blocks a watched user, or may do so.
     pub blocks: bool,
     /// When it was last seen.
-    pub heard_at: UnixMs,
+    pub last_contact: UnixMs,
 }
 
 /// A digest of a set of users.
@@ -73,7 +73,7 @@ pub struct ConnectionCorrection {
     /// Its number.
     pub number: u64,
     /// What the node must do.
-    pub what: ConnectionFix,
+    pub fix: ConnectionFix,
 }
 
 /// What the node must do about a connection.
@@ -86,7 +86,7 @@ pub enum ConnectionFix {
     /// Fetch its user's contacts again: those that it knows are outdated.
     Follow,
     /// Check again which users its user blocks.
-    Vet,
+    CheckBlocks,
 }
 
 /// The correction of a watched user.

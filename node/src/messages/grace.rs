@@ -8,7 +8,7 @@ use rollcall_presence::{
 
 /// The first protocol version with [`GraceRequest`], [`RoomRequest::Stopping`] and
 /// [`PeerMessage::SessionMoved`](super::peer::PeerMessage::SessionMoved).
-pub const RULES_WITH_GRACE_CHECKS: u16 = 5;
+pub const PROTOCOL_WITH_GRACE_CHECKS: u16 = 5;
 
 /// The device that rooms show for users who hide theirs.
 pub const HIDDEN_DEVICE: &str = "unknown";

@@ -1,10 +1,10 @@
 //! What nodes send each other: requests to homes, updates from homes, and the envelopes around them.
 
 pub mod announcement;
-pub mod everybody;
+pub mod change_feed;
 pub mod grace;
+pub mod leader_term;
 pub mod peer;
 pub mod request;
 pub mod room;
 pub mod settings;
-pub mod tenure;

@@ -5,9 +5,9 @@
 
 use super::{
     announcement::{AnnouncementDigest, AnnouncementPage, Corrections, HeldSession},
+    leader_term::LeaderTerm,
     request::{HomeError, HomeReply, HomeRequest, Update},
     settings::SettingsExchange,
-    tenure::Tenure,
 };
 use bincode::{Decode, Encode};
 use rollcall_cluster::backup::BackupPage;
@@ -19,14 +19,14 @@ const VERSION: u8 = 1;
 /// What an envelope contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum EnvelopeKind {
-    Question = 1,
+    Request = 1,
     Reply = 2,
     Message = 3,
 }
 
 /// A request to a node.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum PeerQuestion {
+pub enum PeerRequest {
     /// For the home of a partition.
     Home {
         /// The partition.
@@ -62,14 +62,14 @@ pub enum PeerQuestion {
     /// What the node reports about itself.
     Report,
     /// Gives the next home of a partition the times that only the current one knows.
-    HandOver {
+    Transfer {
         /// The partition.
         partition: PartitionId,
         /// When sessions were last seen.
-        heard: Vec<LastHeard>,
+        last_seen: Vec<SessionSeen>,
     },
     /// For a home that the sender cannot reach: the node passes it on, once.
-    Passed {
+    Relay {
         /// The home.
         to: NodeName,
         /// The partition.
@@ -99,14 +99,14 @@ pub enum PeerQuestion {
     /// Show or hide the devices of this user's members on this node, as the privacy setting is now. Available since
     /// [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
     RefreshRoomDevices(UserId),
-    /// The node's current warnings. Available since [`RULES_WITH_WARNINGS`].
+    /// The node's current warnings. Available since [`PROTOCOL_WITH_WARNINGS`].
     Warnings,
-    /// Exchanges reports of settings. Available since [`RULES_WITH_SETTINGS_REPORTS`](super::settings::RULES_WITH_SETTINGS_REPORTS).
+    /// Exchanges reports of settings. Available since [`PROTOCOL_WITH_SETTINGS_REPORTS`](super::settings::PROTOCOL_WITH_SETTINGS_REPORTS).
     Settings(SettingsExchange),
 }
 
 /// The first protocol version whose nodes report warnings.
-pub const RULES_WITH_WARNINGS: u16 = 5;
+pub const PROTOCOL_WITH_WARNINGS: u16 = 5;
 
 /// A warning of a node, with the fields that it has in the cluster status.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -130,7 +130,7 @@ pub struct SectionPage {
 
 /// Why a home gives no page of a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
-pub enum SectionFault {
+pub enum SectionError {
     /// Too many sections are being read here.
     Busy = 0,
     /// This node cannot confirm that it is the home, or no longer has a replica.
@@ -145,14 +145,14 @@ pub enum AnnouncementStep {
     /// The announcement begins. The node reads its state only after the response.
     Begin,
     /// One page of it.
-    Page(Tenure, AnnouncementPage),
+    Page(LeaderTerm, AnnouncementPage),
     /// The announcement is complete, except for connections from this number on.
-    End(Tenure, u64),
+    End(LeaderTerm, u64),
 }
 
 /// When a session was last seen.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct LastHeard {
+pub struct SessionSeen {
     /// The user.
     pub user: UserId,
     /// The session.
@@ -177,7 +177,7 @@ pub enum PeerReply {
     /// To `Announce` with `Begin`.
     Begun {
         /// The home.
-        tenure: Tenure,
+        leader_term: LeaderTerm,
         /// The number of the last batch sent to the node.
         number: u64,
         /// Whether the home could not confirm its lease.
@@ -188,7 +188,7 @@ pub enum PeerReply {
     /// To `Compare`.
     Compared {
         /// The home.
-        tenure: Tenure,
+        leader_term: LeaderTerm,
         /// The number of the last batch sent to the node.
         number: u64,
         /// Whether both know the same connections and watches.
@@ -201,7 +201,7 @@ pub enum PeerReply {
     /// To everything that needs no other response.
     Done,
     /// To `Section`.
-    Section(Result<SectionPage, SectionFault>),
+    Section(Result<SectionPage, SectionError>),
     /// To `Recent`.
     Recent(Vec<RecentPoint>),
     /// To `Warnings`.
@@ -251,14 +251,14 @@ pub struct NodeReport {
     /// Its resident memory.
     pub rss_bytes: Option<u64>,
     /// The partitions that it is the home of.
-    pub led: Vec<LedReport>,
+    pub led: Vec<LeaderReport>,
     /// The last entry applied by each of its replicas.
     pub applied: Vec<(PartitionId, u64)>,
 }
 
 /// A partition, as its home reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct LedReport {
+pub struct LeaderReport {
     /// The partition.
     pub id: PartitionId,
     /// The term.
@@ -286,18 +286,18 @@ pub enum PeerMessage {
     /// From a home to a node that holds sockets.
     UpdateBatch(UpdateBatch),
     /// The sender is now the home of a partition.
-    TakenUp {
+    TermStarted {
         /// The partition.
         partition: PartitionId,
         /// The home.
-        tenure: Tenure,
+        leader_term: LeaderTerm,
     },
     /// From a home to its replicas: when sessions were last seen.
-    Heard {
+    LastSeen {
         /// The partition.
         partition: PartitionId,
         /// The sessions and times.
-        heard: Vec<LastHeard>,
+        last_seen: Vec<SessionSeen>,
     },
     /// To the home of a partition, for its log: a request that it did not serve. Available since
     /// [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
@@ -310,7 +310,7 @@ pub enum PeerMessage {
         code: String,
     },
     /// A resumed session has joined or left a room on the sender, so the member of an older connection is obsolete. Available since
-    /// [`RULES_WITH_GRACE_CHECKS`](super::grace::RULES_WITH_GRACE_CHECKS).
+    /// [`PROTOCOL_WITH_GRACE_CHECKS`](super::grace::PROTOCOL_WITH_GRACE_CHECKS).
     SessionMoved {
         /// The room.
         room: RoomId,
@@ -325,19 +325,19 @@ pub struct UpdateBatch {
     /// The partition.
     pub partition: PartitionId,
     /// The leader term of the home.
-    pub tenure: Tenure,
+    pub leader_term: LeaderTerm,
     /// The number of this batch among those from this home to this node, so that a missing one is noticed.
     pub number: u64,
     /// The updates.
     pub updates: Vec<Update>,
 }
 
-fn seal(kind: EnvelopeKind, mut body: Vec<u8>) -> Vec<u8> {
+fn encode_envelope(kind: EnvelopeKind, mut body: Vec<u8>) -> Vec<u8> {
     body.extend([kind as u8, VERSION]);
     body
 }
 
-fn open<T: Decode<()>>(kind: EnvelopeKind, bytes: &[u8]) -> Option<T> {
+fn decode_envelope<T: Decode<()>>(kind: EnvelopeKind, bytes: &[u8]) -> Option<T> {
     let [body @ .., kind_found, version] = bytes else { return None };
     if *version != VERSION || *kind_found != kind as u8 {
         tracing::warn!(version, kind_found, "received a peer message of an unexpected version or kind");
@@ -348,53 +348,53 @@ fn open<T: Decode<()>>(kind: EnvelopeKind, bytes: &[u8]) -> Option<T> {
 
 /// Encodes a request: the value, then its kind and the version.
 #[must_use]
-pub fn seal_question(question: &PeerQuestion) -> Vec<u8> {
-    seal(EnvelopeKind::Question, codec::encode(question))
+pub fn encode_request(request: &PeerRequest) -> Vec<u8> {
+    encode_envelope(EnvelopeKind::Request, codec::encode(request))
 }
 
 /// Decodes a request.
 #[must_use]
-pub fn open_question(bytes: &[u8]) -> Option<PeerQuestion> {
-    open(EnvelopeKind::Question, bytes)
+pub fn decode_request(bytes: &[u8]) -> Option<PeerRequest> {
+    decode_envelope(EnvelopeKind::Request, bytes)
 }
 
 /// Encodes a reply.
 #[must_use]
-pub fn seal_reply(reply: &PeerReply) -> Vec<u8> {
-    seal(EnvelopeKind::Reply, codec::encode(reply))
+pub fn encode_reply(reply: &PeerReply) -> Vec<u8> {
+    encode_envelope(EnvelopeKind::Reply, codec::encode(reply))
 }
 
 /// Decodes a reply.
 #[must_use]
-pub fn open_reply(bytes: &[u8]) -> Option<PeerReply> {
-    open(EnvelopeKind::Reply, bytes)
+pub fn decode_reply(bytes: &[u8]) -> Option<PeerReply> {
+    decode_envelope(EnvelopeKind::Reply, bytes)
 }
 
 /// Encodes a message.
 #[must_use]
-pub fn seal_message(message: &PeerMessage) -> Vec<u8> {
-    seal(EnvelopeKind::Message, codec::encode(message))
+pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
+    encode_envelope(EnvelopeKind::Message, codec::encode(message))
 }
 
 /// Decodes a message.
 #[must_use]
-pub fn open_message(bytes: &[u8]) -> Option<PeerMessage> {
-    open(EnvelopeKind::Message, bytes)
+pub fn decode_message(bytes: &[u8]) -> Option<PeerMessage> {
+    decode_envelope(EnvelopeKind::Message, bytes)
 }
 
 /// Decodes untrusted bytes as each kind of message. The fuzz target calls it, and so does the test over its stored inputs. Nothing may
 /// panic, and everything that decodes must survive encoding unchanged.
 #[cfg(any(test, fuzzing))]
 pub fn read_any(bytes: &[u8]) {
-    fn same_again<T: bincode::Encode + Decode<()> + PartialEq>(bytes: &[u8]) {
+    fn assert_round_trip<T: bincode::Encode + Decode<()> + PartialEq>(bytes: &[u8]) {
         if let Ok(value) = codec::decode::<T>(bytes) {
             assert!(codec::decode::<T>(&codec::encode(&value)).is_ok_and(|again| again == value));
         }
     }
-    let _ = (open_question(bytes), open_reply(bytes), open_message(bytes));
-    same_again::<PeerQuestion>(bytes);
-    same_again::<PeerReply>(bytes);
-    same_again::<PeerMessage>(bytes);
+    let _ = (decode_request(bytes), decode_reply(bytes), decode_message(bytes));
+    assert_round_trip::<PeerRequest>(bytes);
+    assert_round_trip::<PeerReply>(bytes);
+    assert_round_trip::<PeerMessage>(bytes);
 }
 
 #[cfg(test)]

@@ -6,11 +6,12 @@ use crate::messages::{
         ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest, HeldSession, SubjectCorrection,
         SubjectEntry,
     },
-    everybody::{ChangesReply, ChangesRequest},
+    change_feed::{ChangesReply, ChangesRequest},
     request::{ConnectedUser, Permission},
     room::{
-        AnnouncedMember, AnnouncedRoom, ChangedState, EnteringSession, KnownRoom, MemberChange, RoomAnnouncement,
-        RoomMember, RoomNews, RoomReply, RoomReport, RoomRequest, RoomSize, RoomUpdate, RoomVersion, Stay, WholeRoom,
+        AnnouncedMember, AnnouncedRoom, ChangedState, JoiningSession, KnownRoom, MemberChange, Membership,
+        RoomAnnouncement, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSize, RoomSnapshot,
+        RoomUpdate, RoomVersion,
     },
 };
 use rollcall_presence::{
@@ -21,9 +22,9 @@ fn user(name: &str) -> UserId {
     UserId::new(name).unwrap()
 }
 
-fn tenure() -> Tenure {
+fn leader_term() -> LeaderTerm {
     let instance = NodeInstance { node: NodeName::new("n1").unwrap(), generation: 2 };
-    Tenure { instance, term: 3, number: 4 }
+    LeaderTerm { instance, term: 3, number: 4 }
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -36,10 +37,10 @@ fn room() -> RoomId {
 
 fn room_member() -> RoomMember {
     let (member, device) = (MemberId::new("m").unwrap(), Device::new("web").unwrap());
-    RoomMember { member, user: user("a"), device, state: Meta::empty(), since: 1, node: tenure().instance }
+    RoomMember { member, user: user("a"), device, state: Meta::empty(), since: 1, node: leader_term().instance }
 }
 
-const VERSION: RoomVersion = RoomVersion { term: 3, tenure: 4, change: 5 };
+const VERSION: RoomVersion = RoomVersion { term: 3, leader_term: 4, change: 5 };
 
 fn room_update() -> RoomUpdate {
     let changed = ChangedState { member: room_member().member, state: Meta::empty() };
@@ -50,10 +51,10 @@ fn room_update() -> RoomUpdate {
 
 /// Requests about rooms, of each kind.
 fn room_requests() -> Vec<RoomRequest> {
-    let instance = tenure().instance;
+    let instance = leader_term().instance;
     let held = HeldSession { id: SessionId::new("s").unwrap(), attachment: 7 };
     let (device, state) = (room_member().device, Meta::empty());
-    let entering = EnteringSession { session: held.clone(), user: user("a"), device, state, not_before: 8 };
+    let entering = JoiningSession { session: held.clone(), user: user("a"), device, state, not_before: 8 };
     let report = |change| {
         let (instance, known) = (instance.clone(), Some(VERSION));
         RoomRequest::Report(RoomReport { instance, room: room(), order: 9, change, counted: 10, known })
@@ -62,11 +63,11 @@ fn room_requests() -> Vec<RoomRequest> {
     let rooms = vec![AnnouncedRoom { room: room(), order: 9, counted: 10, own, others: vec![room_member()] }];
     vec![
         report(MemberChange::Nothing),
-        report(MemberChange::Enters(entering)),
+        report(MemberChange::Joins(entering)),
         report(MemberChange::Leaves(held)),
         RoomRequest::Announce(RoomAnnouncement {
             instance: instance.clone(),
-            tenure: tenure(),
+            leader_term: leader_term(),
             is_first: true,
             is_last: false,
             rooms,
@@ -81,14 +82,14 @@ fn room_requests() -> Vec<RoomRequest> {
 }
 
 fn room_replies() -> Vec<RoomReply> {
-    let stay = Some(Stay { member: room_member().member, since: 1 });
-    let whole = WholeRoom { room: room(), version: VERSION, members: vec![room_member()], total: 6 };
+    let membership = Some(Membership { member: room_member().member, since: 1 });
+    let whole = RoomSnapshot { room: room(), version: VERSION, members: vec![room_member()], total: 6 };
     vec![
-        RoomReply::Reported { stay, news: RoomNews::Updates(vec![room_update()]), total: 6 },
+        RoomReply::Reported { membership, delta: RoomDelta::Updates(vec![room_update()]), total: 6 },
         RoomReply::Full { max: 14 },
         RoomReply::Outdated,
         RoomReply::NotReady,
-        RoomReply::Missed(vec![RoomNews::Whole(whole)]),
+        RoomReply::Missed(vec![RoomDelta::Snapshot(whole)]),
         RoomReply::Members { total: 6, members: vec![room_member()] },
         RoomReply::Sizes(vec![RoomSize { total: 12, room: room() }]),
         RoomReply::Totals(vec![15]),
@@ -98,19 +99,19 @@ fn room_replies() -> Vec<RoomReply> {
 
 fn changes_requests() -> Vec<ChangesRequest> {
     let since = ChangesRequest::Since { revision: 1, after: Some(user("a")), is_shown: true };
-    let posted = ChangesRequest::Posted { webhook: "crm".into(), revision: 3 };
-    let start_over = ChangesRequest::StartOver { webhook: "crm".into() };
+    let posted = ChangesRequest::SaveProgress { webhook: "crm".into(), revision: 3 };
+    let start_over = ChangesRequest::RequestReset { webhook: "crm".into() };
     vec![ChangesRequest::Now, ChangesRequest::After(2), since, posted, start_over]
 }
 
 fn changes_replies() -> Vec<ChangesReply> {
     let presences = vec![PublicPresence::never_seen(user("b"))];
     let changed = ChangesReply::Changed { presences, up_to: 3, next: Some(user("a")) };
-    vec![ChangesReply::At(4), changed, ChangesReply::Older, ChangesReply::Unknown]
+    vec![ChangesReply::At(4), changed, ChangesReply::Evicted, ChangesReply::Unknown]
 }
 
-fn questions() -> Vec<PeerQuestion> {
-    let (partition, instance) = (PartitionId(5), tenure().instance);
+fn requests() -> Vec<PeerRequest> {
+    let (partition, instance) = (PartitionId(5), leader_term().instance);
     let session = SessionId::new("s").unwrap();
     let connection = ConnectionEntry {
         number: 6,
@@ -118,7 +119,7 @@ fn questions() -> Vec<PeerQuestion> {
         session: Some(HeldSession { id: session.clone(), attachment: 7 }),
         follows: Some(ContactsDigest { count: 8, hash: 9 }),
         blocks: true,
-        heard_at: 10,
+        last_contact: 10,
     };
     let subject = SubjectEntry {
         user: user("b"),
@@ -126,29 +127,29 @@ fn questions() -> Vec<PeerQuestion> {
         viewers: vec![Permission { user: user("a"), allowed: true }],
     };
     let page = AnnouncementPage { connections: vec![connection], subjects: vec![subject] };
-    let announce = |step| PeerQuestion::Announce { partition, instance: instance.clone(), step };
-    let request = HomeRequest::Vet { viewer: user("a"), subjects: vec![user("b")] };
-    let heard = vec![LastHeard { user: user("a"), session, at: 12, ago_ms: 13 }];
+    let announce = |step| PeerRequest::Announce { partition, instance: instance.clone(), step };
+    let request = HomeRequest::CheckBlocks { viewer: user("a"), subjects: vec![user("b")] };
+    let last_seen = vec![SessionSeen { user: user("a"), session, at: 12, ago_ms: 13 }];
     vec![
-        PeerQuestion::Home { partition, request: request.clone() },
-        PeerQuestion::Replica { partition, request: request.clone() },
+        PeerRequest::Home { partition, request: request.clone() },
+        PeerRequest::Replica { partition, request: request.clone() },
         announce(AnnouncementStep::Begin),
-        announce(AnnouncementStep::Page(tenure(), page)),
-        announce(AnnouncementStep::End(tenure(), 14)),
-        PeerQuestion::Compare { partition, instance: instance.clone(), digest: AnnouncementDigest::default() },
-        PeerQuestion::Report,
-        PeerQuestion::HandOver { partition, heard },
-        PeerQuestion::Passed { to: instance.node.clone(), partition, request },
-        PeerQuestion::Section { partition, backup: 15, ticket: Some(16) },
-        PeerQuestion::Recent,
-        PeerQuestion::RemoveFromRoom { room: room(), user: user("a") },
-        PeerQuestion::RefreshRoomDevices(user("a")),
+        announce(AnnouncementStep::Page(leader_term(), page)),
+        announce(AnnouncementStep::End(leader_term(), 14)),
+        PeerRequest::Compare { partition, instance: instance.clone(), digest: AnnouncementDigest::default() },
+        PeerRequest::Report,
+        PeerRequest::Transfer { partition, last_seen },
+        PeerRequest::Relay { to: instance.node.clone(), partition, request },
+        PeerRequest::Section { partition, backup: 15, ticket: Some(16) },
+        PeerRequest::Recent,
+        PeerRequest::RemoveFromRoom { room: room(), user: user("a") },
+        PeerRequest::RefreshRoomDevices(user("a")),
     ]
 }
 
 fn replies() -> Vec<PeerReply> {
     let corrections = Corrections {
-        connections: vec![ConnectionCorrection { number: 1, what: ConnectionFix::Vet }],
+        connections: vec![ConnectionCorrection { number: 1, fix: ConnectionFix::CheckBlocks }],
         subjects: vec![SubjectCorrection {
             user: user("b"),
             presence: Some(PublicPresence::never_seen(user("b"))),
@@ -160,14 +161,14 @@ fn replies() -> Vec<PeerReply> {
     vec![
         PeerReply::Home(Ok(HomeReply::Done)),
         PeerReply::Home(Err(HomeError::NoHome)),
-        PeerReply::NotLeader { leader: Some(tenure().instance.node) },
-        PeerReply::Begun { tenure: tenure(), number: 3, stale: false },
+        PeerReply::NotLeader { leader: Some(leader_term().instance.node) },
+        PeerReply::Begun { leader_term: leader_term(), number: 3, stale: false },
         PeerReply::Corrected(corrections),
-        PeerReply::Compared { tenure: tenure(), number: 4, same: true, stale: false },
+        PeerReply::Compared { leader_term: leader_term(), number: 4, same: true, stale: false },
         PeerReply::Report(NodeReport::default()),
         PeerReply::Done,
-        PeerReply::Section(Err(SectionFault::Busy)),
-        PeerReply::Home(Ok(HomeReply::Settings { settings: vec![StatusSetting::automatic()], revision: 2 })),
+        PeerReply::Section(Err(SectionError::Busy)),
+        PeerReply::Home(Ok(HomeReply::ManualStatuses { settings: vec![StatusSetting::automatic()], revision: 2 })),
         PeerReply::Home(Ok(HomeReply::UsersByStatus { presences: Vec::new(), last: Some(user("a")) })),
         PeerReply::Recent(vec![RecentPoint { at: 17, commit_p50_us: Some(18), ..RecentPoint::default() }]),
     ]
@@ -178,10 +179,15 @@ fn messages() -> Vec<PeerMessage> {
     let viewer = Viewer { user: user("a"), service: false };
     let request = HomeRequest::Presences { viewer, subjects: vec![user("b")] };
     let session = SessionId::new("s").unwrap();
-    let (user_id, activity, carried) = (user("a"), Some(Activity::Idle), SessionStatus::default());
-    let heartbeat = HomeRequest::HeartbeatCarrying { user: user_id, session, activity, carried, key: None };
+    let (user_id, activity, session_status) = (user("a"), Some(Activity::Idle), SessionStatus::default());
+    let heartbeat = HomeRequest::HeartbeatWithStatus { user: user_id, session, activity, session_status, key: None };
     let batch = |update| {
-        PeerMessage::UpdateBatch(UpdateBatch { partition, tenure: tenure(), number: 2, updates: vec![update] })
+        PeerMessage::UpdateBatch(UpdateBatch {
+            partition,
+            leader_term: leader_term(),
+            number: 2,
+            updates: vec![update],
+        })
     };
     vec![
         PeerMessage::Request { partition, request },
@@ -191,8 +197,8 @@ fn messages() -> Vec<PeerMessage> {
         batch(Update::Room(Box::new(room_update()))),
         PeerMessage::Request {
             partition,
-            request: HomeRequest::FollowSettings {
-                instance: tenure().instance,
+            request: HomeRequest::FollowManualStatuses {
+                instance: leader_term().instance,
                 connections: vec![ConnectedUser { user: user("a"), number: 6 }],
             },
         },
@@ -201,66 +207,66 @@ fn messages() -> Vec<PeerMessage> {
             request: HomeRequest::UsersByStatus { statuses: vec![Status::Dnd], after: Some(user("a")), limit: 7 },
         },
         PeerMessage::Request { partition, request: heartbeat },
-        PeerMessage::TakenUp { partition, tenure: tenure() },
-        PeerMessage::Heard { partition, heard: Vec::new() },
+        PeerMessage::TermStarted { partition, leader_term: leader_term() },
+        PeerMessage::LastSeen { partition, last_seen: Vec::new() },
         PeerMessage::Failed { partition, request_id: "r1".into(), code: "unavailable".into() },
     ]
 }
 
 #[test]
 fn messages_between_nodes_have_the_bytes_that_they_had() {
-    let mut sealed: Vec<Vec<u8>> = questions().iter().map(seal_question).collect();
-    sealed.extend(replies().iter().map(seal_reply));
-    sealed.extend(messages().iter().map(seal_message));
+    let mut sealed: Vec<Vec<u8>> = requests().iter().map(encode_request).collect();
+    sealed.extend(replies().iter().map(encode_reply));
+    sealed.extend(messages().iter().map(encode_message));
     let request =
         |request| PeerMessage::Request { partition: PartitionId(5), request: HomeRequest::Room(Box::new(request)) };
-    sealed.extend(room_requests().into_iter().map(|about| seal_message(&request(about))));
+    sealed.extend(room_requests().into_iter().map(|about| encode_message(&request(about))));
     let reply = |reply| PeerReply::Home(Ok(HomeReply::Room(Box::new(reply))));
-    sealed.extend(room_replies().into_iter().map(|about| seal_reply(&reply(about))));
+    sealed.extend(room_replies().into_iter().map(|about| encode_reply(&reply(about))));
     let request = |about| PeerMessage::Request { partition: PartitionId(5), request: HomeRequest::Changes(about) };
-    sealed.extend(changes_requests().into_iter().map(|about| seal_message(&request(about))));
+    sealed.extend(changes_requests().into_iter().map(|about| encode_message(&request(about))));
     let reply = |about| PeerReply::Home(Ok(HomeReply::Changes(Box::new(about))));
-    sealed.extend(changes_replies().into_iter().map(|about| seal_reply(&reply(about))));
+    sealed.extend(changes_replies().into_iter().map(|about| encode_reply(&reply(about))));
     let sealed: Vec<String> = sealed.iter().map(|bytes| hex(bytes)).collect();
     assert_eq!(sealed, GOLDEN, "{sealed:#?}");
 }
 
 #[test]
 fn warnings_have_the_bytes_that_they_had() {
-    assert_eq!(hex(&seal_question(&PeerQuestion::Warnings)), "0b0101");
-    let warning = ReportedWarning { code: "c".into(), detail: "d".into(), nodes: vec![tenure().instance.node] };
-    assert_eq!(hex(&seal_reply(&PeerReply::Warnings(vec![warning]))), "09010163016401026e310201");
+    assert_eq!(hex(&encode_request(&PeerRequest::Warnings)), "0b0101");
+    let warning = ReportedWarning { code: "c".into(), detail: "d".into(), nodes: vec![leader_term().instance.node] };
+    assert_eq!(hex(&encode_reply(&PeerReply::Warnings(vec![warning]))), "09010163016401026e310201");
 }
 
 #[test]
 fn webhook_requests_have_pinned_bytes() {
     let sealed = |about| {
-        hex(&seal_message(&PeerMessage::Request { partition: PartitionId(5), request: HomeRequest::Changes(about) }))
+        hex(&encode_message(&PeerMessage::Request { partition: PartitionId(5), request: HomeRequest::Changes(about) }))
     };
     let update = rollcall_presence::webhook::WebhookUpdate::ScheduleReset;
     assert_eq!(sealed(ChangesRequest::UpdateWebhook { webhook: "w".into(), update }), "000514050177050301");
-    let node = tenure().instance.node;
+    let node = leader_term().instance.node;
     assert_eq!(sealed(ChangesRequest::ClaimReset { webhook: "w".into(), node }), "000514060177026e310301");
 }
 
 #[test]
 fn what_was_sealed_opens_as_what_it_was_and_as_nothing_else() {
-    for question in questions() {
-        let bytes = seal_question(&question);
-        assert_eq!(open_question(&bytes), Some(question));
-        assert_eq!((open_reply(&bytes), open_message(&bytes)), (None, None));
+    for request in requests() {
+        let bytes = encode_request(&request);
+        assert_eq!(decode_request(&bytes), Some(request));
+        assert_eq!((decode_reply(&bytes), decode_message(&bytes)), (None, None));
         for cut in 0..bytes.len() {
-            assert_eq!(open_question(&bytes[..cut]), None);
+            assert_eq!(decode_request(&bytes[..cut]), None);
         }
         let mut other = bytes.clone();
         *other.last_mut().unwrap() += 1;
-        assert_eq!(open_question(&other), None, "another version");
+        assert_eq!(decode_request(&other), None, "another version");
     }
     for reply in replies() {
-        assert_eq!(open_reply(&seal_reply(&reply)), Some(reply));
+        assert_eq!(decode_reply(&encode_reply(&reply)), Some(reply));
     }
     for message in messages() {
-        assert_eq!(open_message(&seal_message(&message)), Some(message));
+        assert_eq!(decode_message(&encode_message(&message)), Some(message));
     }
 }
 

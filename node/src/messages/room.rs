@@ -1,7 +1,7 @@
 //! The messages about rooms between the nodes that hold the sockets and the home of each room. Available since
 //! [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
 
-use super::{announcement::HeldSession, tenure::Tenure};
+use super::{announcement::HeldSession, leader_term::LeaderTerm};
 use bincode::{Decode, Encode};
 use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, UnixMs, UserId};
 
@@ -50,7 +50,7 @@ pub struct RoomVersion {
     /// The term of the home.
     pub term: u64,
     /// The number of the home's leader term on its node.
-    pub tenure: u64,
+    pub leader_term: u64,
     /// The number of the change in that leader term, over all rooms of the partition.
     pub change: u64,
 }
@@ -76,7 +76,7 @@ pub struct RoomUpdate {
 
 /// All listed members of a room.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct WholeRoom {
+pub struct RoomSnapshot {
     /// The room.
     pub room: RoomId,
     /// The version.
@@ -89,20 +89,20 @@ pub struct WholeRoom {
 
 /// What a node has missed of a room.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum RoomNews {
+pub enum RoomDelta {
     /// The changes since the version that the node knows.
     Updates(Vec<RoomUpdate>),
     /// Everything.
-    Whole(WholeRoom),
+    Snapshot(RoomSnapshot),
 }
 
-impl RoomNews {
+impl RoomDelta {
     /// About how many bytes this takes in a message.
     #[must_use]
     pub fn size(&self) -> usize {
         let members = |members: &[RoomMember]| members.iter().map(RoomMember::size).sum::<usize>();
         match self {
-            Self::Whole(whole) => members(&whole.members),
+            Self::Snapshot(whole) => members(&whole.members),
             Self::Updates(updates) => {
                 let states =
                     updates.iter().flat_map(|update| &update.changed).map(|changed| changed.state.as_json().len());
@@ -115,7 +115,7 @@ impl RoomNews {
 
 /// A session that is, or wants to be, a listed member.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct EnteringSession {
+pub struct JoiningSession {
     /// The session, and the connection's place among those that have held it.
     pub session: HeldSession,
     /// Its user.
@@ -134,7 +134,7 @@ pub enum MemberChange {
     /// Nothing: only the number of counted members may have changed.
     Nothing,
     /// The session is a listed member, in this state.
-    Enters(EnteringSession),
+    Joins(JoiningSession),
     /// The session is not a listed member.
     Leaves(HeldSession),
 }
@@ -158,7 +158,7 @@ pub struct RoomReport {
 
 /// The membership of a listed member.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct Stay {
+pub struct Membership {
     /// Its id.
     pub member: MemberId,
     /// When it began.
@@ -204,7 +204,7 @@ pub struct RoomAnnouncement {
     /// The node.
     pub instance: NodeInstance,
     /// The home that it is for.
-    pub tenure: Tenure,
+    pub leader_term: LeaderTerm,
     /// Whether this is the first page.
     pub is_first: bool,
     /// Whether this is the last page. Members of the node that are on no page have left.
@@ -278,7 +278,7 @@ pub enum RoomRequest {
         user: UserId,
     },
     /// The node is stopping. Its counted members are about to be counted on other nodes. Available since
-    /// [`RULES_WITH_GRACE_CHECKS`](super::grace::RULES_WITH_GRACE_CHECKS).
+    /// [`PROTOCOL_WITH_GRACE_CHECKS`](super::grace::PROTOCOL_WITH_GRACE_CHECKS).
     Stopping(NodeInstance),
 }
 
@@ -288,9 +288,9 @@ pub enum RoomReply {
     /// To `Report`.
     Reported {
         /// The membership of the member that entered.
-        stay: Option<Stay>,
+        membership: Option<Membership>,
         /// What the node had missed, this change included.
-        news: RoomNews,
+        delta: RoomDelta,
         /// How many there are now. The updates may not have it yet, because a new total alone is not sent immediately.
         total: u64,
     },
@@ -304,7 +304,7 @@ pub enum RoomReply {
     /// The home does not know all members yet, because some nodes have not announced theirs. Nothing has changed.
     NotReady,
     /// To `CatchUp`: the missed updates of as many of the rooms as fit into one message, in request order.
-    Missed(Vec<RoomNews>),
+    Missed(Vec<RoomDelta>),
     /// To `Members`.
     Members {
         /// How many there are, including members that are only counted.

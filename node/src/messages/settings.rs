@@ -8,7 +8,7 @@ use std::{
 };
 
 /// The first protocol version whose nodes exchange reports of their settings.
-pub const RULES_WITH_SETTINGS_REPORTS: u16 = 5;
+pub const PROTOCOL_WITH_SETTINGS_REPORTS: u16 = 5;
 
 /// An HMAC under a cluster key, truncated to 128 bits. It is never shown or logged.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -69,7 +69,7 @@ pub struct SettingsExchange {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::messages::peer::{PeerQuestion, PeerReply, seal_question, seal_reply};
+    use crate::messages::peer::{PeerReply, PeerRequest, encode_reply, encode_request};
 
     /// A report of the node `n{number}` in its first generation.
     pub(crate) fn report(number: u64, visibility: Visibility) -> SettingsReport {
@@ -96,7 +96,7 @@ pub(crate) mod tests {
         let exchange = SettingsExchange { versions: [(2, report.version)].into(), reports: vec![report] };
         let head = b"\x01\x02\x01\x00\x01\x02n2\x02\x01\x00\x01\x05\x06\x00\x01\x01e\x01\x01k\x01v\x01";
         let body = [&head[..], &[7; 16], b"\x01\x01s", &[8; 16]].concat();
-        assert_eq!(seal_question(&PeerQuestion::Settings(exchange.clone())), [&[12][..], &body, &[1, 1]].concat());
-        assert_eq!(seal_reply(&PeerReply::Settings(exchange)), [&[10][..], &body, &[2, 1]].concat());
+        assert_eq!(encode_request(&PeerRequest::Settings(exchange.clone())), [&[12][..], &body, &[1, 1]].concat());
+        assert_eq!(encode_reply(&PeerReply::Settings(exchange)), [&[10][..], &body, &[2, 1]].concat());
     }
 }

@@ -2,8 +2,8 @@
 
 use super::PeerLinks;
 use crate::{
-    admin::{Admin, AdminRefusal},
-    bounds::CATCH_UP_MS,
+    admin::{Admin, AdminRejection},
+    limits::CATCH_UP_MS,
 };
 use async_trait::async_trait;
 use futures::future::BoxFuture;
@@ -27,11 +27,11 @@ impl ClusterLinks {
     #[must_use]
     pub fn new(cluster: Arc<Cluster>) -> Arc<Self> {
         let mut quorum_contact = cluster.quorum_contact();
-        let (told, reaches_majority) = watch::channel(quorum_contact.borrow_and_update().reaches_majority);
+        let (sender, reaches_majority) = watch::channel(quorum_contact.borrow_and_update().reaches_majority);
         tokio::spawn(async move {
             while quorum_contact.changed().await.is_ok() {
                 let is = quorum_contact.borrow_and_update().reaches_majority;
-                told.send_if_modified(|was| std::mem::replace(was, is) != is);
+                sender.send_if_modified(|was| std::mem::replace(was, is) != is);
             }
         });
         Arc::new(Self { cluster, reaches_majority })
@@ -39,16 +39,16 @@ impl ClusterLinks {
 }
 
 impl PeerLinks for ClusterLinks {
-    fn ask<'a>(
+    fn request<'a>(
         &'a self,
         peer: &'a NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
-        Box::pin(self.cluster.request(peer, question, deadline))
+        Box::pin(self.cluster.request(peer, request, deadline))
     }
 
-    fn tell(&self, peer: &NodeName, message: Vec<u8>) -> bool {
+    fn send(&self, peer: &NodeName, message: Vec<u8>) -> bool {
         self.cluster.notify(peer, message)
     }
 
@@ -60,7 +60,7 @@ impl PeerLinks for ClusterLinks {
         self.reaches_majority.clone()
     }
 
-    fn is_led(&self) -> bool {
+    fn has_placement_leader(&self) -> bool {
         self.cluster.quorum_contact().borrow().confirmed
     }
 
@@ -81,20 +81,20 @@ impl PeerLinks for ClusterLinks {
     }
 }
 
-impl From<AdminError> for AdminRefusal {
+impl From<AdminError> for AdminRejection {
     fn from(error: AdminError) -> Self {
         match error {
-            AdminError::Unknown => Self::Unknown,
+            AdminError::Unknown => Self::UnknownNode,
             AdminError::LastReplica => Self::LastReplica,
-            AdminError::Rejected(why) => Self::Refused(why),
+            AdminError::Rejected(reason) => Self::Rejected(reason),
             AdminError::NoLeader => Self::NoLeader,
-            AdminError::OutcomeUnknown => Self::Unsure,
+            AdminError::OutcomeUnknown => Self::OutcomeUnknown,
         }
     }
 }
 
 /// Why `node` cannot be drained: its clients and partitions would have nowhere to go. Repeating a drain is not an error.
-fn no_way_out(placement: &Placement, node: &NodeName) -> Option<&'static str> {
+fn drain_blocker(placement: &Placement, node: &NodeName) -> Option<&'static str> {
     let member = placement.members.get(node)?;
     if placement.members.len() == 1 {
         return Some("cannot drain the only node of a cluster: add another node first");
@@ -107,21 +107,21 @@ fn no_way_out(placement: &Placement, node: &NodeName) -> Option<&'static str> {
 
 #[async_trait]
 impl Admin for Cluster {
-    async fn drain(&self, node: &NodeName) -> Result<(), AdminRefusal> {
-        if let Some(why) = no_way_out(&self.placement().borrow(), node) {
-            return Err(AdminRefusal::Refused(why.into()));
+    async fn drain(&self, node: &NodeName) -> Result<(), AdminRejection> {
+        if let Some(reason) = drain_blocker(&self.placement().borrow(), node) {
+            return Err(AdminRejection::Rejected(reason.into()));
         }
         Ok(Self::drain(self, node).await?)
     }
 
-    async fn remove(&self, node: &NodeName) -> Result<(), AdminRefusal> {
+    async fn remove(&self, node: &NodeName) -> Result<(), AdminRejection> {
         Ok(Self::remove(self, node).await?)
     }
 
-    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, AdminRefusal> {
+    async fn repair(&self, lost: &[NodeName], dry_run: bool) -> Result<RepairStatus, AdminRejection> {
         let plan = Self::repair(self, lost, dry_run).await.map_err(|error| match error {
-            RepairError::Interrupted => AdminRefusal::Unsure,
-            error => AdminRefusal::Refused(error.to_string()),
+            RepairError::Interrupted => AdminRejection::OutcomeUnknown,
+            error => AdminRejection::Rejected(error.to_string()),
         })?;
         let RepairPlan { stage, survivors, placement_source, partitions } = plan;
         let state = match stage {
@@ -156,14 +156,14 @@ mod tests {
             protocol_version: 1,
             state,
         };
-        let refused = |states: &[MemberState]| {
+        let rejected = |states: &[MemberState]| {
             let name = |at: usize| NodeName::new(&format!("n{at}")).unwrap();
             let members = states.iter().enumerate().map(|(at, state)| (name(at), member(*state))).collect();
-            no_way_out(&Placement { members, ..Placement::default() }, &name(0)).is_some()
+            drain_blocker(&Placement { members, ..Placement::default() }, &name(0)).is_some()
         };
         let (up, drained, down) = (MemberState::Up, MemberState::Drained, MemberState::Down(MemberPhase::Staying));
-        assert!(refused(&[up]) && refused(&[up, drained]) && refused(&[up, drained, down]));
-        assert!(!refused(&[up, up]) && !refused(&[up, drained, up]));
-        assert!(!refused(&[drained, drained]), "repeating");
+        assert!(rejected(&[up]) && rejected(&[up, drained]) && rejected(&[up, drained, down]));
+        assert!(!rejected(&[up, up]) && !rejected(&[up, drained, up]));
+        assert!(!rejected(&[drained, drained]), "repeating");
     }
 }

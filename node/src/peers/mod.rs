@@ -5,8 +5,8 @@
 pub mod cluster_links;
 
 use crate::{
-    bounds::PEER_QUESTIONS_MAX,
-    messages::peer::{self, PeerMessage, PeerQuestion, PeerReply},
+    limits::PEER_REQUESTS_MAX,
+    messages::peer::{self, PeerMessage, PeerReply, PeerRequest},
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -18,15 +18,15 @@ use tokio::sync::{Semaphore, watch};
 /// The links to other nodes, and what the cluster has committed about its members.
 pub trait PeerLinks: Send + Sync + 'static {
     /// Sends a request on the presence lane, and waits for the response.
-    fn ask<'a>(
+    fn request<'a>(
         &'a self,
         peer: &'a NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         deadline: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>>;
 
     /// Sends a message on the presence lane. Messages arrive in order. Returns `false` if it could not be sent.
-    fn tell(&self, peer: &NodeName, message: Vec<u8>) -> bool;
+    fn send(&self, peer: &NodeName, message: Vec<u8>) -> bool;
 
     /// The members and the placement, as far as this node knows what was committed.
     fn placement(&self) -> watch::Receiver<Arc<Placement>>;
@@ -36,7 +36,7 @@ pub trait PeerLinks: Send + Sync + 'static {
 
     /// Whether a placement leader with a majority responds, so that the known state of the members is current. Clients are served without
     /// one, too.
-    fn is_led(&self) -> bool {
+    fn has_placement_leader(&self) -> bool {
         *self.reaches_majority().borrow()
     }
 
@@ -73,7 +73,7 @@ pub enum PeerError {
     Unreachable,
     /// The request was sent, and may have taken effect.
     #[error("the node did not respond")]
-    Unanswered,
+    NoResponse,
 }
 
 /// The other nodes.
@@ -109,7 +109,7 @@ impl PeerNodes {
     }
 
     /// The protocol version that every member supports. Nothing that needs a newer one may be sent yet.
-    pub fn rules(&self) -> u16 {
+    pub fn protocol_version(&self) -> u16 {
         let links = self.links.placement();
         let placement = links.borrow();
         // Without a cluster there are no older nodes.
@@ -120,29 +120,29 @@ impl PeerNodes {
     ///
     /// # Errors
     /// [`PeerError`]. The request may have taken effect only after `Unanswered`.
-    pub async fn ask(
+    pub async fn request(
         &self,
         node: &NodeName,
-        question: &PeerQuestion,
+        request: &PeerRequest,
         deadline: Duration,
     ) -> Result<PeerReply, PeerError> {
-        let room = {
+        let permits = {
             let mut table = self.in_flight.lock();
-            let room = table.entry(node.clone()).or_insert_with(|| Arc::new(Semaphore::new(PEER_QUESTIONS_MAX)));
-            Arc::clone(room).try_acquire_owned().map_err(|_| PeerError::Busy)?
+            let permits = table.entry(node.clone()).or_insert_with(|| Arc::new(Semaphore::new(PEER_REQUESTS_MAX)));
+            Arc::clone(permits).try_acquire_owned().map_err(|_| PeerError::Busy)?
         };
-        let answer = self.links.ask(node, peer::seal_question(question), deadline).await;
-        drop(room);
-        match answer {
-            Ok(bytes) => peer::open_reply(&bytes).ok_or(PeerError::Unanswered),
+        let response = self.links.request(node, peer::encode_request(request), deadline).await;
+        drop(permits);
+        match response {
+            Ok(bytes) => peer::decode_reply(&bytes).ok_or(PeerError::NoResponse),
             Err(LinkError::Unreachable(_)) => Err(PeerError::Unreachable),
-            Err(LinkError::NoResponse(_)) => Err(PeerError::Unanswered),
+            Err(LinkError::NoResponse(_)) => Err(PeerError::NoResponse),
         }
     }
 
     /// Sends `node` a message. Returns `false` if it could not be sent.
-    pub fn tell(&self, node: &NodeName, message: &PeerMessage) -> bool {
-        self.links.tell(node, peer::seal_message(message))
+    pub fn send(&self, node: &NodeName, message: &PeerMessage) -> bool {
+        self.links.send(node, peer::encode_message(message))
     }
 
     /// The live nodes of the cluster, this one first.
@@ -174,7 +174,7 @@ impl PeerNodes {
 
     /// Whether no later incarnation of the same node is known. The node may be down, or not admitted yet.
     #[must_use]
-    pub fn is_of_now(&self, instance: &NodeInstance) -> bool {
+    pub fn is_current_incarnation(&self, instance: &NodeInstance) -> bool {
         if instance.node == self.this.node {
             return instance.generation >= self.this.generation;
         }

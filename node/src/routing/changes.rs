@@ -2,8 +2,8 @@
 
 use super::homes::Homes;
 use crate::{
-    bounds::SYNC_RETRY_MS,
-    messages::everybody::{ChangesReply, ChangesRequest},
+    limits::SYNC_RETRY_MS,
+    messages::change_feed::{ChangesReply, ChangesRequest},
 };
 use rollcall_presence::{PartitionId, PublicPresence, UserId};
 use std::time::Duration;
@@ -26,7 +26,7 @@ enum Progress {
 
 /// An event of a partition's change feed.
 #[derive(Debug)]
-pub(crate) enum PartitionNews {
+pub(crate) enum PartitionEvent {
     /// Who has changed, each with the latest state.
     Changed {
         presences: Vec<PublicPresence>,
@@ -56,35 +56,35 @@ impl ChangesFollower {
     }
 
     /// Waits for the next event.
-    pub(crate) async fn next(&mut self, homes: &Homes) -> PartitionNews {
+    pub(crate) async fn next(&mut self, homes: &Homes) -> PartitionEvent {
         loop {
             let was_listing = matches!(self.progress, Progress::Listing { .. });
             match self.poll(homes).await {
-                Some(PartitionNews::Changed { presences, .. }) if presences.is_empty() && !was_listing => {}
-                Some(news) => return news,
+                Some(PartitionEvent::Changed { presences, .. }) if presences.is_empty() && !was_listing => {}
+                Some(event) => return event,
                 None => {}
             }
         }
     }
 
     /// Makes one request to the home, which waits briefly for a change. `None` means that the call has to be repeated. Cancel safe.
-    pub(crate) async fn poll(&mut self, homes: &Homes) -> Option<PartitionNews> {
+    pub(crate) async fn poll(&mut self, homes: &Homes) -> Option<PartitionEvent> {
         let request = match &self.progress {
             Progress::Complete(revision) => ChangesRequest::After(*revision),
             Progress::Listing { since, is_shown, after, .. } => {
                 ChangesRequest::Since { revision: *since, after: after.clone(), is_shown: *is_shown }
             }
         };
-        match homes.ask_changes(self.partition, request).await {
+        match homes.request_changes(self.partition, request).await {
             Ok(ChangesReply::Changed { presences, up_to, next }) => {
-                return Some(PartitionNews::Changed { presences, up_to: self.advance(up_to, next) });
+                return Some(PartitionEvent::Changed { presences, up_to: self.advance(up_to, next) });
             }
-            Ok(ChangesReply::Older) => {
+            Ok(ChangesReply::Evicted) => {
                 if let Progress::Complete(since) = self.progress {
                     self.progress = Progress::Listing { since, is_shown: false, after: None, up_to: None };
                 }
             }
-            Ok(ChangesReply::Unknown) => return Some(PartitionNews::Unknown),
+            Ok(ChangesReply::Unknown) => return Some(PartitionEvent::Unknown),
             // Without a home there is nothing new.
             Ok(ChangesReply::At(_)) | Err(_) => tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await,
         }

@@ -6,12 +6,12 @@
 
 use super::leader_lookup::LeaderLookup;
 use crate::{
-    bounds::{HOME_DEADLINE_MS, HOME_LOOK_MS, HOME_TRY_MS, HOME_WAIT_MS, STALE_AFTER_MS},
     home::{backup_sections::BackupSections, partition::HomePartition, reads::may_be_stale},
+    limits::{HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
     messages::{
-        everybody::{ChangesReply, ChangesRequest},
+        change_feed::{ChangesReply, ChangesRequest},
         grace::{GraceReply, GraceRequest},
-        peer::{PeerMessage, PeerQuestion, PeerReply},
+        peer::{PeerMessage, PeerReply, PeerRequest},
         request::{HomeError, HomeReply, HomeRequest},
         room::{RoomReply, RoomRequest},
     },
@@ -36,34 +36,34 @@ pub struct Homes {
 
 /// The result of one attempt.
 enum Attempt {
-    Answered(Result<HomeReply, HomeError>),
+    Responded(Result<HomeReply, HomeError>),
     /// Nothing was done, as far as that node knows.
-    NowhereYet,
+    NoLeader,
     /// The request was sent, and may have taken effect.
-    Unanswered,
+    NoResponse,
 }
 
 /// The attempts of one request so far.
 struct Attempts {
     began: Instant,
     /// Whether another node was used to relay the request. One try is enough to get around a broken link.
-    passed: bool,
+    relayed: bool,
 }
 
 impl Attempts {
     /// How long the next attempt may take.
     fn left(&self, request: &HomeRequest) -> Duration {
         let left = Duration::from_millis(HOME_DEADLINE_MS).saturating_sub(self.began.elapsed());
-        if may_repeat(request) { left.min(Duration::from_millis(HOME_TRY_MS)) } else { left }
+        if is_idempotent(request) { left.min(Duration::from_millis(HOME_ATTEMPT_MS)) } else { left }
     }
 }
 
 /// The attempt's result for the response of a home.
-fn tried(answer: Result<HomeReply, HomeError>) -> Attempt {
-    match answer {
-        Err(HomeError::NoHome) => Attempt::NowhereYet,
-        Err(HomeError::Unknown) => Attempt::Unanswered,
-        answer => Attempt::Answered(answer),
+fn to_attempt(reply: Result<HomeReply, HomeError>) -> Attempt {
+    match reply {
+        Err(HomeError::NoHome) => Attempt::NoLeader,
+        Err(HomeError::OutcomeUnknown) => Attempt::NoResponse,
+        reply => Attempt::Responded(reply),
     }
 }
 
@@ -105,7 +105,7 @@ impl Homes {
     }
 
     /// The node to try first: the known leader, or else a node that may know it.
-    fn asked_first(&self, partition: PartitionId, leader: Option<NodeName>) -> Option<NodeName> {
+    fn first_target(&self, partition: PartitionId, leader: Option<NodeName>) -> Option<NodeName> {
         leader.or_else(|| self.leader_lookup.next(partition, &self.peers.placement(), &self.peers.this().node))
     }
 
@@ -121,13 +121,13 @@ impl Homes {
     /// Sends a request to the home of `user`. If there is no home, waits a little for one.
     ///
     /// # Errors
-    /// [`HomeError`]. A write may still take effect only after `Unknown`.
-    pub async fn ask(&self, user: &UserId, request: HomeRequest) -> Result<HomeReply, HomeError> {
+    /// [`HomeError`]. A write may still take effect only after `OutcomeUnknown`.
+    pub async fn request(&self, user: &UserId, request: HomeRequest) -> Result<HomeReply, HomeError> {
         tracing::trace!(target: "rollcall::path", hop = "Homes::ask");
-        self.ask_home(self.of(user), request).await
+        self.request_home(self.of(user), request).await
     }
 
-    /// Serves a read about `user` at once, if this node is surely the home. `None` means that [`ask`](Self::ask) has to be used.
+    /// Serves a read about `user` at once, if this node is surely the home. `None` means that [`request`](Self::request) has to be used.
     #[must_use]
     pub fn read_now(&self, user: &UserId, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
         self.of(user).read_now(request)
@@ -142,12 +142,12 @@ impl Homes {
     /// Sends a request about rooms to the home of a partition.
     ///
     /// # Errors
-    /// [`HomeError`]. A change may still take effect only after `Unknown`.
-    pub async fn ask_room(&self, partition: PartitionId, request: RoomRequest) -> Result<RoomReply, HomeError> {
+    /// [`HomeError`]. A change may still take effect only after `OutcomeUnknown`.
+    pub async fn request_room(&self, partition: PartitionId, request: RoomRequest) -> Result<RoomReply, HomeError> {
         let home = self.partition(partition).ok_or(HomeError::NoHome)?;
-        match self.ask_home(home, HomeRequest::Room(Box::new(request))).await? {
+        match self.request_home(home, HomeRequest::Room(Box::new(request))).await? {
             HomeReply::Room(reply) => Ok(*reply),
-            _ => Err(HomeError::Unknown),
+            _ => Err(HomeError::OutcomeUnknown),
         }
     }
 
@@ -155,11 +155,11 @@ impl Homes {
     ///
     /// # Errors
     /// [`HomeError`].
-    pub async fn ask_grace(&self, partition: PartitionId, request: GraceRequest) -> Result<GraceReply, HomeError> {
+    pub async fn request_grace(&self, partition: PartitionId, request: GraceRequest) -> Result<GraceReply, HomeError> {
         let home = self.partition(partition).ok_or(HomeError::NoHome)?;
-        match self.ask_home(home, HomeRequest::Grace(Box::new(request))).await? {
+        match self.request_home(home, HomeRequest::Grace(Box::new(request))).await? {
             HomeReply::Grace(reply) => Ok(*reply),
-            _ => Err(HomeError::Unknown),
+            _ => Err(HomeError::OutcomeUnknown),
         }
     }
 
@@ -167,71 +167,72 @@ impl Homes {
     ///
     /// # Errors
     /// [`HomeError`].
-    pub async fn ask_changes(
+    pub async fn request_changes(
         &self,
         partition: PartitionId,
         request: ChangesRequest,
     ) -> Result<ChangesReply, HomeError> {
         let home = self.partition(partition).ok_or(HomeError::NoHome)?;
-        match self.ask_home(home, HomeRequest::Changes(request)).await? {
+        match self.request_home(home, HomeRequest::Changes(request)).await? {
             HomeReply::Changes(reply) => Ok(*reply),
-            _ => Err(HomeError::Unknown),
+            _ => Err(HomeError::OutcomeUnknown),
         }
     }
 
     /// Sends a request to the home of a partition. If there is no home, waits a little for one. A home that fails is noted for the log.
-    pub(super) async fn ask_home(
+    pub(super) async fn request_home(
         &self,
         partition: &Arc<HomePartition>,
         request: HomeRequest,
     ) -> Result<HomeReply, HomeError> {
-        let answer = match partition.read_now(&request) {
-            Some(answer) => answer,
+        let reply = match partition.read_now(&request) {
+            Some(reply) => reply,
             // Boxed, so that a read does not pay for the large future that other requests need.
-            None => Box::pin(self.ask_patiently(partition, request)).await,
+            None => Box::pin(self.request_with_retry(partition, request)).await,
         };
-        if matches!(answer, Err(HomeError::Busy | HomeError::NoHome | HomeError::Unknown | HomeError::Storage)) {
+        if matches!(reply, Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown | HomeError::Storage)) {
             let home = match partition.role() {
                 Role::Leader { .. } => Some(self.peers.this().node.clone()),
                 Role::Follower { leader } => leader,
             };
-            record_failed_home(partition.id(), home.clone(), self.tell_failed(partition.id(), home));
+            record_failed_home(partition.id(), home.clone(), self.failure_notifier(partition.id(), home));
         }
-        answer
+        reply
     }
 
     /// Sends `home` the id of a request that it did not serve, for its log. The message is lost if the home cannot be reached.
-    fn tell_failed(&self, partition: PartitionId, home: Option<NodeName>) -> NotifyHome {
+    fn failure_notifier(&self, partition: PartitionId, home: Option<NodeName>) -> NotifyHome {
         let peers = Arc::clone(&self.peers);
         Box::new(move |failed: FailedRequest| {
-            let Some(home) = home.filter(|home| *home != peers.this().node && peers.rules() >= PROTOCOL_WITH_ROOMS)
+            let Some(home) =
+                home.filter(|home| *home != peers.this().node && peers.protocol_version() >= PROTOCOL_WITH_ROOMS)
             else {
                 return;
             };
-            peers.tell(&home, &PeerMessage::Failed { partition, request_id: failed.id, code: failed.code.into() });
+            peers.send(&home, &PeerMessage::Failed { partition, request_id: failed.id, code: failed.code.into() });
         })
     }
 
-    async fn ask_patiently(
+    async fn request_with_retry(
         &self,
         partition: &Arc<HomePartition>,
         request: HomeRequest,
     ) -> Result<HomeReply, HomeError> {
-        let mut tries = Attempts { began: Instant::now(), passed: false };
+        let mut tries = Attempts { began: Instant::now(), relayed: false };
         let wait_ms = self.wait_ms(&request);
         let mut role = partition.role_changes();
         loop {
             role.mark_unchanged();
             match self.try_home(partition, &request, &mut tries).await {
-                Attempt::Answered(answer) => return answer,
-                Attempt::Unanswered if !may_repeat(&request) => return Err(HomeError::Unknown),
-                Attempt::Unanswered | Attempt::NowhereYet => {}
+                Attempt::Responded(reply) => return reply,
+                Attempt::NoResponse if !is_idempotent(&request) => return Err(HomeError::OutcomeUnknown),
+                Attempt::NoResponse | Attempt::NoLeader => {}
             }
             if tries.began.elapsed() >= Duration::from_millis(wait_ms) {
                 return self.without_home(partition, request).await;
             }
             // Look again after a while: a way to the home may appear without a change of role.
-            let _ = tokio::time::timeout(Duration::from_millis(HOME_LOOK_MS), role.changed()).await;
+            let _ = tokio::time::timeout(Duration::from_millis(HOME_POLL_MS), role.changed()).await;
         }
     }
 
@@ -246,37 +247,37 @@ impl Homes {
     /// Tries the home known here. If that node is not the home, tries the one that it redirects to.
     async fn try_home(&self, partition: &Arc<HomePartition>, request: &HomeRequest, tries: &mut Attempts) -> Attempt {
         let mut at = match partition.role() {
-            Role::Leader { .. } => return tried(partition.serve(request.clone()).await),
-            Role::Follower { leader } => self.asked_first(partition.id(), leader),
+            Role::Leader { .. } => return to_attempt(partition.serve(request.clone()).await),
+            Role::Follower { leader } => self.first_target(partition.id(), leader),
         };
-        let question = PeerQuestion::Home { partition: partition.id(), request: request.clone() };
+        let peer_request = PeerRequest::Home { partition: partition.id(), request: request.clone() };
         for _ in 0..HOPS_MAX {
             let Some(node) = at.take().filter(|node| *node != self.peers.this().node) else {
-                return Attempt::NowhereYet;
+                return Attempt::NoLeader;
             };
-            match self.peers.ask(&node, &question, tries.left(request)).await {
-                Ok(PeerReply::Home(answer)) => {
-                    found(partition, node);
-                    return tried(answer);
+            match self.peers.request(&node, &peer_request, tries.left(request)).await {
+                Ok(PeerReply::Home(reply)) => {
+                    remember_leader(partition, node);
+                    return to_attempt(reply);
                 }
                 Ok(PeerReply::NotLeader { leader }) => {
                     let hint = self.other_than(&node, leader);
-                    partition.group().heard_hint(hint.clone());
+                    partition.group().set_leader_hint(hint.clone());
                     at = hint;
                 }
-                Ok(_) | Err(PeerError::Unanswered) => return Attempt::Unanswered,
-                Err(PeerError::Busy) => return Attempt::Answered(Err(HomeError::Busy)),
-                Err(PeerError::Unreachable) if std::mem::replace(&mut tries.passed, true) => {
-                    return Attempt::NowhereYet;
+                Ok(_) | Err(PeerError::NoResponse) => return Attempt::NoResponse,
+                Err(PeerError::Busy) => return Attempt::Responded(Err(HomeError::Busy)),
+                Err(PeerError::Unreachable) if std::mem::replace(&mut tries.relayed, true) => {
+                    return Attempt::NoLeader;
                 }
-                Err(PeerError::Unreachable) => return self.pass(&node, partition, request, tries).await,
+                Err(PeerError::Unreachable) => return self.relay(&node, partition, request, tries).await,
             }
         }
-        Attempt::NowhereYet
+        Attempt::NoLeader
     }
 
     /// Relays the request through other nodes to `home`, which this node cannot reach: the link may be broken while both nodes are up.
-    async fn pass(
+    async fn relay(
         &self,
         home: &NodeName,
         partition: &HomePartition,
@@ -286,21 +287,21 @@ impl Homes {
         let others = self.peers.live().into_iter().skip(1).filter(|other| other.node != *home);
         let mut hint = None;
         for other in others {
-            let passed = PeerQuestion::Passed { to: home.clone(), partition: partition.id(), request: request.clone() };
-            match self.peers.ask(&other.node, &passed, tries.left(request)).await {
+            let relayed = PeerRequest::Relay { to: home.clone(), partition: partition.id(), request: request.clone() };
+            match self.peers.request(&other.node, &relayed, tries.left(request)).await {
                 // That home cannot send its changes to this node, so the presences are marked as stale from the start.
                 Ok(PeerReply::Home(Ok(HomeReply::Subscribed { grants, revision, .. }))) => {
-                    return Attempt::Answered(Ok(HomeReply::Subscribed { grants, revision, stale: true }));
+                    return Attempt::Responded(Ok(HomeReply::Subscribed { grants, revision, stale: true }));
                 }
-                Ok(PeerReply::Home(answer)) => return tried(answer),
+                Ok(PeerReply::Home(reply)) => return to_attempt(reply),
                 Ok(PeerReply::NotLeader { leader }) => hint = hint.or(self.other_than(home, leader)),
                 Err(PeerError::Unreachable | PeerError::Busy) => {}
-                Ok(_) | Err(PeerError::Unanswered) => return Attempt::Unanswered,
+                Ok(_) | Err(PeerError::NoResponse) => return Attempt::NoResponse,
             }
         }
         // No node reaches it, or it is not the home: another node may be by now.
-        partition.group().heard_hint(hint);
-        Attempt::NowhereYet
+        partition.group().set_leader_hint(hint);
+        Attempt::NoLeader
     }
 
     /// The response while no home can be reached: from a replica here or on another node, and marked as stale.
@@ -310,40 +311,40 @@ impl Homes {
         }
         match partition.read_stale(&request) {
             Err(HomeError::NoHome) => {}
-            answer => return answer,
+            reply => return reply,
         }
-        let question = PeerQuestion::Replica { partition: partition.id(), request };
+        let peer_request = PeerRequest::Replica { partition: partition.id(), request };
         let placement = self.peers.placement();
         for node in placement.replicas_of(partition.id()).filter(|node| **node != self.peers.this().node) {
             let deadline = Duration::from_millis(STALE_AFTER_MS);
-            if let Ok(PeerReply::Home(Ok(answer))) = self.peers.ask(node, &question, deadline).await {
-                return Ok(answer);
+            if let Ok(PeerReply::Home(Ok(reply))) = self.peers.request(node, &peer_request, deadline).await {
+                return Ok(reply);
             }
         }
         Err(HomeError::NoHome)
     }
 
-    /// Sends `question` to the home of `partition` once, without waiting for a home. `None` if no home responded.
-    pub async fn ask_once(
+    /// Sends `peer_request` to the home of `partition` once, without waiting for a home. `None` if no home responded.
+    pub async fn request_once(
         &self,
         partition: PartitionId,
-        question: &PeerQuestion,
+        peer_request: &PeerRequest,
         deadline: Duration,
     ) -> Option<PeerReply> {
         let home = self.partition(partition)?;
         let mut at = match home.role() {
-            Role::Leader { .. } => return answered_by_home(self.answer(question.clone()).await).ok(),
-            Role::Follower { leader } => self.asked_first(partition, leader)?,
+            Role::Leader { .. } => return reply_or_hint(self.reply(peer_request.clone()).await).ok(),
+            Role::Follower { leader } => self.first_target(partition, leader)?,
         };
         for _ in 0..HOPS_MAX {
-            match answered_by_home(self.peers.ask(&at, question, deadline).await.ok()?) {
+            match reply_or_hint(self.peers.request(&at, peer_request, deadline).await.ok()?) {
                 Ok(reply) => {
-                    found(home, at);
+                    remember_leader(home, at);
                     return Some(reply);
                 }
                 Err(leader) => {
                     let hint = self.other_than(&at, leader);
-                    home.group().heard_hint(hint.clone());
+                    home.group().set_leader_hint(hint.clone());
                     at = hint?;
                 }
             }
@@ -352,89 +353,89 @@ impl Homes {
     }
 
     /// Serves a request to a home or a replica, if this node is that.
-    pub async fn answer(&self, question: PeerQuestion) -> PeerReply {
-        match question {
-            PeerQuestion::Home { partition, request } => {
+    pub async fn reply(&self, peer_request: PeerRequest) -> PeerReply {
+        match peer_request {
+            PeerRequest::Home { partition, request } => {
                 let Some(home) = self.partition(partition) else { return PeerReply::NotLeader { leader: None } };
                 match home.role() {
                     Role::Leader { .. } => PeerReply::Home(home.serve(request).await),
                     Role::Follower { leader } => PeerReply::NotLeader { leader },
                 }
             }
-            PeerQuestion::Replica { partition, request } => {
+            PeerRequest::Replica { partition, request } => {
                 let home = self.partition(partition);
                 PeerReply::Home(home.map_or(Err(HomeError::NoHome), |home| home.read_stale(&request)))
             }
-            PeerQuestion::Announce { partition, instance, step } => match self.partition(partition) {
-                Some(home) => home.announced(&instance, step).await,
+            PeerRequest::Announce { partition, instance, step } => match self.partition(partition) {
+                Some(home) => home.handle_announcement(&instance, step).await,
                 None => PeerReply::NotLeader { leader: None },
             },
-            PeerQuestion::Compare { partition, instance, digest } => match self.partition(partition) {
+            PeerRequest::Compare { partition, instance, digest } => match self.partition(partition) {
                 Some(home) => home.compare(&instance, digest).await,
                 None => PeerReply::NotLeader { leader: None },
             },
-            PeerQuestion::HandOver { partition, heard } => {
+            PeerRequest::Transfer { partition, last_seen } => {
                 if let Some(home) = self.partition(partition) {
-                    home.was_heard(heard, true);
+                    home.merge_last_seen(last_seen, true);
                 }
                 PeerReply::Done
             }
-            PeerQuestion::Passed { to, partition, request } => self.passed(&to, partition, request).await,
-            PeerQuestion::Section { partition, backup, ticket } => match self.partition(partition) {
+            PeerRequest::Relay { to, partition, request } => self.relayed(&to, partition, request).await,
+            PeerRequest::Section { partition, backup, ticket } => match self.partition(partition) {
                 Some(home) => self.backup_sections.read(home, backup, ticket).await,
                 None => PeerReply::NotLeader { leader: None },
             },
-            PeerQuestion::Report
-            | PeerQuestion::Recent
-            | PeerQuestion::Warnings
-            | PeerQuestion::Settings(_)
-            | PeerQuestion::RemoveFromRoom { .. }
-            | PeerQuestion::RefreshRoomDevices(_) => PeerReply::Done,
+            PeerRequest::Report
+            | PeerRequest::Recent
+            | PeerRequest::Warnings
+            | PeerRequest::Settings(_)
+            | PeerRequest::RemoveFromRoom { .. }
+            | PeerRequest::RefreshRoomDevices(_) => PeerReply::Done,
         }
     }
 
     /// Relays a request to `to` for a node that cannot reach it.
-    async fn passed(&self, to: &NodeName, partition: PartitionId, request: HomeRequest) -> PeerReply {
-        let question = PeerQuestion::Home { partition, request };
+    async fn relayed(&self, to: &NodeName, partition: PartitionId, request: HomeRequest) -> PeerReply {
+        let peer_request = PeerRequest::Home { partition, request };
         if *to == self.peers.this().node {
-            return Box::pin(self.answer(question)).await;
+            return Box::pin(self.reply(peer_request)).await;
         }
-        match self.peers.ask(to, &question, Duration::from_millis(HOME_TRY_MS)).await {
+        match self.peers.request(to, &peer_request, Duration::from_millis(HOME_ATTEMPT_MS)).await {
             Ok(reply) => reply,
-            Err(PeerError::Unanswered) => PeerReply::Home(Err(HomeError::Unknown)),
+            Err(PeerError::NoResponse) => PeerReply::Home(Err(HomeError::OutcomeUnknown)),
             Err(PeerError::Unreachable | PeerError::Busy) => PeerReply::NotLeader { leader: None },
         }
     }
 
     /// Sends the home of `user` a request that needs no response. It is lost if the home cannot be reached.
-    pub fn tell(&self, user: &UserId, request: HomeRequest) {
+    pub fn send(&self, user: &UserId, request: HomeRequest) {
         let partition = self.of(user);
         match partition.role() {
             Role::Leader { .. } => partition.handle_message(request),
             Role::Follower { leader: Some(node) } if node != self.peers.this().node => {
-                self.peers.tell(&node, &PeerMessage::Request { partition: partition.id(), request });
+                self.peers.send(&node, &PeerMessage::Request { partition: partition.id(), request });
             }
             Role::Follower { .. } => {} // the next home learns it from this node's announcement
         }
     }
 
     /// Sends new last-seen times to the replicas of the partitions that this node leads.
-    pub fn tell_heard(&self) {
-        for home in self.partitions.iter().filter(|home| home.tenure().is_some()) {
-            home.guard("replicating last-seen times", || self.tell_heard_of(home));
+    pub fn replicate_last_seen(&self) {
+        for home in self.partitions.iter().filter(|home| home.leader_term().is_some()) {
+            home.guard("replicating last-seen times", || self.replicate_last_seen_of(home));
         }
     }
 
-    fn tell_heard_of(&self, home: &Arc<HomePartition>) {
+    fn replicate_last_seen_of(&self, home: &Arc<HomePartition>) {
         let (placement, partition) = (self.peers.placement(), home.id());
         let replicas: Vec<_> =
             placement.replicas_of(partition).filter(|node| **node != self.peers.this().node).collect();
         if replicas.is_empty() {
             return;
         }
-        for heard in home.last_heard(false) {
+        for last_seen in home.last_seen(false) {
             for node in &replicas {
-                self.peers.tell(node, &PeerMessage::Heard { partition, heard: heard.clone() });
+                self.peers.send(node, &PeerMessage::LastSeen { partition, last_seen: last_seen.clone() });
             }
         }
     }
@@ -450,14 +451,14 @@ impl Homes {
 }
 
 /// Remembers `node` as the home of `partition`, because it responded as such.
-fn found(partition: &HomePartition, node: NodeName) {
+fn remember_leader(partition: &HomePartition, node: NodeName) {
     if matches!(partition.role(), Role::Follower { leader: None }) {
-        partition.group().heard_hint(Some(node));
+        partition.group().set_leader_hint(Some(node));
     }
 }
 
 /// The reply of a home, or the node that may be the home.
-fn answered_by_home(reply: PeerReply) -> Result<PeerReply, Option<NodeName>> {
+fn reply_or_hint(reply: PeerReply) -> Result<PeerReply, Option<NodeName>> {
     match reply {
         PeerReply::NotLeader { leader } => Err(leader),
         reply => Ok(reply),
@@ -465,12 +466,12 @@ fn answered_by_home(reply: PeerReply) -> Result<PeerReply, Option<NodeName>> {
 }
 
 /// Whether a request can safely be executed twice: reads, liveness signals, and writes with an idempotency key.
-fn may_repeat(request: &HomeRequest) -> bool {
+fn is_idempotent(request: &HomeRequest) -> bool {
     !matches!(
         request,
         HomeRequest::Write { key: None, .. }
             | HomeRequest::Heartbeat { activity: Some(_), key: None, .. }
-            | HomeRequest::HeartbeatCarrying { key: None, .. }
+            | HomeRequest::HeartbeatWithStatus { key: None, .. }
             | HomeRequest::Connect { .. }
     )
 }

@@ -3,7 +3,7 @@
 //! A node without a replica knows a leader only from what other nodes report, and a node that is queried during an election knows none
 //! either. Therefore all nodes with replicas get their turn, at a limited rate.
 
-use crate::bounds::HOME_LOOK_MS;
+use crate::limits::HOME_POLL_MS;
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId, Placement};
 use std::time::Duration;
@@ -29,7 +29,7 @@ impl LeaderLookup {
     pub(crate) fn next(&self, partition: PartitionId, placement: &Placement, this: &NodeName) -> Option<NodeName> {
         let mut turn = self.0.get(usize::from(partition.0))?.lock();
         let now = Instant::now();
-        if turn.last.is_some_and(|last| now - last < Duration::from_millis(HOME_LOOK_MS)) {
+        if turn.last.is_some_and(|last| now - last < Duration::from_millis(HOME_POLL_MS)) {
             return None;
         }
         let others: Vec<&NodeName> = placement.replicas_of(partition).filter(|node| *node != this).collect();
@@ -56,7 +56,7 @@ mod tests {
             let next = lookup.next(PartitionId(0), &placement, &name("n2"));
             assert_eq!(lookup.next(PartitionId(0), &placement, &name("n2")), None, "one at a time");
             asked.extend(next.map(|node| node.to_string()));
-            tokio::time::advance(Duration::from_millis(HOME_LOOK_MS)).await;
+            tokio::time::advance(Duration::from_millis(HOME_POLL_MS)).await;
         }
         assert_eq!(asked, ["n1", "n3", "n1", "n3"]);
         assert_eq!(lookup.next(PartitionId(0), &Placement::default(), &name("n2")), None);

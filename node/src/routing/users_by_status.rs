@@ -4,7 +4,7 @@
 
 use super::homes::Homes;
 use crate::{
-    bounds::{BY_STATUS_PARTITIONS_AT_ONCE, BY_STATUS_ROUNDS, RETRY_AFTER_MS},
+    limits::{BY_STATUS_CONCURRENCY, BY_STATUS_ITERATIONS_MAX, RETRY_AFTER_MS},
     messages::request::{HomeReply, HomeRequest},
 };
 use futures::future::try_join_all;
@@ -27,22 +27,24 @@ impl Homes {
         &self,
         wanted: StatusQuery,
     ) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
-        if self.peers().rules() < PROTOCOL_WITH_USERS_BY_STATUS {
-            let why = "a node runs an older version that cannot list users by status; upgrade all nodes";
-            return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
+        if self.peers().protocol_version() < PROTOCOL_WITH_USERS_BY_STATUS {
+            let reason = "a node runs an older version that cannot list users by status; upgrade all nodes";
+            return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
         }
         let StatusQuery { statuses, limit, after } = wanted;
         let mut place = after.unwrap_or(UserPosition { partition: PartitionId(0), after: None });
         let mut items = Vec::new();
         // One partition may fill the page. If it does not, the others are probably as empty: query more of them concurrently.
-        let mut at_once = 1;
-        for _ in 0..BY_STATUS_ROUNDS {
-            let room = limit - items.len();
-            let end = self.partitions().len().min(usize::from(place.partition.0) + at_once);
-            for FoundUsers { mut presences, mut last } in self.found(&place, end, &statuses, room).await? {
-                let room = limit - items.len();
-                if presences.len() > room {
-                    presences.truncate(room);
+        let mut concurrency = 1;
+        for _ in 0..BY_STATUS_ITERATIONS_MAX {
+            let remaining = limit - items.len();
+            let end = self.partitions().len().min(usize::from(place.partition.0) + concurrency);
+            for FoundUsers { mut presences, mut last } in
+                self.scan_partitions(&place, end, &statuses, remaining).await?
+            {
+                let remaining = limit - items.len();
+                if presences.len() > remaining {
+                    presences.truncate(remaining);
                     last = presences.last().map(|presence| presence.user.clone());
                 }
                 items.extend(presences);
@@ -61,29 +63,29 @@ impl Homes {
                 break;
             }
             // A partition that is not finished has many users: what others find beside it would be thrown away.
-            at_once = if place.after.is_some() { 1 } else { (at_once * 2).min(BY_STATUS_PARTITIONS_AT_ONCE) };
+            concurrency = if place.after.is_some() { 1 } else { (concurrency * 2).min(BY_STATUS_CONCURRENCY) };
         }
         Ok(Page { items, next: Some(place) })
     }
 
     /// Queries the partitions from `place` up to `end`, which is not included.
-    async fn found(
+    async fn scan_partitions(
         &self,
         place: &UserPosition,
         end: usize,
         statuses: &[Status],
-        room: usize,
+        remaining: usize,
     ) -> Result<Vec<FoundUsers>, ServiceError> {
         let from = usize::from(place.partition.0);
-        let asked = self.partitions().get(from..end).unwrap_or_default().iter().map(|home| async move {
+        let requests = self.partitions().get(from..end).unwrap_or_default().iter().map(|home| async move {
             let after = place.after.clone().filter(|_| home.id() == place.partition);
-            let limit = u32::try_from(room).unwrap_or(u32::MAX);
+            let limit = u32::try_from(remaining).unwrap_or(u32::MAX);
             let request = HomeRequest::UsersByStatus { statuses: statuses.to_vec(), after, limit };
-            match self.ask_home(home, request).await? {
+            match self.request_home(home, request).await? {
                 HomeReply::UsersByStatus { presences, last } => Ok(FoundUsers { presences, last }),
                 _ => Err(ServiceError::Internal),
             }
         });
-        try_join_all(asked).await
+        try_join_all(requests).await
     }
 }

@@ -3,16 +3,16 @@
 //! The node that holds the socket is responsible for ending the session, and repeats the request until the home responds. A connection
 //! that is dropped without `close` counts as lost at that moment.
 
-use super::rooms::EnteringConnection;
+use super::rooms::JoiningConnection;
 use crate::{
-    bounds::END_RETRY_MS,
+    injected_bugs::{self, InjectedBug},
+    limits::END_RETRY_MS,
     messages::{
         announcement::HeldSession,
-        request::{HomeError, HomeRequest, VettedUser},
+        request::{CheckedUser, HomeError, HomeRequest},
     },
     node::Node,
-    planted::{self, PlantedFault},
-    sockets::{
+    subscriptions::{
         contact_changes::ContactChange,
         outbox::{Outbox, OutboxItem},
         slot::WatchReason,
@@ -38,7 +38,7 @@ use std::{
 use tokio::task::JoinHandle;
 
 /// How often a session's home is notified that the session is alive, ms. `last_seen` loses at most this much when this node dies.
-const HEARD_EVERY_MS: u64 = 10_000;
+const TOUCH_INTERVAL_MS: u64 = 10_000;
 
 /// A connection that this node serves.
 pub struct LiveConnection {
@@ -48,9 +48,9 @@ pub struct LiveConnection {
     session: Option<HeldSession>,
     /// The device of the session.
     device: Option<Device>,
-    told_at: UnixMs,
+    reported_at: UnixMs,
     /// When the client was last seen, by the cluster's clock. The API goes by this machine's, which may be wrong.
-    heard_at: UnixMs,
+    last_contact: UnixMs,
     following: Option<BoxFuture<'static, ()>>,
     cleaned_up: bool,
 }
@@ -64,8 +64,18 @@ impl LiveConnection {
         session: Option<HeldSession>,
         device: Option<Device>,
     ) -> Self {
-        let told_at = node.clock.unix_ms();
-        Self { node, at, outbox, session, device, told_at, heard_at: told_at, following: None, cleaned_up: false }
+        let reported_at = node.clock.unix_ms();
+        Self {
+            node,
+            at,
+            outbox,
+            session,
+            device,
+            reported_at,
+            last_contact: reported_at,
+            following: None,
+            cleaned_up: false,
+        }
     }
 
     pub(super) fn user(&self) -> &UserId {
@@ -73,7 +83,7 @@ impl LiveConnection {
     }
 
     /// Continues to follow contacts that were added or removed.
-    fn follow_on(&mut self, cx: &mut Context<'_>) {
+    fn poll_following(&mut self, cx: &mut Context<'_>) {
         if let Some(following) = &mut self.following
             && following.as_mut().poll(cx).is_ready()
         {
@@ -88,16 +98,16 @@ impl LiveConnection {
         }
         self.following = None;
         self.node.unwatch_all(&self.outbox);
-        self.node.end_in_rooms(self.at.number, matches!(ending, Disconnect::Lost { .. }));
+        self.node.leave_all_rooms(self.at.number, matches!(ending, Disconnect::Lost { .. }));
         let user = self.user().clone();
-        let closing = matches!(ending, Disconnect::Closed).then(|| self.node.sockets.closing());
+        let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
         if let (Some(held), Disconnect::Lost { last_contact: at }) = (&self.session, ending) {
             // Report to the home when the session was last seen: what it knows may be older, and this node may be gone before the grace
             // period is over.
-            self.node.homes.tell(&user, HomeRequest::Heard { user: user.clone(), session: held.id.clone(), at });
+            self.node.homes.send(&user, HomeRequest::Touch { user: user.clone(), session: held.id.clone(), at });
         }
-        self.node.sockets.forget(self.at.number);
-        self.node.homes.tell(&user, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() });
+        self.node.registry.forget(self.at.number);
+        self.node.homes.send(&user, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() });
         let held = self.session.take()?;
         let runtime = tokio::runtime::Handle::try_current().ok()?;
         let node = self.node.clone();
@@ -109,7 +119,7 @@ impl LiveConnection {
 }
 
 /// Waits until `ms` have passed in which clients could have been seen. A pause of this process counts as one step at most.
-async fn pass(ms: u64) {
+async fn sleep_excluding_pauses(ms: u64) {
     let mut left_ms = ms;
     while left_ms > 0 {
         let step_ms = left_ms.min(TICK_LATE_MAX_MS);
@@ -129,27 +139,28 @@ pub(crate) enum LostSession {
 
 /// Ends a session, immediately or after its grace period. Repeats the request until the home responds.
 pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession, ending: Disconnect) {
-    let (cause, heard_at) = match ending {
+    let (cause, last_contact) = match ending {
         Disconnect::Closed => (EndCause::Closed, node.clock.unix_ms()),
         Disconnect::Lost { last_contact } => {
-            pass(node.presence.grace_ms).await;
+            sleep_excluding_pauses(node.presence.grace_ms).await;
             (EndCause::Expired, last_contact)
         }
     };
     loop {
         let intent = match &lost {
             LostSession::Known(HeldSession { id, attachment }) => {
-                let attachment = (!planted::is(PlantedFault::AttachmentNumberIgnored)).then_some(*attachment);
-                Intent::EndSession { session: id.clone(), attachment, cause, last_contact: heard_at }
+                let attachment =
+                    (!injected_bugs::is_active(InjectedBug::AttachmentNumberIgnored)).then_some(*attachment);
+                Intent::EndSession { session: id.clone(), attachment, cause, last_contact }
             }
-            LostSession::HeldBy(at) => Intent::EndByConnection { held_by: at.clone(), last_contact: heard_at },
+            LostSession::HeldBy(at) => Intent::EndByConnection { held_by: at.clone(), last_contact },
         };
         let request = HomeRequest::Write { user: user.clone(), intent, key: None };
-        match node.homes.ask(&user, request).await {
+        match node.homes.request(&user, request).await {
             // The home was in another term by then, and did nothing.
-            Err(HomeError::Refused(Rejection::Fenced { .. })) => {}
-            Ok(_) | Err(HomeError::Refused(_)) => return,
-            Err(HomeError::Busy | HomeError::NoHome | HomeError::Unknown | HomeError::Storage) => {}
+            Err(HomeError::Rejected(Rejection::Fenced { .. })) => {}
+            Ok(_) | Err(HomeError::Rejected(_)) => return,
+            Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown | HomeError::Storage) => {}
         }
         tokio::time::sleep(Duration::from_millis(END_RETRY_MS)).await;
     }
@@ -162,12 +173,12 @@ async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, 
     let mut added = Vec::new();
     // Watch all of them at once, before anything is awaited, and treat all as checked at the oldest revision among them. If the viewer's
     // home has decided anything since then, `watch` checks again.
-    let mut vetted_at = u64::MAX;
+    let mut checked_at = u64::MAX;
     for (user, change) in changes {
         match change {
             ContactChange::Added { blocked, revision } => {
-                vetted_at = vetted_at.min(revision);
-                added.push(VettedUser { user, blocked });
+                checked_at = checked_at.min(revision);
+                added.push(CheckedUser { user, blocked });
             }
             ContactChange::Removed => {
                 if node.unwatch(&outbox, &user, WatchReason::Contact) {
@@ -177,18 +188,18 @@ async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, 
         }
     }
     if !unwatched.is_empty() {
-        outbox.tell_unwatched(unwatched);
+        outbox.notify_unwatched(unwatched);
     }
     if added.is_empty() {
         return;
     }
-    if !node.sockets.make_room(&outbox, added.iter().map(|contact| &contact.user)) {
+    if !node.registry.free_watch_capacity(&outbox, added.iter().map(|contact| &contact.user)) {
         return;
     }
-    match node.watch(&outbox, &added, vetted_at, false).await {
+    match node.watch(&outbox, &added, checked_at, false).await {
         Ok(()) => outbox.begin(added.iter().map(|contact| &contact.user)),
         Err(_) => {
-            outbox.follow_again(added, vetted_at);
+            outbox.requeue_contacts(added, checked_at);
             tokio::time::sleep(Duration::from_millis(END_RETRY_MS)).await;
         }
     }
@@ -198,11 +209,11 @@ async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, 
 impl Connection for LiveConnection {
     fn poll_delivery(&mut self, cx: &mut Context<'_>) -> Poll<Delivery> {
         loop {
-            self.follow_on(cx);
+            self.poll_following(cx);
             match self.outbox.poll(cx, self.following.is_none()) {
                 Poll::Ready(OutboxItem::Delivery(delivery)) => {
                     if let Delivery::Presences(presences) = &delivery {
-                        self.node.sockets.count_delivered(presences.len());
+                        self.node.registry.count_delivered(presences.len());
                     }
                     return Poll::Ready(delivery);
                 }
@@ -224,7 +235,7 @@ impl Connection for LiveConnection {
     }
 
     fn poll_pending(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        self.follow_on(cx);
+        self.poll_following(cx);
         self.outbox.poll_pending(cx, self.following.is_none())
     }
 
@@ -234,12 +245,12 @@ impl Connection for LiveConnection {
             return Err(ServiceError::LimitExceeded { what: "watches", max: u64::from(max) });
         }
         let subjects = users.iter().map(|(user, _)| user.clone()).collect();
-        let vetted = self.node.vet(self.outbox.viewer(), subjects).await?;
+        let checked = self.node.check_blocks(self.outbox.viewer(), subjects).await?;
         // There must be no await between this check and the new watches, which are added before `watch` first waits.
-        self.node.sockets.has_room(&self.outbox, users.iter().map(|(user, _)| user))?;
-        self.node.watch(&self.outbox, &vetted.subjects, vetted.revision, true).await?;
-        if vetted.stale {
-            self.node.sockets.doubt(self.node.homes.partition_of(&self.outbox.viewer().user));
+        self.node.registry.check_watch_limit(&self.outbox, users.iter().map(|(user, _)| user))?;
+        self.node.watch(&self.outbox, &checked.subjects, checked.revision, true).await?;
+        if checked.stale {
+            self.node.registry.flag_unconfirmed(self.node.homes.partition_of(&self.outbox.viewer().user));
         }
         Ok(self.outbox.snapshot(&users))
     }
@@ -264,12 +275,12 @@ impl Connection for LiveConnection {
     async fn activity(
         &mut self,
         activity: Option<Activity>,
-        carried: Option<SessionStatus>,
+        session_status: Option<SessionStatus>,
     ) -> Result<(), ServiceError> {
         let Some(held) = &self.session else { return Err(ServiceError::UnknownSession) };
         let user = self.user().clone();
-        let Some(intent) = Intent::for_session_update(held.id.clone(), activity, carried) else { return Ok(()) };
-        self.node.homes.ask(&user, HomeRequest::Write { user: user.clone(), intent, key: None }).await?;
+        let Some(intent) = Intent::for_session_update(held.id.clone(), activity, session_status) else { return Ok(()) };
+        self.node.homes.request(&user, HomeRequest::Write { user: user.clone(), intent, key: None }).await?;
         Ok(())
     }
 
@@ -277,7 +288,7 @@ impl Connection for LiveConnection {
         let device = self.device.clone().map_or_else(|| Device::new("unknown"), Ok);
         let device = device.map_err(|_| ServiceError::Internal)?;
         let (number, outbox, session) = (self.at.number, &self.outbox, self.session.as_ref());
-        self.node.join_room(EnteringConnection { number, outbox, session, device: &device }, room, entry).await
+        self.node.join_room(JoiningConnection { number, outbox, session, device: &device }, room, entry).await
     }
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {
@@ -290,27 +301,27 @@ impl Connection for LiveConnection {
     }
 
     fn rooms(&self) -> Vec<RoomId> {
-        self.node.sockets.rooms().of_connection(self.at.number).iter().map(|room| room.id.clone()).collect()
+        self.node.registry.rooms().of_connection(self.at.number).iter().map(|room| room.id.clone()).collect()
     }
 
     fn record_contact(&mut self, _: UnixMs) {
         let at = self.node.clock.unix_ms();
-        self.heard_at = at;
+        self.last_contact = at;
         // The difference counts in both directions: after a clock that was ahead is corrected, the session must still be reported.
-        if at.abs_diff(self.told_at) < HEARD_EVERY_MS {
+        if at.abs_diff(self.reported_at) < TOUCH_INTERVAL_MS {
             return;
         }
-        self.told_at = at;
+        self.reported_at = at;
         if let Some(held) = &self.session {
             let (user, session) = (self.user().clone(), held.id.clone());
-            self.node.sockets.record_heard(self.at.number, at);
-            self.node.homes.tell(&user, HomeRequest::Heard { user: user.clone(), session, at });
+            self.node.registry.record_last_seen(self.at.number, at);
+            self.node.homes.send(&user, HomeRequest::Touch { user: user.clone(), session, at });
         }
     }
 
     async fn close(mut self: Box<Self>, ending: Disconnect) {
         let ending = match ending {
-            Disconnect::Lost { .. } => Disconnect::Lost { last_contact: self.heard_at },
+            Disconnect::Lost { .. } => Disconnect::Lost { last_contact: self.last_contact },
             closed => closed,
         };
         let ends = self.clean_up(ending);
@@ -322,8 +333,8 @@ impl Connection for LiveConnection {
 
 impl Drop for LiveConnection {
     fn drop(&mut self) {
-        let heard_at = self.node.clock.unix_ms();
-        drop(self.clean_up(Disconnect::Lost { last_contact: heard_at }));
+        let last_contact = self.node.clock.unix_ms();
+        drop(self.clean_up(Disconnect::Lost { last_contact }));
     }
 }
 
@@ -335,13 +346,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_of_this_process_is_one_step_of_a_grace() {
         let started = Instant::now();
-        let passing = tokio::spawn(pass(15_000));
+        let passing = tokio::spawn(sleep_excluding_pauses(15_000));
         tokio::task::yield_now().await;
         advance(Duration::from_secs(60)).await;
         passing.await.unwrap();
         assert!(started.elapsed() >= Duration::from_secs(60 + 14), "{:?}", started.elapsed());
         let started = Instant::now();
-        pass(15_500).await;
+        sleep_excluding_pauses(15_500).await;
         assert_eq!(started.elapsed().as_millis() / 100, 155, "without a pause it takes as long as it says");
     }
 }

@@ -14,19 +14,19 @@ impl LiveConnection {
     pub(super) async fn follow_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
         let user = self.user().clone();
         let request = HomeRequest::Follow { user: user.clone(), at: self.at.clone() };
-        let HomeReply::Contacts { contacts, revision } = self.node.homes.ask(&user, request).await? else {
+        let HomeReply::Contacts { contacts, revision } = self.node.homes.request(&user, request).await? else {
             return Err(ServiceError::Internal);
         };
-        self.node.sockets.has_room(&self.outbox, contacts.iter().map(|contact| &contact.user))?;
-        self.node.sockets.record_followed(self.at.number, true);
+        self.node.registry.check_watch_limit(&self.outbox, contacts.iter().map(|contact| &contact.user))?;
+        self.node.registry.record_followed(self.at.number, true);
         self.node.watch(&self.outbox, &contacts, revision, false).await?;
         Ok(contacts.into_iter().map(|contact| contact.user).collect())
     }
 
     /// Follows the contacts for a client that knows the given versions of them. (`&mut` alone lets the future move between threads.)
     pub(super) async fn follow_known(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
-        let followed_before = self.node.sockets.follows(self.at.number) && !self.outbox.ignores_contacts();
-        self.outbox.take_contacts();
+        let followed_before = self.node.registry.follows(self.at.number) && !self.outbox.ignores_contacts();
+        self.outbox.accept_contact_changes();
         let contacts = match self.follow_contacts().await {
             Ok(contacts) => contacts,
             Err(error) => {
@@ -40,8 +40,8 @@ impl LiveConnection {
         let mut known: HashMap<UserId, u64> = known.into_iter().collect();
         let count = contacts.len();
         let versions: Vec<Option<u64>> = contacts.iter().map(|user| known.remove(user)).collect();
-        let asked: Vec<_> = contacts.into_iter().zip(versions).collect();
-        let presences = self.outbox.snapshot(&asked);
+        let requested: Vec<_> = contacts.into_iter().zip(versions).collect();
+        let presences = self.outbox.snapshot(&requested);
         // Users that are still watched for another reason are not named.
         let mut unwatched: Vec<UserId> = known.into_keys().filter(|user| !self.outbox.is_watched(user)).collect();
         unwatched.sort_unstable();
@@ -52,6 +52,6 @@ impl LiveConnection {
     /// to announce that this connection follows them.
     fn stop_following(&self) {
         self.outbox.drop_contacts();
-        self.node.sockets.record_followed(self.at.number, true);
+        self.node.registry.record_followed(self.at.number, true);
     }
 }

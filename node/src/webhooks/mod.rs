@@ -3,8 +3,9 @@
 //! The home of each partition posts the changes of its own users. The partition's group stores how far a receiver
 //! is, so that the next home goes on from there. Each change is posted at least once.
 //!
-//! `round`, `rejections` and `backoff` are pure and know nothing of presences.
+//! `attempt`, `rejections` and `backoff` are pure and know nothing of presences.
 
+mod attempt;
 mod backoff;
 mod http;
 mod monitor;
@@ -12,12 +13,11 @@ mod receiver;
 mod registration;
 mod rejections;
 mod reset;
-mod round;
 mod sender;
 mod signature;
 
 use crate::{
-    messages::everybody::{ChangesReply, ChangesRequest},
+    messages::change_feed::{ChangesReply, ChangesRequest},
     node::Node,
 };
 use futures::future::join_all;
@@ -42,7 +42,7 @@ const FIRST: PartitionId = PartitionId(0);
 /// How often a waiting task checks whether it has work.
 const TICK: Duration = Duration::from_secs(1);
 /// Requests to other partitions that one task has in flight, well below the limit of a peer link.
-const UPDATES_AT_ONCE: usize = 64;
+const UPDATE_CONCURRENCY: usize = 64;
 
 /// Why webhooks cannot be sent.
 #[derive(Debug, thiserror::Error)]
@@ -99,12 +99,13 @@ pub(crate) fn check(webhooks: &[Webhook]) -> Result<(), WebhookError> {
 
 /// Whether every member can store the state of webhooks.
 fn stores_state(node: &Node) -> bool {
-    node.homes.peers().rules() >= PROTOCOL_WITH_WEBHOOK_STATE
+    node.homes.peers().protocol_version() >= PROTOCOL_WITH_WEBHOOK_STATE
 }
 
 /// Stores an update in a partition, wherever its home is. Returns the number of its pending reset or 0, and `None` on failure.
 async fn update(node: &Node, partition: PartitionId, webhook: &str, update: WebhookUpdate) -> Option<u64> {
-    match node.homes.ask_changes(partition, ChangesRequest::UpdateWebhook { webhook: webhook.into(), update }).await {
+    match node.homes.request_changes(partition, ChangesRequest::UpdateWebhook { webhook: webhook.into(), update }).await
+    {
         Ok(ChangesReply::At(reset)) => Some(reset),
         _ => None,
     }
@@ -142,7 +143,7 @@ impl Webhooks {
     }
 
     /// The metrics of each webhook by its name, including those that only other nodes have.
-    pub(crate) fn figures(&self, node: &Node) -> BTreeMap<String, WebhookStats> {
+    pub(crate) fn stats(&self, node: &Node) -> BTreeMap<String, WebhookStats> {
         monitor::metrics(node, &self.receivers)
     }
 }

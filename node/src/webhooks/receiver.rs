@@ -2,9 +2,9 @@
 
 use super::{
     WebhookError,
+    attempt::Response,
     backoff::{Moment, ProbeLimit},
     http::{self, RETRY_AFTER_MAX},
-    round::Response,
     signature::Secrets,
 };
 use crate::{clock::Clock, token::jitter};
@@ -21,7 +21,7 @@ use std::{
 use tokio::sync::Semaphore;
 
 /// Requests to one receiver at a time, from one node. Its partitions take turns.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 /// How many failed requests of one sender keep their `webhook-id`: one per rejected user, and as many again. Then all get new ones.
 const FAILED_KEPT: usize = 2_000;
 
@@ -87,7 +87,7 @@ pub(super) fn random() -> u64 {
 impl Receiver {
     pub(super) fn new(settings: &Webhook) -> Result<Self, WebhookError> {
         let client = http::client(&settings.url).map_err(|error| WebhookError::Client(with_causes(&error)))?;
-        Ok(Self { settings: settings.clone(), status: Mutex::default(), client, permits: Semaphore::new(AT_ONCE) })
+        Ok(Self { settings: settings.clone(), status: Mutex::default(), client, permits: Semaphore::new(CONCURRENCY) })
     }
 
     pub(super) fn moment(&self, clock: &dyn Clock) -> Moment {

@@ -1,10 +1,10 @@
 //! Registers a webhook with every partition, repeatedly. A partition whose home lacks the webhook thus keeps its progress and shows its
 //! lag for as long as some node has the webhook.
 
-use super::{FIRST, UPDATES_AT_ONCE, stores_state, update};
+use super::{FIRST, UPDATE_CONCURRENCY, stores_state, update};
 use crate::{
-    bounds::HOME_WAIT_MS,
-    messages::everybody::{ChangesReply, ChangesRequest},
+    limits::HOME_WAIT_MS,
+    messages::change_feed::{ChangesReply, ChangesRequest},
     node::Node,
 };
 use futures::{StreamExt as _, future::join_all, stream};
@@ -61,7 +61,7 @@ impl Registration {
         let partitions: Vec<PartitionId> = node.homes.partitions().iter().map(|home| home.id()).collect();
         let updates =
             stream::iter(partitions).map(|id| update(node, id, webhook, WebhookUpdate::Register { is_new_cluster }));
-        let responses: Vec<Option<u64>> = updates.buffer_unordered(UPDATES_AT_ONCE).collect().await;
+        let responses: Vec<Option<u64>> = updates.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
         self.is_complete |= responses.iter().all(Option::is_some);
     }
 }
@@ -73,6 +73,6 @@ async fn is_unused(node: &Node) -> bool {
         return false;
     }
     let revisions =
-        join_all(partitions.iter().map(|home| node.homes.ask_changes(home.id(), ChangesRequest::Now))).await;
+        join_all(partitions.iter().map(|home| node.homes.request_changes(home.id(), ChangesRequest::Now))).await;
     revisions.iter().all(|revision| matches!(revision, Ok(ChangesReply::At(0))))
 }

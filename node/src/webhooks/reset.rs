@@ -4,14 +4,14 @@
 //! are, so another node repeats it if this one fails in between.
 
 use super::{
-    FIRST, TICK, UPDATES_AT_ONCE,
+    FIRST, TICK, UPDATE_CONCURRENCY,
+    attempt::Response,
     backoff::Backoff,
     receiver::{Receiver, RequestLog, random},
-    round::Response,
     stores_state, update,
 };
 use crate::{
-    messages::everybody::{ChangesReply, ChangesRequest},
+    messages::change_feed::{ChangesReply, ChangesRequest},
     node::Node,
 };
 use futures::{StreamExt as _, stream};
@@ -76,7 +76,7 @@ impl ResetSender {
             return None;
         }
         let (webhook, node) = (self.receiver.settings.name.clone(), self.node.homes.peers().this().node.clone());
-        match self.node.homes.ask_changes(FIRST, ChangesRequest::ClaimReset { webhook, node }).await {
+        match self.node.homes.request_changes(FIRST, ChangesRequest::ClaimReset { webhook, node }).await {
             Ok(ChangesReply::At(reset)) if reset > 0 => Some(reset),
             Ok(_) => {
                 // Another node may have taken the reset over.
@@ -139,7 +139,7 @@ impl ResetSender {
         let updates = stream::iter(std::mem::take(&mut self.unlisted)).map(|id| async move {
             update(node, id, webhook, WebhookUpdate::ScheduleListing).await.is_none().then_some(id)
         });
-        let failed: Vec<Option<PartitionId>> = updates.buffer_unordered(UPDATES_AT_ONCE).collect().await;
+        let failed: Vec<Option<PartitionId>> = updates.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
         self.unlisted = failed.into_iter().flatten().collect();
         if self.unlisted.is_empty() && update(node, FIRST, webhook, WebhookUpdate::FinishReset(reset)).await.is_some() {
             self.accepted = None;

@@ -93,8 +93,8 @@ mod tests {
 
     #[test]
     fn a_secret_is_read_however_it_was_saved() {
-        let (folder, text) = (tempfile::tempdir().unwrap(), format!("{PREFIX}{}\r\n", STANDARD.encode([7; 24])));
-        let file = folder.path().join("secret");
+        let (dir, text) = (tempfile::tempdir().unwrap(), format!("{PREFIX}{}\r\n", STANDARD.encode([7; 24])));
+        let file = dir.path().join("secret");
         let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in
             [text.clone().into_bytes(), [b"\xEF\xBB\xBF", text.as_bytes()].concat(), [b"\xFF\xFE", &wide[..]].concat()]

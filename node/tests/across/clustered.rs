@@ -2,7 +2,7 @@
 
 use super::{
     client::{Client, Services},
-    real::Real,
+    real::RealCluster,
     stage::{DEADLINE, node_name},
 };
 use rollcall_api::service::{GoodbyeReason, PresenceService};
@@ -10,7 +10,7 @@ use rollcall_presence::{ListKind, Reason};
 use std::time::{Duration, Instant};
 
 /// Writes at node `at` until the write is acknowledged. Returns how long that took.
-async fn put_again(real: &Real, at: usize, user: &rollcall_presence::UserId, text: &str) -> Duration {
+async fn put_again(real: &RealCluster, at: usize, user: &rollcall_presence::UserId, text: &str) -> Duration {
     let began = Instant::now();
     let written = async {
         while real.write(at, user, super::client::status(text)).await.is_err() {
@@ -23,7 +23,7 @@ async fn put_again(real: &Real, at: usize, user: &rollcall_presence::UserId, tex
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn when_a_node_is_killed_its_users_are_written_again_and_only_who_does_not_come_back_is_shown_offline_once() {
-    let mut real = Real::new().await;
+    let mut real = RealCluster::new().await;
     let (alice, dave, bob) = (real.user_at(2, 0), real.user_at(2, 1), real.user_at(0, 0));
     for user in [&alice, &dave] {
         real.list(1, user, ListKind::Contacts, &[&bob], &[]).await;
@@ -51,7 +51,7 @@ async fn when_a_node_is_killed_its_users_are_written_again_and_only_who_does_not
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_the_homes_hold_once_it_is_back() {
-    let real = Real::with_grace(15_000).await;
+    let real = RealCluster::with_grace(15_000).await;
     let (alice, bob) = (real.user_at(2, 0), real.user_at(0, 0));
     real.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
     let online = Client::connect(&real, 0, &alice).await;
@@ -78,7 +78,7 @@ async fn a_node_that_is_cut_off_acknowledges_nothing_says_stale_and_holds_what_t
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye() {
-    let real = Real::new().await;
+    let real = RealCluster::new().await;
     let (alice, bob) = (real.user_at(2, 0), real.user_at(0, 0));
     real.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
     let mut online = Client::connect(&real, 2, &alice).await;
@@ -87,7 +87,7 @@ async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye
     real.service(0).drain(&node_name(2)).await.unwrap();
     let mut longest = Duration::ZERO;
     let mut writes = 0_u64;
-    while real.nodes[2].as_ref().unwrap().assembled.node.homes.partitions().iter().any(|p| p.tenure().is_some()) {
+    while real.nodes[2].as_ref().unwrap().assembled.node.homes.partitions().iter().any(|p| p.leader_term().is_some()) {
         writes += 1;
         longest = longest.max(put_again(&real, 1, &alice, &format!("write {writes}")).await);
     }
@@ -105,7 +105,7 @@ async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offline_and_requests_find_a_way_around() {
-    let real = Real::new().await;
+    let real = RealCluster::new().await;
     // The placement leader must reach all nodes. It declares a node dead if its leases do not arrive, even if other nodes still reach it.
     assert_eq!(real.nodes[1].as_ref().unwrap().cluster.placement_leader(), Some(node_name(0)));
     let (alice, bob) = (real.user_at(1, 0), real.user_at(0, 0));
@@ -147,7 +147,7 @@ async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offlin
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_whose_sessions_ended_while_their_node_was_taken_for_dead_are_asked_to_come_back() {
-    let real = Real::new().await;
+    let real = RealCluster::new().await;
     let bob = real.user_at(0, 0);
     let mut inside = Client::connect(&real, 2, &bob).await;
     real.board.isolate(&node_name(2));

@@ -7,9 +7,9 @@ use super::{
 };
 use rollcall_api::service::{Disconnect, GoodbyeReason, PresenceService};
 use rollcall_node::{
-    bounds::TAKEN_FOR_DEAD_MS,
     clock::Clock,
-    messages::{peer::LastHeard, request::HomeRequest},
+    limits::PAUSE_THRESHOLD_MS,
+    messages::{peer::SessionSeen, request::HomeRequest},
 };
 use rollcall_presence::{
     Device, EndCause, Intent, ListKind, MemberPhase, MemberState, PROTOCOL_VERSION, Reason, SessionId, SessionKind,
@@ -87,7 +87,7 @@ async fn an_older_connection_hears_that_it_was_replaced_on_another_node() {
     let mut first = Client::connect(&stage, 2, &alice).await;
     // The home moves in between. The new one knows the connection only from the node's announcement.
     stage.make_home(partition_of(&alice, PARTITIONS), 1);
-    stage.until("announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.are_settled())).await;
+    stage.until("announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.is_settled())).await;
     let second = first.resume(&stage, 0, &alice).await;
     assert!(second.welcome.resumed);
     first.until("replaced", |c| c.goodbye == Some(GoodbyeReason::Replaced)).await;
@@ -142,7 +142,7 @@ async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_i
         let alice = Stage::user_at(0, nth);
         let mut online = Client::connect(&stage, 2, &alice).await;
         // By its own clock the node was paused, as after a jump of the wall clock.
-        stage.nodes[2].clock.missed_ms.fetch_add(2 * TAKEN_FOR_DEAD_MS, Ordering::Relaxed);
+        stage.nodes[2].clock.missed_ms.fetch_add(2 * PAUSE_THRESHOLD_MS, Ordering::Relaxed);
         stage.nodes[2].assembled.home_sync.tick();
         let session = online.welcome.session.clone().unwrap();
         stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, last_contact: 0 }).await.unwrap();
@@ -235,7 +235,7 @@ async fn a_handed_over_session_gets_no_fresh_time_to_live_and_its_last_sign_of_l
     friend.until("online", |c| c.sees(&dave, "status", "online")).await;
     graces(&stage, 1).await;
     let partition = partition_of(&alice, PARTITIONS);
-    stage.lane(0).hand_over(partition, &stage.nodes[1].instance.node).await;
+    stage.lane(0).transfer_state(partition, &stage.nodes[1].instance.node).await;
     stage.make_home(partition, 1);
     assert_eq!(stage.nodes[1].service.sessions(&alice).await.unwrap().len(), 1, "her time is not over");
     friend.until("offline", |c| c.sees(&alice, "status", "offline")).await;
@@ -258,7 +258,7 @@ async fn replicas_know_when_sessions_were_last_heard() {
         stage.nodes[2].service.heartbeat(&alice, &session, None, None, None).await.unwrap();
     }
     let last = heard().await;
-    stage.nodes[0].assembled.node.homes.tell_heard();
+    stage.nodes[0].assembled.node.homes.replicate_last_seen();
     let partition = partition_of(&alice, PARTITIONS);
     // Messages arrive in order, so once this request has a response, the times have arrived, too.
     stage.nodes[0]
@@ -266,15 +266,15 @@ async fn replicas_know_when_sessions_were_last_heard() {
         .node
         .homes
         .peers()
-        .ask(
+        .request(
             &stage.nodes[1].instance.node,
-            &rollcall_node::messages::peer::PeerQuestion::Report,
+            &rollcall_node::messages::peer::PeerRequest::Report,
             super::stage::DEADLINE,
         )
         .await
         .unwrap();
     stage.make_home(partition, 1);
-    stage.until("taken up", || stage.group_home(1, partition).tenure().is_some()).await;
+    stage.until("taken up", || stage.group_home(1, partition).leader_term().is_some()).await;
     assert_eq!(heard().await, last);
     stage.end().await;
 }
@@ -297,14 +297,14 @@ async fn a_sign_of_life_counts_at_a_new_home_also_while_nothing_else_happens_to_
     let online = Client::connect(&stage, 2, &alice).await;
     let partition = partition_of(&alice, PARTITIONS);
     stage.make_home(partition, 1);
-    let knows = || stage.group_home(1, partition).last_heard(true).concat().iter().any(|heard| heard.user == alice);
+    let knows = || stage.group_home(1, partition).last_seen(true).concat().iter().any(|heard| heard.user == alice);
     stage.until("announced", knows).await;
     assert_eq!(stage.group_home(1, partition).user_actors(), 0);
     let session = online.welcome.session.clone().unwrap();
     let opened = stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat;
     stage.until("time has passed", || stage.nodes[2].clock.unix_ms() > opened).await;
     let at = stage.nodes[2].clock.unix_ms();
-    stage.nodes[2].assembled.node.homes.tell(&alice, HomeRequest::Heard { user: alice.clone(), session, at });
+    stage.nodes[2].assembled.node.homes.send(&alice, HomeRequest::Touch { user: alice.clone(), session, at });
     // Messages arrive in order, so the liveness signal arrives before this request.
     assert_eq!(stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat, at);
     drop(online);
@@ -318,15 +318,15 @@ async fn a_replica_forgets_when_a_session_was_heard_once_it_has_ended() {
     let partition = partition_of(&alice, PARTITIONS);
     stage.write(0, &alice, http(&session)).await.unwrap();
     let at = u64::MAX / 2;
-    let heard = LastHeard { user: alice.clone(), session: session.clone(), at, ago_ms: 0 };
-    stage.group_home(1, partition).was_heard(vec![heard], false);
+    let heard = SessionSeen { user: alice.clone(), session: session.clone(), at, ago_ms: 0 };
+    stage.group_home(1, partition).merge_last_seen(vec![heard], false);
     let cause = EndCause::Closed;
     let end = Intent::EndSession { session: session.clone(), attachment: None, cause, last_contact: 0 };
     stage.write(0, &alice, end).await.unwrap();
     stage.write(0, &alice, http(&session)).await.unwrap();
     stage.make_home(partition, 1);
-    stage.until("taken up", || stage.group_home(1, partition).tenure().is_some()).await;
-    let known = || !stage.group_home(1, partition).last_heard(true).is_empty();
+    stage.until("taken up", || stage.group_home(1, partition).leader_term().is_some()).await;
+    let known = || !stage.group_home(1, partition).last_seen(true).is_empty();
     stage.put(2, &alice, "here").await;
     stage.until("its session is known", known).await;
     assert!(stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat < at);
@@ -338,7 +338,7 @@ async fn a_node_is_not_empty_while_somebody_who_closes_waits_for_the_session_to_
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let Client { connection, .. } = Client::connect(&stage, 2, &alice).await;
-    let sockets = &stage.nodes[2].assembled.node.sockets;
+    let sockets = &stage.nodes[2].assembled.node.registry;
     stage.no_home(partition_of(&alice, PARTITIONS));
     let closing = tokio::spawn(connection.close(Disconnect::Closed));
     stage.until("the connection is gone", || sockets.count() == 0).await;

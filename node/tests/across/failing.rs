@@ -27,9 +27,9 @@ fn home_of<'a>(stage: &'a Stage, user: &UserId) -> &'a Arc<HomePartition> {
 /// Makes something fail at the home of `user`, and waits until the home has started again.
 async fn fail(stage: &Stage, user: &UserId, breaking: impl FnOnce()) {
     let home = home_of(stage, user);
-    let before = home.tenure().unwrap();
+    let before = home.leader_term().unwrap();
     breaking();
-    let is_anew = || home.tenure().is_some_and(|now| now.is_after(&before));
+    let is_anew = || home.leader_term().is_some_and(|now| now.is_after(&before));
     stage.until("the partition was taken up anew", is_anew).await;
 }
 
@@ -70,7 +70,7 @@ async fn a_partition_that_fails_thrice_in_a_minute_is_unhealthy_alone_and_is_ser
     };
     assert_eq!(unhealthy().await, []);
     break_its_actor(&stage, &alice, u32::MAX);
-    stage.until("it is given up", || home_of(&stage, &alice).is_given_up()).await;
+    stage.until("it is given up", || home_of(&stage, &alice).is_suspended()).await;
     for at in 0..2 {
         let refused = stage.write(at, &alice, status("lost")).await;
         assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
@@ -81,7 +81,7 @@ async fn a_partition_that_fails_thrice_in_a_minute_is_unhealthy_alone_and_is_ser
 
     stage.group(0, &alice).breaks.store(0, Ordering::Relaxed);
     stage.nodes[0].clock.missed_ms.store(60_000, Ordering::Relaxed);
-    stage.until("it is taken up again", || home_of(&stage, &alice).tenure().is_some()).await;
+    stage.until("it is taken up again", || home_of(&stage, &alice).leader_term().is_some()).await;
     stage.put(1, &alice, "back").await;
     assert_eq!(unhealthy().await, []);
     assert_eq!(*stage.nodes[0].fatal.lock().unwrap(), [] as [String; 0]);

@@ -48,7 +48,7 @@ async fn a_stale_hint_costs_a_hop_and_never_a_wrong_answer() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
     let partition = partition_of(&user, PARTITIONS);
-    stage.believe(partition, 2, Some(1)); // node 1 is not the home
+    stage.set_known_leader(partition, 2, Some(1)); // node 1 is not the home
     stage.put(2, &user, "found").await;
     let (setting, seen) = stage.nodes[2].service.status(&user).await.unwrap();
     assert_eq!((setting.text.as_deref(), seen.stale), (Some("found"), false));
@@ -61,8 +61,8 @@ async fn a_node_finds_a_home_that_whom_it_asked_did_not_know() {
     let user = Stage::user_at(1, 0);
     let partition = partition_of(&user, PARTITIONS);
     stage.group(2, &user).held.store(false, Ordering::Relaxed);
-    stage.believe(partition, 0, None);
-    stage.believe(partition, 2, Some(0));
+    stage.set_known_leader(partition, 0, None);
+    stage.set_known_leader(partition, 2, Some(0));
     stage.put(2, &user, "found").await;
     let (setting, seen) = stage.nodes[2].service.status(&user).await.unwrap();
     assert_eq!((setting.text.as_deref(), seen.stale), (Some("found"), false));
@@ -76,10 +76,10 @@ async fn a_node_that_is_asked_nothing_finds_a_home_for_its_watchers() {
     let partition = partition_of(&user, PARTITIONS);
     let group = stage.group(2, &user);
     group.held.store(false, Ordering::Relaxed);
-    stage.believe(partition, 2, None);
+    stage.set_known_leader(partition, 2, None);
     let home = Role::Follower { leader: Some(stage.nodes[1].instance.node.clone()) };
     stage.until("the home is found", || *group.role().borrow() == home).await;
-    stage.until("it has heard everything", || stage.nodes[2].assembled.home_sync.are_settled()).await;
+    stage.until("it has heard everything", || stage.nodes[2].assembled.home_sync.is_settled()).await;
     stage.end().await;
 }
 

@@ -19,14 +19,14 @@ enum Item {
     Question(Vec<u8>, oneshot::Sender<Vec<u8>>),
 }
 
-type Way = (NodeName, NodeName);
+type Direction = (NodeName, NodeName);
 
 #[derive(Default)]
 pub struct Net {
     lanes: Mutex<HashMap<NodeName, (NodeInstance, Arc<LaneServer>)>>,
-    ways: Mutex<HashMap<Way, mpsc::UnboundedSender<Item>>>,
-    cuts: Mutex<HashSet<Way>>,
-    losing: Mutex<HashMap<Way, u32>>,
+    ways: Mutex<HashMap<Direction, mpsc::UnboundedSender<Item>>>,
+    cuts: Mutex<HashSet<Direction>>,
+    losing: Mutex<HashMap<Direction, u32>>,
     pub placement: watch::Sender<Arc<Placement>>,
 }
 
@@ -85,13 +85,13 @@ impl Net {
             while let Some(item) = items.recv().await {
                 match item {
                     Item::Tell(message) => lane.on_notification(&from, message),
-                    Item::Question(question, answer) => {
+                    Item::Question(request, response) => {
                         let (lane, net, from, to) = (lane.clone(), net.clone(), from.clone(), to.clone());
                         tokio::spawn(async move {
-                            if let Some(reply) = lane.on_request(&from, question).await
+                            if let Some(reply) = lane.on_request(&from, request).await
                                 && !net.is_cut(&to, &from.name)
                             {
-                                let _ = answer.send(reply);
+                                let _ = response.send(reply);
                             }
                         });
                     }
@@ -113,16 +113,16 @@ pub struct NetLinks {
 }
 
 impl PeerLinks for NetLinks {
-    fn ask<'a>(
+    fn request<'a>(
         &'a self,
         to: &'a NodeName,
-        question: Vec<u8>,
+        request: Vec<u8>,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
         Box::pin(async move {
             let way = self.net.way(&self.this, to).filter(|_| !self.net.is_cut(&self.this.node, to));
-            let (answer, answered) = oneshot::channel();
-            let sent = way.is_some_and(|way| way.send(Item::Question(question, answer)).is_ok());
+            let (response, answered) = oneshot::channel();
+            let sent = way.is_some_and(|way| way.send(Item::Question(request, response)).is_ok());
             if !sent {
                 return Err(LinkError::Unreachable(to.clone()));
             }
@@ -133,7 +133,7 @@ impl PeerLinks for NetLinks {
         })
     }
 
-    fn tell(&self, to: &NodeName, message: Vec<u8>) -> bool {
+    fn send(&self, to: &NodeName, message: Vec<u8>) -> bool {
         if self.net.is_cut(&self.this.node, to) {
             return false;
         }

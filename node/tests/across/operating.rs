@@ -55,7 +55,7 @@ async fn a_snapshot_that_waited_for_one_home_while_its_node_was_cut_off_marks_th
     stage.no_home(waited_for);
     let node = &stage.nodes[2];
     let cut_off = async {
-        let told = || node.assembled.node.sockets.subjects().get(&alice).and_then(|subject| subject.latest());
+        let told = || node.assembled.node.registry.subjects().get(&alice).and_then(|subject| subject.latest());
         stage.until("the first home has answered", || told().is_some_and(|presence| !presence.stale)).await;
         node.links.confirmed.send_replace(false);
         stage.make_home(waited_for, 2);

@@ -28,14 +28,14 @@ pub struct RealNode {
     service: NodeService,
 }
 
-pub struct Real {
+pub struct RealCluster {
     pub board: Arc<InMemoryNetwork>,
     pub nodes: Vec<Option<RealNode>>,
     dir: tempfile::TempDir,
     settings: Settings,
 }
 
-impl Real {
+impl RealCluster {
     /// Three nodes that have formed a cluster.
     pub async fn new() -> Self {
         Self::with_grace(2_000).await
@@ -68,7 +68,7 @@ impl Real {
         let (lane, fanout) = (Arc::<LaneServer>::default(), Arc::<Fanout>::default());
         let surroundings = Environment {
             link: Some(self.board.make_link(&address(index), b"key")),
-            before_transfer: Some(lane.handing_over()),
+            before_transfer: Some(lane.transfer_hook()),
             ..Environment::default()
         };
         let cluster = Cluster::start_with(options, fanout.clone(), lane.clone(), surroundings).await.unwrap();
@@ -88,7 +88,7 @@ impl Real {
             },
             presence: self.settings.presence.clone(),
             limits: self.settings.limits.clone(),
-            remembered: Vec::new(),
+            last_seen: Vec::new(),
             on_fatal: Arc::new(|why: &str| panic!("{why}")),
             alive_until: Default::default(),
         })
@@ -115,7 +115,7 @@ impl Real {
                             && at.voters.len() == 3
                             && self.home_of(id) == at.leader.as_ref().and_then(|l| self.index(l))
                     })
-                    && node.assembled.home_sync.are_settled()
+                    && node.assembled.home_sync.is_settled()
             })
         })
         .await;
@@ -163,7 +163,7 @@ impl Real {
     }
 }
 
-impl Services for Real {
+impl Services for RealCluster {
     fn service(&self, at: usize) -> &NodeService {
         &self.nodes[at].as_ref().unwrap().service
     }

@@ -39,7 +39,7 @@ pub fn node_name(index: usize) -> NodeName {
 }
 
 /// A partition's group, as one node sees it.
-pub struct Shared {
+pub struct SharedGroup {
     inner: Arc<Partition>,
     role: watch::Sender<Role>,
     pub held: AtomicBool,
@@ -58,7 +58,7 @@ pub struct Shared {
     pub proposals: tokio::sync::Mutex<()>,
 }
 
-impl Shared {
+impl SharedGroup {
     /// How many receivers there are for changes of the role.
     pub fn watchers(&self) -> usize {
         self.role.receiver_count()
@@ -72,7 +72,7 @@ impl Shared {
     }
 }
 
-impl RaftGroup for Shared {
+impl RaftGroup for SharedGroup {
     fn id(&self) -> PartitionId {
         self.inner.id()
     }
@@ -81,7 +81,7 @@ impl RaftGroup for Shared {
         self.role.subscribe()
     }
 
-    fn heard_hint(&self, leader: Option<NodeName>) {
+    fn set_leader_hint(&self, leader: Option<NodeName>) {
         if !self.held.load(Ordering::Relaxed) {
             self.role.send_replace(Role::Follower { leader });
         }
@@ -152,9 +152,9 @@ impl Clock for NodeClock {
 }
 
 /// Passes what was applied to every node.
-struct All(Vec<Arc<Fanout>>);
+struct AllFanouts(Vec<Arc<Fanout>>);
 
-impl Observer for All {
+impl Observer for AllFanouts {
     fn applied(&self, partition: PartitionId, term: u64, outcomes: &[Arc<Outcome>]) {
         self.0.iter().for_each(|fanout| fanout.applied(partition, term, outcomes));
     }
@@ -162,7 +162,7 @@ impl Observer for All {
 
 pub struct StagedNode {
     pub instance: NodeInstance,
-    pub groups: Vec<Arc<Shared>>,
+    pub groups: Vec<Arc<SharedGroup>>,
     pub links: Arc<NetLinks>,
     pub assembled: AssembledNode,
     pub lane: Arc<LaneServer>,
@@ -193,7 +193,7 @@ impl Stage {
             ..Options::new(folder.path().join("data"), NodeName::new("store").unwrap())
         };
         let fanouts: Vec<Arc<Fanout>> = (0..3).map(|_| Arc::default()).collect();
-        let cluster = Cluster::start(options, Arc::new(All(fanouts.clone()))).await.unwrap();
+        let cluster = Cluster::start(options, Arc::new(AllFanouts(fanouts.clone()))).await.unwrap();
         let mut settings = Settings::default();
         settings.presence.grace_ms = 1_000;
         change(&mut settings);
@@ -221,9 +221,7 @@ impl Stage {
             drop(tokio::time::timeout(DEADLINE, home).await.unwrap().unwrap());
             stage.make_home(PartitionId(p), usize::from(p) % 3);
         }
-        stage
-            .until("everything is announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.are_settled()))
-            .await;
+        stage.until("everything is announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.is_settled())).await;
         stage
     }
 
@@ -240,17 +238,17 @@ impl Stage {
     /// Leaves `partition` without a home.
     pub fn no_home(&self, partition: PartitionId) {
         for at in 0..3 {
-            self.believe(partition, at, None);
+            self.set_known_leader(partition, at, None);
         }
     }
 
     /// Sets which node the node `at`, which is not the home, considers the home.
-    pub fn believe(&self, partition: PartitionId, at: usize, leader: Option<usize>) {
+    pub fn set_known_leader(&self, partition: PartitionId, at: usize, leader: Option<usize>) {
         let leader = leader.map(node_name);
         self.nodes[at].groups[usize::from(partition.0)].role.send_replace(Role::Follower { leader });
     }
 
-    pub fn group(&self, at: usize, user: &UserId) -> &Shared {
+    pub fn group(&self, at: usize, user: &UserId) -> &SharedGroup {
         &self.nodes[at].groups[usize::from(partition_of(user, PARTITIONS).0)]
     }
 
@@ -302,9 +300,9 @@ fn member() -> Member {
 
 async fn node(index: usize, fanout: Arc<Fanout>, cluster: &Cluster, net: &Arc<Net>, settings: &Settings) -> StagedNode {
     let instance = NodeInstance { node: node_name(index), generation: 1 };
-    let groups: Vec<Arc<Shared>> = (0..PARTITIONS)
+    let groups: Vec<Arc<SharedGroup>> = (0..PARTITIONS)
         .map(|p| {
-            Arc::new(Shared {
+            Arc::new(SharedGroup {
                 inner: cluster.partition(PartitionId(p)).clone(),
                 role: watch::Sender::new(Role::Follower { leader: None }),
                 held: AtomicBool::new(true),
@@ -337,7 +335,7 @@ async fn node(index: usize, fanout: Arc<Fanout>, cluster: &Cluster, net: &Arc<Ne
         },
         presence: settings.presence.clone(),
         limits: settings.limits.clone(),
-        remembered: Vec::new(),
+        last_seen: Vec::new(),
         on_fatal: Arc::new(move |why: &str| reasons.lock().unwrap().push(why.to_owned())),
         alive_until: Default::default(),
     })

@@ -112,7 +112,7 @@ async fn a_home_that_moves_is_told_of_watches_and_connections_and_nobody_seems_o
         stage.put(1, &alice, &text).await;
         friend.until(&text, |c| c.sees(&alice, "text", text.as_str())).await;
         // Bob's new home must know that this connection follows his contacts.
-        stage.until("announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.are_settled())).await;
+        stage.until("announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.is_settled())).await;
         let carol = Stage::user_at(2, round);
         stage.list(0, &bob, ListKind::Contacts, &[&carol], &[]).await;
         friend.until("the new contact", |c| c.held.contains_key(&carol)).await;
@@ -246,13 +246,13 @@ async fn contacts_that_cannot_be_followed_leave_the_connection_as_it_was() {
     assert!(friend.connection.watch_contacts(Vec::new()).await.is_err(), "nobody can tell of alice");
     hold(true);
     stage.make_home(partition, 0);
-    stage.until("announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.are_settled())).await;
+    stage.until("announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.is_settled())).await;
     // Its home still knows the session of this connection, which ignores contact changes.
     friend.watch(&[&bob]).await;
     stage.list(0, &bob, ListKind::Contacts, &[&carol], &[]).await;
     stage.put(0, &bob, "later").await;
     friend.until("what came after the new contact", |c| c.sees(&bob, "text", "later")).await;
-    let watches_carol = || stage.nodes[2].assembled.node.sockets.subjects().get(&carol).is_some();
+    let watches_carol = || stage.nodes[2].assembled.node.registry.subjects().get(&carol).is_some();
     assert!(!watches_carol());
     assert!(
         friend.connection.watch_contacts(Vec::new()).await.is_ok() && watches_carol(),

@@ -9,9 +9,9 @@ use rollcall_node::{
         actors::{messages::PartitionMsg, partition_actor::PartitionActor},
         fanout::Fanout,
         group::RaftGroup,
-        partition::{HomePartition, HomeRules, Nodes},
+        partition::{HomeConfig, HomePartition, Nodes},
     },
-    messages::{peer::UpdateBatch, request::HomeRequest, tenure::Tenure},
+    messages::{leader_term::LeaderTerm, peer::UpdateBatch, request::HomeRequest},
 };
 use rollcall_presence::{
     Activity, Device, Intent, ManualStatus, Meta, NodeInstance, NodeName, PartitionId, SessionId, SessionKind, UnixMs,
@@ -29,7 +29,7 @@ pub const DEADLINE: Duration = Duration::from_secs(20);
 
 /// A clock that stands still until the test moves it.
 #[derive(Default)]
-pub struct Hands {
+pub struct ManualClock {
     passed_ms: AtomicU64,
     /// How far the wall clock is ahead of the correct time. It wraps, so that a clock can be behind, too.
     pub ahead_ms: AtomicU64,
@@ -39,7 +39,7 @@ pub struct Hands {
     pub asked: AtomicU32,
 }
 
-impl Clock for Hands {
+impl Clock for ManualClock {
     fn unix_ms(&self) -> UnixMs {
         (1_700_000_000_000 + self.monotonic_ms()).wrapping_add(self.ahead_ms.load(Ordering::Relaxed))
     }
@@ -55,13 +55,13 @@ impl Clock for Hands {
 }
 
 /// The nodes of a cluster in which no node holds a socket.
-struct Nobody(NodeInstance);
+struct NoPeers(NodeInstance);
 
-fn nobody() -> Arc<Nobody> {
-    Arc::new(Nobody(NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }))
+fn nobody() -> Arc<NoPeers> {
+    Arc::new(NoPeers(NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }))
 }
 
-impl Nodes for Nobody {
+impl Nodes for NoPeers {
     fn this(&self) -> &NodeInstance {
         &self.0
     }
@@ -84,11 +84,11 @@ impl Nodes for Nobody {
         false
     }
 
-    fn is_of_now(&self, _: &NodeInstance) -> bool {
+    fn is_current_incarnation(&self, _: &NodeInstance) -> bool {
         false
     }
 
-    fn taken_up(&self, _: PartitionId, _: &Tenure) {}
+    fn term_started(&self, _: PartitionId, _: &LeaderTerm) {}
 }
 
 pub async fn write(home: &Arc<HomePartition>, user: &UserId, intent: Intent) {
@@ -104,45 +104,45 @@ pub async fn write(home: &Arc<HomePartition>, user: &UserId, intent: Intent) {
 pub struct SingleHome {
     pub home: Arc<HomePartition>,
     pub cluster: Arc<Cluster>,
-    pub hands: Arc<Hands>,
-    rules: HomeRules,
+    pub hands: Arc<ManualClock>,
+    config: HomeConfig,
     actor: ActorRef<PartitionMsg>,
     _folder: tempfile::TempDir,
 }
 
 impl SingleHome {
     /// Starts a home with these rules. The cluster keeps history for the same time.
-    pub async fn start(rules: HomeRules) -> Self {
-        Self::start_within(rules, Arc::default(), Environment::default()).await
+    pub async fn start(config: HomeConfig) -> Self {
+        Self::start_within(config, Arc::default(), Environment::default()).await
     }
 
     /// The same, but the cluster uses the same clock as the home.
-    pub async fn start_with_one_clock(rules: HomeRules) -> Self {
-        let hands: Arc<Hands> = Arc::default();
+    pub async fn start_with_one_clock(config: HomeConfig) -> Self {
+        let hands: Arc<ManualClock> = Arc::default();
         let shown = hands.clone();
         let surroundings =
             Environment { wall_clock: Some(Arc::new(move || shown.unix_ms())), ..Environment::default() };
-        Self::start_within(rules, hands, surroundings).await
+        Self::start_within(config, hands, surroundings).await
     }
 
-    async fn start_within(rules: HomeRules, hands: Arc<Hands>, surroundings: Environment) -> Self {
+    async fn start_within(config: HomeConfig, hands: Arc<ManualClock>, surroundings: Environment) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let mut options = Options::new(folder.path().join("data"), NodeName::new("n1").unwrap());
         options.partitions = 1;
-        let policy = rollcall_presence::Policy { history_age_ms: rules.history_age_ms, ..Default::default() };
+        let policy = rollcall_presence::Policy { history_age_ms: config.history_age_ms, ..Default::default() };
         options.policy = tokio::sync::watch::channel(policy).1;
         let observer = Arc::new(Fanout::default());
         let cluster = Cluster::start_with(options, observer, Arc::new(NoPresence), surroundings).await.unwrap();
         let group = cluster.partition(PartitionId(0)).clone();
-        let home = HomePartition::new(group, rules, hands.clone(), nobody());
+        let home = HomePartition::new(group, config, hands.clone(), nobody());
         let (actor, _) = PartitionActor::spawn(None, PartitionActor, home.clone()).await.unwrap();
-        Self { home, cluster, hands, rules, actor, _folder: folder }
+        Self { home, cluster, hands, config, actor, _folder: folder }
     }
 
     /// Replaces the home by a new one for the same users, after `prepare` was called with it.
     pub async fn take_over(&mut self, group: Arc<dyn RaftGroup>, prepare: impl FnOnce(&Arc<HomePartition>)) {
         self.settle().await;
-        self.home = HomePartition::new(group, self.rules, self.hands.clone(), nobody());
+        self.home = HomePartition::new(group, self.config, self.hands.clone(), nobody());
         prepare(&self.home);
         (self.actor, _) = PartitionActor::spawn(None, PartitionActor, self.home.clone()).await.unwrap();
     }
@@ -153,7 +153,7 @@ impl SingleHome {
     }
 
     /// Moves the clock forward.
-    pub fn pass(&self, ms: u64) {
+    pub fn advance(&self, ms: u64) {
         self.hands.passed_ms.fetch_add(ms, Ordering::Relaxed);
     }
 

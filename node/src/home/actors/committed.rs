@@ -11,7 +11,7 @@ use super::{
 use crate::home::connections::UserConnection;
 use crate::messages::{
     announcement::HeldSession,
-    request::{HomeError, HomeReply, Permission, Update, VettedUser},
+    request::{CheckedUser, HomeError, HomeReply, Permission, Update},
 };
 use ractor::{ActorProcessingErr, ActorRef};
 use rollcall_cluster::{ProposeError, ReadError};
@@ -26,7 +26,7 @@ impl From<ProposeError> for HomeError {
         match error {
             ProposeError::Busy => Self::Busy,
             ProposeError::NotLeader { .. } => Self::NoHome,
-            ProposeError::Unknown => Self::Unknown,
+            ProposeError::Unknown => Self::OutcomeUnknown,
         }
     }
 }
@@ -39,27 +39,27 @@ impl UserState {
         result: Result<Arc<Outcome>, ProposeError>,
         then: AfterCommit,
     ) -> Result<(), ActorProcessingErr> {
-        let answer = responder::answer(&result);
+        let response = responder::response(&result);
         if let Ok(outcome) = &result {
-            self.learn(outcome)?;
+            self.apply_outcome(outcome)?;
         }
         match then {
             AfterCommit::Reply(reply) => {
-                let _ = reply.send(answer.map(HomeReply::Written));
+                let _ = reply.send(response.map(HomeReply::Written));
             }
-            AfterCommit::Again(due) => {
-                if matches!(answer, Err(HomeError::Busy | HomeError::NoHome | HomeError::Unknown)) {
-                    self.again(due);
+            AfterCommit::Reschedule(due) => {
+                if matches!(response, Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown)) {
+                    self.reschedule(due);
                 }
             }
-            AfterCommit::Connected { at, wanted, resumes, reply } => match answer {
+            AfterCommit::Connected { at, wanted, resumes, reply } => match response {
                 Ok(CommandReply::Session(session)) => {
                     let held = HeldSession { id: session.id.clone(), attachment: session.attachment };
-                    self.partition.connections.hold(&self.user, &at, |c| c.session = Some(held));
-                    self.part_older(&session.id);
+                    self.partition.connections.upsert(&self.user, &at, |c| c.session = Some(held));
+                    self.close_older_connections(&session.id);
                     // If the session's connection was lost before, its grace period ends here.
                     if let Some(now) = self.record.session(&session.id).cloned() {
-                        self.time_session(&now);
+                        self.schedule_session(&now);
                     }
                     if !reply.send(Ok(HomeReply::Connected { session: Some(session), resumed: resumes })) {
                         // The request was abandoned. The node treats the session as lost, and ends it by this connection.
@@ -67,7 +67,7 @@ impl UserState {
                     }
                 }
                 // Only if the request still waits: otherwise the new session would have no node to end it.
-                Err(HomeError::Refused(Rejection::UnknownSession)) if resumes && !reply.is_closed() => {
+                Err(HomeError::Rejected(Rejection::UnknownSession)) if resumes && !reply.is_closed() => {
                     return self.open_instead(myself, at, wanted, reply); // the session ended in the meantime
                 }
                 other => {
@@ -79,17 +79,17 @@ impl UserState {
     }
 
     /// Updates the state in memory after a change of the user's record, and notifies the user's connections.
-    pub(crate) fn learn(&mut self, outcome: &Outcome) -> Result<(), ActorProcessingErr> {
+    pub(crate) fn apply_outcome(&mut self, outcome: &Outcome) -> Result<(), ActorProcessingErr> {
         if !outcome.record_changed && !outcome.deleted {
             return Ok(());
         }
-        let was = self.record.setting.expires_at;
+        let old_expiry = self.record.setting.expires_at;
         self.record = self.partition.record(&self.user)?;
-        self.time_sessions(&outcome.ended);
-        if self.record.setting.expires_at != was {
-            self.partition.time_setting(&self.user, &self.record);
+        self.schedule_sessions(&outcome.ended);
+        if self.record.setting.expires_at != old_expiry {
+            self.partition.schedule_status_expiry(&self.user, &self.record);
         }
-        self.tell_lists(outcome)?;
+        self.notify_list_changes(outcome)?;
         let gone = |c: &UserConnection| {
             outcome.deleted || c.session.as_ref().is_some_and(|held| outcome.ended.contains(&held.id))
         };
@@ -106,7 +106,7 @@ impl UserState {
 
     /// Closes the older connections of a session as replaced, or all of them as revoked if the session has ended. The record decides
     /// which: when outcomes race, the older one may come back last.
-    fn part_older(&mut self, session: &SessionId) {
+    fn close_older_connections(&mut self, session: &SessionId) {
         let newest = self.record.session(session).map(|s| s.attachment);
         let older = |c: &UserConnection| {
             c.session
@@ -121,7 +121,7 @@ impl UserState {
     }
 
     /// Notifies the user's connections which contacts were added or removed, and which users are now blocked or unblocked.
-    fn tell_lists(&self, outcome: &Outcome) -> Result<(), ActorProcessingErr> {
+    fn notify_list_changes(&self, outcome: &Outcome) -> Result<(), ActorProcessingErr> {
         if outcome.rows.is_empty() {
             return Ok(());
         }
@@ -147,7 +147,7 @@ impl UserState {
             for user in contacts {
                 if is_on(ListKind::Contacts, &user)? {
                     let blocked = is_on(ListKind::Blocks, &user)?;
-                    added.push(VettedUser { user, blocked });
+                    added.push(CheckedUser { user, blocked });
                 } else {
                     removed.push(user);
                 }
@@ -166,7 +166,7 @@ impl UserState {
             }
             if !subjects.is_empty() {
                 let subjects = subjects.clone();
-                self.partition.send_update(instance, Update::ViewerDecides { number, subjects, revision });
+                self.partition.send_update(instance, Update::ViewerDecision { number, subjects, revision });
             }
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! The messages of the actors at a home: those of its users, of its partitions, and of their supervisor.
 
 use super::responder::Responder;
-use crate::messages::request::SessionWanted;
+use crate::messages::request::RequestedSession;
 use rollcall_cluster::{ProposeError, Role};
 use rollcall_presence::{
     Activity, ConnectionRef, Intent, Outcome, PartitionId, RequestKey, SessionId, SessionStatus, UnixMs, UserId,
@@ -27,14 +27,14 @@ pub enum UserMsg {
         /// Its activity, if the client sent one.
         activity: Option<Activity>,
         /// The new session status, if the client sent one.
-        carried: Option<SessionStatus>,
+        session_status: Option<SessionStatus>,
         /// The client's idempotency key.
         key: Option<RequestKey>,
         /// Where the response goes.
         reply: Responder,
     },
     /// A liveness signal of a WebSocket session.
-    Heard {
+    Touch {
         /// The session.
         session: SessionId,
         /// When it was seen.
@@ -45,7 +45,7 @@ pub enum UserMsg {
         /// The connection.
         at: ConnectionRef,
         /// The session that it wants; `None` if it only observes.
-        wanted: Option<SessionWanted>,
+        wanted: Option<RequestedSession>,
         /// Where the response goes.
         reply: Responder,
     },
@@ -61,9 +61,9 @@ pub enum UserMsg {
     /// A timer has fired.
     Due(UserTimer),
     /// The actor has been idle: stop, unless there is work in flight.
-    Rest,
+    Passivate,
     /// The outcome of a proposal that a failed predecessor of this actor made.
-    Learn(Arc<Outcome>),
+    ApplyOutcome(Arc<Outcome>),
     /// The result of a proposal.
     Committed {
         /// The result.
@@ -79,7 +79,7 @@ pub enum UserTimer {
     /// A session may have been silent for too long.
     Session(SessionId),
     /// The manual status expires.
-    Setting,
+    ManualStatus,
 }
 
 /// What to do with the result of a proposal.
@@ -92,31 +92,31 @@ pub enum AfterCommit {
         /// The connection.
         at: ConnectionRef,
         /// The session that it wanted.
-        wanted: SessionWanted,
+        wanted: RequestedSession,
         /// Whether it resumes a session.
         resumes: bool,
         /// Where the response goes.
         reply: Responder,
     },
     /// Set the timer again if the proposal failed.
-    Again(UserTimer),
+    Reschedule(UserTimer),
 }
 
 impl AfterCommit {
     /// The request is proposed. The caller can no longer assume that it had no effect.
-    pub(crate) fn proposed(&mut self) {
+    pub(crate) fn mark_proposed(&mut self) {
         if let Self::Reply(reply) | Self::Connected { reply, .. } = self {
-            reply.proposed();
+            reply.mark_proposed();
         }
     }
 
     /// Stores the result, in case the actor stops before it can respond. A session that has opened is the exception: without the actor it
     /// is never linked to its connection, so the outcome stays unknown to the caller, which then ends the session.
-    pub(crate) fn learn(&mut self, result: &Result<Arc<Outcome>, ProposeError>) {
+    pub(crate) fn set_result(&mut self, result: &Result<Arc<Outcome>, ProposeError>) {
         match self {
-            Self::Reply(reply) => reply.learn(result),
-            Self::Connected { reply, .. } if result.is_err() => reply.learn(result),
-            Self::Connected { .. } | Self::Again(_) => {}
+            Self::Reply(reply) => reply.set_result(result),
+            Self::Connected { reply, .. } if result.is_err() => reply.set_result(result),
+            Self::Connected { .. } | Self::Reschedule(_) => {}
         }
     }
 }
@@ -138,5 +138,5 @@ pub enum PartitionMsg {
 #[derive(Debug)]
 pub enum SupervisorMsg {
     /// The pause of this partition is over: start it again.
-    TryAgain(PartitionId),
+    Resume(PartitionId),
 }

@@ -3,9 +3,9 @@
 
 use super::messages::{PartitionMsg, UserMsg, UserTimer};
 use crate::{
-    bounds::{DUE_AGAIN_MS, DUE_PER_TICK},
     home::partition::HomePartition,
-    planted::{self, PlantedFault},
+    injected_bugs::{self, InjectedBug},
+    limits::{DUE_PER_TICK, TIMER_RETRY_MS},
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use rollcall_cluster::{ReadError, Role};
@@ -13,7 +13,7 @@ use rollcall_presence::{EndCause, Session, SessionKind, UserId, UserRecord};
 use std::sync::{Arc, atomic::Ordering};
 
 /// Users read in one step when a home takes over: a few milliseconds of reading.
-const RECOVERED_AT_ONCE: usize = 256;
+const RECOVERY_BATCH_USERS: usize = 256;
 
 /// The actor of a partition.
 pub struct PartitionActor;
@@ -28,7 +28,7 @@ impl Actor for PartitionActor {
         myself: ActorRef<PartitionMsg>,
         partition: Arc<HomePartition>,
     ) -> Result<Self::State, ActorProcessingErr> {
-        partition.supervised_by(myself.clone());
+        partition.set_supervisor(myself.clone());
         let mut role = partition.role_changes();
         role.mark_changed();
         tokio::spawn(async move {
@@ -51,9 +51,9 @@ impl Actor for PartitionActor {
         match message {
             PartitionMsg::Role(Role::Leader { term }) => {
                 tracing::debug!(partition = %partition.id(), term, "became the partition leader");
-                if partition.take_up(term) {
+                if partition.begin_term(term) {
                     partition.clone().visit(HomePartition::recover_user).await;
-                    partition.recalled();
+                    partition.finish_recovery();
                     partition.begin_changes();
                 }
             }
@@ -61,10 +61,12 @@ impl Actor for PartitionActor {
                 tracing::debug!(partition = %partition.id(), ?leader, "became a follower of the partition");
                 partition.retire();
             }
-            PartitionMsg::Due(due) => partition.come_due(due),
-            PartitionMsg::Sweep if partition.tenure().is_some() => partition.visit(HomePartition::sweep_user).await,
+            PartitionMsg::Due(due) => partition.dispatch_timers(due),
+            PartitionMsg::Sweep if partition.leader_term().is_some() => {
+                partition.visit(HomePartition::sweep_user).await
+            }
             PartitionMsg::Sweep => {}
-            PartitionMsg::Fail(why) => return Err(why.into()),
+            PartitionMsg::Fail(reason) => return Err(reason.into()),
         }
         Ok(())
     }
@@ -76,22 +78,22 @@ impl Actor for PartitionActor {
         partition: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         // An actor that stops normally has removed itself from the table. One that fails leaves a broken entry behind.
-        if let SupervisionEvent::ActorFailed(who, error) = event {
+        if let SupervisionEvent::ActorFailed(actor, error) = event {
             tracing::error!(partition = %partition.id(), %error, "user actor failed; restarting it");
-            partition.restart(who.get_id());
+            partition.restart(actor.get_id());
         }
         Ok(())
     }
 }
 
 impl HomePartition {
-    /// Advances the partition's timers. Call it every [`TICK_MS`](crate::bounds::TICK_MS), even if nothing is due.
+    /// Advances the partition's timers. Call it every [`TICK_MS`](crate::limits::TICK_MS), even if nothing is due.
     ///
     /// Time during which this home could not receive liveness signals does not count as silence.
     pub fn tick(&self) {
         let now = self.clock.monotonic_ms();
-        self.end_rest(now);
-        self.rest_idle_actors(now);
+        self.resume_if_due(now);
+        self.passivate_idle_actors(now);
         self.tick_rooms();
         let mut due = {
             let mut deadlines = self.deadlines.lock();
@@ -103,9 +105,9 @@ impl HomePartition {
             }
         };
         let unix_ms = self.clock.unix_ms();
-        let is_believed = self.leaps.lock().are_over(unix_ms, now, self.clock.is_confirmed());
-        let expired = if is_believed { self.expiries.lock().tick(unix_ms, DUE_PER_TICK) } else { Vec::new() };
-        due.extend(expired.into_iter().map(|user| (user, UserTimer::Setting)));
+        let is_trusted = self.clock_jumps.lock().is_trusted(unix_ms, now, self.clock.is_confirmed());
+        let expired = if is_trusted { self.expiries.lock().tick(unix_ms, DUE_PER_TICK) } else { Vec::new() };
+        due.extend(expired.into_iter().map(|user| (user, UserTimer::ManualStatus)));
         if !due.is_empty()
             && let Some(actor) = self.supervisor()
         {
@@ -114,8 +116,8 @@ impl HomePartition {
     }
 
     /// Checks whether this home can receive liveness signals. It cannot while it is unable to confirm its lease. Call it every
-    /// [`QUORUM_LOOK_MS`](crate::bounds::QUORUM_LOOK_MS).
-    pub async fn look_for_quorum(&self) {
+    /// [`QUORUM_CHECK_MS`](crate::limits::QUORUM_CHECK_MS).
+    pub async fn check_quorum(&self) {
         let matters = self.term().is_some() && !self.deadlines.lock().is_empty();
         let lacks_quorum = matters && self.confirm_lease().await.is_err();
         self.lacks_quorum.store(lacks_quorum, Ordering::Relaxed);
@@ -125,19 +127,19 @@ impl HomePartition {
     }
 
     /// Passes expired timers on to the users' actors.
-    fn come_due(self: &Arc<Self>, due: Vec<(UserId, UserTimer)>) {
-        if self.tenure().is_none() {
+    fn dispatch_timers(self: &Arc<Self>, due: Vec<(UserId, UserTimer)>) {
+        if self.leader_term().is_none() {
             // The home is moving away. An actor started now would outlive it, and know nothing of what the next home does. In case this
             // home goes on after all, set the timers again.
-            if self.is_taken_up() {
-                due.into_iter().for_each(|(user, due)| self.again(user, due));
+            if self.has_leader_term() {
+                due.into_iter().for_each(|(user, due)| self.reschedule(user, due));
             }
             return;
         }
         for (user, due) in due {
             if self.send(&user, UserMsg::Due(due.clone())).is_err() {
                 // The actor's mailbox is full, or the actor is being restarted. Set the timer again.
-                self.again(user, due);
+                self.reschedule(user, due);
             }
         }
     }
@@ -155,7 +157,7 @@ impl HomePartition {
         let mut after: Option<UserId> = None;
         loop {
             let read = self.group.read(|view| {
-                let users = view.live_users(after.as_ref(), RECOVERED_AT_ONCE)?;
+                let users = view.live_users(after.as_ref(), RECOVERY_BATCH_USERS)?;
                 for user in &users {
                     match view.record(user) {
                         // Inside the read, while no entry can be applied: if a session ends later, what is remembered here is removed
@@ -179,12 +181,12 @@ impl HomePartition {
     /// Sets the timers of a user when this node becomes its home.
     fn recover_user(&self, user: &UserId, record: &UserRecord) {
         for session in &record.sessions {
-            let ago_ms = if planted::is(PlantedFault::TtlNotRestartedAtTakeover) {
+            let ago_ms = if injected_bugs::is_active(InjectedBug::TtlNotRestartedAtTakeover) {
                 self.clock.unix_ms().saturating_sub(session.last_contact)
             } else {
-                self.recall(user, &session.id).unwrap_or(0)
+                self.recover_last_seen(user, &session.id).unwrap_or(0)
             };
-            self.time_session_since(user, session, ago_ms);
+            self.schedule_session_since(user, session, ago_ms);
         }
         // The user's actor may have set a timer from a newer record already; keep that. A timer that fires too early is harmless: the
         // actor checks the time.
@@ -207,32 +209,32 @@ impl HomePartition {
 
     /// Returns the grace period of a WebSocket session that no node will end, and records it if the session's node was lost.
     fn start_grace(&self, user: &UserId, session: &Session) -> Option<u64> {
-        if self.gone(user, session)? == EndCause::NodeLost {
+        if self.orphan_cause(user, session)? == EndCause::NodeLost {
             self.start_lost_node_grace();
         }
-        Some(self.rules.grace_ms)
+        Some(self.config.grace_ms)
     }
 
     /// Why no node will end a WebSocket session: its node is dead, or has announced its connections without this one. `None` while a live
     /// node may still hold the session, since that node times it.
-    pub(crate) fn gone(&self, user: &UserId, session: &Session) -> Option<EndCause> {
+    pub(crate) fn orphan_cause(&self, user: &UserId, session: &Session) -> Option<EndCause> {
         let Some(at) = &session.held_by else { return Some(EndCause::Expired) };
         if !self.nodes.is_live(&at.instance) {
             return Some(EndCause::NodeLost);
         }
-        (self.watching.has_announced(at) && !self.connections.has(user, at)).then_some(EndCause::Expired)
+        (self.watch_table.has_announced(at) && !self.connections.has(user, at)).then_some(EndCause::Expired)
     }
 
     /// Starts the timer of a session from now: the full TTL for an HTTP session, the full grace for a WebSocket session that no node will
     /// end. Other WebSocket sessions are timed by their own node, and need no timer here.
-    pub(crate) fn time_session(&self, user: &UserId, session: &Session) {
-        self.time_session_since(user, session, 0);
+    pub(crate) fn schedule_session(&self, user: &UserId, session: &Session) {
+        self.schedule_session_since(user, session, 0);
     }
 
     /// The same for a session that was last seen `ago_ms` ago.
-    fn time_session_since(&self, user: &UserId, session: &Session, ago_ms: u64) {
+    fn schedule_session_since(&self, user: &UserId, session: &Session, ago_ms: u64) {
         let in_ms = match session.kind {
-            SessionKind::Http => Some(self.rules.session_ttl_ms.saturating_sub(ago_ms)),
+            SessionKind::Http => Some(self.config.session_ttl_ms.saturating_sub(ago_ms)),
             SessionKind::WebSocket => self.start_grace(user, session),
         };
         let key = (user.clone(), UserTimer::Session(session.id.clone()));
@@ -243,7 +245,7 @@ impl HomePartition {
     }
 
     /// Sets the timer for the expiry of the user's manual status, or clears it.
-    pub(crate) fn time_setting(&self, user: &UserId, record: &UserRecord) {
+    pub(crate) fn schedule_status_expiry(&self, user: &UserId, record: &UserRecord) {
         match record.setting.expires_at {
             Some(at) => self.expiries.lock().set(user.clone(), at),
             None => self.expiries.lock().clear(user),
@@ -251,10 +253,10 @@ impl HomePartition {
     }
 
     /// Sets a timer again, a little later, because nothing could be done when it fired.
-    pub(crate) fn again(&self, user: UserId, due: UserTimer) {
+    pub(crate) fn reschedule(&self, user: UserId, due: UserTimer) {
         match due {
-            UserTimer::Session(_) => self.deadlines.lock().set((user, due), self.clock.monotonic_ms() + DUE_AGAIN_MS),
-            UserTimer::Setting => self.expiries.lock().set(user, self.clock.unix_ms() + DUE_AGAIN_MS),
+            UserTimer::Session(_) => self.deadlines.lock().set((user, due), self.clock.monotonic_ms() + TIMER_RETRY_MS),
+            UserTimer::ManualStatus => self.expiries.lock().set(user, self.clock.unix_ms() + TIMER_RETRY_MS),
         }
     }
 }

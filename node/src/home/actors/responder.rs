@@ -16,30 +16,30 @@ pub type HomeResult = Result<HomeReply, HomeError>;
 pub struct Responder {
     to: Option<oneshot::Sender<HomeResult>>,
     /// The response to give if this is dropped.
-    known: HomeResult,
+    fallback: HomeResult,
 }
 
 impl Responder {
     /// A new reply, and the receiver of its response.
     #[must_use]
     pub fn new() -> (Self, oneshot::Receiver<HomeResult>) {
-        let (to, answer) = oneshot::channel();
-        (Self { to: Some(to), known: Err(HomeError::NoHome) }, answer)
+        let (to, response) = oneshot::channel();
+        (Self { to: Some(to), fallback: Err(HomeError::NoHome) }, response)
     }
 
     /// The request was proposed: from now on it may take effect.
-    pub(crate) fn proposed(&mut self) {
-        self.known = Err(HomeError::Unknown);
+    pub(crate) fn mark_proposed(&mut self) {
+        self.fallback = Err(HomeError::OutcomeUnknown);
     }
 
     /// The result of the proposal is known.
-    pub(crate) fn learn(&mut self, result: &Result<Arc<Outcome>, ProposeError>) {
-        self.known = answer(result).map(HomeReply::Written);
+    pub(crate) fn set_result(&mut self, result: &Result<Arc<Outcome>, ProposeError>) {
+        self.fallback = response(result).map(HomeReply::Written);
     }
 
     /// Sends the response. Returns whether the caller was still waiting.
-    pub fn send(mut self, answer: HomeResult) -> bool {
-        self.to.take().is_some_and(|to| to.send(answer).is_ok())
+    pub fn send(mut self, response: HomeResult) -> bool {
+        self.to.take().is_some_and(|to| to.send(response).is_ok())
     }
 
     /// Whether the caller has stopped waiting.
@@ -52,18 +52,18 @@ impl Responder {
 impl Drop for Responder {
     fn drop(&mut self) {
         let Some(to) = self.to.take() else { return };
-        let known = std::mem::replace(&mut self.known, Err(HomeError::Unknown));
+        let fallback = std::mem::replace(&mut self.fallback, Err(HomeError::OutcomeUnknown));
         // If the actor panics on this request, do not let the caller send it to the next home.
-        let _ = to.send(if std::thread::panicking() { Err(HomeError::Unknown) } else { known });
+        let _ = to.send(if std::thread::panicking() { Err(HomeError::OutcomeUnknown) } else { fallback });
     }
 }
 
 /// The caller's response for the result of a proposal.
-pub(crate) fn answer(
+pub(crate) fn response(
     result: &Result<Arc<Outcome>, ProposeError>,
 ) -> Result<rollcall_presence::CommandReply, HomeError> {
     match result {
-        Ok(outcome) => outcome.reply.clone().map_err(HomeError::Refused),
+        Ok(outcome) => outcome.reply.clone().map_err(HomeError::Rejected),
         Err(error) => Err(error.clone().into()),
     }
 }
@@ -75,33 +75,33 @@ mod tests {
     use rollcall_presence::{Command, Intent, Ledger, UserId};
 
     fn left(change: impl FnOnce(&mut Responder)) -> HomeResult {
-        let (mut reply, answer) = Responder::new();
+        let (mut reply, response) = Responder::new();
         change(&mut reply);
         drop(reply);
-        answer.now_or_never().unwrap().unwrap()
+        response.now_or_never().unwrap().unwrap()
     }
 
     #[test]
     fn an_actor_that_stops_leaves_an_answer_as_far_as_one_is_known() {
         assert!(matches!(left(|_| ()), Err(HomeError::NoHome)), "nothing was done: the next home is asked");
-        assert!(matches!(left(Responder::proposed), Err(HomeError::Unknown)));
+        assert!(matches!(left(Responder::mark_proposed), Err(HomeError::OutcomeUnknown)));
         let moved = Err(ProposeError::NotLeader { leader: None });
-        assert!(matches!(left(|reply| reply.learn(&moved)), Err(HomeError::NoHome)));
+        assert!(matches!(left(|reply| reply.set_result(&moved)), Err(HomeError::NoHome)));
         let user = UserId::new("alice").unwrap();
         let command = Command { user, term: 1, at: 1, key: None, intent: Intent::ClearStatus };
         let outcome = Outcome::unchanged(&Ledger::default(), &command, Ok(rollcall_presence::CommandReply::Done));
         let committed = Ok(Arc::new(outcome));
-        assert!(matches!(left(|reply| reply.learn(&committed)), Ok(HomeReply::Written(_))));
+        assert!(matches!(left(|reply| reply.set_result(&committed)), Ok(HomeReply::Written(_))));
     }
 
     #[test]
     fn what_an_actor_fails_on_is_not_tried_again() {
-        let (reply, answer) = Responder::new();
+        let (reply, response) = Responder::new();
         let failing = std::panic::catch_unwind(std::panic::AssertUnwindSafe(move || {
             let _reply = reply;
             panic!("on purpose");
         }));
         assert!(failing.is_err());
-        assert!(matches!(answer.now_or_never().unwrap().unwrap(), Err(HomeError::Unknown)));
+        assert!(matches!(response.now_or_never().unwrap().unwrap(), Err(HomeError::OutcomeUnknown)));
     }
 }

@@ -8,7 +8,7 @@ use super::{
     messages::{PartitionMsg, SupervisorMsg},
     partition_actor::PartitionActor,
 };
-use crate::{bounds::FAILURES_MAX, home::partition::HomePartition};
+use crate::{home::partition::HomePartition, limits::FAILURES_MAX};
 use futures::FutureExt as _;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SpawnErr, SupervisionEvent};
 use rollcall_cluster::panic_text;
@@ -31,7 +31,7 @@ impl Actor for Supervisor {
         partitions: Vec<Arc<HomePartition>>,
     ) -> Result<Self::State, ActorProcessingErr> {
         for partition in &partitions {
-            let _ = partition.failures.above.set(myself.clone());
+            let _ = partition.failures.supervisor.set(myself.clone());
             start(partition, &myself).await?;
         }
         Ok(partitions)
@@ -40,15 +40,15 @@ impl Actor for Supervisor {
     async fn handle(
         &self,
         myself: ActorRef<SupervisorMsg>,
-        SupervisorMsg::TryAgain(id): SupervisorMsg,
+        SupervisorMsg::Resume(id): SupervisorMsg,
         partitions: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         let Some(partition) = partitions.iter().find(|partition| partition.id() == id) else { return Ok(()) };
         // The message may have been sent twice.
-        if partition.failures.is_given_up.swap(false, Ordering::AcqRel) {
+        if partition.failures.is_suspended.swap(false, Ordering::AcqRel) {
             tracing::info!(partition = %id, "restarting the suspended partition");
             if let Err(error) = start(partition, &myself).await {
-                start_anew(partition, &myself, error.to_string()).await;
+                restart(partition, &myself, error.to_string()).await;
             }
         }
         Ok(())
@@ -60,33 +60,33 @@ impl Actor for Supervisor {
         event: SupervisionEvent,
         partitions: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
-        if let SupervisionEvent::ActorFailed(who, error) = event
+        if let SupervisionEvent::ActorFailed(actor, error) = event
             && let Some(partition) =
-                partitions.iter().find(|p| p.supervisor().is_some_and(|a| a.get_id() == who.get_id()))
+                partitions.iter().find(|p| p.supervisor().is_some_and(|a| a.get_id() == actor.get_id()))
         {
-            start_anew(partition, &myself, error.to_string()).await;
+            restart(partition, &myself, error.to_string()).await;
         }
         Ok(())
     }
 }
 
-async fn start(partition: &Arc<HomePartition>, above: &ActorRef<SupervisorMsg>) -> Result<(), SpawnErr> {
-    PartitionActor::spawn_linked(None, PartitionActor, partition.clone(), above.get_cell()).await.map(drop)
+async fn start(partition: &Arc<HomePartition>, parent: &ActorRef<SupervisorMsg>) -> Result<(), SpawnErr> {
+    PartitionActor::spawn_linked(None, PartitionActor, partition.clone(), parent.get_cell()).await.map(drop)
 }
 
 /// Cleans up after a failed actor and starts another one, unless it failed too often.
-async fn start_anew(partition: &Arc<HomePartition>, above: &ActorRef<SupervisorMsg>, mut error: String) {
+async fn restart(partition: &Arc<HomePartition>, parent: &ActorRef<SupervisorMsg>, mut error: String) {
     let id = partition.id();
-    while partition.failures.another(partition.clock.monotonic_ms()) {
+    while partition.failures.record_failure(partition.clock.monotonic_ms()) {
         tracing::error!(partition = %id, %error, "partition actor failed; restarting it");
-        partition.abandon();
-        match start(partition, above).await {
+        partition.discard_state();
+        match start(partition, parent).await {
             Ok(()) => return,
-            Err(again) => error = again.to_string(),
+            Err(next_error) => error = next_error.to_string(),
         }
     }
-    partition.abandon();
-    partition.disappoint();
+    partition.discard_state();
+    partition.mark_unavailable();
     tracing::error!(
         partition = %id, %error,
         "partition actor failed {FAILURES_MAX} times within a minute; suspending the partition for one minute \
@@ -97,30 +97,30 @@ async fn start_anew(partition: &Arc<HomePartition>, above: &ActorRef<SupervisorM
 impl HomePartition {
     /// Whether the partition's actor failed too often to be restarted immediately. A suspended partition has no home.
     #[must_use]
-    pub fn is_given_up(&self) -> bool {
-        self.failures.is_given_up()
+    pub fn is_suspended(&self) -> bool {
+        self.failures.is_suspended()
     }
 
     /// Starts the partition again once its suspension is over.
-    pub(crate) fn end_rest(&self, now: u64) {
-        if self.failures.has_rested(now)
-            && let Some(above) = self.failures.above.get()
+    pub(crate) fn resume_if_due(&self, now: u64) {
+        if self.failures.is_suspension_over(now)
+            && let Some(parent) = self.failures.supervisor.get()
         {
-            let _ = above.send_message(SupervisorMsg::TryAgain(self.id())); // the supervisor is gone only while the node stops
+            let _ = parent.send_message(SupervisorMsg::Resume(self.id())); // the supervisor is gone only while the node stops
         }
     }
 
     /// Drops the state that a failed actor has left. No user's actor can start until there is a new partition actor.
-    fn abandon(&self) {
+    fn discard_state(&self) {
         self.supervisor.lock().take();
         self.retire();
     }
 
     /// Makes every node notice that this partition has no home. Otherwise watchers of its users would not learn that presences may be
     /// stale.
-    fn disappoint(&self) {
+    fn mark_unavailable(&self) {
         if let Some(term) = self.term() {
-            self.take_up(term);
+            self.begin_term(term);
             self.retire();
         }
     }

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     home::partition::HomePartition,
-    messages::request::{HomeError, HomeReply, SessionWanted},
+    messages::request::{HomeError, HomeReply, RequestedSession},
 };
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use rollcall_cluster::ProposeError;
@@ -36,7 +36,7 @@ pub struct UserActorArgs {
     /// Counts messages in the mailbox.
     pub queued: Arc<AtomicU32>,
     /// Whether it replaces an actor that failed.
-    pub again: bool,
+    pub is_restart: bool,
 }
 
 /// The state of a user's actor.
@@ -49,7 +49,7 @@ pub struct UserState {
     /// Sessions of which a change was proposed since nothing was in flight: the record may not have it yet.
     changing: Vec<SessionId>,
     /// Whether no request has arrived since the idle check, or a connection got its contacts.
-    may_rest: bool,
+    may_passivate: bool,
 }
 
 /// The actor of a user.
@@ -61,18 +61,18 @@ impl Actor for UserActor {
     type Arguments = UserActorArgs;
 
     async fn pre_start(&self, _: ActorRef<UserMsg>, start: UserActorArgs) -> Result<UserState, ActorProcessingErr> {
-        let UserActorArgs { user, partition, queued, again } = start;
+        let UserActorArgs { user, partition, queued, is_restart } = start;
         let record = partition.record(&user)?;
-        let (in_flight, changing, may_rest) = (0, Vec::new(), false);
-        let mut state = UserState { user, partition, record, queued, in_flight, changing, may_rest };
-        if again {
+        let (in_flight, changing, may_passivate) = (0, Vec::new(), false);
+        let mut state = UserState { user, partition, record, queued, in_flight, changing, may_passivate };
+        if is_restart {
             // The failed actor's liveness signals are lost, so silence counts from now.
             for session in state.record.sessions.clone() {
-                state.hear(&session.id, None);
-                state.time_session(&session);
+                state.touch(&session.id, None);
+                state.schedule_session(&session);
             }
             // Set the timer again if it had fired without effect.
-            state.partition.time_setting(&state.user, &state.record);
+            state.partition.schedule_status_expiry(&state.user, &state.record);
         }
         Ok(state)
     }
@@ -87,26 +87,26 @@ impl Actor for UserActor {
             state.queued.fetch_sub(1, Ordering::AcqRel);
             // A new connection requests its contacts last. In a storm of connections, actors that stayed would take as much memory as the
             // sockets.
-            state.may_rest = matches!(message, UserMsg::Rest | UserMsg::Follow { .. });
+            state.may_passivate = matches!(message, UserMsg::Passivate | UserMsg::Follow { .. });
         }
         match message {
             UserMsg::Write { intent, key, reply } => state.propose(&myself, intent, key, AfterCommit::Reply(reply))?,
-            UserMsg::Heartbeat { session, activity, carried, key, reply } => {
-                let change = Intent::for_session_update(session.clone(), activity, carried);
+            UserMsg::Heartbeat { session, activity, session_status, key, reply } => {
+                let change = Intent::for_session_update(session.clone(), activity, session_status);
                 state.heartbeat(&myself, &session, change, key, reply)?;
             }
-            UserMsg::Heard { session, at } => state.hear(&session, Some(at)),
+            UserMsg::Touch { session, at } => state.touch(&session, Some(at)),
             UserMsg::Connect { at, wanted, reply } => state.connect(&myself, at, wanted, reply)?,
             UserMsg::Follow { at, reply } => {
-                state.partition.connections.hold(&state.user, &at, |c| c.follows = true);
+                state.partition.connections.upsert(&state.user, &at, |c| c.follows = true);
                 let _ = reply.send(state.partition.contacts(&state.user));
             }
             UserMsg::Sessions(reply) => {
                 let _ = reply.send(Ok(HomeReply::Sessions(state.sessions())));
             }
             UserMsg::Due(due) => state.due(&myself, due)?,
-            UserMsg::Rest => {}
-            UserMsg::Learn(outcome) => state.learn(&outcome)?,
+            UserMsg::Passivate => {}
+            UserMsg::ApplyOutcome(outcome) => state.apply_outcome(&outcome)?,
             UserMsg::Committed { result, then } => {
                 state.in_flight -= 1;
                 state.committed(&myself, result, then)?;
@@ -115,7 +115,7 @@ impl Actor for UserActor {
         if state.in_flight == 0 {
             state.changing = Vec::new();
         }
-        let may_stop = |session: &Session| state.may_rest && session.kind == SessionKind::WebSocket;
+        let may_stop = |session: &Session| state.may_passivate && session.kind == SessionKind::WebSocket;
         let idle = state.in_flight == 0 && state.record.sessions.iter().all(may_stop);
         if idle && state.partition.passivate(&state.user, &state.queued) {
             myself.stop(None);
@@ -146,7 +146,7 @@ impl UserState {
         let group = self.partition.group.clone();
         let mut proposing = Box::pin(async move { group.propose(command).await });
         self.in_flight += 1;
-        then.proposed();
+        then.mark_proposed();
         // The first poll puts the command into the group's queue, which keeps the order. Only the waiting happens in a task.
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         match proposing.as_mut().poll(&mut context) {
@@ -159,11 +159,11 @@ impl UserState {
                 tokio::spawn(async move {
                     let result = proposing.await;
                     let outcome = result.clone().ok();
-                    then.learn(&result);
+                    then.set_result(&result);
                     if myself.send_message(UserMsg::Committed { result, then }).is_err()
                         && let Some(outcome) = outcome
                     {
-                        partition.learn_later(&user, outcome, term).await;
+                        partition.redeliver_outcome(&user, outcome, term).await;
                     }
                 });
                 Ok(())
@@ -187,14 +187,14 @@ impl UserState {
         });
         let (is_live, is_http) = (live.is_some(), live.is_some_and(|live| live.kind == SessionKind::Http));
         if is_http {
-            self.hear(session, None);
+            self.touch(session, None);
         }
         match change {
             // With a key, the response must be remembered, a rejection too, and only committed responses are remembered.
             Some(change) if is_new || key.is_some() => self.propose(myself, change, key, AfterCommit::Reply(reply)),
             _ => {
-                let refused = HomeError::Refused(rollcall_presence::Rejection::UnknownSession);
-                let _ = reply.send(if is_live { Ok(HomeReply::Done) } else { Err(refused) });
+                let rejected = HomeError::Rejected(rollcall_presence::Rejection::UnknownSession);
+                let _ = reply.send(if is_live { Ok(HomeReply::Done) } else { Err(rejected) });
                 Ok(())
             }
         }
@@ -204,11 +204,11 @@ impl UserState {
         &mut self,
         myself: &ActorRef<UserMsg>,
         at: ConnectionRef,
-        wanted: Option<SessionWanted>,
+        wanted: Option<RequestedSession>,
         reply: Responder,
     ) -> Result<(), ActorProcessingErr> {
         let Some(wanted) = wanted else {
-            self.partition.connections.hold(&self.user, &at, |_| ());
+            self.partition.connections.upsert(&self.user, &at, |_| ());
             let _ = reply.send(Ok(HomeReply::Connected { session: None, resumed: false }));
             return Ok(());
         };
@@ -235,10 +235,10 @@ impl UserState {
         &mut self,
         myself: &ActorRef<UserMsg>,
         at: ConnectionRef,
-        wanted: SessionWanted,
+        wanted: RequestedSession,
         reply: Responder,
     ) -> Result<(), ActorProcessingErr> {
-        self.connect(myself, at, Some(SessionWanted { resume: None, ..wanted }), reply)
+        self.connect(myself, at, Some(RequestedSession { resume: None, ..wanted }), reply)
     }
 }
 

@@ -6,8 +6,8 @@ use super::{
     user_actor::{UserActor, UserActorArgs},
 };
 use crate::{
-    bounds::{ACTOR_IDLE_MS, ACTORS_RESTED_AT_ONCE, DUE_AGAIN_MS, HOME_DEADLINE_MS, USER_MAILBOX_MAX},
     home::partition::{HomePartition, UserEntry},
+    limits::{ACTOR_IDLE_MS, ACTORS_PASSIVATED_PER_CHECK, HOME_DEADLINE_MS, TIMER_RETRY_MS, USER_MAILBOX_MAX},
     messages::request::{HomeError, HomeReply},
 };
 use ractor::ActorRuntime;
@@ -22,43 +22,43 @@ use std::{
 
 impl HomePartition {
     /// Sends the user's actor a request, and waits for the response.
-    pub(crate) async fn ask_actor(
+    pub(crate) async fn call_actor(
         self: &Arc<Self>,
         user: UserId,
         message: impl FnOnce(Responder) -> UserMsg,
     ) -> Result<HomeReply, HomeError> {
         let Some(term) = self.term() else { return Err(HomeError::NoHome) };
-        if self.current_tenure.lock().is_behind(term) {
+        if self.current_leader_term.lock().is_behind(term) {
             // The actors of the previous term are about to stop. They could not report the outcome of a new request.
             return Err(HomeError::NoHome);
         }
-        let (reply, answer) = Responder::new();
+        let (reply, response) = Responder::new();
         self.send(&user, message(reply))?;
-        match tokio::time::timeout(Duration::from_millis(HOME_DEADLINE_MS), answer).await {
-            Ok(Ok(answer)) => answer,
+        match tokio::time::timeout(Duration::from_millis(HOME_DEADLINE_MS), response).await {
+            Ok(Ok(response)) => response,
             // The group does not respond, so the outcome is unknown.
-            Ok(Err(_)) | Err(_) => Err(HomeError::Unknown),
+            Ok(Err(_)) | Err(_) => Err(HomeError::OutcomeUnknown),
         }
     }
 
     /// Sends a message to the user's actor, if there is one.
-    pub(crate) fn tell_actor(&self, user: &UserId, message: UserMsg) {
+    pub(crate) fn notify_actor(&self, user: &UserId, message: UserMsg) {
         if let Some(entry) = self.users.lock().get(user) {
-            entry.tell(message);
+            entry.notify(message);
         }
     }
 
     /// Stops idle actors. Nothing is lost by that: what they know of live sessions is in the
     /// store and in the tables of the partition.
-    pub(crate) fn rest_idle_actors(&self, now: u64) {
-        if now.saturating_sub(self.idle_looked_at.load(Ordering::Relaxed)) < ACTOR_IDLE_MS {
+    pub(crate) fn passivate_idle_actors(&self, now: u64) {
+        if now.saturating_sub(self.idle_checked_at.load(Ordering::Relaxed)) < ACTOR_IDLE_MS {
             return;
         }
-        self.idle_looked_at.store(now, Ordering::Relaxed);
+        self.idle_checked_at.store(now, Ordering::Relaxed);
         let users = self.users.lock();
         // Once is enough: an actor that cannot stop yet remembers it.
-        let idle = users.values().filter(|entry| entry.idle_looks.fetch_add(1, Ordering::Relaxed) == 1);
-        idle.take(ACTORS_RESTED_AT_ONCE).for_each(|entry| entry.tell(UserMsg::Rest));
+        let idle = users.values().filter(|entry| entry.idle_checks.fetch_add(1, Ordering::Relaxed) == 1);
+        idle.take(ACTORS_PASSIVATED_PER_CHECK).for_each(|entry| entry.notify(UserMsg::Passivate));
     }
 
     /// Sends a message to the user's actor, and starts the actor if there is none.
@@ -76,7 +76,7 @@ impl HomePartition {
         if entry.queued.load(Ordering::Acquire) >= USER_MAILBOX_MAX {
             return Err(HomeError::Busy);
         }
-        entry.idle_looks.store(0, Ordering::Relaxed);
+        entry.idle_checks.store(0, Ordering::Relaxed);
         entry.queued.fetch_add(1, Ordering::AcqRel);
         if entry.actor.send_message(message).is_err() {
             // The actor has failed, and its supervisor has not replaced it yet. An actor that could not even start is not reported to the
@@ -92,21 +92,22 @@ impl HomePartition {
 
     /// Gives an outcome to the successor of a failed actor, which needs it for timers and connections. Repeats that as long as this is
     /// the home of `term`.
-    pub(crate) async fn learn_later(self: &Arc<Self>, user: &UserId, outcome: Arc<Outcome>, term: u64) {
+    pub(crate) async fn redeliver_outcome(self: &Arc<Self>, user: &UserId, outcome: Arc<Outcome>, term: u64) {
         while self.term() == Some(term) {
-            if self.send(user, UserMsg::Learn(outcome.clone())).is_ok() {
+            if self.send(user, UserMsg::ApplyOutcome(outcome.clone())).is_ok() {
                 return;
             }
-            tokio::time::sleep(Duration::from_millis(DUE_AGAIN_MS)).await;
+            tokio::time::sleep(Duration::from_millis(TIMER_RETRY_MS)).await;
         }
     }
 
-    fn start(self: &Arc<Self>, user: &UserId, again: bool) -> Option<UserEntry> {
+    fn start(self: &Arc<Self>, user: &UserId, is_restart: bool) -> Option<UserEntry> {
         let supervisor = self.supervisor()?.get_cell();
         let queued = Arc::new(AtomicU32::new(0));
-        let arguments = UserActorArgs { user: user.clone(), partition: self.clone(), queued: queued.clone(), again };
+        let arguments =
+            UserActorArgs { user: user.clone(), partition: self.clone(), queued: queued.clone(), is_restart };
         let (actor, _starting) = ActorRuntime::spawn_linked_instant(None, UserActor, arguments, supervisor).ok()?;
-        Some(UserEntry { actor, queued, idle_looks: AtomicU32::new(0) })
+        Some(UserEntry { actor, queued, idle_checks: AtomicU32::new(0) })
     }
 
     /// Removes the user's actor from the table if no message waits for it. Returns whether the actor can stop.
@@ -133,7 +134,7 @@ impl HomePartition {
 
 impl UserEntry {
     /// Sends the actor a message. If it has failed, the message is lost.
-    fn tell(&self, message: UserMsg) {
+    fn notify(&self, message: UserMsg) {
         self.queued.fetch_add(1, Ordering::AcqRel);
         if self.actor.send_message(message).is_err() {
             self.queued.fetch_sub(1, Ordering::AcqRel);

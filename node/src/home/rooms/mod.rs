@@ -11,7 +11,7 @@ mod tests;
 
 use super::partition::HomePartition;
 use crate::{
-    bounds::ROOM_JOIN_AGAIN_MS,
+    limits::ROOM_REJOIN_MS,
     messages::{
         grace::UserSnapshot,
         request::{HomeError, HomeReply, Update},
@@ -42,17 +42,17 @@ impl HomePartition {
         request: RoomRequest,
         live: &[NodeInstance],
     ) -> Result<(RoomReply, bool), HomeError> {
-        let tenure = self.tenure().ok_or(HomeError::NoHome)?;
+        let leader_term = self.leader_term().ok_or(HomeError::NoHome)?;
         let mut rooms = self.rooms.lock();
-        if !rooms.is_of(&tenure) {
+        if !rooms.belongs_to(&leader_term) {
             return Err(HomeError::NoHome); // the home is changing
         }
         let is_gone = |instance: &NodeInstance| !self.nodes.reachable().contains(instance);
         let mut updates = RoomUpdates::new();
-        let reply = rooms.serve(request, self.moment(), self.rules.room_members, is_gone, &mut updates);
+        let reply = rooms.serve(request, self.moment(), self.config.room_members, is_gone, &mut updates);
         self.send_room_updates(updates);
         if matches!(reply, RoomReply::NotReady) {
-            self.look_at_room_nodes(&mut rooms); // the last announcement may have just arrived
+            self.check_room_nodes(&mut rooms); // the last announcement may have just arrived
         }
         let is_complete = !live.is_empty()
             && rooms.has_members_of(live)
@@ -70,7 +70,7 @@ impl HomePartition {
     pub(crate) fn update_room_orphan(&self, orphan: &Orphan, user: &UserSnapshot) {
         let mut rooms = self.rooms.lock();
         let mut updates = RoomUpdates::new();
-        rooms.update_orphan(orphan, user, self.moment(), self.rules.room_members, &mut updates);
+        rooms.update_orphan(orphan, user, self.moment(), self.config.room_members, &mut updates);
         self.send_room_updates(updates);
     }
 
@@ -84,10 +84,10 @@ impl HomePartition {
         }
     }
 
-    fn look_at_room_nodes(&self, rooms: &mut PartitionRooms) {
-        let (reachable, grace_ms) = (|| self.nodes.reachable(), self.rules.grace_ms + ROOM_JOIN_AGAIN_MS);
+    fn check_room_nodes(&self, rooms: &mut PartitionRooms) {
+        let (reachable, grace_ms) = (|| self.nodes.reachable(), self.config.grace_ms + ROOM_REJOIN_MS);
         let mut updates = RoomUpdates::new();
-        rooms.look_at_nodes(self.moment(), grace_ms, reachable, |node| self.nodes.is_live(node), &mut updates);
+        rooms.check_nodes(self.moment(), grace_ms, reachable, |node| self.nodes.is_live(node), &mut updates);
         self.send_room_updates(updates);
     }
 
@@ -104,9 +104,9 @@ impl HomePartition {
         if !rooms.is_due(now) {
             return;
         }
-        self.look_at_room_nodes(&mut rooms);
+        self.check_room_nodes(&mut rooms);
         let mut updates = RoomUpdates::new();
-        rooms.tell_totals(now, &mut updates);
+        rooms.send_totals(now, &mut updates);
         self.send_room_updates(updates);
     }
 }

@@ -1,17 +1,17 @@
 //! All rooms of one partition in one leader term of their home. It is pure.
 
-use super::room::{HomeRoom, Orphan, RefusedEntry, ReportOrigin};
+use super::room::{HomeRoom, JoinRejection, Orphan, ReportOrigin};
 use crate::{
-    bounds::{ROOM_NODE_SILENT_MS, ROOM_TOTAL_EVERY_MS, ROOMS_PER_MESSAGE_BYTES},
+    injected_bugs::{self, InjectedBug},
+    limits::{ROOM_NODE_SILENT_MS, ROOM_THROTTLE_MS, ROOMS_PER_MESSAGE_BYTES},
     messages::{
         grace::UserSnapshot,
+        leader_term::LeaderTerm,
         room::{
-            KnownRoom, MemberChange, RoomAnnouncement, RoomNews, RoomReply, RoomReport, RoomRequest, RoomSize,
+            KnownRoom, MemberChange, RoomAnnouncement, RoomDelta, RoomReply, RoomReport, RoomRequest, RoomSize,
             RoomUpdate, RoomVersion,
         },
-        tenure::Tenure,
     },
-    planted::{self, PlantedFault},
 };
 use rollcall_presence::{NodeInstance, RoomId, UnixMs, limits::ROOM_COUNTED_MAX};
 use std::collections::{BTreeSet, HashMap};
@@ -57,28 +57,28 @@ struct KnownNode {
 /// The rooms whose home is the partition's leader.
 #[derive(Debug, Default)]
 pub(in crate::home) struct PartitionRooms {
-    tenure: Option<Tenure>,
+    leader_term: Option<LeaderTerm>,
     /// Counts the changes of all rooms in this leader term.
     change: u64,
     rooms: HashMap<RoomId, HomeRoom>,
     nodes: HashMap<NodeInstance, KnownNode>,
     /// Whether every node that this one reaches has announced its members.
-    has_heard_all: bool,
+    all_announced: bool,
     /// When it no longer waits for the others.
     waits_until: u64,
     /// Rooms with a total that was not sent yet.
     unsent: BTreeSet<RoomId>,
-    looked_at: u64,
+    checked_at: u64,
 }
 
 impl PartitionRooms {
     /// The rooms in a new leader term, which waits until `waits_until` for the announcements of all nodes.
-    pub(in crate::home) fn begin(tenure: Tenure, waits_until: u64) -> Self {
-        Self { tenure: Some(tenure), waits_until, ..Self::default() }
+    pub(in crate::home) fn begin(leader_term: LeaderTerm, waits_until: u64) -> Self {
+        Self { leader_term: Some(leader_term), waits_until, ..Self::default() }
     }
 
-    pub(super) fn is_of(&self, tenure: &Tenure) -> bool {
-        self.tenure.as_ref() == Some(tenure)
+    pub(super) fn belongs_to(&self, leader_term: &LeaderTerm) -> bool {
+        self.leader_term.as_ref() == Some(leader_term)
     }
 
     /// How many rooms there are, and how many sessions are in them.
@@ -95,7 +95,9 @@ impl PartitionRooms {
 
     /// The listed members of all nodes that are not in `reachable`.
     pub(super) fn orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
-        if self.nodes.keys().all(|node| reachable.contains(node)) || planted::is(PlantedFault::DeadStayInRooms) {
+        if self.nodes.keys().all(|node| reachable.contains(node))
+            || injected_bugs::is_active(InjectedBug::DeadStayInRooms)
+        {
             return Vec::new();
         }
         self.rooms.values().flat_map(|room| room.orphans(reachable)).collect()
@@ -118,8 +120,9 @@ impl PartitionRooms {
 
     /// The version of the latest change.
     fn version(&self) -> RoomVersion {
-        let (term, tenure) = self.tenure.as_ref().map_or((0, 0), |tenure| (tenure.term, tenure.number));
-        RoomVersion { term, tenure, change: self.change }
+        let (term, leader_term) =
+            self.leader_term.as_ref().map_or((0, 0), |leader_term| (leader_term.term, leader_term.number));
+        RoomVersion { term, leader_term, change: self.change }
     }
 
     /// Builds the update of a changed room for its nodes, and drops the room if no one is there.
@@ -130,7 +133,7 @@ impl PartitionRooms {
         if let Some(update) = room.take_update(version, now.monotonic_ms) {
             self.change += 1;
             // No updates are sent until all nodes have announced. Each node then requests what it missed.
-            if self.has_heard_all {
+            if self.all_announced {
                 updates.push((room.nodes().cloned().collect(), update));
             }
         }
@@ -171,7 +174,7 @@ impl PartitionRooms {
                 self.publish_all(now, updates);
                 RoomReply::Done
             }
-            _ if !self.has_heard_all => RoomReply::NotReady,
+            _ if !self.all_announced => RoomReply::NotReady,
             RoomRequest::Report(report) => self.report(report, now, max, updates),
             RoomRequest::CatchUp { instance, rooms } => self.missed(&instance, rooms),
             RoomRequest::Forget { instance, rooms } => {
@@ -220,14 +223,14 @@ impl PartitionRooms {
             self.publish_changes(&id, now, updates);
             return RoomReply::Full { max: ROOM_COUNTED_MAX };
         }
-        let stay = match change {
-            MemberChange::Enters(entering) => match room.enter(from, entering, now.unix_ms, max) {
+        let membership = match change {
+            MemberChange::Joins(entering) => match room.join(from, entering, now.unix_ms, max) {
                 Ok(stay) => Some(stay),
-                Err(refused) => {
+                Err(rejected) => {
                     self.publish_changes(&id, now, updates);
-                    return match refused {
-                        RefusedEntry::Full => RoomReply::Full { max: u64::from(max) },
-                        RefusedEntry::Outdated => RoomReply::Outdated,
+                    return match rejected {
+                        JoinRejection::Full => RoomReply::Full { max: u64::from(max) },
+                        JoinRejection::Outdated => RoomReply::Outdated,
                     };
                 }
             },
@@ -241,13 +244,13 @@ impl PartitionRooms {
         let known_total = room.total();
         self.publish_changes(&id, now, updates);
         // The room is there, since the node is one of its nodes now.
-        let news = self.rooms.get(&id).map_or_else(|| RoomNews::Updates(Vec::new()), |room| room.news(known));
-        RoomReply::Reported { stay, news, total: known_total }
+        let delta = self.rooms.get(&id).map_or_else(|| RoomDelta::Updates(Vec::new()), |room| room.delta(known));
+        RoomReply::Reported { membership, delta, total: known_total }
     }
 
     fn announced(&mut self, announcement: RoomAnnouncement, now: Moment, updates: &mut RoomUpdates) -> RoomReply {
-        let RoomAnnouncement { instance, tenure, is_first, is_last, rooms } = announcement;
-        if !self.is_of(&tenure) {
+        let RoomAnnouncement { instance, leader_term, is_first, is_last, rooms } = announcement;
+        if !self.belongs_to(&leader_term) {
             return RoomReply::Outdated;
         }
         let node = self.nodes.entry(instance.clone()).or_default();
@@ -265,7 +268,7 @@ impl PartitionRooms {
             }
             // Another node's members are taken from this list only while that node has not announced them itself. Once the home stops
             // waiting, these lists are outdated.
-            let awaited: Vec<NodeInstance> = if self.has_heard_all {
+            let awaited: Vec<NodeInstance> = if self.all_announced {
                 Vec::new()
             } else {
                 self.nodes.iter().filter(|(_, node)| !node.has_announced).map(|(node, _)| node.clone()).collect()
@@ -285,20 +288,20 @@ impl PartitionRooms {
     /// What a node has missed of these rooms, as far as it fits into one message.
     fn missed(&mut self, instance: &NodeInstance, rooms: Vec<KnownRoom>) -> RoomReply {
         let announcement = self.record_contact(instance);
-        let (mut news, mut bytes) = (Vec::new(), 0);
+        let (mut delta, mut bytes) = (Vec::new(), 0);
         for KnownRoom { room: id, known } in rooms {
             let room = self.room(&id);
             if !room.nodes().any(|node| node == instance) {
                 room.count(ReportOrigin { instance, order: 0, announcement }, 0);
             }
-            let missed = room.news(known);
+            let missed = room.delta(known);
             bytes += missed.size();
-            if bytes > ROOMS_PER_MESSAGE_BYTES && !news.is_empty() {
+            if bytes > ROOMS_PER_MESSAGE_BYTES && !delta.is_empty() {
                 break;
             }
-            news.push(missed);
+            delta.push(missed);
         }
-        RoomReply::Missed(news)
+        RoomReply::Missed(delta)
     }
 
     fn largest(&self, after: Option<&RoomSize>, limit: usize) -> Vec<RoomSize> {
@@ -310,15 +313,15 @@ impl PartitionRooms {
         sizes
     }
 
-    /// Whether [`look_at_nodes`](Self::look_at_nodes) has something to do: soon while nodes are awaited, else once a second.
+    /// Whether [`check_nodes`](Self::check_nodes) has something to do: soon while nodes are awaited, else once a second.
     pub(super) fn is_due(&self, now: Moment) -> bool {
-        self.tenure.is_some()
-            && (!self.has_heard_all
-                || (!self.rooms.is_empty() && now.monotonic_ms.saturating_sub(self.looked_at) >= ROOM_TOTAL_EVERY_MS))
+        self.leader_term.is_some()
+            && (!self.all_announced
+                || (!self.rooms.is_empty() && now.monotonic_ms.saturating_sub(self.checked_at) >= ROOM_THROTTLE_MS))
     }
 
     /// Notes which nodes have announced and which are dead, and drops the members of those that have been dead for the grace period.
-    pub(super) fn look_at_nodes(
+    pub(super) fn check_nodes(
         &mut self,
         now: Moment,
         grace_ms: u64,
@@ -326,11 +329,11 @@ impl PartitionRooms {
         is_live: impl Fn(&NodeInstance) -> bool,
         updates: &mut RoomUpdates,
     ) {
-        self.looked_at = now.monotonic_ms;
-        if !self.has_heard_all {
+        self.checked_at = now.monotonic_ms;
+        if !self.all_announced {
             let has_announced = |node: &NodeInstance| self.nodes.get(node).is_some_and(|node| node.has_announced);
             let is_complete = reachable().iter().all(has_announced);
-            self.has_heard_all = is_complete || now.monotonic_ms >= self.waits_until;
+            self.all_announced = is_complete || now.monotonic_ms >= self.waits_until;
         }
         let mut has_changed = false;
         for (instance, node) in &mut self.nodes {
@@ -346,13 +349,13 @@ impl PartitionRooms {
                 // The grace of its sessions begins now, too.
                 true if !was_dead => after(grace_ms),
                 true => node.dropped_at,
-                false if node.has_announced || !self.has_heard_all => None,
+                false if node.has_announced || !self.all_announced => None,
                 // It may be dead, and will soon be declared so. Else it has its members for itself.
                 false => node.dropped_at.or(after(grace_ms.saturating_add(ROOM_NODE_SILENT_MS))),
             };
         }
         let is_over = |node: &KnownNode| node.dropped_at.is_some_and(|at| at <= now.monotonic_ms);
-        let is_over = |node: &KnownNode| is_over(node) && !planted::is(PlantedFault::DeadStayInRooms);
+        let is_over = |node: &KnownNode| is_over(node) && !injected_bugs::is_active(InjectedBug::DeadStayInRooms);
         let dead: Vec<NodeInstance> = self.nodes.extract_if(|_, node| is_over(node)).map(|(node, _)| node).collect();
         if has_changed || !dead.is_empty() {
             self.rooms.values_mut().for_each(|room| dead.iter().for_each(|node| room.drop_node(node)));
@@ -361,7 +364,7 @@ impl PartitionRooms {
     }
 
     /// Sends the totals that have waited long enough.
-    pub(super) fn tell_totals(&mut self, now: Moment, updates: &mut RoomUpdates) {
+    pub(super) fn send_totals(&mut self, now: Moment, updates: &mut RoomUpdates) {
         let unsent: Vec<RoomId> = self.unsent.iter().cloned().collect();
         unsent.iter().for_each(|id| self.publish_changes(id, now, updates));
     }

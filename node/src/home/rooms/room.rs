@@ -4,12 +4,12 @@
 mod orphans;
 
 use crate::{
-    bounds::{ROOM_LEFT_KEPT, ROOM_TOTAL_EVERY_MS, ROOM_UPDATES_KEPT},
+    limits::{ROOM_LEFT_KEPT, ROOM_THROTTLE_MS, ROOM_UPDATES_KEPT},
     messages::{
         announcement::HeldSession,
         room::{
-            AnnouncedMember, AnnouncedRoom, ChangedState, EnteringSession, RoomMember, RoomNews, RoomUpdate,
-            RoomVersion, Stay, WholeRoom,
+            AnnouncedMember, AnnouncedRoom, ChangedState, JoiningSession, Membership, RoomDelta, RoomMember,
+            RoomSnapshot, RoomUpdate, RoomVersion,
         },
     },
 };
@@ -23,7 +23,7 @@ const MEMBER_ID_BYTES: usize = 12;
 
 /// A listed member at the room's home.
 #[derive(Debug)]
-struct HeldMember {
+struct HomeMember {
     shown: RoomMember,
     /// Its session; `None` while only other nodes have reported the member.
     session: Option<HeldSession>,
@@ -65,7 +65,7 @@ pub(super) struct ReportOrigin<'a> {
 
 /// Why a session cannot become a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RefusedEntry {
+pub(super) enum JoinRejection {
     /// There are as many members as there may be.
     Full,
     /// A newer connection holds the session, or the session has left since.
@@ -76,10 +76,10 @@ pub(super) enum RefusedEntry {
 #[derive(Debug)]
 pub(super) struct HomeRoom {
     room: RoomId,
-    members: BTreeMap<MemberId, HeldMember>,
+    members: BTreeMap<MemberId, HomeMember>,
     by_session: HashMap<SessionId, MemberId>,
     /// Orphans whose user is invisible. They are in no list and no total.
-    hidden: Vec<HeldMember>,
+    hidden: Vec<HomeMember>,
     nodes: Vec<RoomNode>,
     left: VecDeque<LeftSession>,
     version: RoomVersion,
@@ -109,7 +109,7 @@ fn next_since(before: UnixMs, now: UnixMs) -> UnixMs {
     if is_ahead(before, now) { now } else { now.max(before + 1) }
 }
 
-impl HeldMember {
+impl HomeMember {
     /// Whether this is the member of `session`. Works even if only other nodes have reported the member.
     fn belongs_to(&self, session: &SessionId, room: &RoomId) -> bool {
         member_id(session, room, self.shown.since) == self.shown.member
@@ -197,36 +197,36 @@ impl HomeRoom {
     }
 
     /// Makes a session a listed member, or replaces the state of one.
-    pub(super) fn enter(
+    pub(super) fn join(
         &mut self,
         from: ReportOrigin<'_>,
-        entering: EnteringSession,
+        joining: JoiningSession,
         now: UnixMs,
         max: u32,
-    ) -> Result<Stay, RefusedEntry> {
-        let EnteringSession { session, user, device, state, not_before } = entering;
+    ) -> Result<Membership, JoinRejection> {
+        let JoiningSession { session, user, device, state, not_before } = joining;
         let has_left = |left: &LeftSession| {
             let is_later = left.instance == *from.instance && left.order > from.order;
             left.session.id == session.id && (is_later || left.session.attachment > session.attachment)
         };
         if self.left.iter().any(has_left) {
-            return Err(RefusedEntry::Outdated);
+            return Err(JoinRejection::Outdated);
         }
         self.forget_hidden(&session.id);
         if let Some(member) = self.known_member(&session.id, &user) {
-            let Some(held) = self.members.get_mut(&member) else { return Err(RefusedEntry::Outdated) };
+            let Some(held) = self.members.get_mut(&member) else { return Err(JoinRejection::Outdated) };
             let is_newer = held.session.as_ref().is_none_or(|known| {
                 (session.attachment, from.order) >= (known.attachment, held.order)
                     || (session.attachment >= known.attachment && held.shown.node != *from.instance)
             });
             if !is_newer {
-                return Err(RefusedEntry::Outdated);
+                return Err(JoinRejection::Outdated);
             }
             if held.shown.device != device {
                 // An update cannot change a member's device. The user may have hidden it, so the old one must not stay.
                 let since = next_since(held.shown.since, now);
                 self.remove(&member);
-                return Ok(self.admit(from, EnteringSession { session, user, device, state, not_before }, since));
+                return Ok(self.admit(from, JoiningSession { session, user, device, state, not_before }, since));
             }
             self.by_session.insert(session.id.clone(), member.clone());
             (held.session, held.order, held.announcement) = (Some(session), from.order, from.announcement);
@@ -235,19 +235,19 @@ impl HomeRoom {
                 held.shown.state = state;
                 self.changed.push(member.clone());
             }
-            return Ok(Stay { member, since: held.shown.since });
+            return Ok(Membership { member, since: held.shown.since });
         }
         if self.members.len() >= max as usize {
-            return Err(RefusedEntry::Full);
+            return Err(JoinRejection::Full);
         }
         // A time that a wrong clock had put ahead must not come back with the next membership.
         let since = if is_ahead(not_before, now) { now } else { now.max(not_before) };
-        Ok(self.admit(from, EnteringSession { session, user, device, state, not_before }, since))
+        Ok(self.admit(from, JoiningSession { session, user, device, state, not_before }, since))
     }
 
     /// Begins a membership.
-    fn admit(&mut self, from: ReportOrigin<'_>, entering: EnteringSession, since: UnixMs) -> Stay {
-        let EnteringSession { session, user, device, state, .. } = entering;
+    fn admit(&mut self, from: ReportOrigin<'_>, joining: JoiningSession, since: UnixMs) -> Membership {
+        let JoiningSession { session, user, device, state, .. } = joining;
         let member = member_id(&session.id, &self.room, since);
         let node = from.instance.clone();
         self.insert(
@@ -256,12 +256,12 @@ impl HomeRoom {
             from.order,
             from.announcement,
         );
-        Stay { member, since }
+        Membership { member, since }
     }
 
     /// The member that a session is already. After a takeover only its id may be known.
     fn known_member(&self, session: &SessionId, user: &UserId) -> Option<MemberId> {
-        let is_unclaimed = |held: &&HeldMember| held.session.is_none() && held.shown.user == *user;
+        let is_unclaimed = |held: &&HomeMember| held.session.is_none() && held.shown.user == *user;
         let unclaimed = || self.members.values().filter(is_unclaimed).find(|held| held.belongs_to(session, &self.room));
         self.by_session.get(session).or_else(|| unclaimed().map(|held| &held.shown.member)).cloned()
     }
@@ -272,10 +272,10 @@ impl HomeRoom {
             self.by_session.insert(session.id.clone(), member.clone());
         }
         self.joined.push(member.clone());
-        self.members.insert(member, HeldMember { shown, session, order, announcement });
+        self.members.insert(member, HomeMember { shown, session, order, announcement });
     }
 
-    fn remove(&mut self, member: &MemberId) -> Option<HeldMember> {
+    fn remove(&mut self, member: &MemberId) -> Option<HomeMember> {
         let held = self.members.remove(member)?;
         if let Some(session) = &held.session
             && self.by_session.get(&session.id) == Some(member)
@@ -286,7 +286,7 @@ impl HomeRoom {
         Some(held)
     }
 
-    fn remove_all(&mut self, mut which: impl FnMut(&HeldMember) -> bool) {
+    fn remove_all(&mut self, mut which: impl FnMut(&HomeMember) -> bool) {
         let gone: Vec<MemberId> =
             self.members.iter().filter(|(_, held)| which(held)).map(|(member, _)| member.clone()).collect();
         for member in &gone {
@@ -306,7 +306,7 @@ impl HomeRoom {
             self.left.pop_front();
         }
         self.forget_hidden(&session.id);
-        let is_unclaimed = |held: &&HeldMember| held.session.is_none() && held.belongs_to(&session.id, &self.room);
+        let is_unclaimed = |held: &&HomeMember| held.session.is_none() && held.belongs_to(&session.id, &self.room);
         let unclaimed = || self.members.values().find(is_unclaimed).map(|held| &held.shown.member);
         let Some(member) = self.by_session.get(&session.id).or_else(unclaimed).cloned() else { return };
         let is_held = self.members.get(&member).and_then(|held| Some((held, held.session.as_ref()?)));
@@ -345,7 +345,7 @@ impl HomeRoom {
                         self.changed.push(shown.member.clone());
                     }
                     self.by_session.insert(session.id.clone(), shown.member.clone());
-                    *held = HeldMember {
+                    *held = HomeMember {
                         shown,
                         session: Some(session),
                         order: from.order,
@@ -393,7 +393,7 @@ impl HomeRoom {
     pub(super) fn take_update(&mut self, version: RoomVersion, now: u64) -> Option<RoomUpdate> {
         let total = self.total();
         let has_members = !self.joined.is_empty() || !self.changed.is_empty() || !self.gone.is_empty();
-        let is_due = total != self.sent_total && now.saturating_sub(self.sent_at) >= ROOM_TOTAL_EVERY_MS;
+        let is_due = total != self.sent_total && now.saturating_sub(self.sent_at) >= ROOM_THROTTLE_MS;
         if !has_members && !is_due {
             return None;
         }
@@ -428,13 +428,13 @@ impl HomeRoom {
     }
 
     /// What a node has missed that knows the room at version `known`.
-    pub(super) fn news(&self, known: Option<RoomVersion>) -> RoomNews {
+    pub(super) fn delta(&self, known: Option<RoomVersion>) -> RoomDelta {
         if known == Some(self.version) {
-            return RoomNews::Updates(Vec::new());
+            return RoomDelta::Updates(Vec::new());
         }
         match self.recent.iter().position(|update| Some(update.after) == known) {
-            Some(first) => RoomNews::Updates(self.recent.range(first..).cloned().collect()),
-            None => RoomNews::Whole(WholeRoom {
+            Some(first) => RoomDelta::Updates(self.recent.range(first..).cloned().collect()),
+            None => RoomDelta::Snapshot(RoomSnapshot {
                 room: self.room.clone(),
                 version: self.version,
                 members: self.members.values().map(|held| held.shown.clone()).collect(),

@@ -2,14 +2,14 @@
 
 use super::partition_rooms::{Moment, PartitionRooms, RoomUpdates};
 use crate::{
-    bounds::ROOM_NODE_SILENT_MS,
+    limits::ROOM_NODE_SILENT_MS,
     messages::{
         announcement::HeldSession,
+        leader_term::LeaderTerm,
         room::{
-            AnnouncedMember, AnnouncedRoom, EnteringSession, MemberChange, RoomAnnouncement, RoomMember, RoomNews,
-            RoomReply, RoomReport, RoomRequest, RoomVersion, Stay, WholeRoom,
+            AnnouncedMember, AnnouncedRoom, JoiningSession, MemberChange, Membership, RoomAnnouncement, RoomDelta,
+            RoomMember, RoomReply, RoomReport, RoomRequest, RoomSnapshot, RoomVersion,
         },
-        tenure::Tenure,
     },
 };
 use rollcall_presence::{Device, Meta, NodeInstance, NodeName, RoomId, SessionId, UserId, limits::ROOM_COUNTED_MAX};
@@ -32,7 +32,7 @@ fn session(name: &str, attachment: u32) -> HeldSession {
 /// A home, and the time.
 struct Home {
     rooms: PartitionRooms,
-    tenure: Tenure,
+    leader_term: LeaderTerm,
     live: Vec<NodeInstance>,
     now: u64,
     order: u64,
@@ -42,16 +42,23 @@ struct Home {
 impl Home {
     /// A home in this term. It waits for the announcements of these nodes.
     fn new(term: u64, live: &[&str]) -> Self {
-        let tenure = Tenure { instance: node("n1"), term, number: 1 };
-        let rooms = PartitionRooms::begin(tenure.clone(), GRACE_MS);
-        Self { rooms, tenure, live: live.iter().map(|name| node(name)).collect(), now: 0, order: 0, sent: Vec::new() }
+        let leader_term = LeaderTerm { instance: node("n1"), term, number: 1 };
+        let rooms = PartitionRooms::begin(leader_term.clone(), GRACE_MS);
+        Self {
+            rooms,
+            leader_term,
+            live: live.iter().map(|name| node(name)).collect(),
+            now: 0,
+            order: 0,
+            sent: Vec::new(),
+        }
     }
 
     fn moment(&self) -> Moment {
         Moment { unix_ms: 1_000_000 + self.now, monotonic_ms: self.now }
     }
 
-    fn ask(&mut self, request: RoomRequest) -> RoomReply {
+    fn send(&mut self, request: RoomRequest) -> RoomReply {
         let (now, live) = (self.moment(), self.live.clone());
         let mut updates = RoomUpdates::new();
         let reply = self.rooms.serve(request, now, MAX, |node| !live.contains(node), &mut updates);
@@ -63,8 +70,8 @@ impl Home {
         self.now += ms;
         let (now, live) = (self.moment(), self.live.clone());
         let mut updates = RoomUpdates::new();
-        self.rooms.look_at_nodes(now, GRACE_MS, || live.clone(), |node| live.contains(node), &mut updates);
-        self.rooms.tell_totals(now, &mut updates);
+        self.rooms.check_nodes(now, GRACE_MS, || live.clone(), |node| live.contains(node), &mut updates);
+        self.rooms.send_totals(now, &mut updates);
         self.sent.extend(updates);
     }
 
@@ -73,31 +80,31 @@ impl Home {
         self.order += 1;
         let own = own.into_iter().map(|(session, shown)| AnnouncedMember { session, shown }).collect();
         let rooms = vec![AnnouncedRoom { room: room(), order: self.order, counted: 0, own, others }];
-        let (instance, tenure) = (node(from), self.tenure.clone());
-        let page = RoomAnnouncement { instance, tenure, is_first: true, is_last: true, rooms };
-        assert_eq!(self.ask(RoomRequest::Announce(page)), RoomReply::Done);
+        let (instance, leader_term) = (node(from), self.leader_term.clone());
+        let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: true, rooms };
+        assert_eq!(self.send(RoomRequest::Announce(page)), RoomReply::Done);
         self.pass(0);
     }
 
     fn report(&mut self, from: &str, change: MemberChange, counted: u32) -> RoomReply {
         self.order += 1;
         let (instance, order, known) = (node(from), self.order, None);
-        self.ask(RoomRequest::Report(RoomReport { instance, room: room(), order, change, counted, known }))
+        self.send(RoomRequest::Report(RoomReport { instance, room: room(), order, change, counted, known }))
     }
 
-    fn enter(&mut self, from: &str, held: HeldSession) -> Stay {
+    fn enter(&mut self, from: &str, held: HeldSession) -> Membership {
         let user = UserId::new(&held.id).unwrap();
         let device = Device::new("web").unwrap();
-        let entering = EnteringSession { session: held, user, device, state: Meta::empty(), not_before: 0 };
-        match self.report(from, MemberChange::Enters(entering), 0) {
-            RoomReply::Reported { stay: Some(stay), .. } => stay,
+        let entering = JoiningSession { session: held, user, device, state: Meta::empty(), not_before: 0 };
+        match self.report(from, MemberChange::Joins(entering), 0) {
+            RoomReply::Reported { membership: Some(stay), .. } => stay,
             other => panic!("{other:?}"),
         }
     }
 
-    fn whole(&mut self) -> WholeRoom {
+    fn whole(&mut self) -> RoomSnapshot {
         match self.report("n1", MemberChange::Nothing, 0) {
-            RoomReply::Reported { news: RoomNews::Whole(whole), .. } => whole,
+            RoomReply::Reported { delta: RoomDelta::Snapshot(whole), .. } => whole,
             other => panic!("{other:?}"),
         }
     }
@@ -133,7 +140,7 @@ fn a_new_home_answers_once_every_live_node_has_announced() {
     let whole = next.whole();
     assert_eq!(whole.members.len(), 2);
     assert!([alice, bob].iter().all(|member| whole.members.contains(member)), "nobody came or left: {whole:?}");
-    assert!(whole.version > RoomVersion { term: 1, tenure: 1, change: u64::MAX });
+    assert!(whole.version > RoomVersion { term: 1, leader_term: 1, change: u64::MAX });
 }
 
 #[test]
@@ -199,14 +206,14 @@ fn a_report_that_comes_late_undoes_nothing() {
     assert_eq!(home.users(), ["alice", "bob"], "the session has moved on");
     home.report("n1", leave(session("alice", 1)), 0);
     home.order -= 3; // a report that was in flight all the time
-    let entering = EnteringSession {
+    let entering = JoiningSession {
         session: session("alice", 1),
         user: UserId::new("alice").unwrap(),
         device: Device::new("web").unwrap(),
         state: Meta::empty(),
         not_before: 0,
     };
-    assert_eq!(home.report("n1", MemberChange::Enters(entering), 0), RoomReply::Outdated);
+    assert_eq!(home.report("n1", MemberChange::Joins(entering), 0), RoomReply::Outdated);
     home.order += 3;
     assert_eq!(home.users(), ["bob"]);
 }
@@ -251,7 +258,7 @@ fn a_full_room_takes_nobody_but_those_who_are_there() {
     let entering = |name: &str| {
         let (held, user) = (session(name, 1), UserId::new(name).unwrap());
         let device = Device::new("web").unwrap();
-        MemberChange::Enters(EnteringSession { session: held, user, device, state: Meta::empty(), not_before: 0 })
+        MemberChange::Joins(JoiningSession { session: held, user, device, state: Meta::empty(), not_before: 0 })
     };
     assert_eq!(home.report("n1", entering("dave"), 0), RoomReply::Full { max: 3 });
     assert!(matches!(home.report("n1", entering("carol"), 0), RoomReply::Reported { .. }));
@@ -276,9 +283,9 @@ fn a_time_that_a_wrong_clock_put_ahead_does_not_come_back_with_the_next_stay() {
         let (mut home, _) = with_two();
         let (held, user, device) = (session("carol", 2), UserId::new("carol").unwrap(), Device::new("web").unwrap());
         let not_before = home.moment().unix_ms + not_before_in_ms;
-        let entering = EnteringSession { session: held, user, device, state: Meta::empty(), not_before };
-        match home.report("n1", MemberChange::Enters(entering), 0) {
-            RoomReply::Reported { stay: Some(stay), .. } => stay.since - home.moment().unix_ms,
+        let entering = JoiningSession { session: held, user, device, state: Meta::empty(), not_before };
+        match home.report("n1", MemberChange::Joins(entering), 0) {
+            RoomReply::Reported { membership: Some(stay), .. } => stay.since - home.moment().unix_ms,
             other => panic!("{other:?}"),
         }
     };
@@ -291,9 +298,9 @@ fn another_device_is_another_stay() {
     let (mut home, [alice, _]) = with_two();
     home.sent.clear();
     let (held, user, device) = (session("alice", 1), UserId::new("alice").unwrap(), Device::new("unknown").unwrap());
-    let entering = EnteringSession { session: held, user, device, state: Meta::empty(), not_before: 0 };
-    let reply = home.report("n1", MemberChange::Enters(entering), 0);
-    let RoomReply::Reported { stay: Some(stay), .. } = reply else { panic!("{reply:?}") };
+    let entering = JoiningSession { session: held, user, device, state: Meta::empty(), not_before: 0 };
+    let reply = home.report("n1", MemberChange::Joins(entering), 0);
+    let RoomReply::Reported { membership: Some(stay), .. } = reply else { panic!("{reply:?}") };
     assert!(stay.member != alice.member && stay.since > alice.since);
     let update = &home.sent[0].1;
     assert_eq!((&update.left[..], &*update.joined[0].device), (&[alice.member][..], "unknown"));

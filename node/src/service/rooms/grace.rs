@@ -4,14 +4,14 @@
 //! connection, or the room's home if that node is gone. A poll reads the current state, so a failed one is simply repeated.
 
 use crate::{
-    bounds::{GRACE_CHECK_MS, GRACE_USERS_PER_REQUEST, GRACE_USERS_UNBATCHED},
     home::{Orphan, partition::Nodes},
+    limits::{GRACE_CHECK_MS, GRACE_USERS_PER_REQUEST, GRACE_USERS_UNBATCHED},
     messages::{
-        grace::{GraceReply, GraceRequest, RULES_WITH_GRACE_CHECKS, UserSnapshot},
+        grace::{GraceReply, GraceRequest, PROTOCOL_WITH_GRACE_CHECKS, UserSnapshot},
         request::{HomeReply, HomeRequest},
     },
     node::Node,
-    sockets::rooms::room::LocalRoom,
+    subscriptions::rooms::room::LocalRoom,
 };
 use futures::future::{join_all, try_join3};
 use rollcall_api::service::ServiceError;
@@ -49,7 +49,7 @@ impl Node {
         let mut add = |user: UserId, member: GraceMember| {
             all.entry(self.homes.partition_of(&user)).or_default().entry(user).or_default().push(member);
         };
-        for (room, member) in self.sockets.rooms().lost_members() {
+        for (room, member) in self.registry.rooms().lost_members() {
             add(member.user, GraceMember::Lost(room, member.number));
         }
         let reachable = self.nodes.reachable();
@@ -61,7 +61,7 @@ impl Node {
 
     async fn poll_users(self: Arc<Self>, partition: PartitionId, members: MembersByUser) {
         let users: Vec<UserId> = members.keys().cloned().collect();
-        if self.homes.peers().rules() < RULES_WITH_GRACE_CHECKS {
+        if self.homes.peers().protocol_version() < PROTOCOL_WITH_GRACE_CHECKS {
             // The order of the map is random, so successive polls cover different users.
             let snapshots = join_all(users.iter().take(GRACE_USERS_UNBATCHED).map(|user| self.read_user(user))).await;
             for (user, snapshot) in users.iter().zip(snapshots) {
@@ -72,7 +72,7 @@ impl Node {
             return;
         }
         for users in users.chunks(GRACE_USERS_PER_REQUEST) {
-            let reply = self.homes.ask_grace(partition, GraceRequest::Users(users.to_vec())).await;
+            let reply = self.homes.request_grace(partition, GraceRequest::Users(users.to_vec())).await;
             let Ok(GraceReply::Users(snapshots)) = reply else { return };
             for (user, snapshot) in users.iter().zip(snapshots) {
                 self.update_members(&members[user], &snapshot);
@@ -83,7 +83,7 @@ impl Node {
 
     /// Reads a user with the requests of protocol version 4.
     async fn read_user(&self, user: &UserId) -> Option<UserSnapshot> {
-        let read = |request: fn(UserId) -> HomeRequest| self.homes.ask(user, request(user.clone()));
+        let read = |request: fn(UserId) -> HomeRequest| self.homes.request(user, request(user.clone()));
         match try_join3(read(HomeRequest::Status), read(HomeRequest::Privacy), read(HomeRequest::Sessions)).await {
             Ok((
                 HomeReply::Status { setting, stale: false, .. },
@@ -120,7 +120,7 @@ impl Node {
         tokio::spawn(async move {
             let is_obsolete = match wanted {
                 // The home rejects the member if a newer connection of the session has joined or left the room.
-                Some(wanted) => node.show_again(&room.id, number, wanted).await == Err(ServiceError::UnknownSession),
+                Some(wanted) => node.republish(&room.id, number, wanted).await == Err(ServiceError::UnknownSession),
                 None => true,
             };
             drop(changing);

@@ -3,10 +3,10 @@
 //! A room's home knows counted members only as one number per node, so the previous node must give the session up.
 
 use crate::{
-    bounds::ROOM_STOPPING_MS,
-    messages::{announcement::HeldSession, grace::RULES_WITH_GRACE_CHECKS, peer::PeerMessage, room::RoomRequest},
+    limits::ROOM_STOPPING_MS,
+    messages::{announcement::HeldSession, grace::PROTOCOL_WITH_GRACE_CHECKS, peer::PeerMessage, room::RoomRequest},
     node::Node,
-    sockets::rooms::room::{Departure, LocalRoom},
+    subscriptions::rooms::room::{Departure, LocalRoom},
 };
 use futures::future::join_all;
 use rollcall_presence::RoomId;
@@ -18,17 +18,17 @@ impl Node {
     pub(super) fn announce_moved_session(&self, room: &RoomId, session: Option<&HeldSession>) {
         let peers = self.homes.peers();
         let Some(session) = session.filter(|session| session.is_resumed()) else { return };
-        if peers.rules() >= RULES_WITH_GRACE_CHECKS {
+        if peers.protocol_version() >= PROTOCOL_WITH_GRACE_CHECKS {
             let message = PeerMessage::SessionMoved { room: room.clone(), session: session.clone() };
             for other in peers.live().into_iter().skip(1) {
-                peers.tell(&other.node, &message);
+                peers.send(&other.node, &message);
             }
         }
     }
 
     /// Discards the member of an older connection of a session that another node holds now.
     pub(crate) fn release_moved_session(self: &Arc<Self>, id: &RoomId, session: &HeldSession) {
-        let Some(room) = self.sockets.rooms().get(id) else { return };
+        let Some(room) = self.registry.rooms().get(id) else { return };
         let Some(number) = room.predecessor(session) else { return };
         let node = self.clone();
         tokio::spawn(async move { node.discard_member(&room, number).await });
@@ -37,25 +37,25 @@ impl Node {
     /// Removes a member whose session has ended or moved, and reports that to the room's home at once.
     pub(super) async fn discard_member(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
         let _changing = room.lock_member(number).await;
-        self.sockets.rooms().leave(number, &room.id);
-        match room.take_out(number) {
-            Departure::Listed(session) => self.tell_left(room, session).await,
-            Departure::Counted => self.tell_count(&room.id).await,
-            Departure::Watcher | Departure::Nobody => {}
+        self.registry.rooms().leave(number, &room.id);
+        match room.remove(number) {
+            Departure::Listed(session) => self.report_left(room, session).await,
+            Departure::Counted => self.report_count(&room.id).await,
+            Departure::Watcher | Departure::Absent => {}
         }
     }
 
     /// Makes the homes stop counting the counted members of this node. Call it before a stopping node sends its clients to other nodes:
     /// it will be gone when they join there.
     pub(crate) async fn withdraw_counted_members(&self) {
-        let rooms = self.sockets.rooms();
+        let rooms = self.registry.rooms();
         rooms.set_stopping();
-        if self.homes.peers().rules() < RULES_WITH_GRACE_CHECKS {
+        if self.homes.peers().protocol_version() < PROTOCOL_WITH_GRACE_CHECKS {
             return;
         }
         let partitions = self.homes.partitions().iter().map(|home| home.id()).filter(|id| rooms.has_any_of(*id));
         let requests =
-            partitions.map(|id| self.homes.ask_room(id, RoomRequest::Stopping(self.sockets.instance().clone())));
+            partitions.map(|id| self.homes.request_room(id, RoomRequest::Stopping(self.registry.instance().clone())));
         // A home that does not respond stops counting them when this node is declared dead.
         let _ = tokio::time::timeout(Duration::from_millis(ROOM_STOPPING_MS), join_all(requests)).await;
     }

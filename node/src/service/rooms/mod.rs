@@ -2,23 +2,23 @@
 
 mod grace;
 mod handover;
+mod maintenance;
 mod queries;
 mod staleness;
-mod upkeep;
 
 use crate::{
-    bounds::{HOME_LOOK_MS, HOME_WAIT_MS, RETRY_AFTER_MS, ROOM_JOIN_AGAIN_MS},
-    home_sync::settings::follow_settings,
+    home_sync::manual_status::follow_manual_statuses,
+    limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS, ROOM_REJOIN_MS},
     messages::{
         announcement::HeldSession,
         grace::HIDDEN_DEVICE,
-        peer::{PeerQuestion, PeerReply},
+        peer::{PeerReply, PeerRequest},
         request::{HomeError, HomeReply, HomeRequest},
-        room::{RoomReply, RoomRequest, Stay},
+        room::{Membership, RoomReply, RoomRequest},
     },
     node::Node,
     peers::PeerError,
-    sockets::{
+    subscriptions::{
         outbox::Outbox,
         registry::ConnectionOutbox,
         rooms::room::{Departure, LocalMember, LocalRoom},
@@ -35,7 +35,7 @@ use tokio::{sync::RwLockReadGuard, time::Instant};
 
 /// A connection that enters rooms.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::service) struct EnteringConnection<'a> {
+pub(in crate::service) struct JoiningConnection<'a> {
     pub(in crate::service) number: u64,
     pub(in crate::service) outbox: &'a Arc<Outbox>,
     /// `None` for a connection that only watches.
@@ -44,14 +44,14 @@ pub(in crate::service) struct EnteringConnection<'a> {
 }
 
 /// A report that the room's home has taken. An announcement waits until this is dropped, so that it includes what the report has changed.
-struct TakenReport<'a> {
+struct AcceptedReport<'a> {
     room: Arc<LocalRoom>,
-    stay: Option<Stay>,
+    membership: Option<Membership>,
     reporting: Option<RwLockReadGuard<'a, ()>>,
 }
 
-fn unavailable(why: &'static str) -> ServiceError {
-    ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS }
+fn unavailable(reason: &'static str) -> ServiceError {
+    ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS }
 }
 
 fn unexpected(reply: &RoomReply) -> ServiceError {
@@ -61,8 +61,8 @@ fn unexpected(reply: &RoomReply) -> ServiceError {
 
 impl Node {
     /// Whether every node of the cluster knows rooms.
-    fn knows_rooms(&self) -> Result<(), ServiceError> {
-        let is_known = self.homes.peers().rules() >= PROTOCOL_WITH_ROOMS;
+    fn require_room_support(&self) -> Result<(), ServiceError> {
+        let is_known = self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOMS;
         is_known
             .then_some(())
             .ok_or(unavailable("a node runs an older version that does not support rooms; upgrade all nodes"))
@@ -71,16 +71,16 @@ impl Node {
     /// Adds a connection to a room, or changes its membership. Returns the member list for the client.
     pub(in crate::service) async fn join_room(
         &self,
-        of: EnteringConnection<'_>,
+        of: JoiningConnection<'_>,
         id: RoomId,
         entry: Option<RoomEntry>,
     ) -> Result<RoomList, ServiceError> {
-        self.knows_rooms()?;
-        let known = self.sockets.rooms().get(&id).and_then(|room| room.local(of.number));
+        self.require_room_support()?;
+        let known = self.registry.rooms().get(&id).and_then(|room| room.local(of.number));
         let changing = known.map(|local| local.changing).unwrap_or_default();
         let _changing = changing.lock().await;
         let max = self.limits.rooms;
-        if self.sockets.rooms().count_without(of.number, &id) >= max as usize {
+        if self.registry.rooms().count_without(of.number, &id) >= max as usize {
             return Err(ServiceError::LimitExceeded { what: "rooms of a connection", max: u64::from(max) });
         }
         let mut wanted = LocalMember::new(of.outbox.clone(), of.session.cloned(), of.device.clone());
@@ -90,30 +90,30 @@ impl Node {
             wanted.is_hidden = of.outbox.is_invisible();
         }
         wanted.entry = entry;
-        let taken = self.report_until_heard(&id, of.number, Some(&wanted)).await?;
-        let TakenReport { room, stay, reporting: _reporting } = taken;
-        let list = room.place(of.number, wanted, stay);
+        let taken = self.report_with_retry(&id, of.number, Some(&wanted)).await?;
+        let AcceptedReport { room, membership, reporting: _reporting } = taken;
+        let list = room.upsert(of.number, wanted, membership);
         of.outbox.forget_removed(&id);
-        self.sockets.rooms().enter(of.number, room);
+        self.registry.rooms().enter(of.number, room);
         // The user may have turned invisible while the request was in flight.
-        self.sockets.rooms().visibility_changed(of.number);
+        self.registry.rooms().visibility_changed(of.number);
         self.announce_moved_session(&id, of.session);
         Ok(list)
     }
 
     /// The device as others may see it. Also makes the node follow whether the user is invisible: from now on, and as it is now.
-    async fn shown_device(&self, of: EnteringConnection<'_>) -> Result<Device, ServiceError> {
-        of.outbox.note_setting();
+    async fn shown_device(&self, of: JoiningConnection<'_>) -> Result<Device, ServiceError> {
+        of.outbox.track_manual_status();
         let user = &of.outbox.viewer().user;
         let own = [ConnectionOutbox { number: of.number, outbox: of.outbox.clone() }];
-        let settings = async { Ok(follow_settings(&self.homes, &self.sockets, &own).await?) };
+        let settings = async { Ok(follow_manual_statuses(&self.homes, &self.registry, &own).await?) };
         let ((), device) = futures::future::try_join(settings, self.permitted_device(user, of.device)).await?;
         Ok(device)
     }
 
     /// The device as the user's privacy setting lets others see it.
     async fn permitted_device(&self, user: &UserId, device: &Device) -> Result<Device, ServiceError> {
-        let reply = self.homes.ask(user, HomeRequest::Privacy(user.clone())).await?;
+        let reply = self.homes.request(user, HomeRequest::Privacy(user.clone())).await?;
         let HomeReply::Privacy(privacy) = reply else { return Err(ServiceError::Internal) };
         match privacy.devices {
             Audience::Contacts => Ok(device.clone()),
@@ -123,47 +123,47 @@ impl Node {
 
     /// Shows or hides the devices of a user's members on this node, as the privacy setting is now.
     pub(crate) async fn refresh_devices(self: &Arc<Self>, user: &UserId) {
-        for number in self.sockets.rooms().connections() {
-            if self.sockets.outbox(number).is_none_or(|outbox| outbox.viewer().user != *user) {
+        for number in self.registry.rooms().connections() {
+            if self.registry.outbox(number).is_none_or(|outbox| outbox.viewer().user != *user) {
                 continue;
             }
-            for room in self.sockets.rooms().of_connection(number) {
+            for room in self.registry.rooms().of_connection(number) {
                 let _changing = room.lock_member(number).await;
                 let Some(local) = room.local(number).filter(|local| local.entry.is_some()) else { continue };
                 let Ok(device) = self.permitted_device(user, &local.own_device).await else { continue };
                 if device != local.device {
                     // If the home is unreachable, the device is shown as before until the member joins again.
-                    let _ = self.show_again(&room.id, number, local.shown_with(device)).await;
+                    let _ = self.republish(&room.id, number, local.shown_with(device)).await;
                 }
             }
         }
     }
 
     /// Shows others a member in another way. Its connection may leave meanwhile.
-    async fn show_again(self: &Arc<Self>, id: &RoomId, number: u64, wanted: LocalMember) -> Result<(), ServiceError> {
+    async fn republish(self: &Arc<Self>, id: &RoomId, number: u64, wanted: LocalMember) -> Result<(), ServiceError> {
         let session = wanted.session.clone();
-        let TakenReport { room, stay, reporting } = self.report_until_heard(id, number, Some(&wanted)).await?;
-        let is_there = room.place_again(number, wanted, stay);
+        let AcceptedReport { room, membership, reporting } = self.report_with_retry(id, number, Some(&wanted)).await?;
+        let is_there = room.update_existing(number, wanted, membership);
         drop(reporting);
         if let (false, Some(session)) = (is_there, session) {
-            self.tell_left(&room, session).await;
+            self.report_left(&room, session).await;
         }
         Ok(())
     }
 
     /// Shows or hides the devices of a user's members on every node.
     pub(in crate::service) async fn refresh_devices_everywhere(self: &Arc<Self>, user: &UserId) {
-        if self.knows_rooms().is_err() {
+        if self.require_room_support().is_err() {
             return; // no one is in a room yet
         }
         self.refresh_devices(user).await;
-        let question = PeerQuestion::RefreshRoomDevices(user.clone());
+        let request = PeerRequest::RefreshRoomDevices(user.clone());
         let others = self.homes.peers().live().into_iter().skip(1);
-        let asked = others.map(|other| {
-            let question = &question;
-            async move { self.homes.peers().ask(&other.node, question, Duration::from_millis(HOME_WAIT_MS)).await }
+        let requests = others.map(|other| {
+            let request = &request;
+            async move { self.homes.peers().request(&other.node, request, Duration::from_millis(HOME_WAIT_MS)).await }
         });
-        join_all(asked).await;
+        join_all(requests).await;
     }
 
     /// Replaces the state of a member.
@@ -173,7 +173,7 @@ impl Node {
         id: &RoomId,
         state: Meta,
     ) -> Result<(), ServiceError> {
-        let room = self.sockets.rooms().get(id).ok_or(ServiceError::NotInRoom)?;
+        let room = self.registry.rooms().get(id).ok_or(ServiceError::NotInRoom)?;
         let _changing = room.lock_member(number).await.ok_or(ServiceError::NotInRoom)?;
         let local = room.local(number);
         let Some((mut wanted, entry)) = local.and_then(|local| local.entry.clone().map(|entry| (local, entry))) else {
@@ -181,7 +181,7 @@ impl Node {
         };
         let entry = RoomEntry { state, ..entry };
         wanted.entry = Some(entry.clone());
-        let taken = self.report_until_heard(id, number, Some(&wanted)).await?;
+        let taken = self.report_with_retry(id, number, Some(&wanted)).await?;
         taken.room.set_entry(number, entry);
         Ok(())
     }
@@ -194,8 +194,8 @@ impl Node {
         session: Option<&HeldSession>,
         id: &RoomId,
     ) {
-        let rooms = self.sockets.rooms();
-        let outbox = self.sockets.outbox(number);
+        let rooms = self.registry.rooms();
+        let outbox = self.registry.outbox(number);
         let _changing = match rooms.get(id) {
             Some(room) => room.lock_member(number).await,
             None => None,
@@ -204,15 +204,15 @@ impl Node {
         if let Some(outbox) = &outbox {
             outbox.forget_removed(id);
         }
-        let departure = rooms.get(id).map_or(Departure::Nobody, |room| room.take_out(number));
+        let departure = rooms.get(id).map_or(Departure::Absent, |room| room.remove(number));
         match (departure, session) {
-            (Departure::Listed(session), _) => self.tell_left(&rooms.open(id), session).await,
-            (Departure::Counted, _) => self.tell_count(id).await,
+            (Departure::Listed(session), _) => self.report_left(&rooms.open(id), session).await,
+            (Departure::Counted, _) => self.report_count(id).await,
             // An earlier connection may have left the session in the room, perhaps on another node.
-            (Departure::Nobody, Some(session)) if self.knows_rooms().is_ok() => {
+            (Departure::Absent, Some(session)) if self.require_room_support().is_ok() => {
                 let room = rooms.open(id);
-                room.take_out_session(&session.id);
-                self.tell_left(&room, session.clone()).await;
+                room.remove_session(&session.id);
+                self.report_left(&room, session.clone()).await;
                 self.announce_moved_session(id, Some(session));
             }
             _ => {}
@@ -220,64 +220,64 @@ impl Node {
     }
 
     /// Reports to a room's home how many members are only counted here. If it does not respond, the next check of the room repeats it.
-    async fn tell_count(&self, id: &RoomId) {
+    async fn report_count(&self, id: &RoomId) {
         // Connection 0 does not exist: only the count is reported.
-        let telling = self.report_until_heard(id, 0, None);
-        let _ = tokio::time::timeout(Duration::from_millis(HOME_WAIT_MS), telling).await;
+        let sending = self.report_with_retry(id, 0, None);
+        let _ = tokio::time::timeout(Duration::from_millis(HOME_WAIT_MS), sending).await;
     }
 
     /// Removes a connection from a room. The home is notified immediately if it was a listed member. The next check of the room reports a
     /// changed count.
-    async fn take_out(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
+    async fn remove_member(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
         let _changing = room.lock_member(number).await;
-        if let Departure::Listed(session) = room.take_out(number) {
-            self.tell_left(room, session).await;
+        if let Departure::Listed(session) = room.remove(number) {
+            self.report_left(room, session).await;
         }
     }
 
     /// Reports to a room's home that a session has left. Retries until the home acknowledges it.
-    async fn tell_left(self: &Arc<Self>, room: &Arc<LocalRoom>, session: HeldSession) {
+    async fn report_left(self: &Arc<Self>, room: &Arc<LocalRoom>, session: HeldSession) {
         let (node, room) = (self.clone(), room.clone());
-        let order = self.sockets.rooms().next_order();
-        let telling = async move {
+        let order = self.registry.rooms().next_order();
+        let sending = async move {
             loop {
                 let reply = {
-                    let _reporting = node.sockets.rooms().reporting(room.partition).await;
-                    let report = room.leaving(node.sockets.instance(), order, session.clone());
-                    node.homes.ask_room(room.partition, RoomRequest::Report(report)).await
+                    let _reporting = node.registry.rooms().reporting(room.partition).await;
+                    let report = room.leaving(node.registry.instance(), order, session.clone());
+                    node.homes.request_room(room.partition, RoomRequest::Report(report)).await
                 };
                 match reply {
-                    Ok(RoomReply::NotReady) => tokio::time::sleep(Duration::from_millis(HOME_LOOK_MS)).await,
+                    Ok(RoomReply::NotReady) => tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await,
                     Ok(_) => return,
                     Err(_) => tokio::time::sleep(Duration::from_millis(RETRY_AFTER_MS)).await,
                 }
             }
         };
         // In a task of its own, so that the home learns it even if the client does not wait.
-        let _ = tokio::time::timeout(Duration::from_millis(HOME_WAIT_MS), tokio::spawn(telling)).await;
+        let _ = tokio::time::timeout(Duration::from_millis(HOME_WAIT_MS), tokio::spawn(sending)).await;
     }
 
     /// Reports a connection as `wanted` to the room's home, and waits while the home still waits for the announcements of other nodes.
-    async fn report_until_heard(
+    async fn report_with_retry(
         &self,
         id: &RoomId,
         number: u64,
         wanted: Option<&LocalMember>,
-    ) -> Result<TakenReport<'_>, ServiceError> {
-        let rooms = self.sockets.rooms();
+    ) -> Result<AcceptedReport<'_>, ServiceError> {
+        let rooms = self.registry.rooms();
         let (partition, began) = (rooms.partition_of(id), Instant::now());
         loop {
             {
                 let reporting = rooms.reporting(partition).await;
                 let room = rooms.open(id);
                 let order = rooms.next_order();
-                let report = room.report(self.sockets.instance(), order, number, wanted);
+                let report = room.report(self.registry.instance(), order, number, wanted);
                 let (counted, known) = (report.counted, report.known);
-                match self.homes.ask_room(partition, RoomRequest::Report(report)).await? {
-                    RoomReply::Reported { stay, news, total } => {
+                match self.homes.request_room(partition, RoomRequest::Report(report)).await? {
+                    RoomReply::Reported { membership, delta, total } => {
                         room.count_reported(order, counted);
-                        room.take_answer(news, total, known);
-                        return Ok(TakenReport { room, stay, reporting });
+                        room.apply_response(delta, total, known);
+                        return Ok(AcceptedReport { room, membership, reporting });
                     }
                     RoomReply::Full { max } => {
                         return Err(ServiceError::LimitExceeded { what: "members of this room", max });
@@ -291,44 +291,44 @@ impl Node {
                 return Err(unavailable("the room's new partition leader is still rebuilding the member list"));
             }
             // Without holding up the announcement that the home waits for.
-            tokio::time::sleep(Duration::from_millis(HOME_LOOK_MS)).await;
+            tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await;
         }
     }
 
     /// The rooms of a connection that has ended: its members stay for the grace period if it was lost, and leave now otherwise.
-    pub(in crate::service) fn end_in_rooms(self: &Arc<Self>, number: u64, is_lost: bool) {
-        let rooms = self.sockets.rooms().take_connection(number);
+    pub(in crate::service) fn leave_all_rooms(self: &Arc<Self>, number: u64, is_lost: bool) {
+        let rooms = self.registry.rooms().take_connection(number);
         if rooms.is_empty() {
             return;
         }
         if is_lost {
-            let stays_ms = self.presence.grace_ms.saturating_add(ROOM_JOIN_AGAIN_MS);
+            let stays_ms = self.presence.grace_ms.saturating_add(ROOM_REJOIN_MS);
             let leaves_at = std::time::Instant::now() + Duration::from_millis(stays_ms);
-            rooms.iter().for_each(|room| room.lose(number, leaves_at));
+            rooms.iter().for_each(|room| room.mark_lost(number, leaves_at));
         } else if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let node = self.clone();
             runtime.spawn(async move {
-                join_all(rooms.iter().map(|room| node.take_out(room, number))).await;
+                join_all(rooms.iter().map(|room| node.remove_member(room, number))).await;
             });
         }
     }
 
     /// Removes all connections of a user on this node from a room.
     pub(crate) async fn remove_from_room(self: &Arc<Self>, id: &RoomId, user: &UserId) {
-        let Some(room) = self.sockets.rooms().get(id) else { return };
+        let Some(room) = self.registry.rooms().get(id) else { return };
         for number in room.numbers_of(user) {
             let _changing = room.lock_member(number).await;
             let outbox = room.local(number).and_then(|local| local.outbox);
-            self.sockets.rooms().leave(number, id);
-            let departure = room.take_out(number);
+            self.registry.rooms().leave(number, id);
+            let departure = room.remove(number);
             // Only now, so that the client gets no update of the room afterwards.
-            if let (Some(outbox), false) = (&outbox, matches!(departure, Departure::Nobody)) {
-                outbox.tell_removed(id.clone());
+            if let (Some(outbox), false) = (&outbox, matches!(departure, Departure::Absent)) {
+                outbox.notify_removed(id.clone());
             }
             match departure {
-                Departure::Listed(session) => self.tell_left(&room, session).await,
-                Departure::Counted => self.tell_count(id).await,
-                Departure::Watcher | Departure::Nobody => {}
+                Departure::Listed(session) => self.report_left(&room, session).await,
+                Departure::Counted => self.report_count(id).await,
+                Departure::Watcher | Departure::Absent => {}
             }
         }
     }
@@ -339,24 +339,24 @@ impl Node {
         id: &RoomId,
         user: &UserId,
     ) -> Result<(), ServiceError> {
-        self.knows_rooms()?;
+        self.require_room_support()?;
         self.remove_from_room(id, user).await;
-        let question = PeerQuestion::RemoveFromRoom { room: id.clone(), user: user.clone() };
+        let question = PeerRequest::RemoveFromRoom { room: id.clone(), user: user.clone() };
         let others = self.homes.peers().live().into_iter().skip(1);
-        let asked = others.map(|other| {
+        let requests = others.map(|other| {
             let question = &question;
             async move {
-                match self.homes.peers().ask(&other.node, question, Duration::from_millis(HOME_WAIT_MS)).await {
+                match self.homes.peers().request(&other.node, question, Duration::from_millis(HOME_WAIT_MS)).await {
                     Ok(reply) => reply == PeerReply::Done,
                     Err(error) => error == PeerError::Unreachable && self.is_drained(&other.node),
                 }
             }
         });
-        let is_confirmed = join_all(asked).await.into_iter().all(|is_done| is_done);
+        let is_confirmed = join_all(requests).await.into_iter().all(|is_done| is_done);
         // Members whose node has stopped or died exist only at the home. Remove them even if a node did not respond.
         let request = RoomRequest::Remove { room: id.clone(), user: user.clone() };
-        self.read_rooms(self.sockets.rooms().partition_of(id), request, None).await?;
-        if is_confirmed { Ok(()) } else { Err(HomeError::Unknown.into()) }
+        self.read_rooms(self.registry.rooms().partition_of(id), request, None).await?;
+        if is_confirmed { Ok(()) } else { Err(HomeError::OutcomeUnknown.into()) }
     }
 
     /// Whether a node sends its clients away, as it does before an orderly stop.

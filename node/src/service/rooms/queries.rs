@@ -2,7 +2,7 @@
 
 use super::{unavailable, unexpected};
 use crate::{
-    bounds::{HOME_LOOK_MS, HOME_WAIT_MS},
+    limits::{HOME_POLL_MS, HOME_WAIT_MS},
     messages::{
         grace::{GraceReply, GraceRequest},
         room::{RoomReply, RoomRequest, RoomSize},
@@ -30,9 +30,13 @@ impl Node {
         loop {
             let request = request.clone();
             let (reply, stale) = match live {
-                None => (self.homes.ask_room(partition, request).await?, true),
+                None => (self.homes.request_room(partition, request).await?, true),
                 Some(live) => {
-                    match self.homes.ask_grace(partition, GraceRequest::Read { request, live: live.to_vec() }).await? {
+                    match self
+                        .homes
+                        .request_grace(partition, GraceRequest::Read { request, live: live.to_vec() })
+                        .await?
+                    {
                         GraceReply::Read { reply, is_complete } => (reply, !is_complete),
                         _ => return Err(ServiceError::Internal),
                     }
@@ -40,7 +44,7 @@ impl Node {
             };
             match reply {
                 RoomReply::NotReady if began.elapsed() < Duration::from_millis(HOME_WAIT_MS) => {
-                    tokio::time::sleep(Duration::from_millis(HOME_LOOK_MS)).await;
+                    tokio::time::sleep(Duration::from_millis(HOME_POLL_MS)).await;
                 }
                 RoomReply::NotReady => {
                     return Err(unavailable("the room's new partition leader is still rebuilding the member list"));
@@ -57,11 +61,11 @@ impl Node {
         after: Option<MemberId>,
         limit: usize,
     ) -> Result<MemberPage, ServiceError> {
-        self.knows_rooms()?;
+        self.require_room_support()?;
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
         let request = RoomRequest::Members { room: id.clone(), after, limit: one_more };
         let live = self.nodes_for_fresh_read();
-        let (reply, stale) = self.read_rooms(self.sockets.rooms().partition_of(id), request, live.as_deref()).await?;
+        let (reply, stale) = self.read_rooms(self.registry.rooms().partition_of(id), request, live.as_deref()).await?;
         match reply {
             RoomReply::Members { total, mut members } => {
                 let more = members.len() > limit;
@@ -81,14 +85,14 @@ impl Node {
         after: Option<RoomTotal>,
         limit: usize,
     ) -> Result<RoomPage, ServiceError> {
-        self.knows_rooms()?;
+        self.require_room_support()?;
         let after = after.map(|RoomTotal { total, room }| RoomSize { total, room });
         let request = RoomRequest::Largest { after, limit: u32::try_from(limit + 1).unwrap_or(u32::MAX) };
         let live = self.nodes_for_fresh_read();
-        let asked =
+        let requests =
             self.homes.partitions().iter().map(|home| self.read_rooms(home.id(), request.clone(), live.as_deref()));
         let (mut rooms, mut is_any_stale) = (Vec::new(), false);
-        for (reply, stale) in futures::future::try_join_all(asked).await? {
+        for (reply, stale) in futures::future::try_join_all(requests).await? {
             let RoomReply::Sizes(sizes) = reply else { return Err(unexpected(&reply)) };
             rooms.extend(sizes.into_iter().map(|RoomSize { total, room }| RoomSummary { room, total, stale }));
             is_any_stale |= stale;
@@ -102,20 +106,20 @@ impl Node {
 
     /// How many are in each of these rooms.
     pub(in crate::service) async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError> {
-        self.knows_rooms()?;
+        self.require_room_support()?;
         let live = self.nodes_for_fresh_read();
         let live = live.as_deref();
         let mut by_partition: BTreeMap<PartitionId, Vec<usize>> = BTreeMap::new();
         for (index, id) in rooms.iter().enumerate() {
-            by_partition.entry(self.sockets.rooms().partition_of(id)).or_default().push(index);
+            by_partition.entry(self.registry.rooms().partition_of(id)).or_default().push(index);
         }
-        let asked = by_partition.iter().map(|(partition, of)| async move {
+        let requests = by_partition.iter().map(|(partition, of)| async move {
             let request = RoomRequest::Totals(of.iter().map(|index| rooms[*index].clone()).collect());
             Ok::<_, ServiceError>((of, self.read_rooms(*partition, request, live).await?))
         });
         let mut totals: Vec<RoomSummary> =
             rooms.iter().map(|room| RoomSummary { room: room.clone(), total: 0, stale: true }).collect();
-        for (of, (reply, stale)) in futures::future::try_join_all(asked).await? {
+        for (of, (reply, stale)) in futures::future::try_join_all(requests).await? {
             let RoomReply::Totals(found) = reply else { return Err(unexpected(&reply)) };
             of.iter()
                 .zip(found)

@@ -4,9 +4,9 @@
 //! users' homes know the latter, so they confirm it after this node starts and after each loss of a node.
 
 use crate::{
-    bounds::{GRACE_CHECK_MS, ROOM_JOIN_AGAIN_MS},
     home::partition::Nodes,
-    messages::grace::{GraceReply, GraceRequest, RULES_WITH_GRACE_CHECKS},
+    limits::{GRACE_CHECK_MS, ROOM_REJOIN_MS},
+    messages::grace::{GraceReply, GraceRequest, PROTOCOL_WITH_GRACE_CHECKS},
     node::Node,
 };
 use futures::future::try_join_all;
@@ -17,15 +17,15 @@ impl Node {
     /// The nodes whose members a fresh read must include. `None` if every read is stale.
     pub(super) fn nodes_for_fresh_read(&self) -> Option<Vec<NodeInstance>> {
         let live = self.observe_live_nodes();
-        let is_settled = self.sockets.rooms().node_losses.lock().is_settled();
+        let is_settled = self.registry.rooms().node_losses.lock().is_settled();
         // An unreachable node may be dead, although it has not been declared so yet.
         (is_settled && self.nodes.reachable() == live).then_some(live)
     }
 
     fn observe_live_nodes(&self) -> Vec<NodeInstance> {
-        let mut losses = self.sockets.rooms().node_losses.lock();
+        let mut losses = self.registry.rooms().node_losses.lock();
         let live = self.homes.peers().live();
-        losses.observe(&live, self.clock.monotonic_ms(), self.presence.grace_ms + ROOM_JOIN_AGAIN_MS);
+        losses.observe(&live, self.clock.monotonic_ms(), self.presence.grace_ms + ROOM_REJOIN_MS);
         live
     }
 
@@ -34,17 +34,17 @@ impl Node {
         let mut own_deaths = self.own_deaths();
         loop {
             let (live, now) = (self.observe_live_nodes(), self.clock.monotonic_ms());
-            let is_due = self.sockets.rooms().node_losses.lock().needs_confirmation(now);
+            let is_due = self.registry.rooms().node_losses.lock().needs_confirmation(now);
             if is_due
-                && self.homes.peers().rules() >= RULES_WITH_GRACE_CHECKS
+                && self.homes.peers().protocol_version() >= PROTOCOL_WITH_GRACE_CHECKS
                 && let Some(remaining_ms) = self.remaining_grace(&live).await
             {
-                self.sockets.rooms().node_losses.lock().confirm(now, remaining_ms, self.clock.monotonic_ms());
+                self.registry.rooms().node_losses.lock().confirm(now, remaining_ms, self.clock.monotonic_ms());
             }
             let latest = self.own_deaths();
             if std::mem::replace(&mut own_deaths, latest) != latest && !latest.1 {
                 // Homes drop the members of a dead node. Their rooms stay stale until it announces them again.
-                self.homes.partitions().iter().for_each(|home| self.sockets.doubt(home.id()));
+                self.homes.partitions().iter().for_each(|home| self.registry.flag_unconfirmed(home.id()));
             }
             tokio::time::sleep(Duration::from_millis(GRACE_CHECK_MS / 2)).await;
         }
@@ -60,7 +60,7 @@ impl Node {
     /// The longest remaining grace period of a lost node's session, ms. `None` if a home cannot tell.
     async fn remaining_grace(&self, live: &[NodeInstance]) -> Option<u64> {
         let requests = self.homes.partitions().iter().map(|home| async move {
-            match self.homes.ask_grace(home.id(), GraceRequest::Remaining { live: live.to_vec() }).await {
+            match self.homes.request_grace(home.id(), GraceRequest::Remaining { live: live.to_vec() }).await {
                 Ok(GraceReply::Remaining(Some(remaining_ms))) => Ok(remaining_ms),
                 _ => Err(()),
             }

@@ -2,27 +2,27 @@
 
 use super::{PartitionSender, Stall};
 use crate::webhooks::{
+    attempt::{DeliveryAttempt, Item, ItemOutcome, Plan, Response},
     receiver::random,
-    round::{Fate, Item, Plan, Response, Round},
     stores_state,
 };
 use rollcall_api::wire::EncodedPresence;
 use rollcall_presence::{PublicPresence, UserId, webhook::REJECTED_USERS_MAX};
 
 /// Rejected users that are retried in one attempt, and named in one log line. New changes get their turn between attempts.
-const REJECTED_PER_ROUND: usize = 100;
+const REJECTED_PER_ATTEMPT: usize = 100;
 
 impl PartitionSender {
     /// The plan for the next attempt, or `None` if it is not due. The partition is at `revision`.
     pub(super) fn plan(&self, revision: u64) -> Option<Plan> {
         let moment = self.receiver.moment(&*self.node.clock);
         let limit = if stores_state(&self.node) { REJECTED_USERS_MAX } else { 0 };
-        let (failures, room) = (self.backoff.failures(), limit.saturating_sub(self.rejections.iter().len()));
-        let plan = Plan { failures, room, is_up: self.backoff.is_receiver_up(moment), ..Plan::default() };
+        let (failures, capacity) = (self.backoff.failures(), limit.saturating_sub(self.rejections.iter().len()));
+        let plan = Plan { failures, capacity, is_up: self.backoff.is_receiver_up(moment), ..Plan::default() };
         let Some(Stall { response, revision: stalled_at }) = self.stall else { return Some(plan) };
         let is_due = self.backoff.is_due(moment);
         // A new change makes a new probe, so it need not wait for a long backoff.
-        let wants_probe = room > 0
+        let wants_probe = capacity > 0
             && response.is_split_after(failures)
             && (is_due || revision > stalled_at && self.backoff.may_retry_early(moment));
         let may_probe = wants_probe && self.receiver.status.lock().probes.try_acquire(moment.now);
@@ -44,26 +44,26 @@ impl PartitionSender {
         }
         self.fall_behind();
         let canary = self.canary_for(&items, plan);
-        let (fates, stall) = self.run_round(Round::new(items, canary, plan)).await;
+        let (outcomes, stall) = self.run_attempt(DeliveryAttempt::new(items, canary, plan)).await;
         let (moment, random) = (self.receiver.moment(&*self.node.clock), random());
         let (since, mut rejected, mut undelivered) = (self.behind_since.unwrap_or_default(), Vec::new(), Vec::new());
-        for (Item { key, version, .. }, fate) in fates {
-            match fate {
-                Fate::Accepted => {
+        for (Item { key, version, .. }, outcome) in outcomes {
+            match outcome {
+                ItemOutcome::Accepted => {
                     self.canary = Some(key.clone());
                     self.accepted.insert(key, version);
                 }
-                Fate::Rejected => {
+                ItemOutcome::Rejected => {
                     self.rejections.fail(key.clone(), version, since, moment.now, random);
                     rejected.push(key);
                 }
-                Fate::Undelivered => undelivered.push(key),
+                ItemOutcome::Undelivered => undelivered.push(key),
             }
         }
         self.log_rejected(&rejected);
         let response = stall?;
         self.backoff.fail(moment, random);
-        if plan.room > rejected.len() {
+        if plan.capacity > rejected.len() {
             self.receiver.status.lock().seems_down = true;
         }
         // A lone user cannot be distinguished from a broken receiver, but the name helps the operator.
@@ -78,7 +78,7 @@ impl PartitionSender {
     /// Posts the current presences of the rejected users that are due.
     pub(super) async fn retry_rejected(&mut self) {
         let moment = self.receiver.moment(&*self.node.clock);
-        let due = self.rejections.due(moment.now, REJECTED_PER_ROUND);
+        let due = self.rejections.due(moment.now, REJECTED_PER_ATTEMPT);
         if due.is_empty() || moment.held_until > moment.now {
             return;
         }
@@ -101,11 +101,11 @@ impl PartitionSender {
         let failures = u32::try_from(random() >> 32).unwrap_or_default();
         let plan = Plan { is_retry: true, may_probe, failures, ..Plan::default() };
         let canary = self.canary_for(&items, plan);
-        let (fates, stall) = self.run_round(Round::new(items, canary, plan)).await;
+        let (outcomes, stall) = self.run_attempt(DeliveryAttempt::new(items, canary, plan)).await;
         self.receiver.status.lock().seems_down |= stall.is_some();
         let (now, random, mut rejected) = (self.node.clock.monotonic_ms(), random(), Vec::new());
-        for (Item { key, version, .. }, fate) in fates {
-            if fate == Fate::Accepted {
+        for (Item { key, version, .. }, outcome) in outcomes {
+            if outcome == ItemOutcome::Accepted {
                 self.rejections.remove(&key);
                 self.canary = Some(key);
             } else {
@@ -130,12 +130,15 @@ impl PartitionSender {
         self.items(&self.home.current_presences(&[user]).ok()?).pop()
     }
 
-    async fn run_round(&mut self, mut round: Round<UserId>) -> (Vec<(Item<UserId>, Fate)>, Option<Response>) {
-        while let Some(presences) = round.next_request() {
+    async fn run_attempt(
+        &mut self,
+        mut attempt: DeliveryAttempt<UserId>,
+    ) -> (Vec<(Item<UserId>, ItemOutcome)>, Option<Response>) {
+        while let Some(presences) = attempt.next_request() {
             let data = format!("{{\"presences\":[{presences}]}}");
-            round.record(self.receiver.post(&*self.node.clock, &mut self.log, "presence.changed", &data).await);
+            attempt.record(self.receiver.post(&*self.node.clock, &mut self.log, "presence.changed", &data).await);
         }
-        round.finish()
+        attempt.finish()
     }
 
     /// The presences that the receiver wants, oldest first.
@@ -151,7 +154,7 @@ impl PartitionSender {
 
     fn log_rejected(&self, users: &[UserId]) {
         let (webhook, partition, error) = (self.name(), self.home.id(), &self.log.error);
-        for users in users.chunks(REJECTED_PER_ROUND) {
+        for users in users.chunks(REJECTED_PER_ATTEMPT) {
             let users = users.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
             tracing::warn!(%webhook, %partition, users, %error, "webhook receiver rejects these users; they are retried separately");
         }

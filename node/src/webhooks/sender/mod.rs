@@ -8,17 +8,17 @@ mod version4;
 
 use super::{
     FIRST, TICK,
+    attempt::Response,
     backoff::Backoff,
     receiver::{Backlog, Receiver, RequestLog},
     rejections::Rejections,
-    round::Response,
     stores_state, update,
 };
 use crate::{
-    bounds::SYNC_RETRY_MS,
     home::partition::HomePartition,
+    limits::SYNC_RETRY_MS,
     node::Node,
-    routing::changes::{ChangesFollower, PartitionNews},
+    routing::changes::{ChangesFollower, PartitionEvent},
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{
@@ -32,7 +32,7 @@ use tokio::{
 };
 
 /// How often the group stores how far the receiver is. After a failover, the changes since then are posted again.
-const SAVED_EVERY: Duration = Duration::from_secs(15);
+const SAVE_INTERVAL: Duration = Duration::from_secs(15);
 /// How many users a retry reads ahead. More than can be rejected, so that it finds one that the receiver accepts.
 const READ_AHEAD_USERS: usize = REJECTED_USERS_MAX + 1;
 
@@ -113,7 +113,7 @@ impl PartitionSender {
         let name = &receiver.settings.name;
         if !stores_state(node) && home.webhook_progress(name).ok()?.is_none() {
             let revision = home.revision().ok()?;
-            home.save_posted(name, revision).await;
+            home.save_progress(name, revision).await;
         }
         let progress = home.webhook_progress(name).ok()??;
         let rejected = home.group().read(|view| view.rejected_users(name)).ok()?.ok()?;
@@ -150,7 +150,7 @@ impl PartitionSender {
         } else if state.is_paused {
             self.fall_behind();
             self.wait().await;
-        } else if !stores_state(&self.node) && self.home.is_reset_wanted(self.name()) {
+        } else if !stores_state(&self.node) && self.home.is_reset_requested(self.name()) {
             self.reset_under_version_4().await;
         } else {
             if let Some(request) = state.listings.pending()
@@ -247,8 +247,8 @@ impl PartitionSender {
         let mut presences = BTreeMap::new();
         loop {
             let (page, up_to) = match follower.poll(&self.node.homes).await {
-                Some(PartitionNews::Changed { presences, up_to }) => (presences, up_to),
-                Some(PartitionNews::Unknown) => return None,
+                Some(PartitionEvent::Changed { presences, up_to }) => (presences, up_to),
+                Some(PartitionEvent::Unknown) => return None,
                 None => continue,
             };
             let is_end = up_to.is_some_and(|up_to| page.is_empty() || up_to >= revision || self.listing.is_some());
@@ -275,8 +275,8 @@ impl PartitionSender {
             let rejected = self.rejections.iter().map(|(user, since)| RejectedUser { user: user.clone(), since });
             let update = WebhookUpdate::SaveProgress { revision, rejected: Some(rejected.collect()) };
             self.home.update_webhook(self.name(), update).await
-        } else if revision != saved && saved_at.elapsed() >= SAVED_EVERY {
-            self.home.save_posted(self.name(), revision).await
+        } else if revision != saved && saved_at.elapsed() >= SAVE_INTERVAL {
+            self.home.save_progress(self.name(), revision).await
         } else {
             return true;
         };

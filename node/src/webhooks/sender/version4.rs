@@ -4,13 +4,13 @@
 
 use super::PartitionSender;
 use crate::{
-    messages::everybody::ChangesRequest,
-    routing::changes::{ChangesFollower, PartitionNews},
+    messages::change_feed::ChangesRequest,
+    routing::changes::{ChangesFollower, PartitionEvent},
     webhooks::{
         FIRST, TICK,
+        attempt::{Plan, Response},
         backoff::FIRST_DELAY_MS,
         receiver::random,
-        round::{Plan, Response},
         stores_state,
     },
 };
@@ -29,9 +29,9 @@ impl PartitionSender {
         } else {
             let stored = |sender: &Self| sender.home.webhook_progress(sender.name()).ok().flatten();
             while stored(self) == Some(self.saved.0) && !stores_state(&self.node) {
-                let request = ChangesRequest::StartOver { webhook: self.name().into() };
+                let request = ChangesRequest::RequestReset { webhook: self.name().into() };
                 // If this fails, it is repeated.
-                let _ = self.node.homes.ask_changes(FIRST, request).await;
+                let _ = self.node.homes.request_changes(FIRST, request).await;
                 sleep(Duration::from_millis(FIRST_DELAY_MS)).await;
             }
         }
@@ -59,7 +59,7 @@ impl PartitionSender {
             let mut follower = ChangesFollower::from_start(home.id());
             let revision = loop {
                 // A list from the start is always known.
-                let PartitionNews::Changed { presences, up_to } = follower.next(&node.homes).await else { continue };
+                let PartitionEvent::Changed { presences, up_to } = follower.next(&node.homes).await else { continue };
                 while self.deliver(&presences, Plan::default()).await.is_some() {
                     self.await_retry().await;
                 }
@@ -68,9 +68,9 @@ impl PartitionSender {
                     break revision;
                 }
             };
-            let request = ChangesRequest::Posted { webhook: self.name().into(), revision };
+            let request = ChangesRequest::SaveProgress { webhook: self.name().into(), revision };
             // If this fails, that partition requests a reset once more.
-            let _ = node.homes.ask_changes(home.id(), request).await;
+            let _ = node.homes.request_changes(home.id(), request).await;
         }
     }
 

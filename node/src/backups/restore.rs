@@ -1,0 +1,110 @@
+//! Restores users from a backup. Each part of a user is a write at the user's home. The parts of one user are written in order, different
+//! users in parallel.
+//!
+//! Guarantees that nothing is written if anything in the request is wrong, and that repeating a request does no harm.
+
+use crate::{
+    limits::{RESTORE_CONCURRENCY, RETRY_AFTER_MS},
+    messages::request::{HomeError, HomeReply, HomeRequest},
+    node::Node,
+    routing::homes::Homes,
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use rollcall_api::service::{RestoreCounts, ServiceError};
+use rollcall_cluster::backup::Item;
+use rollcall_presence::{
+    CommandReply, HistoryEntry, Intent, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS, Reason, RestoreOutcome,
+    RestorePart, UnixMs, UserId,
+};
+
+/// Restores the users in `body`, which contains items of a backup.
+///
+/// # Errors
+/// `Malformed` when anything is wrong, and `Conflict` while a node of the cluster runs a version that cannot restore. Nothing was written
+/// in both cases. After `Unavailable` some users may be restored, and the request can safely be repeated.
+pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result<RestoreCounts, ServiceError> {
+    let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
+    let protocol_version = node.homes.peers().protocol_version();
+    if let Some(id) = users.iter().flat_map(ids).find(|id| id.min_protocol_version() > protocol_version) {
+        let reason = format!(
+            "{id}: a node runs an older version that does not support this user id; upgrade all nodes, then restore"
+        );
+        return Err(ServiceError::Malformed(reason));
+    }
+    let is_newer =
+        |entry: &HistoryEntry| entry.reason == Reason::SessionStatus && protocol_version < PROTOCOL_WITH_SESSION_STATUS;
+    if protocol_version < PROTOCOL_WITH_RESTORE
+        || users.iter().flat_map(|user| &user.parts).flat_map(|p| &p.history).any(is_newer)
+    {
+        let reason = "a node runs an older version that cannot restore this backup; upgrade all nodes, then restore";
+        return Err(ServiceError::Conflict(reason.into()));
+    }
+    let tasks = users.into_iter().map(|user| restore_user(&node.homes, user));
+    let done: Vec<RestoreOutcome> = stream::iter(tasks)
+        .buffer_unordered(RESTORE_CONCURRENCY)
+        .try_collect::<Vec<_>>()
+        .await
+        .map(|done| done.into_iter().flatten().collect())?;
+    let restored = done.iter().filter(|done| **done == RestoreOutcome::Accepted).count() as u64;
+    Ok(RestoreCounts { restored, left_alone: done.len() as u64 - restored })
+}
+
+/// A user to restore.
+struct RestoredUser {
+    user: UserId,
+    parts: Vec<RestorePart>,
+}
+
+/// All user ids in the parts of a user.
+fn ids(RestoredUser { user, parts }: &RestoredUser) -> impl Iterator<Item = &UserId> {
+    let listed = parts.iter().flat_map(|part| part.contacts.iter().chain(&part.blocks));
+    std::iter::once(user).chain(listed.map(|(other, _)| other))
+}
+
+/// The users in the request, or the reason why the request is wrong.
+fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUser>, String> {
+    let mut users: Vec<RestoredUser> = Vec::new();
+    while !body.is_empty() {
+        let (len, item) =
+            Item::split_off(body).map_err(|e| e.to_string())?.ok_or("the last backup item is truncated")?;
+        body = &body[len..];
+        let Item::User { user, part } = item else { return Err("only users can be restored".into()) };
+        if let Some(fault) = part.validation_error(now) {
+            return Err(format!("{user}: {fault}"));
+        }
+        let metas = part.last.iter().flat_map(|kept| {
+            [Some(&kept.setting.meta), kept.profile.as_ref().map(|profile| &profile.meta)].into_iter().flatten()
+        });
+        if metas.into_iter().any(|meta| serde_json::from_str::<serde_json::Map<_, _>>(meta.as_json()).is_err()) {
+            return Err(format!("{user}: `meta` is not a JSON object"));
+        }
+        let part = RestorePart { overwrite, ..part };
+        match users.last_mut().filter(|last| last.user == user) {
+            Some(last) => last.parts.push(part),
+            None => users.push(RestoredUser { user, parts: vec![part] }),
+        }
+    }
+    Ok(users)
+}
+
+/// Restores the parts of a user. Returns the result of the last part, if it is among them.
+async fn restore_user(homes: &Homes, restored: RestoredUser) -> Result<Option<RestoreOutcome>, ServiceError> {
+    let RestoredUser { user, parts } = restored;
+    let mut done = None;
+    for part in parts {
+        let is_last = part.last.is_some();
+        let intent = Intent::Restore(Box::new(part));
+        let written = homes.request(&user, HomeRequest::Write { user: user.clone(), intent, key: None }).await;
+        match written {
+            Ok(HomeReply::Written(CommandReply::Restored(outcome))) => done = is_last.then_some(outcome),
+            Ok(_) => return Err(ServiceError::Internal),
+            Err(HomeError::OutcomeUnknown) => {
+                let reason =
+                    "a partition leader did not respond; some users may have been restored, and it is safe to retry";
+                return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(done)
+}

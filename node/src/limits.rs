@@ -1,0 +1,188 @@
+//! The limits of a node's queues, batches and waiting times, each with its reason.
+
+/// Messages that may wait for one user's actor. More are rejected as busy: a user's 32 sessions never need more, only a flood does.
+pub const USER_MAILBOX_MAX: u32 = 256;
+/// How long an actor of a user with sessions may be idle, ms. A user who connects or changes something sends another request within a
+/// second. After that an actor is 7 KB for nothing, and another one starts in 10 to 20 µs.
+pub const ACTOR_IDLE_MS: u64 = 2_000;
+/// Idle actors that a partition stops in one check: a few milliseconds of work.
+pub const ACTORS_PASSIVATED_PER_CHECK: usize = 1_000;
+/// Deadlines handled per tick and partition. This spreads mass expiries to 2,000 a second for each partition.
+pub const DUE_PER_TICK: usize = 200;
+/// How often deadlines are checked, ms: a tenth of the shortest useful TTL.
+pub const TICK_MS: u64 = 100;
+/// Failures of a partition's actor within [`FAILURES_WITHIN_MS`] after which it stays stopped for the same time. Restarting it again and
+/// again would only cost the other partitions time.
+pub const FAILURES_MAX: usize = 3;
+/// The period in which failures of a partition's actor are counted, ms.
+pub const FAILURES_WITHIN_MS: u64 = 60_000;
+/// How often a home with deadlines checks whether it can confirm its lease, ms: well within the time between two heartbeats.
+pub const QUORUM_CHECK_MS: u64 = 500;
+/// How long a request to a home may take before its outcome counts as unknown, ms: two elections.
+pub const HOME_DEADLINE_MS: u64 = 5_000;
+/// How long a client that was rejected because of load should wait, ms.
+pub const RETRY_AFTER_MS: u64 = 1_000;
+/// Presences handed to a socket at once. See docs/reference/websocket.md.
+pub const DELIVERY_MAX: usize = 500;
+/// Subjects in one message between nodes. A response takes up to 3.6 KiB for each, so all of them fit a peer frame of 4 MiB.
+pub const SUBJECTS_PER_REQUEST: usize = 500;
+/// How often a watch renews its permission because another connection brought a newer presence than the permission. Another renewal is
+/// needed only if yet another such presence arrives within the time of one response.
+pub const GRANT_RENEWALS_MAX: usize = 3;
+/// Contact changes that may wait for a connection: all contacts of a user and one bulk call. A later change of the same contact replaces
+/// the earlier one, so the map never holds more users than were contacts.
+pub const CONTACT_CHANGES_MAX: usize = 6_000;
+/// The pause before a request that a home did not respond is repeated, ms: about one election.
+pub const END_RETRY_MS: u64 = 1_000;
+/// Users checked for expired data in one step: a few milliseconds of reading, during which no entry can be applied.
+pub const EXPIRY_SCAN_USERS: usize = 64;
+/// The time between two such steps, ms. This makes 64 users a second for each partition, so a million users in 32 partitions take eight
+/// minutes.
+pub const EXPIRY_SCAN_MS: u64 = 1_000;
+/// Steps that are skipped while no other node confirms the time: one minute, enough to find a placement leader and query it.
+pub const EXPIRY_SKIPPED_SCANS_MAX: u32 = 60;
+/// The longest pause between two passes over all users, ms. Expired history is never shown, so only the responses stored for idempotency
+/// keys matter here: they live for ten minutes, and should not stay on the disk for much longer.
+pub const EXPIRY_PASS_MS: u64 = 3_600_000;
+/// When a deadline that could not be handled is tried again, ms.
+pub const TIMER_RETRY_MS: u64 = 1_000;
+/// Requests in flight to one peer; more are rejected as busy. A partition accepts as many concurrent writes.
+pub const PEER_REQUESTS_MAX: usize = 8_192;
+/// Sessions of a partition for which a replica remembers the last liveness signal: 100 bytes each.
+pub const LAST_SEEN_MAX: usize = 100_000;
+/// Sessions in one message about last liveness signals: 200 bytes each, well below the limit of a peer frame.
+pub const LAST_SEEN_PER_MESSAGE: usize = 4_000;
+/// The length of a pause of this process after which other nodes may have declared it dead, ms: its lease of 5 s, less the part of it
+/// that may have passed before the pause.
+pub const PAUSE_THRESHOLD_MS: u64 = 4_000;
+/// How long after a pause a node may take to learn that it was declared dead, ms: links are dialed again within seconds.
+pub const PAUSE_RECOVERY_MS: u64 = 10_000;
+/// How long the end of a connection waits until the node knows whether it was declared dead, ms: one request to the placement leader, or
+/// an election.
+pub const CATCH_UP_MS: u64 = 3_000;
+/// How often a home sends last-seen times to its replicas, ms. `last_seen` loses at most this much when a home dies.
+pub const LAST_SEEN_INTERVAL_MS: u64 = 10_000;
+/// How long a wall clock that jumped ahead is not used for expiries, ms: the other nodes are polled for their time every half second.
+pub const CLOCK_JUMP_WAIT_MS: u64 = 2_500;
+/// How much longer that is while no one confirms the clock, ms: a node by itself takes 25 s to trust a clock that has jumped.
+pub const UNCONFIRMED_WAIT_MS: u64 = 30_000;
+/// How often a node writes down until when its partitions were alive, ms: one small file, and none while no user is online. Together with
+/// [`LAST_SEEN_INTERVAL_MS`] and [`SESSION_WAIT_MS`], this keeps the loss of `last_seen` below a minute when all nodes lose power, also soon
+/// after a failover.
+pub const ALIVE_WRITE_MS: u64 = 15_000;
+/// A wall clock that shows an earlier time was never set, ms since the epoch: the start of 2020.
+pub const CLOCK_SET_FROM_MS: u64 = 1_577_836_800_000;
+/// How long a new home waits for a liveness signal of each session before it counts the partition as alive anyway, ms. The sessions of a
+/// dead node have ended by then, and a client that is gone for good must not hold up the others.
+pub const SESSION_WAIT_MS: u64 = 20_000;
+/// How long the times that a home sends before a leadership transfer can be used for deadlines, ms: a transfer takes a few milliseconds, or
+/// is aborted.
+pub const TRANSFER_AGE_MAX_MS: u64 = 10_000;
+/// Entries in one page of an announcement: about 130 bytes each. The response takes up to 3.6 KiB for each changed presence, which fits a
+/// peer frame.
+pub const ENTRIES_PER_PAGE: usize = 500;
+/// How often a node and a home compare what they know of the node's connections and watches, ms. A difference that no gap in the batches
+/// showed lives no longer than this.
+pub const COMPARE_INTERVAL_MS: u64 = 30_000;
+/// When a comparison that found a difference is repeated, ms: messages that were in flight have arrived by then.
+pub const COMPARE_RETRY_MS: u64 = 1_000;
+/// When an announcement that did not reach the home is repeated, ms: a third of an election.
+pub const SYNC_RETRY_MS: u64 = 300;
+/// How long a home may be unreachable before its users are marked stale, ms: an election is usually over by then.
+pub const HOME_LOST_MS: u64 = 2_000;
+/// How long one step of an announcement may take, ms.
+pub const SYNC_DEADLINE_MS: u64 = 3_000;
+/// Partitions that are announced at once: limits the memory for their pages.
+pub const ANNOUNCE_CONCURRENCY: usize = 8;
+/// How long a request that was not sent yet waits for a home, ms: an election, but less than the caller waits.
+pub const HOME_WAIT_MS: u64 = 3_000;
+/// How long a read that may be stale waits for a home, ms: a leadership transfer has finished by then.
+pub const STALE_AFTER_MS: u64 = 300;
+/// How often a request that waits for a home looks for one even if no change was reported, ms.
+pub const HOME_POLL_MS: u64 = 50;
+/// How long one message of a leadership transfer may take, ms: the transfer waits for it, and clients wait for the transfer.
+pub const TRANSFER_TIMEOUT_MS: u64 = 500;
+/// How long an operator's request waits for the reports of the nodes, ms.
+pub const REPORT_DEADLINE_MS: u64 = 1_000;
+/// How long a node without a majority keeps its clients, ms. Together with the two seconds that it takes to notice, clients are sent to
+/// other nodes after ten seconds without most of the cluster.
+pub const ISOLATED_AFTER_MS: u64 = 8_000;
+/// The period over which clients that were sent to other nodes spread their return, ms.
+pub const RECONNECT_JITTER_MS: u64 = 2_000;
+/// Connections that a draining node closes at once: 2,000 a second.
+pub const DRAIN_BATCH: usize = 200;
+/// The time between two such batches, ms.
+pub const DRAIN_BATCH_MS: u64 = 100;
+/// How long a draining node waits until its partitions have other homes, ms.
+pub const DRAIN_WAIT_MS: u64 = 10_000;
+/// How long one attempt of a repeatable request may take, ms: a home that vanished silently has a successor by then.
+pub const HOME_ATTEMPT_MS: u64 = 1_500;
+/// How long a home may take to confirm its lease, ms. A valid lease is confirmed at once, and a read index takes one round trip.
+pub const CONFIRM_MS: u64 = 500;
+/// Backups that a node creates concurrently: each reads all disks of the cluster. Further ones are rejected, with a retry delay.
+pub const BACKUP_CONCURRENCY: usize = 1;
+/// Pages of a backup kept in memory for the client: one is sent while the next is read, each up to 0.3 MiB.
+pub const BACKUP_PAGES_AHEAD: usize = 2;
+/// Sections that a node reads at once for the backups of all nodes. Each may keep up to 16 MiB of changed rows in memory.
+pub const BACKUP_READERS_MAX: usize = 4;
+/// How long a section stays open when nothing is read from it, ms: longer than a client may stall before its connection is closed.
+pub const BACKUP_IDLE_MS: u64 = 60_000;
+/// How long one page may take, ms. It is read at once, so a link that does not respond by then is lost.
+pub const BACKUP_PAGE_MS: u64 = 5_000;
+/// How often a section is started again before the backup fails. Together with [`BACKUP_RETRY_MS`] this is longer than a failover.
+pub const BACKUP_TRIES: u32 = 8;
+/// The pause before a section is started again, ms.
+pub const BACKUP_RETRY_MS: u64 = 1_000;
+/// Users read in one step when users are listed by status: a few milliseconds, during which no entry can be applied.
+pub const BY_STATUS_STEP_USERS: usize = 256;
+/// Users that a home looks at for one such request: a tenth of a second of reading. The rest is for the next one.
+pub const BY_STATUS_SCAN_USERS: usize = 4_096;
+/// Partitions that are queried concurrently for a page of users by status: one node may be the home of all, and responds within
+/// [`HOME_ATTEMPT_MS`].
+pub const BY_STATUS_CONCURRENCY: usize = 8;
+/// How often partitions are queried for one such page, before it is returned as it is: well within the time that a client waits.
+pub const BY_STATUS_ITERATIONS_MAX: usize = 16;
+/// Users that one request restores in parallel: as many commands as a log entry holds.
+pub const RESTORE_CONCURRENCY: usize = 64;
+/// Updates that a room's home keeps for nodes that missed a few. One that missed more is sent the whole list.
+pub const ROOM_UPDATES_KEPT: usize = 32;
+/// Sessions that left a room recently, which its home remembers: a report that comes late must not bring them back.
+pub const ROOM_LEFT_KEPT: usize = 256;
+/// The minimum interval between updates of a room's total, ms, and between all updates of a room with more than [`ROOM_UNTHROTTLED_MAX`] listed
+/// members.
+pub const ROOM_THROTTLE_MS: u64 = 1_000;
+/// The most listed members that a room can have before its updates are throttled.
+pub const ROOM_UNTHROTTLED_MAX: usize = 200;
+/// How long a new home of a room waits for the members of a node that counts as alive but does not announce them, ms, before their
+/// grace begins. A dead node is declared so within half of this.
+pub const ROOM_NODE_SILENT_MS: u64 = 10_000;
+/// How much longer than its session a member stays, ms, so that a client that comes back at the last moment can join again.
+pub const ROOM_REJOIN_MS: u64 = 1_000;
+/// How often a node maintains its rooms, ms: grace periods that ended, members that were only counted, rooms that are empty.
+pub const ROOMS_CHECK_MS: u64 = 1_000;
+/// How long a node keeps a room that no one on it is in, ms. Who leaves a room often comes back.
+pub const ROOM_EMPTY_MS: u64 = 10_000;
+/// How often the users of members in their grace period are read, ms. Rooms must follow a change within a second.
+pub const GRACE_CHECK_MS: u64 = 500;
+/// Users in one such request: about a millisecond of reading, and a response of at most 3 KiB each by default.
+pub const GRACE_USERS_PER_REQUEST: usize = 200;
+/// Users per partition and check while a node runs protocol version 4, where each user costs three requests.
+pub const GRACE_USERS_UNBATCHED: usize = 16;
+/// How long a stopping node waits for the homes of its rooms to discard its counted members, ms. Its clients wait as long.
+pub const ROOM_STOPPING_MS: u64 = 1_000;
+/// Changes of a room that may arrive before one that they build on. Beyond that they are dropped, and the room is fetched again.
+pub const ROOM_UPDATES_AHEAD: usize = 64;
+/// Members that left, and that a node remembers for slow clients. A client that is further behind is sent the list again.
+pub const ROOM_GONE_KEPT: usize = 2_000;
+/// The size of the rooms in one message between nodes, bytes: a quarter of a peer frame. One room may be as large as a whole one.
+pub const ROOMS_PER_MESSAGE_BYTES: usize = 1_024 * 1_024;
+/// Presence changes that a home keeps for the change feed: half a minute at 2,000 writes/s over 32
+/// partitions. A client that is further behind is served from the store.
+pub const CHANGES_KEPT: usize = 2_000;
+/// How long a home waits for a change before it responds that there is none, ms: less than one attempt of a request may take.
+pub const CHANGES_WAIT_MS: u64 = 1_000;
+/// Users that a home looks at for one page of changed users: a tenth of a second of reading.
+pub const CHANGES_SCAN_USERS: usize = 4_096;
+/// Pages of the change feed that are buffered for a client. Until it reads them, the homes are not polled, so its changes are
+/// conflated there.
+pub const CHANGES_AHEAD: usize = 4;

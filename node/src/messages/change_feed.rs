@@ -1,0 +1,70 @@
+//! The messages between homes and the nodes that stream the change feed to backends. Available since
+//! [`PROTOCOL_WITH_DELETIONS`](rollcall_presence::PROTOCOL_WITH_DELETIONS).
+
+use bincode::{Decode, Encode};
+use rollcall_presence::{NodeName, PublicPresence, UserId, webhook::WebhookUpdate};
+
+/// A request to a home about the changes of its users.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum ChangesRequest {
+    /// The present revision.
+    Now,
+    /// The changes after this revision. The home waits a while for one.
+    After(u64),
+    /// A page of the users who have changed since a revision.
+    Since {
+        /// The revision; 0 for all users.
+        revision: u64,
+        /// Only users after this one.
+        after: Option<UserId>,
+        /// Only users who are not offline.
+        is_shown: bool,
+    },
+    /// A webhook's receiver has received everything up to a revision. The home stores it, and responds with `At`.
+    SaveProgress {
+        /// The webhook's name.
+        webhook: String,
+        /// The revision.
+        revision: u64,
+    },
+    /// For the home of the first partition: a webhook's receiver has to start over, because a partition does not know what it lacks.
+    RequestReset {
+        /// The webhook's name.
+        webhook: String,
+    },
+    /// Stores an update of a webhook. The response is `At` with the number of the pending reset, or 0. Since protocol version 5.
+    UpdateWebhook {
+        /// The webhook's name.
+        webhook: String,
+        /// The update.
+        update: WebhookUpdate,
+    },
+    /// For the home of the first partition: `node` offers to send a webhook's pending reset. The response is `At` with the number of that
+    /// reset, or 0 if there is none or another node sends it. Since protocol version 5.
+    ClaimReset {
+        /// The webhook's name.
+        webhook: String,
+        /// The node that offers.
+        node: NodeName,
+    },
+}
+
+/// The response of a home.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum ChangesReply {
+    /// To `Now`, and to the requests about webhooks.
+    At(u64),
+    /// Who has changed, each with the latest state. A deleted user looks like one who was never seen, but with the version of the deletion.
+    Changed {
+        /// The presences.
+        presences: Vec<PublicPresence>,
+        /// The revision up to which they are complete, once there is no next page.
+        up_to: u64,
+        /// The last user of this page. The next page begins after it.
+        next: Option<UserId>,
+    },
+    /// The changes after that revision are not in memory anymore: use `Since`.
+    Evicted,
+    /// The changes since that revision are unknown: users were lost or restored.
+    Unknown,
+}

@@ -1,0 +1,31 @@
+//! Changes of a user's contacts, as a connection that watches them gets them from the user's home.
+
+use rollcall_presence::UserId;
+use std::collections::HashSet;
+
+/// A change of a contact, reported by the user's home.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ContactChange {
+    /// The contact was added: watch it.
+    Added {
+        /// Whether the user blocks the contact.
+        blocked: bool,
+        /// The revision of the user's partition.
+        revision: u64,
+    },
+    /// The contact was removed: stop watching it.
+    Removed,
+}
+
+/// What a connection knows about its user's contacts, beside those that it watches.
+#[derive(Debug, Default)]
+pub(super) struct ContactsState {
+    /// Contacts that the client has stopped watching.
+    pub(super) unwatched: HashSet<UserId>,
+    /// The revision of the newest change reported.
+    pub(super) newest: u64,
+    /// The revision of the last complete list of contacts, which includes all older changes.
+    pub(super) full_list_revision: u64,
+    /// Whether changes are ignored: the home still sends them after the connection has stopped following.
+    pub(super) ignored: bool,
+}

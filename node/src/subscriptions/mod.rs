@@ -1,0 +1,21 @@
+//! What each connection of this node watches, and what it still has to be sent.
+//!
+//! Watches are soft state of this node. The homes decide which viewers may see a user; this node only stores their decisions.
+
+pub(crate) mod admission;
+pub(crate) mod connect_queue;
+pub(crate) mod contact_changes;
+pub(crate) mod home_updates;
+pub(crate) mod latest;
+pub(crate) mod outbox;
+mod own_status;
+pub(crate) mod own_user;
+pub(crate) mod registry;
+pub(crate) mod rooms;
+pub(crate) mod slot;
+pub(crate) mod subject;
+
+#[cfg(test)]
+mod latest_tests;
+#[cfg(test)]
+mod outbox_tests;

@@ -1,0 +1,174 @@
+//! One watch of a connection: the decisions about it, what was sent, and what the viewer may see now.
+
+use super::{
+    latest::{NOTHING_SENT, WatcherProgress},
+    subject::Subject,
+};
+use crate::injected_bugs::{self, InjectedBug};
+use rollcall_api::wire::EncodedPresence;
+use rollcall_presence::PublicPresence;
+use std::sync::Arc;
+
+/// Flags: why a user is watched. Both may be set.
+pub(super) const EXPLICIT: u16 = 1;
+pub(super) const CONTACT: u16 = 2;
+/// Flags: the state of a slot.
+pub(super) const DIRTY: u16 = 4;
+pub(super) const SUBJECT_ALLOWS: u16 = 8;
+pub(super) const VIEWER_ALLOWS: u16 = 16;
+/// Changes are sent. This is set with the snapshot that is the response to the watch, and nothing is sent before.
+pub(super) const LIVE: u16 = 32;
+pub(super) const SENT_STALE: u16 = 64;
+/// The viewer may always see the subject: it is the same user, or a service.
+pub(super) const ALWAYS: u16 = 128;
+/// The viewer may see the presence that was the latest when all of the home's decisions were last known.
+pub(super) const KEEPS_ACCESS: u16 = 256;
+/// The permission comes from a replica: the home may not know of this watch, and would not report the end of the permission.
+pub(super) const UNCONFIRMED: u16 = 512;
+/// Why a user is watched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WatchReason {
+    /// The client watches the user explicitly.
+    Explicit,
+    /// The user is a contact.
+    Contact,
+    /// One of these reasons, or both.
+    Any,
+}
+
+impl WatchReason {
+    pub(super) fn flags(self) -> u16 {
+        match self {
+            Self::Explicit => EXPLICIT,
+            Self::Contact => CONTACT,
+            Self::Any => EXPLICIT | CONTACT,
+        }
+    }
+}
+
+/// The decision of one of the two homes about whether a viewer may see a subject.
+#[derive(Debug, Clone, Copy)]
+pub struct Decision {
+    /// Whether the viewer may.
+    pub allowed: bool,
+    /// The revision of that home's partition at which it decided.
+    pub revision: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct WatchSlot {
+    pub(super) subject: Arc<Subject>,
+    pub(super) sent_version: u64,
+    /// One more than the revision of the last decision; 0 before the first.
+    pub(super) subject_decided: u64,
+    pub(super) viewer_decided: u64,
+    pub(super) position: u32,
+    pub(super) flags: u16,
+}
+
+impl WatchSlot {
+    pub(super) fn is(&self, flag: u16) -> bool {
+        self.flags & flag != 0
+    }
+
+    pub(super) fn put(&mut self, flag: u16, on: bool) {
+        if on { self.flags |= flag } else { self.flags &= !flag }
+    }
+
+    /// What the viewer may see of the subject now; `None` until the home has responded.
+    pub(super) fn visible(&self) -> Option<Arc<EncodedPresence>> {
+        self.subject.latest().map(|latest| self.allowed(latest))
+    }
+
+    /// The same, but if the end of the viewer's permission may have been missed, nothing newer than what the permission covers for
+    /// certain.
+    pub(super) fn pending_presence(&self) -> Option<Arc<EncodedPresence>> {
+        if self.is(ALWAYS) || !self.is_allowed() {
+            return self.visible();
+        }
+        self.subject.latest_for(self.progress())
+    }
+
+    /// What a snapshot shows to a client that knows version `known`. If a home has given the permission, that includes presences newer
+    /// than the permission. `None` if there is nothing that the client may be sent.
+    pub(super) fn snapshot(&mut self, known: Option<u64>) -> Option<Arc<EncodedPresence>> {
+        let visible = self.visible()?;
+        if !self.is(UNCONFIRMED) {
+            return Some(visible);
+        }
+        let known = known.filter(|known| *known > 0);
+        if let Some(known) = known.filter(|known| self.sent_version == NOTHING_SENT || self.sent_version < *known) {
+            self.sent_version = known;
+            self.put(SENT_STALE, false);
+        }
+        self.pending_presence().or_else(|| known.is_none().then(|| self.hidden(true)))
+    }
+
+    pub(super) fn progress(&self) -> WatcherProgress {
+        let (sent, decided) = (self.sent_version, self.subject_decided);
+        WatcherProgress { sent, decided, keeps_access: self.is(KEEPS_ACCESS), followed: !self.is(UNCONFIRMED) }
+    }
+
+    /// Records what the viewer may see, because decisions may be missing from now on.
+    pub(super) fn keep_access(&mut self) {
+        self.put(KEEPS_ACCESS, self.is(LIVE) && self.is_allowed() && !self.is(UNCONFIRMED));
+    }
+
+    /// The presence shown if the viewer may not see the subject. `stale` means that this node does not know for certain.
+    fn hidden(&self, stale: bool) -> Arc<EncodedPresence> {
+        Arc::new(EncodedPresence::new(&PublicPresence::never_seen(self.subject.user().clone()), stale))
+    }
+
+    /// Whether the latest presence is newer than the permission to see it, which may have ended before.
+    pub(super) fn is_outdated(&self) -> bool {
+        !self.is(ALWAYS) && self.is_allowed() && self.subject.is_after(self.subject_decided)
+    }
+
+    fn is_allowed(&self) -> bool {
+        self.is(SUBJECT_ALLOWS) && self.is(VIEWER_ALLOWS)
+    }
+
+    fn allowed(&self, latest: Arc<EncodedPresence>) -> Arc<EncodedPresence> {
+        if self.is_allowed() { latest } else { self.hidden(false) }
+    }
+
+    /// Applies a decision of the subject's home. Returns `false` if it is not newer than the last one.
+    pub(super) fn subject_decides(&mut self, Decision { allowed, revision }: Decision) -> bool {
+        let newer = revision >= self.subject_decided || injected_bugs::is_active(InjectedBug::LateFrameAfterRevoke);
+        if newer {
+            self.subject_decided = revision + 1;
+            self.put(SUBJECT_ALLOWS, allowed);
+            self.put(KEEPS_ACCESS, allowed && self.is(KEEPS_ACCESS));
+        }
+        newer
+    }
+
+    /// The home itself has decided at `revision`. Returns whether the permission came only from a replica before.
+    pub(super) fn confirm(&mut self, revision: u64) -> bool {
+        let confirms = self.is(UNCONFIRMED) && revision + 1 >= self.subject_decided;
+        self.put(UNCONFIRMED, self.is(UNCONFIRMED) && !confirms);
+        confirms
+    }
+
+    /// Applies a decision of the viewer's home. Returns `false` if it is not newer than the last one.
+    pub(super) fn viewer_decides(&mut self, Decision { allowed, revision }: Decision) -> bool {
+        let newer = revision >= self.viewer_decided || injected_bugs::is_active(InjectedBug::LateFrameAfterRevoke);
+        if newer {
+            self.viewer_decided = revision + 1;
+            self.put(VIEWER_ALLOWS, allowed);
+            self.put(KEEPS_ACCESS, allowed && self.is(KEEPS_ACCESS));
+        }
+        newer
+    }
+
+    /// Whether the client knows a newer version than this one.
+    pub(super) fn was_sent_more_than(&self, presence: &EncodedPresence) -> bool {
+        self.sent_version != NOTHING_SENT && presence.version > 0 && presence.version < self.sent_version
+    }
+
+    pub(super) fn sent(&mut self, presence: &EncodedPresence) {
+        self.sent_version = presence.version;
+        self.put(SENT_STALE, presence.stale);
+        self.put(DIRTY, false);
+    }
+}
