@@ -22,7 +22,7 @@ use std::{
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The delay before retrying a failed token fetch. Most tokens remain valid for longer than this at that point.
-const TOKEN_RETRY: Duration = Duration::from_secs(60);
+const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The connection is considered dead after twice the ping interval plus this much silence.
 const SILENCE_SLACK: Duration = Duration::from_secs(5);
 
@@ -113,7 +113,7 @@ pub struct Follower {
     /// Counts the nodes that were tried.
     tried: usize,
     resume: Option<String>,
-    held: BTreeMap<String, (u64, bool)>,
+    versions: BTreeMap<String, (u64, bool)>,
     /// Users that were watched by name while the contacts are followed. The snapshot of the contacts lacks them.
     named: BTreeSet<String>,
     /// Contacts before the connection was lost that the new snapshot has not contained yet.
@@ -129,34 +129,34 @@ pub struct Follower {
 enum FollowerState {
     Up {
         socket: Box<Socket>,
-        silence_max: Duration,
-        heard: Instant,
-        token_until: Instant,
+        idle_timeout: Duration,
+        last_received: Instant,
+        renew_at: Instant,
     },
     Down {
         until: Instant,
     },
     /// Stored here so that the attempt survives a canceled call of `recv`.
     Connecting(BoxFuture<'static, Result<Connected, SocketError>>),
-    Over,
+    Closed,
 }
 
 /// A new connection, on which the users to watch have been sent.
 struct Connected {
     socket: Socket,
     welcome: Welcome,
-    token_until: Instant,
+    renew_at: Instant,
 }
 
 impl Follower {
     /// Opens the first connection. Each node is tried only once, so that a misconfiguration fails fast.
     pub fn start(following: Following) -> Answer<'static, Self, SocketError> {
-        let mut follower = Self::of(following);
+        let mut follower = Self::new(following);
         Box::pin(async move {
             loop {
                 match follower.connect().await {
                     Ok(connected) => {
-                        follower.take_up(connected);
+                        follower.attach(connected);
                         return Ok(follower);
                     }
                     Err(error) => {
@@ -170,14 +170,14 @@ impl Follower {
         })
     }
 
-    fn of(following: Following) -> Self {
+    fn new(following: Following) -> Self {
         Self {
             rooms: Rooms::new(following.device.is_some()),
             following,
-            state: FollowerState::Over,
+            state: FollowerState::Closed,
             tried: 0,
             resume: None,
-            held: BTreeMap::new(),
+            versions: BTreeMap::new(),
             named: BTreeSet::new(),
             unconfirmed: BTreeSet::new(),
             backoff: Backoff::default(),
@@ -231,35 +231,35 @@ impl Follower {
         Box::pin(async move {
             match &mut self.state {
                 FollowerState::Up { socket, .. } => socket.send(frame).await.is_ok(),
-                FollowerState::Down { .. } | FollowerState::Connecting(_) | FollowerState::Over => false,
+                FollowerState::Down { .. } | FollowerState::Connecting(_) | FollowerState::Closed => false,
             }
         })
     }
 
     /// Waits for the next event. Cancel safe.
     pub fn recv(&mut self) -> BoxFuture<'_, Event> {
-        Box::pin(self.hear())
+        Box::pin(self.next_event())
     }
 
-    async fn hear(&mut self) -> Event {
+    async fn next_event(&mut self) -> Event {
         loop {
             if let Some(event) = self.pending.pop_front() {
                 return event;
             }
             match &mut self.state {
-                FollowerState::Up { socket, silence_max, heard, token_until } => {
-                    let silent = *heard + *silence_max;
+                FollowerState::Up { socket, idle_timeout, last_received, renew_at } => {
+                    let silent = *last_received + *idle_timeout;
                     let retry = self.rooms.next_retry().unwrap_or(silent);
-                    let received = timeout_at(silent.min(*token_until).min(retry), socket.recv()).await;
+                    let received = timeout_at(silent.min(*renew_at).min(retry), socket.recv()).await;
                     if received.is_ok() {
-                        *heard = Instant::now();
+                        *last_received = Instant::now();
                     }
                     match received {
-                        Ok(SocketEvent::Text(text)) => self.take(&text),
+                        Ok(SocketEvent::Text(text)) => self.handle_frame(&text),
                         Ok(SocketEvent::Ping) => {}
-                        Ok(SocketEvent::Over(_)) => self.lose(),
-                        Err(_) if Instant::now() >= *token_until => self.refresh().await,
-                        Err(_) if Instant::now() >= silent => self.lose(),
+                        Ok(SocketEvent::Over(_)) => self.handle_disconnect(),
+                        Err(_) if Instant::now() >= *renew_at => self.renew_token().await,
+                        Err(_) if Instant::now() >= silent => self.handle_disconnect(),
                         Err(_) => {
                             for frame in self.rooms.retries(Instant::now()) {
                                 self.send(frame).await;
@@ -274,24 +274,24 @@ impl Follower {
                 FollowerState::Connecting(attempt) => {
                     match attempt.await {
                         Ok(connected) => {
-                            let resumed = self.take_up(connected);
+                            let resumed = self.attach(connected);
                             self.pending.push_back(Event::Back(resumed));
                         }
                         // A retry would be rejected too.
                         Err(SocketError::Refused(ClientError::Unauthenticated { detail })) => {
-                            self.state = FollowerState::Over;
+                            self.state = FollowerState::Closed;
                             self.pending.push_back(Event::Ended(Ending::Unauthenticated(detail)));
                         }
                         Err(SocketError::Later { after, .. }) => {
                             // Honors `Retry-After`, and adds up to a second of jitter because the header is rounded to
                             // seconds.
-                            self.goodbye = Some((String::new(), true, Some(turn_ms(after, fraction()))));
-                            self.lose();
+                            self.goodbye = Some((String::new(), true, Some(jittered_ms(after, fraction()))));
+                            self.handle_disconnect();
                         }
-                        Err(_) => self.lose(),
+                        Err(_) => self.handle_disconnect(),
                     }
                 }
-                FollowerState::Over => std::future::pending().await,
+                FollowerState::Closed => std::future::pending().await,
             }
         }
     }
@@ -316,7 +316,7 @@ impl Follower {
         frames.extend(self.rooms.frames());
         Box::pin(async move {
             let token = fetch(&*tokens).await?;
-            let token_until = Instant::now() + time_to_renewal(&token, SystemTime::now());
+            let renew_at = Instant::now() + time_to_renewal(&token, SystemTime::now());
             let options = SocketOptions {
                 server: &server,
                 token: &token,
@@ -329,14 +329,14 @@ impl Follower {
             for frame in frames {
                 socket.send(frame).await?;
             }
-            Ok(Connected { socket, welcome, token_until })
+            Ok(Connected { socket, welcome, renew_at })
         })
     }
 
     /// The frame that watches `users`.
     fn watch(&self, users: &[String]) -> String {
         // The first time, the users are sent without versions: the first snapshot then contains all of them.
-        if self.held.is_empty() {
+        if self.versions.is_empty() {
             return command::watch(1, &users);
         }
         // For a stale presence, the version before is sent. With the presence's own version, the server would not
@@ -346,13 +346,14 @@ impl Follower {
     }
 
     /// Switches to a new connection. Returns whether the session was resumed.
-    fn take_up(&mut self, connected: Connected) -> bool {
-        let Connected { socket, welcome, token_until } = connected;
-        let silence_max = Duration::from_millis(welcome.ping_ms) * 2 + SILENCE_SLACK;
-        self.state = FollowerState::Up { socket: Box::new(socket), silence_max, heard: Instant::now(), token_until };
+    fn attach(&mut self, connected: Connected) -> bool {
+        let Connected { socket, welcome, renew_at } = connected;
+        let idle_timeout = Duration::from_millis(welcome.ping_ms) * 2 + SILENCE_SLACK;
+        self.state =
+            FollowerState::Up { socket: Box::new(socket), idle_timeout, last_received: Instant::now(), renew_at };
         self.rooms.reconnected();
         if self.following.watched.is_none() {
-            self.unconfirmed = self.held.keys().filter(|user| !self.named.contains(*user)).cloned().collect();
+            self.unconfirmed = self.versions.keys().filter(|user| !self.named.contains(*user)).cloned().collect();
         }
         self.resume = welcome.resume;
         self.backoff.reset();
@@ -362,17 +363,17 @@ impl Follower {
     }
 
     /// Handles a lost connection: ends, or waits, as the server's goodbye says. Without a goodbye the wait is random.
-    fn lose(&mut self) {
+    fn handle_disconnect(&mut self) {
         let wait = match self.goodbye.take() {
             Some((reason, false, _)) => {
-                self.state = FollowerState::Over;
+                self.state = FollowerState::Closed;
                 self.pending.push_back(Event::Ended(Ending::Goodbye(reason)));
                 return;
             }
             Some((_, true, Some(after_ms))) => Duration::from_millis(after_ms),
             _ => {
-                let asked = self.not_before.map(|at| at.saturating_duration_since(Instant::now()));
-                self.backoff.next(fraction()).max(asked.unwrap_or_default())
+                let requested = self.not_before.map(|at| at.saturating_duration_since(Instant::now()));
+                self.backoff.next(fraction()).max(requested.unwrap_or_default())
             }
         };
         self.tried = self.tried.wrapping_add(1);
@@ -381,20 +382,20 @@ impl Follower {
     }
 
     /// Renews the token, if the source can provide a new one.
-    async fn refresh(&mut self) {
+    async fn renew_token(&mut self) {
         let tokens = &self.following.tokens;
         let fresh = if tokens.renews() { fetch(&**tokens).await.ok() } else { None };
-        if let FollowerState::Up { socket, token_until, .. } = &mut self.state {
+        if let FollowerState::Up { socket, renew_at, .. } = &mut self.state {
             if let Some(token) = &fresh {
                 // If the socket is broken, the next read finds out.
                 let _ = socket.send(command::renew_token(token)).await;
             }
-            *token_until =
-                Instant::now() + fresh.map_or(TOKEN_RETRY, |token| time_to_renewal(&token, SystemTime::now()));
+            *renew_at =
+                Instant::now() + fresh.map_or(TOKEN_RETRY_DELAY, |token| time_to_renewal(&token, SystemTime::now()));
         }
     }
 
-    fn take(&mut self, text: &str) {
+    fn handle_frame(&mut self, text: &str) {
         let Ok(frame) = Frame::read(text) else { return };
         match &*frame.kind {
             "snapshot" | "presence" => {
@@ -404,8 +405,8 @@ impl Follower {
                     if frame.id.is_some() && self.following.watched.is_none() {
                         self.named.insert(presence.user.clone().into_owned());
                     }
-                    if self.is_news(&presence) {
-                        self.held.insert(presence.user.clone().into_owned(), (presence.version, presence.stale));
+                    if self.is_update(&presence) {
+                        self.versions.insert(presence.user.clone().into_owned(), (presence.version, presence.stale));
                         let update = PresenceUpdate { presence: presence.into_owned(), json: raw.get().into() };
                         self.pending.push_back(Event::Presence(Box::new(update)));
                     }
@@ -417,10 +418,10 @@ impl Follower {
                 }
             }
             "unwatched" => self.forget(frame.users),
-            "members" | "room" | "removed" => self.pending.extend(self.rooms.take(text)),
+            "members" | "room" | "removed" => self.pending.extend(self.rooms.handle_frame(text)),
             "error" => {
                 let after = frame.after_ms.map(Duration::from_millis);
-                if frame.id.is_some_and(|id| self.rooms.refused(id, after)) {
+                if frame.id.is_some_and(|id| self.rooms.handle_error(id, after)) {
                     return;
                 }
                 if let Some(after) = after {
@@ -441,7 +442,7 @@ impl Follower {
     /// Reports that these users are no longer watched.
     fn forget(&mut self, users: Vec<String>) {
         for user in &users {
-            self.held.remove(user);
+            self.versions.remove(user);
             self.unconfirmed.remove(user);
         }
         self.pending.push_back(Event::Unwatched(users));
@@ -449,11 +450,11 @@ impl Follower {
 
     /// The version to send as known for `user`. The server reports only newer ones.
     fn known(&self, user: &str) -> u64 {
-        self.held.get(user).map_or(0, |(version, stale)| version.saturating_sub(u64::from(*stale)))
+        self.versions.get(user).map_or(0, |(version, stale)| version.saturating_sub(u64::from(*stale)))
     }
 
-    fn is_news(&self, presence: &Presence<'_>) -> bool {
-        match self.held.get(&*presence.user) {
+    fn is_update(&self, presence: &Presence<'_>) -> bool {
+        match self.versions.get(&*presence.user) {
             None => true,
             Some(&(version, stale)) => match presence.version {
                 0 => (version, stale) != (0, presence.stale),
@@ -464,7 +465,7 @@ impl Follower {
 }
 
 /// The wait in ms: `after` plus a random part of the second that it was rounded to.
-fn turn_ms(after: Duration, fraction: f64) -> u64 {
+fn jittered_ms(after: Duration, fraction: f64) -> u64 {
     let within = Duration::from_secs(1).mul_f64(fraction.clamp(0.0, 1.0));
     u64::try_from((after + within).as_millis()).unwrap_or(u64::MAX)
 }

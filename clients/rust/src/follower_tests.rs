@@ -14,21 +14,21 @@ const DEADLINE: Duration = Duration::from_secs(20);
 
 fn follower() -> Follower {
     let following = Following::contacts(Server::at("http://rollcall.example").unwrap(), "t".to_owned());
-    Follower::of(following)
+    Follower::new(following)
 }
 
 fn show(follower: &mut Follower, version: u64, stale: bool) -> usize {
     let bob = json!({"user": "bob", "status": "online", "version": version, "stale": stale});
-    follower.take(&json!({"type": "presence", "presences": [bob]}).to_string());
+    follower.handle_frame(&json!({"type": "presence", "presences": [bob]}).to_string());
     std::mem::take(&mut follower.pending).len()
 }
 
 #[test]
 fn only_news_is_told() {
     let mut follower = follower();
-    let told = [(5, false), (5, false), (4, false), (5, true), (6, false), (0, false), (0, false), (1, false)]
+    let reported = [(5, false), (5, false), (4, false), (5, true), (6, false), (0, false), (0, false), (1, false)]
         .map(|(version, stale)| show(&mut follower, version, stale));
-    assert_eq!(told, [1, 0, 0, 1, 1, 1, 0, 1]);
+    assert_eq!(reported, [1, 0, 0, 1, 1, 1, 0, 1]);
 }
 
 #[test]
@@ -81,9 +81,9 @@ async fn a_lost_connection_is_resumed_and_only_news_is_told() {
     };
     let client = async {
         let mut follower = Follower::start(following).await.unwrap();
-        let mut heard = Vec::new();
-        while heard.len() < 4 {
-            heard.push(match follower.recv().await {
+        let mut received = Vec::new();
+        while received.len() < 4 {
+            received.push(match follower.recv().await {
                 Event::Presence(update) => update.presence.version.to_string(),
                 Event::Lost(_) => {
                     // Skips the random wait.
@@ -93,13 +93,13 @@ async fn a_lost_connection_is_resumed_and_only_news_is_told() {
                 other => format!("{other:?}"),
             });
         }
-        heard
+        received
     };
     let both = futures::future::join(server, client);
-    let ((first, second, _peer), heard) = tokio::time::timeout(DEADLINE, both).await.unwrap();
+    let ((first, second, _peer), received) = tokio::time::timeout(DEADLINE, both).await.unwrap();
     assert_eq!(first, "device=terminal&watch=contacts");
     assert_eq!(second, "device=terminal&watch=contacts&resume=token-1");
-    assert_eq!(heard, ["5", "lost", "Back(true)", "6"]);
+    assert_eq!(received, ["5", "lost", "Back(true)", "6"]);
 }
 
 #[tokio::test]
@@ -148,7 +148,7 @@ async fn contacts_that_a_new_snapshot_lacks_are_gone() {
         loop {
             match follower.recv().await {
                 Event::Lost(_) => follower.state = FollowerState::Down { until: Instant::now() }, // skips the random wait
-                Event::Unwatched(users) => break (users, follower.held.into_keys().collect::<Vec<_>>()),
+                Event::Unwatched(users) => break (users, follower.versions.into_keys().collect::<Vec<_>>()),
                 _ => {}
             }
         }
@@ -161,8 +161,8 @@ async fn contacts_that_a_new_snapshot_lacks_are_gone() {
 
 #[tokio::test(start_paused = true)]
 async fn an_attempt_to_connect_goes_on_after_a_cancelled_call() {
-    let asked = Arc::new(AtomicUsize::new(0));
-    let counted = Arc::clone(&asked);
+    let fetches = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&fetches);
     let mut follower = follower();
     follower.following.tokens = Arc::new(move || {
         counted.fetch_add(1, Ordering::Relaxed);
@@ -173,7 +173,7 @@ async fn an_attempt_to_connect_goes_on_after_a_cancelled_call() {
         let cancelled = tokio::time::timeout(Duration::from_secs(1), follower.recv()).await;
         assert!(cancelled.is_err(), "{cancelled:?}");
     }
-    assert_eq!(asked.load(Ordering::Relaxed), 1);
+    assert_eq!(fetches.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]
@@ -198,19 +198,19 @@ async fn silence_is_noticed_by_calls_that_are_soon_cancelled() {
 #[tokio::test(start_paused = true)]
 async fn a_refusal_that_asks_to_wait_is_heeded() {
     let mut follower = follower();
-    follower.take(r#"{"type":"error","id":null,"code":"rate_limited","detail":"","after_ms":90000}"#);
+    follower.handle_frame(r#"{"type":"error","id":null,"code":"rate_limited","detail":"","after_ms":90000}"#);
     follower.pending.clear();
-    follower.lose();
+    follower.handle_disconnect();
     assert_eq!(follower.pending.pop_front(), Some(Event::Lost(Duration::from_secs(90))));
 }
 
 #[test]
 fn a_goodbye_decides_whether_and_when_to_come_back() {
     let mut follower = follower();
-    follower.take(r#"{"type":"goodbye","reason":"drain","reconnect":true,"after_ms":1200}"#);
-    follower.lose();
+    follower.handle_frame(r#"{"type":"goodbye","reason":"drain","reconnect":true,"after_ms":1200}"#);
+    follower.handle_disconnect();
     assert_eq!(follower.pending.pop_front(), Some(Event::Lost(Duration::from_millis(1_200))));
-    follower.take(r#"{"type":"goodbye","reason":"replaced","reconnect":false,"after_ms":null}"#);
-    follower.lose();
+    follower.handle_frame(r#"{"type":"goodbye","reason":"replaced","reconnect":false,"after_ms":null}"#);
+    follower.handle_disconnect();
     assert_eq!(follower.pending.pop_front(), Some(Event::Ended(Ending::Goodbye("replaced".into()))));
 }

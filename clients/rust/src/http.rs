@@ -2,7 +2,7 @@
 //!
 //! Owns the typed calls, and the parsing of problem responses. Any other endpoint of the API can be called by its path.
 
-use crate::{Answer, Presence, Server, Setting, TokenError, TokenSource, server::fault_of_tls, token::fetch};
+use crate::{Answer, Presence, Server, Setting, TokenError, TokenSource, server::tls_error, token::fetch};
 use futures::future::ready;
 use reqwest::{Method, Response, StatusCode};
 use rollcall_presence::limits::{LIST_CHANGE_MAX_IDS, QUERY_MAX_IDS};
@@ -11,13 +11,13 @@ use serde_json::value::RawValue;
 use std::{sync::Arc, time::Duration};
 
 /// The request timeout. The server responds within seconds, if only with 503.
-const REQUEST_MAX: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The total timeout of a streamed response. Reads have their own, shorter timeout.
-const OPEN_MAX: Duration = Duration::from_secs(86_400);
+const STREAM_TIMEOUT: Duration = Duration::from_secs(86_400);
 /// The read timeout. An event stream has a comment every 15 s.
-const SILENCE_MAX: Duration = Duration::from_secs(45);
+const READ_TIMEOUT: Duration = Duration::from_secs(45);
 /// The connect timeout.
-pub(crate) const CONNECT_MAX: Duration = Duration::from_secs(10);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a request failed. A write may have taken effect only where the variant says so.
 #[derive(Debug, thiserror::Error)]
@@ -96,20 +96,20 @@ impl Client {
     /// # Errors
     /// [`ClientError::CutOff`] if the underlying HTTP client cannot be initialized.
     pub fn new(server: Server, tokens: impl TokenSource + 'static) -> Result<Self, ClientError> {
-        Self::of(server, Arc::new(tokens))
+        Self::with_source(server, Arc::new(tokens))
     }
 
-    fn of(server: Server, tokens: Arc<dyn TokenSource>) -> Result<Self, ClientError> {
-        let mut built = reqwest::Client::builder()
+    fn with_source(server: Server, tokens: Arc<dyn TokenSource>) -> Result<Self, ClientError> {
+        let mut builder = reqwest::Client::builder()
             .no_proxy()
-            .connect_timeout(CONNECT_MAX)
-            .timeout(REQUEST_MAX)
-            .read_timeout(SILENCE_MAX)
+            .connect_timeout(CONNECT_TIMEOUT)
+            .timeout(REQUEST_TIMEOUT)
+            .read_timeout(READ_TIMEOUT)
             .tcp_nodelay(true);
         if let Some(tls) = &server.tls {
-            built = built.use_preconfigured_tls(tls.as_ref().clone());
+            builder = builder.use_preconfigured_tls(tls.as_ref().clone());
         }
-        let http = built.build().map_err(|source| ClientError::CutOff { url: server.url.to_string(), source })?;
+        let http = builder.build().map_err(|source| ClientError::CutOff { url: server.url.to_string(), source })?;
         Ok(Self { http, server, tokens })
     }
 
@@ -127,38 +127,38 @@ impl Client {
 
     /// Sets the manual status of `user`, and returns the presence that others see. `me` refers to the token's user.
     pub fn set_status(&self, user: &str, setting: &Setting<'_>) -> Answer<'static, Presence<'static>> {
-        self.presence_in(self.put(&format!("/v1/users/{user}/status"), setting))
+        self.parse_presence(self.put(&format!("/v1/users/{user}/status"), setting))
     }
 
     /// Clears the manual status of `user`, so that the status is automatic again. Returns the presence that others see.
     pub fn clear_status(&self, user: &str) -> Answer<'static, Presence<'static>> {
-        self.presence_in(self.delete(&format!("/v1/users/{user}/status")))
+        self.parse_presence(self.delete(&format!("/v1/users/{user}/status")))
     }
 
-    fn presence_in(&self, setting: Answer<'static, String>) -> Answer<'static, Presence<'static>> {
+    fn parse_presence(&self, setting: Answer<'static, String>) -> Answer<'static, Presence<'static>> {
         #[derive(Deserialize)]
-        struct Set<'a> {
+        struct SetStatusResponse<'a> {
             #[serde(borrow)]
             presence: Presence<'a>,
         }
         let client = self.clone();
-        Box::pin(async move { Ok(client.read::<Set<'_>>(&setting.await?)?.presence.into_owned()) })
+        Box::pin(async move { Ok(client.read::<SetStatusResponse<'_>>(&setting.await?)?.presence.into_owned()) })
     }
 
     /// The presences of `users`, in their order. Users that are not visible to the token's user are `offline`, with version 0.
     pub fn presences(&self, users: &[&str]) -> Answer<'static, Vec<Presence<'static>>> {
         #[derive(Deserialize)]
-        struct Found<'a> {
+        struct QueryResponse<'a> {
             #[serde(borrow)]
             presences: Vec<&'a RawValue>,
         }
-        let asked: Vec<_> =
+        let requests: Vec<_> =
             users.chunks(QUERY_MAX_IDS).map(|users| self.post("/v1/presence/query", &Users { users })).collect();
         let client = self.clone();
         Box::pin(async move {
             let mut all = Vec::new();
-            for answer in asked {
-                for json in client.read::<Found<'_>>(&answer.await?)?.presences {
+            for response in requests {
+                for json in client.read::<QueryResponse<'_>>(&response.await?)?.presences {
                     all.push(client.read::<Presence<'_>>(json.get())?.into_owned());
                 }
             }
@@ -173,10 +173,11 @@ impl Client {
             add: &'a [&'a str],
         }
         let path = format!("/v1/users/{user}/contacts");
-        let asked: Vec<_> = others.chunks(LIST_CHANGE_MAX_IDS).map(|add| self.post(&path, &Changes { add })).collect();
+        let requests: Vec<_> =
+            others.chunks(LIST_CHANGE_MAX_IDS).map(|add| self.post(&path, &Changes { add })).collect();
         Box::pin(async move {
-            for answer in asked {
-                answer.await?;
+            for response in requests {
+                response.await?;
             }
             Ok(())
         })
@@ -184,37 +185,37 @@ impl Client {
 
     /// Sends a GET to a path of the API, and returns the response body.
     pub fn get(&self, path: &str) -> Answer<'static, String> {
-        self.answered(Method::GET, path, None)
+        self.request_text(Method::GET, path, None)
     }
 
     /// Sends a POST with `body` as JSON, and returns the response body.
     pub fn post(&self, path: &str, body: &impl Serialize) -> Answer<'static, String> {
-        self.with_json(Method::POST, path, serde_json::to_vec(body))
+        self.send_json(Method::POST, path, serde_json::to_vec(body))
     }
 
     /// Sends a PUT with `body` as JSON, and returns the response body.
     pub fn put(&self, path: &str, body: &impl Serialize) -> Answer<'static, String> {
-        self.with_json(Method::PUT, path, serde_json::to_vec(body))
+        self.send_json(Method::PUT, path, serde_json::to_vec(body))
     }
 
     /// Sends a DELETE, and returns the response body.
     pub fn delete(&self, path: &str) -> Answer<'static, String> {
-        self.answered(Method::DELETE, path, None)
+        self.request_text(Method::DELETE, path, None)
     }
 
     /// Sends a POST with a binary body, and returns the response body.
     pub fn post_bytes(&self, path: &str, body: Vec<u8>) -> Answer<'static, String> {
-        self.answered(Method::POST, path, Some(("application/octet-stream", body)))
+        self.request_text(Method::POST, path, Some(("application/octet-stream", body)))
     }
 
     /// Sends a GET whose response is streamed and may take a long time.
     pub fn open(&self, path: &str) -> Answer<'static, Response> {
-        self.sent(Request { path, time_max: Some(OPEN_MAX), ..Request::default() })
+        self.send_request(Request { path, timeout: Some(STREAM_TIMEOUT), ..Request::default() })
     }
 
     /// Opens an event stream, after the event with this id if there is one.
     pub(crate) fn open_events(&self, path: &str, last_event_id: Option<&str>) -> Answer<'static, Response> {
-        self.sent(Request { path, time_max: Some(OPEN_MAX), last_event_id, ..Request::default() })
+        self.send_request(Request { path, timeout: Some(STREAM_TIMEOUT), last_event_id, ..Request::default() })
     }
 
     /// Parses a JSON response body.
@@ -222,49 +223,50 @@ impl Client {
     /// # Errors
     /// [`ClientError::Foreign`].
     pub fn read<'a, T: Deserialize<'a>>(&self, text: &'a str) -> Result<T, ClientError> {
-        serde_json::from_str(text).map_err(|e| self.foreign(&e))
+        serde_json::from_str(text).map_err(|e| self.unexpected_response(&e))
     }
 
-    fn foreign(&self, why: &serde_json::Error) -> ClientError {
+    fn unexpected_response(&self, why: &serde_json::Error) -> ClientError {
         ClientError::Foreign { url: self.server.url().to_owned(), detail: why.to_string() }
     }
 
-    fn with_json(&self, method: Method, path: &str, body: serde_json::Result<Vec<u8>>) -> Answer<'static, String> {
+    fn send_json(&self, method: Method, path: &str, body: serde_json::Result<Vec<u8>>) -> Answer<'static, String> {
         match body {
-            Ok(body) => self.answered(method, path, Some(("application/json", body))),
-            Err(error) => Box::pin(ready(Err(self.foreign(&error)))),
+            Ok(body) => self.request_text(method, path, Some(("application/json", body))),
+            Err(error) => Box::pin(ready(Err(self.unexpected_response(&error)))),
         }
     }
 
-    fn answered(&self, method: Method, path: &str, content: Option<Content>) -> Answer<'static, String> {
+    fn request_text(&self, method: Method, path: &str, content: Option<Content>) -> Answer<'static, String> {
         let request = Request { method, path, content, ..Request::default() };
-        let (sent, url) = (self.sent(request), self.server.url().to_owned());
-        Box::pin(async move { sent.await?.text().await.map_err(|e| failed(url, e)) })
+        let (send_request, url) = (self.send_request(request), self.server.url().to_owned());
+        Box::pin(async move { send_request.await?.text().await.map_err(|e| transport_error(url, e)) })
     }
 
     /// Sends a request with a token. A status other than 2xx is an error.
-    fn sent(&self, request: Request<'_>) -> Answer<'static, Response> {
+    fn send_request(&self, request: Request<'_>) -> Answer<'static, Response> {
         let Self { http, server, tokens } = self.clone();
         let address = format!("{}{}", server.url().trim_end_matches('/'), request.path);
-        let mut built = http.request(request.method, address);
+        let mut builder = http.request(request.method, address);
         if let Some((kind, body)) = request.content {
-            built = built.header("content-type", kind).body(body);
+            builder = builder.header("content-type", kind).body(body);
         }
-        if let Some(time_max) = request.time_max {
-            built = built.timeout(time_max);
+        if let Some(timeout) = request.timeout {
+            builder = builder.timeout(timeout);
         }
         if let Some(id) = request.last_event_id {
-            built = built.header("last-event-id", id);
+            builder = builder.header("last-event-id", id);
         }
         Box::pin(async move {
             let url = || server.url().to_owned();
-            let answer = built.bearer_auth(fetch(&*tokens).await?).send().await.map_err(|e| failed(url(), e))?;
-            let status = answer.status();
+            let response =
+                builder.bearer_auth(fetch(&*tokens).await?).send().await.map_err(|e| transport_error(url(), e))?;
+            let status = response.status();
             if status.is_success() {
-                return Ok(answer);
+                return Ok(response);
             }
-            let text = answer.text().await.map_err(|e| failed(url(), e))?;
-            Err(refused(server.url(), status.as_u16(), &text))
+            let text = response.text().await.map_err(|e| transport_error(url(), e))?;
+            Err(status_error(server.url(), status.as_u16(), &text))
         })
     }
 }
@@ -276,7 +278,7 @@ struct Request<'a> {
     path: &'a str,
     content: Option<Content>,
     /// The total timeout, if the response is streamed.
-    time_max: Option<Duration>,
+    timeout: Option<Duration>,
     last_event_id: Option<&'a str>,
 }
 
@@ -288,16 +290,16 @@ struct Users<'a> {
     users: &'a [&'a str],
 }
 
-fn failed(url: String, source: reqwest::Error) -> ClientError {
-    match fault_of_tls(&source) {
-        Some(fault) if source.is_connect() => ClientError::Unbelieved { url, why: fault.to_string() },
+fn transport_error(url: String, source: reqwest::Error) -> ClientError {
+    match tls_error(&source) {
+        Some(cause) if source.is_connect() => ClientError::Unbelieved { url, why: cause.to_string() },
         None if source.is_connect() => ClientError::Unreachable { url },
         _ => ClientError::CutOff { url, source },
     }
 }
 
 /// The error for a response whose status is not 2xx.
-pub(crate) fn refused(url: &str, status: u16, body: &str) -> ClientError {
+pub(crate) fn status_error(url: &str, status: u16, body: &str) -> ClientError {
     match serde_json::from_str::<Problem>(body) {
         Ok(problem) if status == StatusCode::UNAUTHORIZED.as_u16() => {
             ClientError::Unauthenticated { detail: problem.detail }
@@ -317,9 +319,9 @@ mod tests {
     fn a_refusal_is_told_from_an_answer_of_something_else() {
         let url = "http://rollcall.example";
         let body = r#"{"type":"x","title":"x","status":401,"detail":"expired","code":"unauthenticated"}"#;
-        assert!(matches!(refused(url, 401, body), ClientError::Unauthenticated { detail } if detail == "expired"));
-        assert!(matches!(refused(url, 409, body), ClientError::Refused { status: 409, .. }));
-        assert!(matches!(refused(url, 502, "<html>"), ClientError::Foreign { .. }));
+        assert!(matches!(status_error(url, 401, body), ClientError::Unauthenticated { detail } if detail == "expired"));
+        assert!(matches!(status_error(url, 409, body), ClientError::Refused { status: 409, .. }));
+        assert!(matches!(status_error(url, 502, "<html>"), ClientError::Foreign { .. }));
     }
 
     #[tokio::test]

@@ -4,7 +4,7 @@
 //! use [`Client`](crate::Client), which opens connections as needed. The connection is driven by the caller's task, so that a
 //! response wakes no other task.
 
-use crate::{Answer, Server, SocketError, socket::wire};
+use crate::{Answer, Server, SocketError, socket::transport};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{
     Request,
@@ -18,7 +18,7 @@ use std::fmt;
 /// A single persistent HTTP/1.1 connection. Once a request has failed, the connection is unusable.
 pub struct HttpConnection {
     sender: SendRequest<Full<Bytes>>,
-    driver: http1::Connection<TokioIo<Box<dyn crate::socket::Wire>>, Full<Bytes>>,
+    driver: http1::Connection<TokioIo<Box<dyn crate::socket::Transport>>, Full<Bytes>>,
     server: Server,
     /// The value of the header `Authorization`.
     bearer: String,
@@ -37,8 +37,8 @@ impl HttpConnection {
     pub fn open<'a>(server: &'a Server, token: &'a str) -> Answer<'a, Self, SocketError> {
         Box::pin(async move {
             let broken = |detail: &dyn fmt::Display| broken(server, detail);
-            let wire = wire(server, &broken).await?;
-            let (sender, driver) = http1::handshake(TokioIo::new(wire)).await.map_err(|e| broken(&e))?;
+            let transport = transport(server, &broken).await?;
+            let (sender, driver) = http1::handshake(TokioIo::new(transport)).await.map_err(|e| broken(&e))?;
             let host = server.url.host_str().unwrap_or_default();
             let host = server.url.port().map_or_else(|| host.to_owned(), |port| format!("{host}:{port}"));
             Ok(Self { sender, driver, server: server.clone(), bearer: format!("Bearer {token}"), host })
@@ -59,11 +59,11 @@ impl HttpConnection {
         let sender = &mut self.sender;
         let exchange = async {
             sender.ready().await?;
-            let mut answer = sender.send_request(request).await?;
-            while let Some(frame) = answer.body_mut().frame().await {
+            let mut response = sender.send_request(request).await?;
+            while let Some(frame) = response.body_mut().frame().await {
                 frame?;
             }
-            Ok::<_, hyper::Error>(answer.status().as_u16())
+            Ok::<_, hyper::Error>(response.status().as_u16())
         };
         tokio::select! {
             biased;

@@ -31,8 +31,8 @@
 //! Asynchronous calls return boxed futures, so that they are compiled once in this crate and not in each crate that awaits them.
 
 mod backoff;
+mod change_feed;
 pub mod command;
-mod everybody;
 mod follower;
 mod frame;
 mod http;
@@ -44,8 +44,8 @@ mod socket;
 mod token;
 
 pub use backoff::{Backoff, fraction};
+pub use change_feed::{Everybody, EverybodyEvent};
 pub use command::{Choice, Setting};
-pub use everybody::{Everybody, EverybodyEvent};
 pub use follower::{Ending, Event, Follower, Following, PresenceUpdate};
 pub use frame::{Frame, Presence, Status, UnreadableFrame};
 pub use http::{Client, ClientError};

@@ -76,7 +76,7 @@ struct JoinedRoom {
     /// This session's state. A session without one is a counted member.
     state: Option<Map<String, Value>>,
     /// The id of the frame that sets this state, and the previous state, which is restored if the frame is rejected.
-    setting: Option<(u64, Map<String, Value>)>,
+    pending_state: Option<(u64, Map<String, Value>)>,
     known: Room,
     /// The parts of a member list whose last part has not arrived yet.
     parts: Vec<Member>,
@@ -104,7 +104,7 @@ impl Rooms {
         let joined = self.joined.entry(room.to_owned()).or_insert_with(|| JoinedRoom {
             request,
             state: None,
-            setting: None,
+            pending_state: None,
             known: Room::default(),
             parts: Vec::new(),
             retry_at: None,
@@ -120,7 +120,7 @@ impl Rooms {
         let request = self.next_request;
         self.next_request += 1;
         let frame = command::set_room_state(request, room, &state);
-        joined.setting = Some((request, std::mem::replace(joined.state.as_mut()?, state)));
+        joined.pending_state = Some((request, std::mem::replace(joined.state.as_mut()?, state)));
         Some(frame)
     }
 
@@ -163,10 +163,10 @@ impl Rooms {
     }
 
     /// Handles an error frame. Returns whether the join will be retried, in which case the error is not reported.
-    pub(crate) fn refused(&mut self, request: u64, after: Option<Duration>) -> bool {
-        let set = |joined: &&mut JoinedRoom| joined.setting.as_ref().is_some_and(|(of, _)| *of == request);
+    pub(crate) fn handle_error(&mut self, request: u64, after: Option<Duration>) -> bool {
+        let set = |joined: &&mut JoinedRoom| joined.pending_state.as_ref().is_some_and(|(of, _)| *of == request);
         if let Some(joined) = self.joined.values_mut().find(set) {
-            joined.state = joined.setting.take().map(|(_, before)| before);
+            joined.state = joined.pending_state.take().map(|(_, before)| before);
             return false;
         }
         let Some((room, joined)) = self.joined.iter_mut().find(|(_, joined)| joined.request == request) else {
@@ -182,7 +182,7 @@ impl Rooms {
     }
 
     /// Applies a frame about a room. Returns the resulting event, once a member list is complete.
-    pub(crate) fn take(&mut self, text: &str) -> Option<Event> {
+    pub(crate) fn handle_frame(&mut self, text: &str) -> Option<Event> {
         match serde_json::from_str(text).ok()? {
             RoomFrame::Members { room, me, members, total, more } => {
                 let joined = self.joined.get_mut(&room)?;
@@ -272,14 +272,14 @@ mod tests {
     fn a_list_after_a_reconnect_tells_only_what_has_changed() {
         let mut rooms = Rooms::new(true);
         rooms.join("r", Some(Map::new()));
-        assert!(rooms.take(&list(&[member("a", false)], true)).is_none());
-        let [joined, changed, left] = told(rooms.take(&list(&[member("b", false)], false)));
+        assert!(rooms.handle_frame(&list(&[member("a", false)], true)).is_none());
+        let [joined, changed, left] = told(rooms.handle_frame(&list(&[member("b", false)], false)));
         assert_eq!((joined, changed, left), (vec!["a".into(), "b".into()], vec![], vec![]));
 
         // A part of a list that the lost connection did not finish counts for nothing.
-        assert!(rooms.take(&list(&[member("x", false)], true)).is_none());
+        assert!(rooms.handle_frame(&list(&[member("x", false)], true)).is_none());
         rooms.reconnected();
-        let [joined, changed, left] = told(rooms.take(&list(&[member("b", true), member("c", false)], false)));
+        let [joined, changed, left] = told(rooms.handle_frame(&list(&[member("b", true), member("c", false)], false)));
         assert_eq!((joined, changed, left), (vec!["c".into()], vec!["b".into()], vec!["a".into()]));
         assert_eq!(rooms.get("r").unwrap().members.len(), 2);
     }
@@ -288,15 +288,15 @@ mod tests {
     fn changes_lead_to_who_is_there() {
         let mut rooms = Rooms::new(true);
         rooms.join("r", None);
-        rooms.take(&list(&[member("a", false), member("b", false)], false));
+        rooms.handle_frame(&list(&[member("a", false), member("b", false)], false));
         let frame = json!({"type": "room", "room": "r", "joined": [member("c", false)],
             "changed": [{"member": "b", "state": {"typing": true}}], "left": ["a"], "total": 2});
-        let [joined, changed, left] = told(rooms.take(&frame.to_string()));
+        let [joined, changed, left] = told(rooms.handle_frame(&frame.to_string()));
         assert_eq!((joined, changed, left), (vec!["c".into()], vec!["b".into()], vec!["a".into()]));
         let room = rooms.get("r").unwrap();
         assert_eq!(room.members.keys().collect::<Vec<_>>(), ["b", "c"]);
         assert_eq!((room.members["b"].state["typing"].as_bool(), room.total), (Some(true), 2));
-        assert_eq!(rooms.take(r#"{"type":"removed","room":"r"}"#), Some(Event::Removed("r".into())));
+        assert_eq!(rooms.handle_frame(r#"{"type":"removed","room":"r"}"#), Some(Event::Removed("r".into())));
         assert!(rooms.get("r").is_none());
     }
 
@@ -306,7 +306,7 @@ mod tests {
         let joined = rooms.join("r", Some(Map::new()));
         assert!(rooms.set_state("other", Map::new()).is_none());
         rooms.set_state("r", Map::from_iter([("too".to_owned(), json!("long"))])).unwrap();
-        assert!(!rooms.refused(FIRST_ID + 1, None));
+        assert!(!rooms.handle_error(FIRST_ID + 1, None));
         assert_eq!(rooms.frames(), [joined]);
     }
 
@@ -314,11 +314,11 @@ mod tests {
     async fn a_refusal_that_may_pass_is_asked_again() {
         let mut rooms = Rooms::new(false);
         let frame = rooms.join("r", None);
-        assert!(rooms.refused(FIRST_ID, Some(Duration::from_secs(2))));
+        assert!(rooms.handle_error(FIRST_ID, Some(Duration::from_secs(2))));
         let at = rooms.next_retry().unwrap();
         assert_eq!((rooms.retries(Instant::now()), rooms.retries(at)), (vec![], vec![frame]));
         assert_eq!(rooms.next_retry(), None);
-        assert!(!rooms.refused(FIRST_ID, None));
-        assert!(rooms.get("r").is_none() && !rooms.refused(FIRST_ID, None));
+        assert!(!rooms.handle_error(FIRST_ID, None));
+        assert!(rooms.get("r").is_none() && !rooms.handle_error(FIRST_ID, None));
     }
 }

@@ -69,14 +69,14 @@ impl Server {
 #[derive(Debug)]
 pub struct Authorities {
     file: Option<PathBuf>,
-    read: Option<Arc<ClientConfig>>,
+    config: Option<Arc<ClientConfig>>,
 }
 
 impl Authorities {
     /// Trusts the CA certificates in a PEM file or, with `None`, those of the system.
     #[must_use]
     pub fn new(file: Option<&Path>) -> Self {
-        Self { file: file.map(Path::to_owned), read: None }
+        Self { file: file.map(Path::to_owned), config: None }
     }
 
     /// The server at this URL, verified with this trust store.
@@ -86,23 +86,23 @@ impl Authorities {
     pub fn server(&mut self, text: &str) -> Result<Server, ServerError> {
         let address = || ServerError::Address(text.into());
         let url = Url::parse(text).map_err(|_| address())?;
-        let sealed = match url.scheme() {
+        let uses_tls = match url.scheme() {
             _ if url.host_str().is_none() => return Err(address()),
             "http" => false,
             "https" => true,
             _ => return Err(address()),
         };
-        if sealed && self.read.is_none() {
-            self.read = Some(Arc::new(configured(self.file.as_deref())?));
+        if uses_tls && self.config.is_none() {
+            self.config = Some(Arc::new(tls_config(self.file.as_deref())?));
         }
-        Ok(Server { url, tls: self.read.clone().filter(|_| sealed) })
+        Ok(Server { url, tls: self.config.clone().filter(|_| uses_tls) })
     }
 }
 
-fn configured(file: Option<&Path>) -> Result<ClientConfig, ServerError> {
+fn tls_config(file: Option<&Path>) -> Result<ClientConfig, ServerError> {
     let roots = match file {
-        Some(file) => named(file)?,
-        None => of_the_system()?,
+        Some(file) => roots_from_file(file)?,
+        None => system_roots()?,
     };
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(ServerError::Tls)?;
@@ -110,7 +110,7 @@ fn configured(file: Option<&Path>) -> Result<ClientConfig, ServerError> {
 }
 
 /// The CA certificates in a file. All of them must be usable, because the user chose them.
-fn named(file: &Path) -> Result<RootCertStore, ServerError> {
+fn roots_from_file(file: &Path) -> Result<RootCertStore, ServerError> {
     let unusable = |why: String| ServerError::CaFile { file: file.to_owned(), why };
     let content = std::fs::read(file).map_err(|e| unusable(e.to_string()))?;
     let mut roots = RootCertStore::empty();
@@ -122,7 +122,7 @@ fn named(file: &Path) -> Result<RootCertStore, ServerError> {
 }
 
 /// The system's CA certificates. Unusable ones are skipped.
-fn of_the_system() -> Result<RootCertStore, ServerError> {
+fn system_roots() -> Result<RootCertStore, ServerError> {
     let found = rustls_native_certs::load_native_certs();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(found.certs);
@@ -134,13 +134,13 @@ fn of_the_system() -> Result<RootCertStore, ServerError> {
 }
 
 /// The TLS error that caused `error`, if there is one.
-pub(crate) fn fault_of_tls<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+pub(crate) fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     // The `source` of an I/O error is not the error inside it, but the source of that one.
     let inside = || {
         let inner: &(dyn Error + 'static) = error.downcast_ref::<io::Error>()?.get_ref()?;
-        fault_of_tls(inner)
+        tls_error(inner)
     };
-    error.downcast_ref().or_else(inside).or_else(|| fault_of_tls(error.source()?))
+    error.downcast_ref().or_else(inside).or_else(|| tls_error(error.source()?))
 }
 
 #[cfg(test)]
@@ -168,7 +168,7 @@ mod tests {
     fn a_fault_of_tls_is_found_however_deep_it_lies() {
         let fault = || rustls::Error::DecryptError;
         let deep = io::Error::other(io::Error::other(fault()));
-        assert_eq!(fault_of_tls(&deep), Some(&fault()));
-        assert_eq!(fault_of_tls(&io::Error::other("something else")), None);
+        assert_eq!(tls_error(&deep), Some(&fault()));
+        assert_eq!(tls_error(&io::Error::other("something else")), None);
     }
 }

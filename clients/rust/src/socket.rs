@@ -5,8 +5,8 @@
 
 use crate::{
     Answer, ClientError, Frame, Server, UnreadableFrame,
-    http::{CONNECT_MAX, refused},
-    server::fault_of_tls,
+    http::{CONNECT_TIMEOUT, status_error},
+    server::tls_error,
 };
 use futures::{
     SinkExt as _, StreamExt as _,
@@ -42,7 +42,7 @@ const WRITE_BUFFER_MAX_BYTES: usize = 256 * 1_024;
 /// Largest frame accepted, bytes: four times the server's maximum, so that the server can raise its own.
 const FRAME_MAX_BYTES: usize = 1 << 20;
 /// How long to wait for the server's close frame.
-const CLOSE_MAX: Duration = Duration::from_secs(10);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The options of a connection.
 #[derive(Debug, Clone, Copy)]
@@ -123,14 +123,14 @@ pub enum SocketEvent {
 }
 
 /// A byte stream to a server, with or without TLS.
-pub(crate) trait Wire: AsyncRead + AsyncWrite + Unpin + Send + fmt::Debug {}
+pub(crate) trait Transport: AsyncRead + AsyncWrite + Unpin + Send + fmt::Debug {}
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + fmt::Debug> Wire for S {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + fmt::Debug> Transport for S {}
 
 /// A WebSocket connection to a server.
 #[derive(Debug)]
 pub struct Socket {
-    stream: WebSocketStream<Box<dyn Wire>>,
+    stream: WebSocketStream<Box<dyn Transport>>,
     url: String,
     /// The code of the server's close frame.
     code: Option<u16>,
@@ -140,7 +140,7 @@ impl Socket {
     /// Connects, and waits for the server's welcome.
     pub fn open<'a>(options: &'a SocketOptions<'a>) -> Answer<'a, (Self, Welcome), SocketError> {
         Box::pin(async move {
-            timeout(CONNECT_MAX, Self::upgrade(options)).await.unwrap_or_else(|_| {
+            timeout(CONNECT_TIMEOUT, Self::upgrade(options)).await.unwrap_or_else(|_| {
                 Err(SocketError::Broken {
                     url: options.server.url.to_string(),
                     detail: "timed out waiting for the welcome frame".into(),
@@ -152,7 +152,7 @@ impl Socket {
     async fn upgrade(options: &SocketOptions<'_>) -> Result<(Self, Welcome), SocketError> {
         let url = options.server.url.to_string();
         let broken = |detail: &dyn fmt::Display| SocketError::Broken { url: url.clone(), detail: detail.to_string() };
-        let wire = wire(options.server, &broken).await?;
+        let transport = transport(options.server, &broken).await?;
         let mut request = connect_url(options).as_str().into_client_request().map_err(|e| broken(&e))?;
         let bearer = HeaderValue::from_str(&format!("Bearer {}", options.token)).map_err(|e| broken(&e))?;
         request.headers_mut().insert(AUTHORIZATION, bearer);
@@ -162,12 +162,12 @@ impl Socket {
             .max_write_buffer_size(WRITE_BUFFER_MAX_BYTES)
             .max_message_size(Some(FRAME_MAX_BYTES))
             .max_frame_size(Some(FRAME_MAX_BYTES));
-        let stream = match client_async_with_config(request, wire, Some(config)).await {
+        let stream = match client_async_with_config(request, transport, Some(config)).await {
             Ok((stream, _)) => stream,
-            Err(tungstenite::Error::Http(answer)) => {
-                let body = String::from_utf8_lossy(answer.body().as_deref().unwrap_or_default()).into_owned();
-                let source = handshake_refused(options.server.url(), answer.status().as_u16(), &body);
-                return Err(match retry_after(answer.headers()) {
+            Err(tungstenite::Error::Http(response)) => {
+                let body = String::from_utf8_lossy(response.body().as_deref().unwrap_or_default()).into_owned();
+                let source = handshake_error(options.server.url(), response.status().as_u16(), &body);
+                return Err(match retry_after(response.headers()) {
                     Some(after) => SocketError::Later { source, after },
                     None => source.into(),
                 });
@@ -233,16 +233,16 @@ impl Socket {
                     }
                 }
             };
-            timeout(CLOSE_MAX, closed).await.unwrap_or(None)
+            timeout(CLOSE_TIMEOUT, closed).await.unwrap_or(None)
         })
     }
 }
 
 /// Connects to a server, with TLS if its URL is `https://`.
-pub(crate) async fn wire(
+pub(crate) async fn transport(
     server: &Server,
     broken: &(dyn Fn(&dyn fmt::Display) -> SocketError + Sync),
-) -> Result<Box<dyn Wire>, SocketError> {
+) -> Result<Box<dyn Transport>, SocketError> {
     let url = || server.url.to_string();
     let host = server.url.host_str().unwrap_or_default().trim_matches(['[', ']']);
     let port = server.url.port_or_known_default().unwrap_or(80);
@@ -255,7 +255,7 @@ pub(crate) async fn wire(
     let name = ServerName::try_from(host.to_owned()).map_err(|e| broken(&e))?;
     match TlsConnector::from(tls.clone()).connect(name, tcp).await {
         Ok(stream) => Ok(Box::new(stream)),
-        Err(e) => Err(match fault_of_tls(&e) {
+        Err(e) => Err(match tls_error(&e) {
             Some(fault) => ClientError::Unbelieved { url: url(), why: fault.to_string() }.into(),
             None => broken(&e),
         }),
@@ -267,8 +267,8 @@ fn welcome(text: &str, broken: &dyn Fn(&dyn fmt::Display) -> SocketError) -> Res
     const PING_MS: u64 = 20_000;
     let frame = Frame::read(text)?;
     if frame.kind != "welcome" {
-        let said = frame.detail.or(frame.reason).unwrap_or_default();
-        return Err(broken(&format!("expected a welcome frame, received {} {said}", frame.kind)));
+        let message = frame.detail.or(frame.reason).unwrap_or_default();
+        return Err(broken(&format!("expected a welcome frame, received {} {message}", frame.kind)));
     }
     Ok(Welcome { resumed: frame.resumed, resume: frame.resume, ping_ms: frame.ping_ms.unwrap_or(PING_MS) })
 }
@@ -300,8 +300,8 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// The error for a rejected upgrade. Without problem details in the body, it has only the status.
-fn handshake_refused(url: &str, status: u16, body: &str) -> ClientError {
-    match refused(url, status, body) {
+fn handshake_error(url: &str, status: u16, body: &str) -> ClientError {
+    match status_error(url, status, body) {
         ClientError::Foreign { .. } if status == 401 => ClientError::Unauthenticated { detail: "unauthorized".into() },
         ClientError::Foreign { .. } => {
             ClientError::Refused { status, code: String::new(), detail: "the WebSocket upgrade was rejected".into() }

@@ -14,12 +14,12 @@ use std::{
 use tokio::time::timeout;
 
 /// The timeout of a source. The connection is not read in the meantime, and the server's liveness timeout is longer than this.
-const TOKEN_MAX: Duration = Duration::from_secs(10);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest time for which a connection uses a token.
-const USE_MAX: Duration = Duration::from_secs(1_800);
+const RENEW_AFTER_MAX: Duration = Duration::from_secs(1_800);
 /// The shortest time, so that a source that returns the same token is not called in a tight loop.
-const USE_MIN: Duration = Duration::from_secs(1);
+const RENEW_AFTER_MIN: Duration = Duration::from_secs(1);
 
 /// The error of a token source.
 pub type TokenError = Box<dyn std::error::Error + Send + Sync>;
@@ -66,7 +66,7 @@ where
 
 /// Fetches a token, with a timeout.
 pub(crate) async fn fetch(source: &dyn TokenSource) -> Result<String, ClientError> {
-    let fetched = timeout(TOKEN_MAX, source.token()).await;
+    let fetched = timeout(FETCH_TIMEOUT, source.token()).await;
     fetched.unwrap_or_else(|_| Err("the token source timed out".into())).map_err(ClientError::Token)
 }
 
@@ -75,8 +75,8 @@ pub(crate) fn time_to_renewal(token: &str, now: SystemTime) -> Duration {
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     match expiry(token).map(|expiry| expiry.saturating_sub(now)) {
         // The server accepts a token that has expired by this clock, so the clock is wrong. The server says when the token expires.
-        None | Some(Duration::ZERO) => USE_MAX,
-        Some(left) => (left / 5 * 4).clamp(USE_MIN, USE_MAX),
+        None | Some(Duration::ZERO) => RENEW_AFTER_MAX,
+        Some(left) => (left / 5 * 4).clamp(RENEW_AFTER_MIN, RENEW_AFTER_MAX),
     }
 }
 
@@ -104,7 +104,7 @@ mod tests {
         let claims =
             [r#"{"exp":1600}"#, r#"{"exp":1601.5}"#, r#"{"exp":1001}"#, r#"{"exp":9e18}"#, r#"{"exp":900}"#, "{}"];
         assert_eq!(claims.map(used_s), [480, 481, 1, 1_800, 1_800, 1_800]);
-        assert_eq!(time_to_renewal("t", now), USE_MAX);
+        assert_eq!(time_to_renewal("t", now), RENEW_AFTER_MAX);
     }
 
     #[tokio::test(start_paused = true)]

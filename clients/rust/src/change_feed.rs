@@ -38,7 +38,7 @@ enum StreamState {
     },
     /// Stored here so that the attempt survives a canceled call of `recv`.
     Connecting(BoxFuture<'static, Result<Response, ClientError>>),
-    Over,
+    Closed,
 }
 
 /// A consumer of the change feed, which delivers each change of a public presence. Requires a token with the `service` scope.
@@ -73,20 +73,20 @@ impl Everybody {
     }
 
     fn start(client: Client, path: &'static str, cursor: Option<String>) -> Answer<'static, Self> {
-        let mut everybody = Self {
+        let mut feed = Self {
             client,
             path,
             received: cursor.clone(),
             handled: cursor,
             queue: VecDeque::new(),
-            state: StreamState::Over,
+            state: StreamState::Closed,
             backoff: Backoff::default(),
             retry: None,
         };
         Box::pin(async move {
-            let response = everybody.open().await?;
-            everybody.take_up(response);
-            Ok(everybody)
+            let response = feed.open().await?;
+            feed.attach(response);
+            Ok(feed)
         })
     }
 
@@ -99,10 +99,10 @@ impl Everybody {
 
     /// Waits for the next event. Cancel safe. After an error, no further events are delivered.
     pub fn recv(&mut self) -> Answer<'_, EverybodyEvent> {
-        Box::pin(self.hear())
+        Box::pin(self.next_event())
     }
 
-    async fn hear(&mut self) -> Result<EverybodyEvent, ClientError> {
+    async fn next_event(&mut self) -> Result<EverybodyEvent, ClientError> {
         loop {
             match self.queue.pop_front() {
                 Some(Queued::Event(event)) => return Ok(event),
@@ -114,8 +114,8 @@ impl Everybody {
             }
             match &mut self.state {
                 StreamState::Up(stream) => match stream.next().await {
-                    Some(Ok(event)) => self.take(event),
-                    Some(Err(_)) | None => self.lose(),
+                    Some(Ok(event)) => self.handle_event(event),
+                    Some(Err(_)) | None => self.handle_disconnect(),
                 },
                 StreamState::Down { until } => {
                     sleep_until(*until).await;
@@ -123,16 +123,16 @@ impl Everybody {
                 }
                 StreamState::Connecting(attempt) => match attempt.await {
                     Ok(response) => {
-                        self.take_up(response);
+                        self.attach(response);
                         self.queue.push_back(Queued::Event(EverybodyEvent::Back));
                     }
-                    Err(error) if is_final(&error) => {
-                        self.state = StreamState::Over;
+                    Err(error) if is_permanent(&error) => {
+                        self.state = StreamState::Closed;
                         return Err(error);
                     }
-                    Err(_) => self.lose(),
+                    Err(_) => self.handle_disconnect(),
                 },
-                StreamState::Over => std::future::pending().await,
+                StreamState::Closed => std::future::pending().await,
             }
         }
     }
@@ -141,19 +141,19 @@ impl Everybody {
         self.client.open_events(self.path, self.received.as_deref())
     }
 
-    fn take_up(&mut self, response: Response) {
+    fn attach(&mut self, response: Response) {
         let body = http::Response::from(response).into_body();
         self.state = StreamState::Up(Box::new(SseStream::new(body)));
         self.backoff.reset();
     }
 
-    fn lose(&mut self) {
+    fn handle_disconnect(&mut self) {
         let wait = self.retry.take().unwrap_or_else(|| self.backoff.next(fraction()));
         self.state = StreamState::Down { until: Instant::now() + wait };
         self.queue.push_back(Queued::Event(EverybodyEvent::Lost(wait)));
     }
 
-    fn take(&mut self, event: Sse) {
+    fn handle_event(&mut self, event: Sse) {
         #[derive(Deserialize)]
         struct Presences<'a> {
             #[serde(borrow)]
@@ -182,7 +182,7 @@ impl Everybody {
 }
 
 /// Whether a retry would be rejected too.
-fn is_final(error: &ClientError) -> bool {
+fn is_permanent(error: &ClientError) -> bool {
     match error {
         ClientError::Unauthenticated { .. } => true,
         ClientError::Refused { status, .. } => (400..500).contains(status) && *status != 429,
@@ -202,8 +202,8 @@ mod tests {
     #[tokio::test]
     async fn the_cursor_is_never_ahead_of_what_was_handled() {
         let client = Client::new(Server::at("http://rollcall.example").unwrap(), "t".to_owned()).unwrap();
-        let state = StreamState::Over;
-        let mut everybody = Everybody {
+        let state = StreamState::Closed;
+        let mut feed = Everybody {
             client,
             path: "",
             received: None,
@@ -213,16 +213,16 @@ mod tests {
             backoff: Backoff::default(),
             retry: None,
         };
-        everybody.take(sse("snapshot", Some("1"), r#"{"presences":[]}"#));
+        feed.handle_event(sse("snapshot", Some("1"), r#"{"presences":[]}"#));
         let bob =
             r#"{"presences":[{"user":"bob","status":"away","version":2},{"user":"eve","status":"away","version":3}]}"#;
-        everybody.take(sse("presence", Some("2"), bob));
-        everybody.take(sse("reset", None, "{}"));
+        feed.handle_event(sse("presence", Some("2"), bob));
+        feed.handle_event(sse("reset", None, "{}"));
         let mut cursors = Vec::new();
         for _ in 0..3 {
-            everybody.recv().await.unwrap();
-            cursors.push(everybody.cursor().map(str::to_owned).unwrap());
+            feed.recv().await.unwrap();
+            cursors.push(feed.cursor().map(str::to_owned).unwrap());
         }
-        assert_eq!((cursors.join(" "), everybody.received.as_deref()), ("1 1 2".into(), Some("2")));
+        assert_eq!((cursors.join(" "), feed.received.as_deref()), ("1 1 2".into(), Some("2")));
     }
 }
