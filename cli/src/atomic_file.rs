@@ -13,29 +13,29 @@ use std::{
 
 /// A file that is being written.
 #[derive(Debug)]
-pub(crate) struct Partial {
+pub(crate) struct AtomicFile {
     name: PathBuf,
-    beside: PathBuf,
+    temp_path: PathBuf,
     file: File,
     overwrite: bool,
 }
 
-impl Partial {
+impl AtomicFile {
     /// Starts a file that gets the name `name` when it is complete.
     ///
     /// # Errors
     /// If the file cannot be created, or if `name` exists and `overwrite` is false.
-    pub(crate) fn begin(name: &Path, overwrite: bool) -> io::Result<Self> {
+    pub(crate) fn create(name: &Path, overwrite: bool) -> io::Result<Self> {
         if !overwrite && name.symlink_metadata().is_ok() {
             return Err(io::ErrorKind::AlreadyExists.into());
         }
-        let last = name.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-        let mut beside = OsString::from(".");
-        beside.push(last);
-        beside.push(format!(".{}.partial", std::process::id()));
-        let beside = folder(name).join(beside);
-        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&beside)?;
-        Ok(Self { name: name.to_owned(), beside, file, overwrite })
+        let file_name = name.file_name().ok_or(io::ErrorKind::InvalidInput)?;
+        let mut temp_path = OsString::from(".");
+        temp_path.push(file_name);
+        temp_path.push(format!(".{}.partial", std::process::id()));
+        let temp_path = parent_dir(name).join(temp_path);
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temp_path)?;
+        Ok(Self { name: name.to_owned(), temp_path, file, overwrite })
     }
 
     /// Appends `bytes`.
@@ -50,27 +50,27 @@ impl Partial {
     ///
     /// # Errors
     /// If the sync or the rename fails, or if `name` has been created in the meantime and `overwrite` is false.
-    pub(crate) fn keep(self) -> io::Result<()> {
+    pub(crate) fn commit(self) -> io::Result<()> {
         self.file.sync_all()?;
         if self.overwrite {
-            fs::rename(&self.beside, &self.name)?;
+            fs::rename(&self.temp_path, &self.name)?;
         } else {
             // Unlike a rename, a hard link never replaces an existing file.
-            fs::hard_link(&self.beside, &self.name)?;
+            fs::hard_link(&self.temp_path, &self.name)?;
         }
-        File::open(folder(&self.name))?.sync_all()
+        File::open(parent_dir(&self.name))?.sync_all()
     }
 }
 
-impl Drop for Partial {
+impl Drop for AtomicFile {
     fn drop(&mut self) {
         // After a rename there is nothing to remove.
-        let _ = fs::remove_file(&self.beside);
+        let _ = fs::remove_file(&self.temp_path);
     }
 }
 
-fn folder(name: &Path) -> &Path {
-    name.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+fn parent_dir(name: &Path) -> &Path {
+    name.parent().filter(|parent_dir| !parent_dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 #[cfg(test)]
@@ -89,10 +89,10 @@ mod tests {
     fn a_file_appears_whole_and_for_its_owner_alone() {
         let dir = tempfile::tempdir().unwrap();
         let name = dir.path().join("b");
-        let mut partial = Partial::begin(&name, false).unwrap();
+        let mut partial = AtomicFile::create(&name, false).unwrap();
         partial.write(b"abc").unwrap();
         assert!(!name.exists());
-        partial.keep().unwrap();
+        partial.commit().unwrap();
         assert_eq!(names(dir.path()), ["b"]);
         assert_eq!(fs::metadata(&name).unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(fs::read(&name).unwrap(), b"abc");
@@ -103,19 +103,19 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let name = dir.path().join("b");
         fs::write(&name, b"old").unwrap();
-        assert_eq!(Partial::begin(&name, false).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
-        let mut given_up = Partial::begin(&name, true).unwrap();
+        assert_eq!(AtomicFile::create(&name, false).unwrap_err().kind(), io::ErrorKind::AlreadyExists);
+        let mut given_up = AtomicFile::create(&name, true).unwrap();
         given_up.write(b"half").unwrap();
         drop(given_up);
         assert_eq!((names(dir.path()), fs::read(&name).unwrap()), (vec!["b".to_owned()], b"old".to_vec()));
-        let mut partial = Partial::begin(&name, true).unwrap();
+        let mut partial = AtomicFile::create(&name, true).unwrap();
         partial.write(b"new").unwrap();
-        partial.keep().unwrap();
+        partial.commit().unwrap();
         assert_eq!((names(dir.path()), fs::read(&name).unwrap()), (vec!["b".to_owned()], b"new".to_vec()));
         let late = dir.path().join("late");
-        let partial = Partial::begin(&late, false).unwrap();
+        let partial = AtomicFile::create(&late, false).unwrap();
         fs::write(&late, b"other").unwrap();
-        assert!(partial.keep().is_err());
+        assert!(partial.commit().is_err());
         assert_eq!(fs::read(&late).unwrap(), b"other");
     }
 }

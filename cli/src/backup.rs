@@ -4,8 +4,8 @@
 //! it is complete, and a restore checks the whole file before it sends anything.
 
 use super::{
-    atomic_file::Partial,
-    client::{self, Advise as _, Credentials},
+    atomic_file::AtomicFile,
+    client::{self, Credentials, WithHint as _},
     command_line::{BackupOptions, RestoreOptions},
     failure::Failure,
     stop,
@@ -21,12 +21,12 @@ use std::{
 };
 
 /// Read timeout during a backup. Long enough for the server to restart a partition's transfer several times.
-const SILENCE_MAX: Duration = Duration::from_secs(120);
+const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// Maximum size of the users in one request, below the API's limit on request bodies.
 const BATCH_MAX_BYTES: usize = 240 * 1_024;
 /// How many times a failed request is retried, and the delay before each retry. Together they outlast a failover.
-const TRIES: u32 = 20;
-const AGAIN: Duration = Duration::from_secs(1);
+const RETRIES_MAX: u32 = 20;
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Why no backup was made, or why a restore is incomplete.
 #[derive(Debug, thiserror::Error)]
@@ -39,7 +39,7 @@ pub(crate) enum FileError {
     File { file: PathBuf, source: std::io::Error },
     /// Nothing was sent.
     #[error("{} is not a complete backup: {why}; nothing was restored", .file.display())]
-    NotWhole { file: PathBuf, why: BackupError },
+    Incomplete { file: PathBuf, why: BackupError },
     /// No backup was made.
     #[error("backup failed: {0}; no file was written")]
     Unfinished(String),
@@ -47,7 +47,7 @@ pub(crate) enum FileError {
     #[error(
         "{}; {restored} users restored so far. Rerun the command to restore the rest (with --overwrite, it starts \
          over)",
-        .source.advised()
+        .source.with_hint()
     )]
     Stopped { restored: u64, source: ClientError },
     /// Some users are restored. Running the command again restores the rest.
@@ -63,35 +63,35 @@ pub(crate) async fn back_up(options: &BackupOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
     let credentials = Credentials::of(&options.client)?;
     let client = Client::new(server, credentials.admin().map_err(ClientError::from)?)?;
-    let began = Instant::now();
+    let started = Instant::now();
     let file = |source| FileError::File { file: options.file.clone(), source };
-    let mut partial = Partial::begin(&options.file, options.overwrite).map_err(|source| match source.kind() {
+    let mut partial = AtomicFile::create(&options.file, options.overwrite).map_err(|source| match source.kind() {
         std::io::ErrorKind::AlreadyExists => FileError::Exists(options.file.clone()),
         _ => file(source),
     })?;
-    let whole = tokio::select! {
+    let checked = tokio::select! {
         received = receive(&client, &mut partial, &options.file) => received?,
-        () = stop::signalled() => return Err(FileError::Unfinished("interrupted".into()).into()),
+        () = stop::signaled() => return Err(FileError::Unfinished("interrupted".into()).into()),
     };
-    partial.keep().map_err(file)?;
-    let ValidatedBackup { cluster_id, totals, bytes, .. } = whole;
+    partial.commit().map_err(file)?;
+    let ValidatedBackup { cluster_id, totals, bytes, .. } = checked;
     let text = format!(
         "backed up {} users and {} history entries from cluster {cluster_id} to {} ({bytes} bytes) in {:.1} s",
         totals.users,
         totals.history,
         options.file.display(),
-        began.elapsed().as_secs_f64()
+        started.elapsed().as_secs_f64()
     );
     writeln!(anstream::stdout(), "{text}").map_err(Failure::output)
 }
 
 /// Receives a backup, and checks it on the way.
-async fn receive(client: &Client, partial: &mut Partial, name: &Path) -> Result<ValidatedBackup, Failure> {
+async fn receive(client: &Client, partial: &mut AtomicFile, name: &Path) -> Result<ValidatedBackup, Failure> {
     let unfinished = |why: BackupError| FileError::Unfinished(why.to_string());
-    let mut answer = client.open("/v1/cluster/backup").await?;
+    let mut response = client.open("/v1/cluster/backup").await?;
     let (mut check, mut pending) = (BackupValidator::default(), Vec::new());
     loop {
-        let next = tokio::time::timeout(SILENCE_MAX, answer.chunk()).await;
+        let next = tokio::time::timeout(READ_TIMEOUT, response.chunk()).await;
         let bytes = match next {
             Ok(Ok(Some(bytes))) => bytes,
             Ok(Ok(None)) => break,
@@ -119,26 +119,26 @@ pub(crate) async fn restore(options: &RestoreOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
     let credentials = Credentials::of(&options.client)?;
     let client = Client::new(server, credentials.admin_tokens())?;
-    let began = Instant::now();
+    let started = Instant::now();
     let source = File::open(name).map_err(|source| FileError::File { file: name.clone(), source })?;
-    let not_whole = |why| FileError::NotWhole { file: name.clone(), why };
+    let incomplete = |why| FileError::Incomplete { file: name.clone(), why };
     let mut items = BufReader::new(source);
-    let whole = check(&mut items).map_err(not_whole)?;
+    let checked = check(&mut items).map_err(incomplete)?;
     items.rewind().map_err(|source| FileError::File { file: name.clone(), source })?;
-    let mut sending = Sending { client, overwrite: options.overwrite, done: RestoreAnswer::default() };
+    let mut restorer = Restorer { client, overwrite: options.overwrite, done: RestoreResponse::default() };
     let sent = tokio::select! {
-        sent = sending.all(&mut items, &whole, name) => Some(sent),
-        () = stop::signalled() => None,
+        sent = restorer.send_all(&mut items, &checked, name) => Some(sent),
+        () = stop::signaled() => None,
     };
-    sent.ok_or(FileError::Interrupted { restored: sending.done.restored })??;
-    let RestoreAnswer { restored, left_alone } = sending.done;
+    sent.ok_or(FileError::Interrupted { restored: restorer.done.restored })??;
+    let RestoreResponse { restored, left_alone } = restorer.done;
     let text = format!(
         "{restored} users restored and {left_alone} skipped (already present), of {} users and {} history entries \
          in {}; took {:.1} s",
-        whole.totals.users,
-        whole.totals.history,
+        checked.totals.users,
+        checked.totals.history,
         name.display(),
-        began.elapsed().as_secs_f64()
+        started.elapsed().as_secs_f64()
     );
     writeln!(anstream::stdout(), "{text}").map_err(Failure::output)
 }
@@ -154,30 +154,30 @@ fn check(items: &mut BufReader<File>) -> Result<ValidatedBackup, BackupError> {
 
 /// The response to a restore request.
 #[derive(Debug, Default, Deserialize)]
-struct RestoreAnswer {
+struct RestoreResponse {
     restored: u64,
     left_alone: u64,
 }
 
 /// A restore in progress.
-struct Sending {
+struct Restorer {
     client: Client,
     overwrite: bool,
-    done: RestoreAnswer,
+    done: RestoreResponse,
 }
 
-impl Sending {
+impl Restorer {
     /// Sends all users of a checked backup, in batches.
-    async fn all(
+    async fn send_all(
         &mut self,
         items: &mut BufReader<File>,
-        whole: &ValidatedBackup,
+        checked: &ValidatedBackup,
         name: &Path,
     ) -> Result<(), FileError> {
-        let not_whole = |why| FileError::NotWhole { file: name.to_owned(), why };
+        let incomplete = |why| FileError::Incomplete { file: name.to_owned(), why };
         let (mut at, mut batch) = (0_u64, Vec::new());
-        while let Some((len, item)) = Item::read(items).map_err(not_whole)? {
-            let is_void = whole.canceled.iter().any(|void| void.contains(&at));
+        while let Some((len, item)) = Item::read(items).map_err(incomplete)? {
+            let is_void = checked.canceled.iter().any(|void| void.contains(&at));
             at += len as u64;
             if is_void || !matches!(item, Item::User { .. }) {
                 continue;
@@ -196,18 +196,18 @@ impl Sending {
         let stopped = |restored, source: ClientError| FileError::Stopped { restored, source };
         let restored = self.done.restored;
         let path = format!("/v1/cluster/restore?overwrite={}", self.overwrite);
-        let mut tries_left = TRIES;
+        let mut retries_left = RETRIES_MAX;
         loop {
             match self.client.post_bytes(&path, batch.clone()).await {
                 Ok(text) => {
-                    let counts: RestoreAnswer = self.client.read(&text).map_err(|e| stopped(restored, e))?;
+                    let counts: RestoreResponse = self.client.read(&text).map_err(|e| stopped(restored, e))?;
                     self.done.restored += counts.restored;
                     self.done.left_alone += counts.left_alone;
                     return Ok(());
                 }
-                Err(error) if tries_left > 0 && may_pass(&error) => {
-                    tries_left -= 1;
-                    tokio::time::sleep(AGAIN).await;
+                Err(error) if retries_left > 0 && is_transient(&error) => {
+                    retries_left -= 1;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
                 Err(error) => return Err(stopped(restored, error)),
             }
@@ -216,7 +216,7 @@ impl Sending {
 }
 
 /// Whether the same request may succeed later.
-fn may_pass(error: &ClientError) -> bool {
+fn is_transient(error: &ClientError) -> bool {
     match error {
         ClientError::Refused { status, .. } => matches!(status, 429 | 503),
         ClientError::CutOff { .. } => true,

@@ -18,14 +18,14 @@ const SERVICE_USER: &str = "rollcall-program";
 /// The server that `options` name.
 pub(crate) fn server(options: &ClientOptions) -> Result<Server, Failure> {
     let mut authorities = Authorities::new(options.ca_file.as_deref());
-    authorities.server(&options.url).map_err(|e| Failure::usage(e.advised()))
+    authorities.server(&options.url).map_err(|e| Failure::usage(e.with_hint()))
 }
 
 /// The servers in `nodes`, or the one that `options` name if there are none.
 pub(crate) fn servers(nodes: &[String], options: &ClientOptions) -> Result<Vec<Server>, Failure> {
     let mut authorities = Authorities::new(options.ca_file.as_deref());
     let nodes = if nodes.is_empty() { std::slice::from_ref(&options.url) } else { nodes };
-    nodes.iter().map(|url| authorities.server(url).map_err(|e| Failure::usage(e.advised()))).collect()
+    nodes.iter().map(|url| authorities.server(url).map_err(|e| Failure::usage(e.with_hint()))).collect()
 }
 
 /// Where tokens come from.
@@ -80,7 +80,7 @@ impl Credentials {
     }
 
     /// Whether tokens for any user can be minted.
-    pub(crate) fn mints(&self) -> bool {
+    pub(crate) fn can_mint(&self) -> bool {
         matches!(self, Self::Key(_))
     }
 }
@@ -98,7 +98,7 @@ impl TokenSource for Tokens {
     }
 
     fn renews(&self) -> bool {
-        self.credentials.mints()
+        self.credentials.can_mint()
     }
 }
 
@@ -109,13 +109,13 @@ impl From<MintError> for ClientError {
 }
 
 /// Adds hints to the errors of the client library, which does not know the CLI's options.
-pub(crate) trait Advise {
+pub(crate) trait WithHint {
     /// The error, and the option that helps.
-    fn advised(&self) -> String;
+    fn with_hint(&self) -> String;
 }
 
-impl Advise for ServerError {
-    fn advised(&self) -> String {
+impl WithHint for ServerError {
+    fn with_hint(&self) -> String {
         match self {
             Self::CaFile { .. } => format!("--ca-file {self}"),
             Self::NoAuthorities { .. } => format!("{self} with --ca-file or ROLLCALL_CA_FILE"),
@@ -124,9 +124,9 @@ impl Advise for ServerError {
     }
 }
 
-impl Advise for ClientError {
-    fn advised(&self) -> String {
-        let advice = match self {
+impl WithHint for ClientError {
+    fn with_hint(&self) -> String {
+        let hint = match self {
             Self::Unreachable { .. } => {
                 ": is the server running? Start one with `rollcall`, or set --url or ROLLCALL_URL"
             }
@@ -140,14 +140,14 @@ impl Advise for ClientError {
             }
             _ => "",
         };
-        format!("{self}{advice}")
+        format!("{self}{hint}")
     }
 }
 
-impl Advise for SocketError {
-    fn advised(&self) -> String {
+impl WithHint for SocketError {
+    fn with_hint(&self) -> String {
         match self {
-            Self::Refused(error) | Self::Later { source: error, .. } => error.advised(),
+            Self::Refused(error) | Self::Later { source: error, .. } => error.with_hint(),
             _ => self.to_string(),
         }
     }
@@ -184,12 +184,12 @@ mod tests {
 
     #[test]
     fn an_error_says_which_option_helps() {
-        let said = ClientError::Unauthenticated { detail: "expired".into() }.advised();
+        let said = ClientError::Unauthenticated { detail: "expired".into() }.with_hint();
         assert!(said.contains("--auth-key") && said.contains("expired"), "{said}");
-        let said = Authorities::new(Some("gone.pem".as_ref())).server("https://a").unwrap_err().advised();
+        let said = Authorities::new(Some("gone.pem".as_ref())).server("https://a").unwrap_err().with_hint();
         assert!(said.starts_with("--ca-file gone.pem: "), "{said}");
         let after = Duration::from_secs(1);
         let later = SocketError::Later { source: ClientError::Unreachable { url: "u".into() }, after };
-        assert!(later.advised().contains("--url"), "{}", later.advised());
+        assert!(later.with_hint().contains("--url"), "{}", later.with_hint());
     }
 }

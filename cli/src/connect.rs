@@ -5,7 +5,7 @@
 //! the session in both cases.
 
 use super::{
-    client::{self, Advise as _, Credentials},
+    client::{self, Credentials, WithHint as _},
     command_line::ConnectOptions,
     failure::Failure,
     stop, terminal,
@@ -25,7 +25,7 @@ use tokio::sync::mpsc;
 /// What can be typed.
 const COMMANDS: &str = "online, away, dnd TEXT, invisible, join ROOM, typing, leave ROOM or quit";
 /// Lines that are read ahead of their handling. The reader of standard input waits when this many are queued.
-const TYPED_AHEAD_MAX: usize = 16;
+const INPUT_QUEUE_MAX: usize = 16;
 
 /// Why the session could not start, or why it ended unexpectedly.
 #[derive(Debug, thiserror::Error)]
@@ -34,7 +34,7 @@ pub(crate) enum ConnectError {
     #[error(transparent)]
     Id(#[from] InvalidId),
     /// Some contacts may have been added.
-    #[error("cannot add {0} to the contacts of {1}: {why}", why = .2.advised())]
+    #[error("cannot add {0} to the contacts of {1}: {why}", why = .2.with_hint())]
     Contacts(String, String, ClientError),
     /// The session is over.
     #[error("the server ended this session: {0}")]
@@ -43,7 +43,7 @@ pub(crate) enum ConnectError {
 
 /// A line of standard input, parsed.
 #[derive(Debug, PartialEq, Eq)]
-enum Typed {
+enum Input {
     Frame(String),
     Join(String),
     /// Begins or ends typing in all rooms.
@@ -53,13 +53,13 @@ enum Typed {
     Unknown(String),
 }
 
-fn typed(line: &str) -> Option<Typed> {
+fn parse_input(line: &str) -> Option<Input> {
     let line = line.trim();
     let (word, text) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     let text = text.trim();
     let status = |status: Choice| {
         let setting = Setting { text: Some(text).filter(|text| !text.is_empty()), ..status.into() };
-        Some(Typed::Frame(command::set_status(1, &setting)))
+        Some(Input::Frame(command::set_status(1, &setting)))
     };
     match word {
         "" => None,
@@ -67,11 +67,11 @@ fn typed(line: &str) -> Option<Typed> {
         "away" => status(Choice::Away),
         "dnd" => status(Choice::Dnd),
         "invisible" => status(Choice::Invisible),
-        "join" if !text.is_empty() => Some(Typed::Join(text.into())),
-        "typing" if text.is_empty() => Some(Typed::Typing),
-        "leave" if !text.is_empty() => Some(Typed::Leave(text.into())),
-        "quit" => Some(Typed::Quit),
-        _ => Some(Typed::Unknown(line.into())),
+        "join" if !text.is_empty() => Some(Input::Join(text.into())),
+        "typing" if text.is_empty() => Some(Input::Typing),
+        "leave" if !text.is_empty() => Some(Input::Leave(text.into())),
+        "quit" => Some(Input::Quit),
+        _ => Some(Input::Unknown(line.into())),
     }
 }
 
@@ -84,7 +84,7 @@ pub(crate) async fn run(options: &ConnectOptions) -> Result<(), Failure> {
     let servers = client::servers(&options.nodes, &options.client)?;
     let credentials = Credentials::of(&options.client)?;
     let [first, others @ ..] = &servers[..] else { return Err(Failure::usage("--nodes requires at least one URL")) };
-    befriend(&servers, &credentials, &user, &friends).await?;
+    add_mutual_contacts(&servers, &credentials, &user, &friends).await?;
 
     let following = Following::contacts(first.clone(), credentials.tokens(&user, "user"));
     let following = following.or_at(others.iter().cloned()).online_on(&options.device);
@@ -92,28 +92,28 @@ pub(crate) async fn run(options: &ConnectOptions) -> Result<(), Failure> {
     if std::io::stdin().is_terminal() {
         note(&format!("connected as {user}; type {COMMANDS}"));
     }
-    let (sender, mut lines) = mpsc::channel(TYPED_AHEAD_MAX);
+    let (sender, mut lines) = mpsc::channel(INPUT_QUEUE_MAX);
     read_input(sender);
-    let mut stopped = Box::pin(stop::signalled());
+    let mut stopped = Box::pin(stop::signaled());
     let mut input_open = true;
     let mut rooms = Rooms::default();
     let outcome = loop {
         tokio::select! {
             () = &mut stopped => break Ok(()),
-            line = lines.recv(), if input_open => match line.as_deref().map(typed) {
+            line = lines.recv(), if input_open => match line.as_deref().map(parse_input) {
                 None if std::io::stdin().is_terminal() => break Ok(()),
                 None => input_open = false,
                 Some(None) => {}
-                Some(Some(Typed::Quit)) => break Ok(()),
-                Some(Some(Typed::Frame(frame))) => {
+                Some(Some(Input::Quit)) => break Ok(()),
+                Some(Some(Input::Frame(frame))) => {
                     if !follower.send(frame).await {
                         note("not connected: try again after reconnecting");
                     }
                 }
-                Some(Some(Typed::Join(room))) => rooms.join(&room, &mut follower).await,
-                Some(Some(Typed::Typing)) => rooms.switch_typing(&mut follower).await,
-                Some(Some(Typed::Leave(room))) => rooms.leave(&room, &mut follower).await,
-                Some(Some(Typed::Unknown(line))) => note(&format!("unknown command {line:?}: type {COMMANDS}")),
+                Some(Some(Input::Join(room))) => rooms.join(&room, &mut follower).await,
+                Some(Some(Input::Typing)) => rooms.toggle_typing(&mut follower).await,
+                Some(Some(Input::Leave(room))) => rooms.leave(&room, &mut follower).await,
+                Some(Some(Input::Unknown(line))) => note(&format!("unknown command {line:?}: type {COMMANDS}")),
             },
             event = follower.recv() => match event {
                 Event::Ended(why) => break Err(ConnectError::Ended(reason(why)).into()),
@@ -147,7 +147,7 @@ impl Rooms {
         }
     }
 
-    async fn switch_typing(&mut self, follower: &mut Follower) {
+    async fn toggle_typing(&mut self, follower: &mut Follower) {
         // The server may have rejected some of the joins.
         self.typing.retain(|room, _| follower.room(room).is_some());
         if self.typing.is_empty() {
@@ -175,7 +175,7 @@ fn typing_state(is_typing: bool) -> Map<String, serde_json::Value> {
 }
 
 /// Makes the user and each friend mutual contacts, using the first reachable server.
-async fn befriend(
+async fn add_mutual_contacts(
     servers: &[Server],
     credentials: &Credentials,
     user: &UserId,
@@ -221,7 +221,7 @@ fn read_input(lines: mpsc::Sender<String>) {
 pub(crate) fn reason(ending: Ending) -> String {
     match ending {
         Ending::Goodbye(reason) => reason,
-        Ending::Unauthenticated(detail) => ClientError::Unauthenticated { detail }.advised(),
+        Ending::Unauthenticated(detail) => ClientError::Unauthenticated { detail }.with_hint(),
     }
 }
 
@@ -274,8 +274,8 @@ mod tests {
 
     #[test]
     fn what_is_typed_becomes_a_frame() {
-        let frame = |line: &str| match typed(line) {
-            Some(Typed::Frame(json)) => serde_json::from_str::<serde_json::Value>(&json).unwrap(),
+        let frame = |line: &str| match parse_input(line) {
+            Some(Input::Frame(json)) => serde_json::from_str::<serde_json::Value>(&json).unwrap(),
             other => panic!("{other:?}"),
         };
         assert_eq!(
@@ -283,12 +283,12 @@ mod tests {
             json!({"type":"status","id":1,"status":"dnd","text":"in a meeting"})
         );
         assert_eq!(frame("online")["text"], serde_json::Value::Null);
-        assert_eq!((typed(""), typed("quit")), (None, Some(Typed::Quit)));
+        assert_eq!((parse_input(""), parse_input("quit")), (None, Some(Input::Quit)));
         assert_eq!(
-            (typed("join  chat-42"), typed("typing")),
-            (Some(Typed::Join("chat-42".into())), Some(Typed::Typing))
+            (parse_input("join  chat-42"), parse_input("typing")),
+            (Some(Input::Join("chat-42".into())), Some(Input::Typing))
         );
-        assert_eq!(typed("join"), Some(Typed::Unknown("join".into())));
-        assert_eq!(typed("hello there"), Some(Typed::Unknown("hello there".into())));
+        assert_eq!(parse_input("join"), Some(Input::Unknown("join".into())));
+        assert_eq!(parse_input("hello there"), Some(Input::Unknown("hello there".into())));
     }
 }

@@ -23,14 +23,14 @@ use tokio::{
 };
 
 /// Distance between the ports of two nodes. It leaves room for further listeners.
-const PORTS_A_NODE: u16 = 10;
+const PORT_STRIDE: u16 = 10;
 /// The setting for how long a stopping node waits until load balancers notice. There are none here, so it is 0 unless
 /// the user sets it. Only this process polls `/readyz`.
 const SHUTDOWN_DELAY: &str = "ROLLCALL_HTTP__SHUTDOWN_DELAY_MS";
 /// How long the nodes may take to transfer leadership and stop.
-const STOP_MAX: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often a starting node is polled for readiness.
-const READY_EVERY: Duration = Duration::from_millis(100);
+const READY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long the cluster may take to start. Enough for a slow disk and a few elections.
 const READY_MAX: Duration = Duration::from_secs(60);
 
@@ -49,20 +49,20 @@ pub(crate) enum DevError {
         "{name} needs {address}, which is already in use: stop the process that uses it, or change --port (0 \
          picks free ports)"
     )]
-    Taken { name: String, address: String },
+    AddressInUse { name: String, address: String },
     #[error("cannot find a free port: {0}")]
     NoPort(std::io::Error),
     #[error("cannot start a node process: {0}")]
-    Program(std::io::Error),
+    Spawn(std::io::Error),
     #[error("{0} exited during startup; see its log above")]
-    Ended(String),
+    Exited(String),
     #[error("the nodes did not become ready within {} s", READY_MAX.as_secs())]
     NotReady,
 }
 
 /// A node before it is started.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Plan {
+struct NodePlan {
     name: String,
     http: String,
     peer: String,
@@ -70,8 +70,8 @@ struct Plan {
 }
 
 /// A running node.
-struct Running {
-    plan: Plan,
+struct RunningNode {
+    plan: NodePlan,
     style: Style,
     /// The arguments that it was started with.
     arguments: Vec<String>,
@@ -81,7 +81,7 @@ struct Running {
 /// Runs a cluster until a signal stops it.
 pub(crate) async fn run(options: &DevOptions) -> Result<(), Failure> {
     let plans = plans(options)?;
-    are_free(&plans)?;
+    check_ports_free(&plans)?;
     let failed = |path: &Path, source| DevError::Directory { path: path.to_owned(), source };
     data_dir::set_private_umask();
     let left_open = data_dir::prepare_cluster(&options.data_dir).map_err(|source| failed(&options.data_dir, source))?;
@@ -92,37 +92,37 @@ pub(crate) async fn run(options: &DevOptions) -> Result<(), Failure> {
     }
     // The nodes have their own process groups, so only this process receives SIGHUP when the terminal closes.
     let stopped = async {
-        tokio::select! { () = stop::signalled() => {}, () = stop::hung_up() => {} }
+        tokio::select! { () = stop::signaled() => {}, () = stop::hung_up() => {} }
     };
     tokio::pin!(stopped);
     let mut nodes = Vec::new();
     let arguments: Vec<Vec<String>> =
-        plans.iter().enumerate().map(|(at, plan)| arguments(plan, founds(at, &plans), &plans, &keys)).collect();
+        plans.iter().enumerate().map(|(at, plan)| arguments(plan, bootstraps(at, &plans), &plans, &keys)).collect();
     for (index, (plan, arguments)) in plans.iter().zip(arguments).enumerate() {
         nodes.push(start(plan, index, arguments)?);
     }
     let outcome = tokio::select! {
-        came = up(&mut nodes) => came,
-        () = &mut stopped => { end(nodes).await; return Ok(()) }
+        startup = wait_until_ready(&mut nodes) => startup,
+        () = &mut stopped => { stop_nodes(nodes).await; return Ok(()) }
     };
     if let Err(error) = outcome {
-        end(nodes).await;
+        stop_nodes(nodes).await;
         return Err(error.into());
     }
-    say(&welcome(&nodes, options))?;
+    print_text(&banner(&nodes, options))?;
     let outcome = tokio::select! {
-        ended = all_end(&mut nodes) => Err(Failure::failed(ended)),
+        ended = wait_for_exits(&mut nodes) => Err(Failure::failed(ended)),
         () = &mut stopped => Ok(()),
     };
-    end(nodes).await;
+    stop_nodes(nodes).await;
     outcome
 }
 
-fn plans(options: &DevOptions) -> Result<Vec<Plan>, DevError> {
+fn plans(options: &DevOptions) -> Result<Vec<NodePlan>, DevError> {
     let ports = if options.port == 0 { free_ports(options.nodes)? } else { spaced_ports(options)? };
     let plan = |(index, [http, peer]): (usize, [u16; 2])| {
         let name = format!("n{}", index + 1);
-        Plan {
+        NodePlan {
             http: format!("127.0.0.1:{http}"),
             peer: format!("127.0.0.1:{peer}"),
             directory: options.data_dir.join(&name),
@@ -134,11 +134,11 @@ fn plans(options: &DevOptions) -> Result<Vec<Plan>, DevError> {
 
 /// Ports for clients and for other nodes, at a fixed distance: easy to remember, and the same in every run.
 fn spaced_ports(options: &DevOptions) -> Result<Vec<[u16; 2]>, DevError> {
-    let last = u32::from(options.port) + u32::from(options.nodes) * u32::from(PORTS_A_NODE);
+    let last = u32::from(options.port) + u32::from(options.nodes) * u32::from(PORT_STRIDE);
     if last > u32::from(u16::MAX) {
         return Err(DevError::Ports { nodes: options.nodes, first: options.port, last });
     }
-    Ok((0..options.nodes).map(|index| options.port + index * PORTS_A_NODE).map(|port| [port, port + 1]).collect())
+    Ok((0..options.nodes).map(|index| options.port + index * PORT_STRIDE).map(|port| [port, port + 1]).collect())
 }
 
 /// Ports that are free now. All stay bound until all are chosen, so that none is chosen twice.
@@ -154,11 +154,11 @@ fn free_ports(nodes: u16) -> Result<Vec<[u16; 2]>, DevError> {
 }
 
 /// Fails if a node's port is in use. Without this check, the error could blame the wrong node.
-fn are_free(plans: &[Plan]) -> Result<(), DevError> {
+fn check_ports_free(plans: &[NodePlan]) -> Result<(), DevError> {
     for plan in plans {
         for address in [&plan.http, &plan.peer] {
             if TcpListener::bind(address).is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse) {
-                return Err(DevError::Taken { name: plan.name.clone(), address: address.clone() });
+                return Err(DevError::AddressInUse { name: plan.name.clone(), address: address.clone() });
             }
         }
     }
@@ -167,29 +167,29 @@ fn are_free(plans: &[Plan]) -> Result<(), DevError> {
 
 /// Whether the node at `index` bootstraps the cluster. Only the first node does, and not if its directory is missing while
 /// others exist: it would bootstrap a second cluster.
-fn founds(index: usize, all: &[Plan]) -> bool {
+fn bootstraps(index: usize, all: &[NodePlan]) -> bool {
     index == 0 && (all[0].directory.exists() || !all.iter().any(|plan| plan.directory.exists()))
 }
 
 /// The arguments of a node. One node bootstraps the cluster, and the others join it.
-fn arguments(plan: &Plan, founds: bool, all: &[Plan], [auth, cluster]: &[PathBuf; 2]) -> Vec<String> {
+fn arguments(plan: &NodePlan, bootstraps: bool, all: &[NodePlan], [auth, cluster]: &[PathBuf; 2]) -> Vec<String> {
     let path = |path: &Path| path.display().to_string();
     let mut arguments: Vec<String> =
         ["serve", "--name", &plan.name, "--http", &plan.http, "--peer", &plan.peer].map(String::from).to_vec();
     arguments.extend(["--data-dir".into(), path(&plan.directory)]);
     arguments.extend(["--auth-key".into(), path(auth), "--cluster-key".into(), path(cluster)]);
-    if !founds {
+    if !bootstraps {
         let others: Vec<&str> = all.iter().filter(|p| *p != plan).map(|p| p.peer.as_str()).collect();
         arguments.extend(["--join".into(), others.join(",")]);
     }
     arguments
 }
 
-fn start(plan: &Plan, index: usize, arguments: Vec<String>) -> Result<Running, DevError> {
-    const COLOURS: [AnsiColor; 6] =
+fn start(plan: &NodePlan, index: usize, arguments: Vec<String>) -> Result<RunningNode, DevError> {
+    const COLORS: [AnsiColor; 6] =
         [AnsiColor::Cyan, AnsiColor::Magenta, AnsiColor::Yellow, AnsiColor::Green, AnsiColor::Blue, AnsiColor::Red];
-    let style = COLOURS[index % COLOURS.len()].on_default();
-    let program = std::env::current_exe().map_err(DevError::Program)?;
+    let style = COLORS[index % COLORS.len()].on_default();
+    let program = std::env::current_exe().map_err(DevError::Spawn)?;
     let mut child = Command::new(program)
         .args(&arguments)
         .envs(std::env::var_os(SHUTDOWN_DELAY).is_none().then_some((SHUTDOWN_DELAY, "0")))
@@ -201,11 +201,11 @@ fn start(plan: &Plan, index: usize, arguments: Vec<String>) -> Result<Running, D
         .process_group(0)
         .kill_on_drop(true)
         .spawn()
-        .map_err(DevError::Program)?;
+        .map_err(DevError::Spawn)?;
     if let Some(lines) = child.stderr.take() {
         tokio::spawn(relay(lines, plan.name.clone(), style));
     }
-    Ok(Running { plan: plan.clone(), style, arguments, child })
+    Ok(RunningNode { plan: plan.clone(), style, arguments, child })
 }
 
 /// Prints what a node logs, with the node's name before each line.
@@ -213,17 +213,17 @@ async fn relay(lines: impl AsyncRead + Unpin, name: String, style: Style) {
     let mut lines = BufReader::new(lines).lines();
     while let Ok(Some(line)) = lines.next_line().await {
         // A write fails if the terminal is closed. That also raises a signal, which ends the process.
-        let _ = say(&format!("{style}{name} |{style:#} {line}\n"));
+        let _ = print_text(&format!("{style}{name} |{style:#} {line}\n"));
     }
 }
 
-fn say(text: &str) -> Result<(), Failure> {
+fn print_text(text: &str) -> Result<(), Failure> {
     let mut out = anstream::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(Failure::output)
 }
 
 /// Waits until every node is ready.
-async fn up(nodes: &mut [Running]) -> Result<(), DevError> {
+async fn wait_until_ready(nodes: &mut [RunningNode]) -> Result<(), DevError> {
     let http = reqwest::Client::builder().no_proxy().build().unwrap_or_default();
     let ready = join_all(nodes.iter_mut().map(|node| {
         let url = format!("http://{}/readyz", node.plan.http);
@@ -231,13 +231,13 @@ async fn up(nodes: &mut [Running]) -> Result<(), DevError> {
         async move {
             loop {
                 if let Ok(Some(_)) = node.child.try_wait() {
-                    return Err(DevError::Ended(node.plan.name.clone()));
+                    return Err(DevError::Exited(node.plan.name.clone()));
                 }
                 let asked = http.get(&url).timeout(READY_MAX).send().await;
-                if asked.is_ok_and(|answer| answer.status().is_success()) {
+                if asked.is_ok_and(|response| response.status().is_success()) {
                     return Ok(());
                 }
-                sleep(READY_EVERY).await;
+                sleep(READY_POLL_INTERVAL).await;
             }
         }
     }));
@@ -248,14 +248,14 @@ async fn up(nodes: &mut [Running]) -> Result<(), DevError> {
 }
 
 /// Waits until every node has exited, and reports each one.
-async fn all_end(nodes: &mut [Running]) -> &'static str {
-    let endings = nodes.iter_mut().map(|node| async {
+async fn wait_for_exits(nodes: &mut [RunningNode]) -> &'static str {
+    let exits = nodes.iter_mut().map(|node| async {
         let how = node.child.wait().await;
         (node.plan.clone(), node.style, how, node.arguments.join(" "))
     });
-    let mut endings: FuturesUnordered<_> = endings.collect();
+    let mut exits: FuturesUnordered<_> = exits.collect();
     let program = started_as();
-    while let Some((plan, style, how, arguments)) = endings.next().await {
+    while let Some((plan, style, how, arguments)) = exits.next().await {
         let name = plan.name;
         let back = match plan.directory.join("removed").exists() {
             true => "it was removed from the cluster".into(),
@@ -266,12 +266,12 @@ async fn all_end(nodes: &mut [Running]) -> &'static str {
                 )
             }
         };
-        let _ = say(&format!("{style}{name} |{style:#} {}; {back}\n", ending(how)));
+        let _ = print_text(&format!("{style}{name} |{style:#} {}; {back}\n", describe_exit(how)));
     }
     "all nodes have exited"
 }
 
-fn ending(how: std::io::Result<ExitStatus>) -> String {
+fn describe_exit(how: std::io::Result<ExitStatus>) -> String {
     match how {
         Ok(status) => format!("exited ({status})"),
         Err(error) => format!("exited ({error})"),
@@ -279,27 +279,27 @@ fn ending(how: std::io::Result<ExitStatus>) -> String {
 }
 
 /// Sends SIGTERM to every node, and waits until it has exited.
-async fn end(nodes: Vec<Running>) {
+async fn stop_nodes(nodes: Vec<RunningNode>) {
     join_all(nodes.into_iter().map(|mut node| async move {
         let asked = node.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
         if let Some(process) = asked {
             // Fails if the node has just exited, which is fine.
             let _ = kill_process(process, Signal::TERM);
         }
-        if timeout(STOP_MAX, node.child.wait()).await.is_err() {
-            let _ = say(&format!("{} did not stop in time; killing it\n", node.plan.name));
+        if timeout(STOP_TIMEOUT, node.child.wait()).await.is_err() {
+            let _ = print_text(&format!("{} did not stop in time; killing it\n", node.plan.name));
             let _ = node.child.kill().await;
         }
     }))
     .await;
 }
 
-fn welcome(nodes: &[Running], options: &DevOptions) -> String {
+fn banner(nodes: &[RunningNode], options: &DevOptions) -> String {
     let program = started_as();
     let data = options.data_dir.display();
     let count = if let [_] = nodes { "1 node".into() } else { format!("{} nodes", nodes.len()) };
     let mut text = format!("\nrollcall {} · {count}, data in {data}\n", env!("CARGO_PKG_VERSION"));
-    for Running { plan, style, child, .. } in nodes {
+    for RunningNode { plan, style, child, .. } in nodes {
         let process = child.id().map_or_else(String::new, |id| format!(", process {id}"));
         text.push_str(&format!("  {style}{}{style:#} listening on http://{}{process}\n", plan.name, plan.http));
     }
@@ -339,10 +339,10 @@ mod tests {
     #[test]
     fn a_port_in_use_is_named_with_its_node() {
         let mut plans = plans(&options(2, 0)).unwrap();
-        are_free(&plans).unwrap();
+        check_ports_free(&plans).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         plans[1].peer = listener.local_addr().unwrap().to_string();
-        let said = are_free(&plans).unwrap_err().to_string();
+        let said = check_ports_free(&plans).unwrap_err().to_string();
         assert!(said.contains(&format!("n2 needs {}", plans[1].peer)) && said.contains("--port"), "{said}");
     }
 
@@ -362,7 +362,7 @@ mod tests {
     fn nobody_founds_a_second_cluster_beside_what_is_left_of_the_first() {
         let directory = tempfile::tempdir().unwrap();
         let plans = plans(&DevOptions { nodes: 3, port: 7_700, data_dir: directory.path().into() }).unwrap();
-        let founders = || (0..3).filter(|at| founds(*at, &plans)).collect::<Vec<_>>();
+        let founders = || (0..3).filter(|at| bootstraps(*at, &plans)).collect::<Vec<_>>();
         assert_eq!(founders(), [0], "nothing there yet");
         std::fs::create_dir(&plans[1].directory).unwrap();
         assert_eq!(founders(), [] as [usize; 0], "the first one was removed");

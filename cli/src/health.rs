@@ -9,7 +9,7 @@ use std::{
 };
 
 /// How many entries a replica may lag. Nodes report at different moments, and apply thousands of entries per second.
-const BEHIND_MAX_ENTRIES: u64 = 10_000;
+const LAG_MAX_ENTRIES: u64 = 10_000;
 
 /// The response of `GET /v1/cluster/status`.
 #[derive(Deserialize)]
@@ -117,13 +117,14 @@ impl fmt::Display for Health {
 
 impl ClusterHealth {
     pub(crate) fn health(&self) -> Health {
-        if self.unled() > 0 || self.removed().is_some() || self.refuses_clients() {
+        if self.unavailable_partitions() > 0 || self.removed().is_some() || self.rejects_clients() {
             return Health::Down;
         }
         // Replicas are spread once a node has joined. Until then the others may lack some.
         let is_settled = self.missing().chain(self.joining()).next().is_none();
-        let is_whole = self.healthy && is_settled && self.short_of_replicas() == 0 && self.behind() == 0;
-        if is_whole { Health::Healthy } else { Health::Degraded }
+        let is_healthy =
+            self.healthy && is_settled && self.under_replicated_partitions() == 0 && self.lagging_partitions() == 0;
+        if is_healthy { Health::Healthy } else { Health::Degraded }
     }
 
     /// Whether the loss of one node could cause an outage: there are too few replicas, or only one node accepts clients.
@@ -137,17 +138,17 @@ impl ClusterHealth {
     }
 
     /// What is wrong, and what to do about it: one sentence each.
-    pub(crate) fn troubles(&self) -> Vec<String> {
+    pub(crate) fn problems(&self) -> Vec<String> {
         if let Some(NodeHealth { name, .. }) = self.removed() {
             return vec![format!(
                 "{name} was removed from the cluster and receives no updates: stop it, and query another node \
                  with --url"
             )];
         }
-        let mut troubles = Vec::new();
-        let unled = self.unled();
+        let mut problems = Vec::new();
+        let unavailable_partitions = self.unavailable_partitions();
         if self.nodes_up.is_none() {
-            troubles.push(match unled {
+            problems.push(match unavailable_partitions {
                 0 => "the placement group has no leader: until one is elected, nodes cannot join or be replaced, and \
                  replicas cannot move"
                     .into(),
@@ -156,8 +157,8 @@ impl ClusterHealth {
                     .into(),
             });
         }
-        if self.refuses_clients() {
-            troubles
+        if self.rejects_clients() {
+            problems
                 .push("all remaining nodes are drained and reject new clients: restart one to end its drain".into());
         }
         let missing: Vec<&str> = self.missing().map(|node| node.name.as_str()).collect();
@@ -171,27 +172,27 @@ impl ClusterHealth {
                 }
                 _ => String::new(),
             };
-            troubles.push(format!("unreachable: {names}. Start any stopped nodes{or}"));
+            problems.push(format!("unreachable: {names}. Start any stopped nodes{or}"));
         }
-        if unled > 0 && self.nodes_up.is_some() {
-            troubles.push(format!(
-                "unavailable partitions: {unled}. They recover once a majority of their replicas is running; if \
+        if unavailable_partitions > 0 && self.nodes_up.is_some() {
+            problems.push(format!(
+                "unavailable partitions: {unavailable_partitions}. They recover once a majority of their replicas is running; if \
                  those are permanently lost, see `rollcall repair --help`"
             ));
         }
         let joining: Vec<&str> = self.joining().map(|node| node.name.as_str()).collect();
         if !joining.is_empty() {
-            troubles.push(format!("joining: {}. Replicas are rebalanced automatically", joining.join(", ")));
+            problems.push(format!("joining: {}. Replicas are rebalanced automatically", joining.join(", ")));
         }
-        let short = self.short_of_replicas();
+        let short = self.under_replicated_partitions();
         if short > 0 {
-            troubles.push(format!("under-replicated partitions: {short}. Replicas are rebuilt automatically"));
+            problems.push(format!("under-replicated partitions: {short}. Replicas are rebuilt automatically"));
         }
-        let behind = self.behind();
-        if behind > 0 {
-            troubles.push(format!("partitions with a replica that is catching up: {behind}"));
+        let lagging_partitions = self.lagging_partitions();
+        if lagging_partitions > 0 {
+            problems.push(format!("partitions with a replica that is catching up: {lagging_partitions}"));
         }
-        troubles
+        problems
     }
 
     /// Whether a group has no quorum without the missing nodes. `rollcall remove` cannot finish then.
@@ -205,8 +206,8 @@ impl ClusterHealth {
             let missing = built().filter(is_missing).count();
             !partition.healthy && missing > 0 && missing * 2 >= built().count()
         };
-        let is_unled = self.nodes_up.is_none() && self.missing().count() * 2 >= self.nodes.len();
-        is_unled || self.partitions.iter().any(lacks_quorum)
+        let is_leaderless = self.nodes_up.is_none() && self.missing().count() * 2 >= self.nodes.len();
+        is_leaderless || self.partitions.iter().any(lacks_quorum)
     }
 
     /// The command that declares all missing nodes lost.
@@ -216,15 +217,15 @@ impl ClusterHealth {
     }
 
     /// The zones whose loss would make partitions unavailable, each with the number of partitions.
-    pub(crate) fn weak_zones(&self) -> Vec<(&str, usize)> {
+    pub(crate) fn critical_zones(&self) -> Vec<(&str, usize)> {
         let zone_of = |name: &str| self.node(name).and_then(|node| node.zone.as_deref());
         let zones: BTreeSet<&str> = self.nodes.iter().filter_map(|node| node.zone.as_deref()).collect();
         let stopped = |zone: &str| {
-            let leans = |partition: &&PartitionHealth| {
+            let has_majority_there = |partition: &&PartitionHealth| {
                 let there = partition.replicas.iter().filter(|name| zone_of(name) == Some(zone)).count();
                 there * 2 > partition.replicas.len()
             };
-            self.partitions.iter().filter(leans).count()
+            self.partitions.iter().filter(has_majority_there).count()
         };
         zones.into_iter().map(|zone| (zone, stopped(zone))).filter(|(_, stopped)| *stopped > 0).collect()
     }
@@ -246,12 +247,12 @@ impl ClusterHealth {
     }
 
     /// Whether a failover may be in progress: the cluster has a quorum, but some partitions have no leader.
-    pub(crate) fn hands_over(&self) -> bool {
-        self.nodes_up.is_some() && self.unled() > 0
+    pub(crate) fn is_failing_over(&self) -> bool {
+        self.nodes_up.is_some() && self.unavailable_partitions() > 0
     }
 
     /// Whether no node accepts new clients, because all running nodes are drained.
-    fn refuses_clients(&self) -> bool {
+    fn rejects_clients(&self) -> bool {
         self.nodes.iter().any(is_drained)
             && !self.nodes.iter().any(|node| matches!(node.state.as_str(), "up" | "joining"))
     }
@@ -267,23 +268,23 @@ impl ClusterHealth {
     }
 
     /// How many partitions cannot serve their users.
-    fn unled(&self) -> usize {
+    fn unavailable_partitions(&self) -> usize {
         self.partitions.iter().filter(|partition| !partition.healthy).count()
     }
 
     /// How many partitions have a replica that lags too far behind the commit index to replace another one immediately.
-    fn behind(&self) -> usize {
-        let is_behind = |partition: &&PartitionHealth| {
+    fn lagging_partitions(&self) -> usize {
+        let is_lagging = |partition: &&PartitionHealth| {
             let applied = |node: &String| partition.applied.get(node).copied().flatten();
             partition.committed.is_some_and(|end| {
-                partition.replicas.iter().filter_map(applied).any(|applied| applied + BEHIND_MAX_ENTRIES < end)
+                partition.replicas.iter().filter_map(applied).any(|applied| applied + LAG_MAX_ENTRIES < end)
             })
         };
-        self.partitions.iter().filter(is_behind).count()
+        self.partitions.iter().filter(is_lagging).count()
     }
 
     /// How many partitions have fewer replicas than they should. One that is still being built has no vote, and may lack anything.
-    fn short_of_replicas(&self) -> usize {
+    fn under_replicated_partitions(&self) -> usize {
         let wanted = self.ring.replication as usize;
         let is_built = |partition: &PartitionHealth, node: &String| {
             !self.moves.iter().any(|of| of.partition == partition.id && of.to.as_ref() == Some(node))
@@ -321,12 +322,12 @@ pub(crate) mod tests {
     #[test]
     fn three_words_say_how_it_is() {
         let whole = cluster(|_| {});
-        assert_eq!((whole.health(), whole.has_no_spare(), whole.troubles()), (Health::Healthy, false, Vec::new()));
+        assert_eq!((whole.health(), whole.has_no_spare(), whole.problems()), (Health::Healthy, false, Vec::new()));
         let missing = cluster(|status| status["nodes"][1]["state"] = "unreachable".into());
         assert_eq!(missing.health(), Health::Degraded);
-        assert!(missing.troubles()[0].contains("`rollcall remove n2`"), "{:?}", missing.troubles());
+        assert!(missing.problems()[0].contains("`rollcall remove n2`"), "{:?}", missing.problems());
         let joining = cluster(|status| status["nodes"][2]["state"] = "joining".into());
-        assert_eq!((joining.health(), joining.troubles().len()), (Health::Degraded, 1));
+        assert_eq!((joining.health(), joining.problems().len()), (Health::Degraded, 1));
         let short = cluster(|status| status["partitions"][0]["replicas"] = json!(["n1", "n2"]));
         assert_eq!(short.health(), Health::Degraded);
         let building = |replicas: Value| {
@@ -342,25 +343,25 @@ pub(crate) mod tests {
             status["partitions"][0]["committed"] = 20_000.into();
             status["partitions"][0]["applied"] = json!({"n1": 20_000, "n2": 19_000, "n3": 500});
         });
-        assert_eq!((late.health(), late.troubles().len()), (Health::Degraded, 1));
+        assert_eq!((late.health(), late.problems().len()), (Health::Degraded, 1));
         let stopped = cluster(|status| {
             status["healthy"] = false.into();
             status["partitions"][0]["healthy"] = false.into();
         });
-        assert_eq!((stopped.health(), stopped.troubles().len()), (Health::Down, 1));
+        assert_eq!((stopped.health(), stopped.problems().len()), (Health::Down, 1));
         let removed = cluster(|status| {
             status["nodes_up"] = Value::Null;
             status["nodes"][0]["state"] = "unknown".into();
             status["nodes"][2]["state"] = "removed".into();
             status["partitions"][0]["healthy"] = false.into();
         });
-        let troubles = removed.troubles();
-        assert!(troubles.len() == 1 && troubles[0].contains("n3 was removed"), "{troubles:?}");
+        let problems = removed.problems();
+        assert!(problems.len() == 1 && problems[0].contains("n3 was removed"), "{problems:?}");
         let unplaced = cluster(|status| {
             status["healthy"] = false.into();
             status["nodes_up"] = Value::Null;
         });
-        assert_eq!((unplaced.health(), unplaced.troubles().len()), (Health::Degraded, 1));
+        assert_eq!((unplaced.health(), unplaced.problems().len()), (Health::Degraded, 1));
     }
 
     #[test]
@@ -372,8 +373,8 @@ pub(crate) mod tests {
             })
         };
         assert!(!without(&[1]).needs_repair());
-        let troubles = without(&[1, 2]).troubles();
-        assert!(troubles[0].contains("`rollcall repair --lost n2,n3`"), "{troubles:?}");
+        let problems = without(&[1, 2]).problems();
+        assert!(problems[0].contains("`rollcall repair --lost n2,n3`"), "{problems:?}");
     }
 
     #[test]
@@ -387,23 +388,23 @@ pub(crate) mod tests {
     fn a_zone_that_must_not_be_lost_is_named() {
         let in_zones =
             |zones: [&str; 3]| cluster(|status| (0..3).for_each(|at| status["nodes"][at]["zone"] = zones[at].into()));
-        assert_eq!(in_zones(["a", "b", "c"]).weak_zones(), []);
-        assert_eq!(in_zones(["a", "b", "a"]).weak_zones(), [("a", 1)]);
-        assert_eq!(cluster(|_| {}).weak_zones(), []);
+        assert_eq!(in_zones(["a", "b", "c"]).critical_zones(), []);
+        assert_eq!(in_zones(["a", "b", "a"]).critical_zones(), [("a", 1)]);
+        assert_eq!(cluster(|_| {}).critical_zones(), []);
         let leaning = cluster(|status| {
             let node = |name: &str, zone: &str| json!({"name": name, "zone": zone, "state": "up"});
             let partition = |id: u32, replicas: [&str; 3]| json!({"id": id, "replicas": replicas, "healthy": true});
             status["nodes"] = json!([node("n1", "a"), node("n2", "a"), node("n3", "b"), node("n4", "b")]);
             status["partitions"] = json!([partition(0, ["n1", "n2", "n3"]), partition(1, ["n1", "n3", "n4"])]);
         });
-        assert_eq!(leaning.weak_zones(), [("a", 1), ("b", 1)], "each of them must not be lost");
+        assert_eq!(leaning.critical_zones(), [("a", 1), ("b", 1)], "each of them must not be lost");
     }
 
     #[test]
     fn a_drained_node_is_not_missed_and_one_alone_has_no_spare() {
         assert_eq!(cluster(|status| status["nodes"][2]["state"] = "drained".into()).health(), Health::Healthy);
         let all = cluster(|status| (0..3).for_each(|at| status["nodes"][at]["state"] = "drained".into()));
-        assert_eq!((all.health(), all.troubles().len()), (Health::Down, 1), "nobody takes new clients");
+        assert_eq!((all.health(), all.problems().len()), (Health::Down, 1), "nobody takes new clients");
         let alone = cluster(|status| {
             status["ring"]["replication"] = 1.into();
             status["partitions"][0]["replicas"] = json!(["n1"]);

@@ -10,11 +10,11 @@ mod bench;
 mod client;
 mod command_line;
 mod connect;
+mod decommission;
 mod dev;
 mod failure;
 mod health;
 mod latency;
-mod leaving;
 mod manual;
 mod open_files;
 mod repair;
@@ -27,7 +27,7 @@ mod token;
 mod watch;
 
 use clap::Parser as _;
-use client::Advise as _;
+use client::WithHint as _;
 use command_line::{Command, CommandLine};
 use connect::note;
 use failure::{FAILED, Failure};
@@ -53,13 +53,13 @@ fails!(backup::FileError, connect::ConnectError, dev::DevError, replay::ReplayEr
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
-        Self::failed(error.advised())
+        Self::failed(error.with_hint())
     }
 }
 
 impl From<SocketError> for Failure {
     fn from(error: SocketError) -> Self {
-        Self::failed(error.advised())
+        Self::failed(error.with_hint())
     }
 }
 
@@ -72,8 +72,8 @@ impl From<token::MintError> for Failure {
 impl From<ServeCommandError> for Failure {
     fn from(error: ServeCommandError) -> Self {
         let failure = if error.is_configuration() { Self::usage(&error) } else { Self::failed(&error) };
-        let is_said = matches!(error, ServeCommandError::Logged(_));
-        Self { message: failure.message.filter(|_| !is_said), ..failure }
+        let is_reported = matches!(error, ServeCommandError::Logged(_));
+        Self { message: failure.message.filter(|_| !is_reported), ..failure }
     }
 }
 
@@ -107,20 +107,20 @@ pub fn run() -> ExitCode {
             signing::note_packaged(options.serve.config.as_deref());
             configuration::print(&options).map_err(Failure::from)
         }
-        Some(Command::Status(options)) => wait_for(status::run(&options)),
-        Some(Command::Drain(options)) => wait_for(leaving::drain(&options)),
-        Some(Command::Remove(options)) => wait_for(leaving::remove(&options)),
-        Some(Command::Connect(options)) => wait_for(connect::run(&options)),
-        Some(Command::Dev(options)) => wait_for(dev::run(&options)),
-        Some(Command::Repair(options)) => wait_for(repair::run(&options)),
+        Some(Command::Status(options)) => run_async(status::run(&options)),
+        Some(Command::Drain(options)) => run_async(decommission::drain(&options)),
+        Some(Command::Remove(options)) => run_async(decommission::remove(&options)),
+        Some(Command::Connect(options)) => run_async(connect::run(&options)),
+        Some(Command::Dev(options)) => run_async(dev::run(&options)),
+        Some(Command::Repair(options)) => run_async(repair::run(&options)),
         Some(Command::Recover(options)) => recover::run(&options).map_err(Failure::from),
-        Some(Command::Backup(options)) => wait_for(backup::back_up(&options)),
+        Some(Command::Backup(options)) => run_async(backup::back_up(&options)),
         Some(Command::Completions(options)) => manual::complete(&options),
         Some(Command::Manual(options)) => manual::write(&options),
-        Some(Command::Restore(options)) => wait_for(backup::restore(&options)),
-        Some(Command::Watch(options)) => wait_for(watch::run(&options)),
-        Some(Command::Replay(options)) => wait_for(replay::run(&options)).and_then(faultless),
-        Some(Command::Bench(options)) => wait_for(bench::run(&options)).and_then(faultless),
+        Some(Command::Restore(options)) => run_async(backup::restore(&options)),
+        Some(Command::Watch(options)) => run_async(watch::run(&options)),
+        Some(Command::Replay(options)) => run_async(replay::run(&options)).and_then(verdict_to_result),
+        Some(Command::Bench(options)) => run_async(bench::run(&options)).and_then(verdict_to_result),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -134,12 +134,12 @@ pub fn run() -> ExitCode {
 }
 
 /// Turns the verdict of a replay or a benchmark into an outcome. A fault needs no message here: the report names it.
-fn faultless(found_none: bool) -> Result<(), Failure> {
-    if found_none { Ok(()) } else { Err(Failure { code: FAILED, message: None }) }
+fn verdict_to_result(passed: bool) -> Result<(), Failure> {
+    if passed { Ok(()) } else { Err(Failure { code: FAILED, message: None }) }
 }
 
 /// Runs a command on its own runtime.
-fn wait_for<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+fn run_async<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(Failure::failed)?;
     let outcome = runtime.block_on(command);
     // Doesn't wait for blocking tasks, such as a slow name lookup.

@@ -4,11 +4,11 @@
 //! command can be interrupted and run again.
 
 use super::{
-    client::{self, Advise as _, Credentials},
+    client::{self, Credentials, WithHint as _},
     command_line::RepairOptions,
     connect::note,
+    decommission::is_transient_error,
     failure::Failure,
-    leaving::is_passing,
     stop,
 };
 use rollcall_client::{Client, ClientError};
@@ -22,9 +22,9 @@ use tokio::time::{Instant, sleep};
 
 const PATH: &str = "/v1/cluster/repair";
 /// The pause between two requests.
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long requests may fail before the command gives up: enough for an election or the restart of a survivor.
-const FAILING_MAX: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 const RESUME: &str = "The repair is not finished. Run the same command again, against any survivor";
 
 /// The response of `POST /v1/cluster/repair`.
@@ -66,7 +66,7 @@ pub(crate) async fn run(options: &RepairOptions) -> Result<(), Failure> {
     }
     tokio::select! {
         finished = finish(&client, &lost) => finished?,
-        () = stop::signalled() => return Err(Failure::failed(RESUME)),
+        () = stop::signaled() => return Err(Failure::failed(RESUME)),
     }
     print(&format!(
         "Repaired. Fenced and removed: {names}. Replicas may still be rebuilding.\n\
@@ -92,13 +92,14 @@ async fn finish(client: &Client, lost: &[&str]) -> Result<(), Failure> {
                 }
             }
             Err(error) => {
-                let is_transient = is_passing(&error) || matches!(error, ClientError::Refused { status: 409, .. });
-                if !is_transient || succeeded_at.elapsed() >= FAILING_MAX {
-                    return Err(Failure::failed(format!("{}\n{RESUME}", error.advised())));
+                let is_transient =
+                    is_transient_error(&error) || matches!(error, ClientError::Refused { status: 409, .. });
+                if !is_transient || succeeded_at.elapsed() >= RETRY_TIMEOUT {
+                    return Err(Failure::failed(format!("{}\n{RESUME}", error.with_hint())));
                 }
             }
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

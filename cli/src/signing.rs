@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 const DEFAULT_DATA_DIR: &str = "rollcall-data";
 
 /// The settings of a node that was installed as a package.
-const PACKAGED: &str = "/etc/rollcall/rollcall.toml";
+const PACKAGED_CONFIG: &str = "/etc/rollcall/rollcall.toml";
 
 /// Warns that the packaged configuration file is not read if `given` is `None`: `serve` reads only the file that it is given.
 pub(crate) fn note_packaged(given: Option<&Path>) {
-    if given.is_none() && Path::new(PACKAGED).exists() {
-        note(&format!("{PACKAGED} is not read by default: pass it with --config"));
+    if given.is_none() && Path::new(PACKAGED_CONFIG).exists() {
+        note(&format!("{PACKAGED_CONFIG} is not read by default: pass it with --config"));
     }
 }
 
@@ -36,17 +36,17 @@ pub(crate) enum SigningError {
     #[error("cannot read key file {}: {source}", file.display())]
     Unreadable { file: PathBuf, source: std::io::Error },
     #[error("the key in {} is too short: {bytes} bytes, but the minimum is {HMAC_MIN_BYTES}", file.display())]
-    Short { file: PathBuf, bytes: usize },
+    TooShort { file: PathBuf, bytes: usize },
     #[error(
         "cannot sign tokens with the public keys in auth.keys ({kids}): pass a token with --token JWT or \
          ROLLCALL_TOKEN, or set auth.key_file on the nodes to a key for the CLI"
     )]
-    Foreign { kids: String },
+    PublicKeysOnly { kids: String },
     #[error(
         "no signing key in auth.keys may grant the scope {scope:?}: add it to the `scopes` of a key, set \
          auth.key_file on the nodes to a key for the CLI, or pass a token with --token JWT or ROLLCALL_TOKEN"
     )]
-    Narrow { scope: String },
+    InsufficientScope { scope: String },
     #[error(transparent)]
     Settings(#[from] LoadError),
 }
@@ -64,8 +64,8 @@ pub(crate) struct Signer {
     /// The name under which the server knows the key.
     pub(crate) kid: String,
     pub(crate) secret: Vec<u8>,
-    /// The widest scope that the key may grant, as a [`width`].
-    widest: u8,
+    /// The widest scope that the key may grant, as a [`scope_rank`].
+    max_scope_rank: u8,
 }
 
 /// The keys to sign with, and what else the server requires of tokens, as far as its settings are known here.
@@ -92,7 +92,7 @@ impl Signing {
         let signers = match (&options.auth_key, &auth.key_file) {
             (Some(file), _) => vec![named(file, &auth)?],
             (None, Some(file)) => vec![local(file).map_err(|error| error.named_by("auth.key_file"))?],
-            (None, None) if auth.keys.is_empty() => vec![made(&data_dir)?],
+            (None, None) if auth.keys.is_empty() => vec![generated_key(&data_dir)?],
             (None, None) => configured(&auth)?,
         };
         Ok(Self { signers, issuer: auth.issuer, audience: auth.audience })
@@ -100,9 +100,9 @@ impl Signing {
 
     /// The key that signs for `scope`, a list of words separated by spaces.
     pub(crate) fn signer(&self, scope: &str) -> Result<&Signer, SigningError> {
-        let asked = scope.split(' ').map(width).max().unwrap_or_default();
-        let fits = self.signers.iter().find(|signer| signer.widest >= asked);
-        fits.ok_or_else(|| SigningError::Narrow { scope: scope.to_owned() })
+        let requested = scope.split(' ').map(scope_rank).max().unwrap_or_default();
+        let fits = self.signers.iter().find(|signer| signer.max_scope_rank >= requested);
+        fits.ok_or_else(|| SigningError::InsufficientScope { scope: scope.to_owned() })
     }
 }
 
@@ -117,11 +117,11 @@ pub(crate) fn rooms_limit(options: &SigningOptions) -> u32 {
 /// The settings of the installed node, unless the options or a node in this directory say where the key is.
 fn packaged(options: &SigningOptions) -> Option<&'static Path> {
     let is_here = options.auth_key.is_some() || Path::new(DEFAULT_DATA_DIR).join("auth.key").exists();
-    Some(Path::new(PACKAGED)).filter(|file| !is_here && file.exists())
+    Some(Path::new(PACKAGED_CONFIG)).filter(|file| !is_here && file.exists())
 }
 
 /// The rank of a scope. A wider scope includes the narrower ones.
-fn width(scope: &str) -> u8 {
+fn scope_rank(scope: &str) -> u8 {
     match scope {
         "admin" => 2,
         "service" => 1,
@@ -129,22 +129,22 @@ fn width(scope: &str) -> u8 {
     }
 }
 
-fn widest(scopes: &[Scope]) -> u8 {
-    let widths = scopes.iter().map(|scope| match scope {
+fn max_scope_rank(scopes: &[Scope]) -> u8 {
+    let ranks = scopes.iter().map(|scope| match scope {
         Scope::User => 0,
         Scope::Service => 1,
         Scope::Admin => 2,
     });
-    widths.max().unwrap_or_default()
+    ranks.max().unwrap_or_default()
 }
 
 /// The key for local commands, which a node generates or `auth.key_file` names. It may grant every scope.
 fn local(file: &Path) -> Result<Signer, SigningError> {
-    Ok(Signer { kid: LOCAL_KID.into(), secret: read(file)?, widest: widest(&[Scope::Admin]) })
+    Ok(Signer { kid: LOCAL_KID.into(), secret: read(file)?, max_scope_rank: max_scope_rank(&[Scope::Admin]) })
 }
 
 /// The key that a node generated: in the configured data directory, or else in the default one below the current directory.
-fn made(data_dir: &Path) -> Result<Signer, SigningError> {
+fn generated_key(data_dir: &Path) -> Result<Signer, SigningError> {
     let [file, here] = [data_dir, Path::new(DEFAULT_DATA_DIR)].map(|directory| directory.join("auth.key"));
     local(if !file.exists() && here.exists() { &here } else { &file })
 }
@@ -156,9 +156,9 @@ fn named(file: &Path, auth: &Auth) -> Result<Signer, SigningError> {
     let same = |key: &&AuthKey| std::fs::read(&key.file).is_ok_and(|content| secret_in(&content) == given.secret);
     match auth.keys.iter().find(same) {
         Some(key) if key.algorithm == Algorithm::HS256 => {
-            Ok(Signer { kid: key.kid.clone(), widest: widest(&key.scopes), ..given })
+            Ok(Signer { kid: key.kid.clone(), max_scope_rank: max_scope_rank(&key.scopes), ..given })
         }
-        Some(key) => Err(SigningError::Foreign { kids: key.kid.clone() }),
+        Some(key) => Err(SigningError::PublicKeysOnly { kids: key.kid.clone() }),
         None => Ok(given),
     }
 }
@@ -169,11 +169,11 @@ fn configured(auth: &Auth) -> Result<Vec<Signer>, SigningError> {
     keys.sort_by_key(|key| !key.default);
     if keys.is_empty() {
         let kids: Vec<&str> = auth.keys.iter().map(|key| key.kid.as_str()).collect();
-        return Err(SigningError::Foreign { kids: kids.join(", ") });
+        return Err(SigningError::PublicKeysOnly { kids: kids.join(", ") });
     }
     let signer = |key: &AuthKey| {
         let secret = read(&key.file).map_err(|error| error.named_by("auth.keys"))?;
-        Ok(Signer { kid: key.kid.clone(), secret, widest: widest(&key.scopes) })
+        Ok(Signer { kid: key.kid.clone(), secret, max_scope_rank: max_scope_rank(&key.scopes) })
     };
     keys.into_iter().map(signer).collect()
 }
@@ -185,7 +185,7 @@ fn read(file: &Path) -> Result<Vec<u8>, SigningError> {
     })?;
     let secret = secret_in(&content);
     if secret.len() < HMAC_MIN_BYTES {
-        return Err(SigningError::Short { file: file.into(), bytes: secret.len() });
+        return Err(SigningError::TooShort { file: file.into(), bytes: secret.len() });
     }
     Ok(secret)
 }
@@ -260,7 +260,7 @@ mod tests {
         let missing = folder.signing("", Some("gone")).err().unwrap().to_string();
         assert!(missing.contains("--auth-key") && missing.contains("--config"), "{missing}");
         std::fs::write(folder.at("short"), "short\n").unwrap();
-        assert!(matches!(folder.signing("", Some("short")), Err(SigningError::Short { bytes: 5, .. })));
+        assert!(matches!(folder.signing("", Some("short")), Err(SigningError::TooShort { bytes: 5, .. })));
     }
 
     #[test]

@@ -3,12 +3,12 @@
 //! Owns the columns. A value that the server does not know is shown as `?`, never as a zero.
 
 use super::{
-    client::{self, Advise as _, Credentials},
+    client::{self, Credentials, WithHint as _},
     command_line::StatusOptions,
     connect::note,
+    decommission::is_transient_error,
     failure::{FAILED, Failure},
     health::{ClusterHealth, Health, PartitionHealth, Warning},
-    leaving::is_passing,
     stop,
 };
 use anstyle::{AnsiColor, Style};
@@ -21,13 +21,13 @@ use std::{
 use tokio::time::{Instant, sleep, timeout};
 
 /// The request timeout. The server waits at most two seconds for the other nodes.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often `--watch` polls the server.
-const REPEAT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to wait for a failover before reporting partitions without a leader as down.
-const HAND_OVER_MAX: Duration = Duration::from_secs(2);
+const FAILOVER_WAIT: Duration = Duration::from_secs(2);
 /// How often the status is read meanwhile.
-const HAND_OVER_LOOK: Duration = Duration::from_millis(200);
+const FAILOVER_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Clears a terminal and moves to its first line.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
@@ -36,33 +36,33 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
     let credentials = Credentials::of(&options.client)?;
     let client = Client::new(server, credentials.admin_tokens())?;
-    let deadline = options.wait.map(|patience| Instant::now() + patience);
-    let mut unled_since = None;
+    let deadline = options.wait.map(|wait_max| Instant::now() + wait_max);
+    let mut leaderless_since = None;
     loop {
         let ends = deadline.is_none_or(|deadline| Instant::now() >= deadline);
-        let answer = tokio::select! {
-            answer = timeout(ANSWER_MAX, client.get("/v1/cluster/status")) => answer,
-            () = stop::signalled() => return options.stopped(),
+        let response = tokio::select! {
+            response = timeout(REQUEST_TIMEOUT, client.get("/v1/cluster/status")) => response,
+            () = stop::signaled() => return options.stopped(),
         };
-        let Ok(answer) = answer else {
-            let silent = format!(
+        let Ok(response) = response else {
+            let timed_out = format!(
                 "request to {} timed out: the node is hung, or this is not its HTTP address. Query another node \
                  with --url",
                 options.client.url
             );
             if ends && !options.watch {
-                return Err(Failure::failed(silent));
+                return Err(Failure::failed(timed_out));
             }
-            note(&silent);
+            note(&timed_out);
             continue;
         };
-        match answer {
+        match response {
             Ok(text) => {
                 let cluster: ClusterHealth = client.read(&text)?;
-                if !cluster.hands_over() {
-                    unled_since = None;
-                } else if unled_since.get_or_insert_with(Instant::now).elapsed() < HAND_OVER_MAX {
-                    sleep(HAND_OVER_LOOK).await;
+                if !cluster.is_failing_over() {
+                    leaderless_since = None;
+                } else if leaderless_since.get_or_insert_with(Instant::now).elapsed() < FAILOVER_WAIT {
+                    sleep(FAILOVER_POLL_INTERVAL).await;
                     continue;
                 }
                 if ends || cluster.health() == Health::Healthy {
@@ -74,13 +74,13 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
             }
             Err(error @ ClientError::Token(_)) => return Err(error.into()),
             // `--watch` continues: its user may be waiting for exactly this node to come back.
-            Err(error) if options.watch => note(&error.advised()),
-            Err(error) if ends || !is_passing(&error) => return Err(error.into()),
+            Err(error) if options.watch => note(&error.with_hint()),
+            Err(error) if ends || !is_transient_error(&error) => return Err(error.into()),
             Err(_) => {}
         }
         tokio::select! {
-            () = stop::signalled() => return options.stopped(),
-            () = sleep(REPEAT) => {}
+            () = stop::signaled() => return options.stopped(),
+            () = sleep(POLL_INTERVAL) => {}
         }
     }
 }
@@ -101,8 +101,12 @@ impl StatusOptions {
 
     /// With `--check` or `--wait`, the exit code reports the cluster's health.
     fn verdict(&self, health: Health) -> Result<(), Failure> {
-        let says_so = self.check || self.wait.is_some();
-        if says_so && health != Health::Healthy { Err(Failure { code: health.code(), message: None }) } else { Ok(()) }
+        let reports_health = self.check || self.wait.is_some();
+        if reports_health && health != Health::Healthy {
+            Err(Failure { code: health.code(), message: None })
+        } else {
+            Ok(())
+        }
     }
 }
 
@@ -117,42 +121,42 @@ fn print(options: &StatusOptions, text: &str, cluster: &ClusterHealth) -> Result
 }
 
 /// The server's response with a `health` field added. Its own `healthy` field covers only the leaders of partitions.
-fn with_health(answer: &str, health: Health) -> String {
-    let fields = answer.trim_end().strip_suffix('}');
-    fields.map_or_else(|| answer.to_owned(), |fields| format!("{fields},\"health\":\"{health}\"}}"))
+fn with_health(response: &str, health: Health) -> String {
+    let fields = response.trim_end().strip_suffix('}');
+    fields.map_or_else(|| response.to_owned(), |fields| format!("{fields},\"health\":\"{health}\"}}"))
 }
 
 /// The colors of a good state, a change in progress, and a bad state.
-const WELL: Style = AnsiColor::Green.on_default();
-const UNDER_WAY: Style = AnsiColor::Yellow.on_default();
-const ILL: Style = AnsiColor::Red.on_default().bold();
+const GOOD: Style = AnsiColor::Green.on_default();
+const IN_PROGRESS: Style = AnsiColor::Yellow.on_default();
+const BAD: Style = AnsiColor::Red.on_default().bold();
 
-fn of_state(state: &str) -> Style {
+fn state_style(state: &str) -> Style {
     match state {
-        "up" => WELL,
-        "joining" | "draining" | "drained" => UNDER_WAY,
-        _ => ILL,
+        "up" => GOOD,
+        "joining" | "draining" | "drained" => IN_PROGRESS,
+        _ => BAD,
     }
 }
 
 fn table(cluster: &ClusterHealth) -> String {
     let health = cluster.health();
     let style = match health {
-        Health::Healthy => WELL,
-        Health::Degraded => UNDER_WAY,
-        Health::Down => ILL,
+        Health::Healthy => GOOD,
+        Health::Degraded => IN_PROGRESS,
+        Health::Down => BAD,
     };
     let spare = if cluster.has_no_spare() { ", no spare" } else { "" };
-    let up = known(cluster.nodes_up);
+    let up = or_unknown(cluster.nodes_up);
     let ring = &cluster.ring;
     let mut text = format!(
         "cluster {} {style}{health}{style:#}, {up} of {} nodes up{spare}, {} partitions, replication {}, epoch {}, version {}\n",
         cluster.cluster_id, cluster.nodes_total, ring.partitions, ring.replication, ring.epoch, cluster.version
     );
-    for trouble in cluster.troubles() {
-        let _ = writeln!(text, "{style}-{style:#} {trouble}"); // writing to a string cannot fail
+    for problem in cluster.problems() {
+        let _ = writeln!(text, "{style}-{style:#} {problem}"); // writing to a string cannot fail
     }
-    for (zone, stopped) in cluster.weak_zones() {
+    for (zone, stopped) in cluster.critical_zones() {
         let _ = writeln!(
             text,
             "- losing zone {zone} would make {stopped} of the partitions unavailable. Spread the nodes over three zones"
@@ -167,7 +171,7 @@ fn table(cluster: &ClusterHealth) -> String {
         );
     }
     for Warning { code, detail, nodes } in &cluster.warnings {
-        let _ = writeln!(text, "{UNDER_WAY}warning{UNDER_WAY:#} {code} ({}): {detail}", nodes.join(", "));
+        let _ = writeln!(text, "{IN_PROGRESS}warning{IN_PROGRESS:#} {code} ({}): {detail}", nodes.join(", "));
     }
     let mut rows = vec![(
         Style::new().dimmed(),
@@ -180,52 +184,59 @@ fn table(cluster: &ClusterHealth) -> String {
             n.state.clone(),
             n.zone.clone().unwrap_or_else(|| "-".into()),
             n.http.clone().unwrap_or_else(|| "?".into()),
-            n.uptime_s.map_or_else(|| "?".into(), span),
-            known(n.sessions),
-            known(n.connections),
-            known(n.user_actors),
-            known(n.partitions_led),
-            known(n.partitions_held),
-            known(n.rss_bytes.map(|b| b / 1_048_576)),
+            n.uptime_s.map_or_else(|| "?".into(), format_duration),
+            or_unknown(n.sessions),
+            or_unknown(n.connections),
+            or_unknown(n.user_actors),
+            or_unknown(n.partitions_led),
+            or_unknown(n.partitions_held),
+            or_unknown(n.rss_bytes.map(|b| b / 1_048_576)),
         ];
-        (of_state(&n.state), cells)
+        (state_style(&n.state), cells)
     }));
     columns(&mut text, &rows);
-    unhealthy(&mut text, cluster);
-    under_way(&mut text, cluster);
+    write_unhealthy_partitions(&mut text, cluster);
+    write_moves(&mut text, cluster);
     let sum = |of: fn(&PartitionHealth) -> Option<u64>| cluster.partitions.iter().map(of).sum::<Option<u64>>();
-    let (users, online) = (known(sum(|p| p.users)), known(sum(|p| p.online)));
+    let (users, online) = (or_unknown(sum(|p| p.users)), or_unknown(sum(|p| p.online)));
     let _ = write!(text, "{users} users, {online} online"); // writing to a string cannot fail
     text
 }
 
 /// Lists the unhealthy partitions, one per line.
-fn unhealthy(text: &mut String, cluster: &ClusterHealth) {
+fn write_unhealthy_partitions(text: &mut String, cluster: &ClusterHealth) {
     let mut rows =
         vec![(Style::new().dimmed(), ["partition", "leader", "term", "replicas", "users", "online"].map(String::from))];
     let down: Vec<&PartitionHealth> = cluster.partitions.iter().filter(|p| !p.healthy || p.leader.is_none()).collect();
     if down.len() > 1 && down.len() == cluster.partitions.len() {
-        let _ = writeln!(text, "{ILL}down:{ILL:#} all {} partitions", down.len());
+        let _ = writeln!(text, "{BAD}down:{BAD:#} all {} partitions", down.len());
         return;
     }
     rows.extend(down.into_iter().map(|p| {
         let leader = p.leader.clone().unwrap_or_else(|| "?".into());
-        let cells = [p.id.to_string(), leader, known(p.term), p.replicas.join(" "), known(p.users), known(p.online)];
-        (ILL, cells)
+        let cells = [
+            p.id.to_string(),
+            leader,
+            or_unknown(p.term),
+            p.replicas.join(" "),
+            or_unknown(p.users),
+            or_unknown(p.online),
+        ];
+        (BAD, cells)
     }));
     if rows.len() > 1 {
-        let _ = writeln!(text, "{ILL}down:{ILL:#}");
+        let _ = writeln!(text, "{BAD}down:{BAD:#}");
         columns(text, &rows);
     }
 }
 
 /// Lists the replica moves, one per line.
-fn under_way(text: &mut String, cluster: &ClusterHealth) {
+fn write_moves(text: &mut String, cluster: &ClusterHealth) {
     let mut rows = vec![(Style::new().dimmed(), ["move", "from", "to", "state", "done"].map(String::from))];
     let name = |node: &Option<String>| node.clone().unwrap_or_else(|| "-".into());
     rows.extend(cluster.moves.iter().map(|m| {
         let done = m.done_percent.map_or_else(|| "?".into(), |percent| format!("{percent} %"));
-        (UNDER_WAY, [format!("partition {}", m.partition), name(&m.from), name(&m.to), m.state.clone(), done])
+        (IN_PROGRESS, [format!("partition {}", m.partition), name(&m.from), name(&m.to), m.state.clone(), done])
     }));
     if rows.len() > 1 {
         columns(text, &rows);
@@ -233,7 +244,7 @@ fn under_way(text: &mut String, cluster: &ClusterHealth) {
 }
 
 /// Formats a duration: `12s`, `3m 20s`, `5h 1m`, `2d 4h`.
-fn span(seconds: u64) -> String {
+fn format_duration(seconds: u64) -> String {
     let two = |of: u64, unit: &str, rest: u64, smaller: &str| match rest {
         0 => format!("{of}{unit}"),
         rest => format!("{of}{unit} {rest}{smaller}"),
@@ -246,7 +257,7 @@ fn span(seconds: u64) -> String {
     }
 }
 
-fn known(value: Option<impl ToString>) -> String {
+fn or_unknown(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "?".into(), |v| v.to_string())
 }
 
@@ -257,8 +268,8 @@ fn columns<const N: usize>(text: &mut String, rows: &[(Style, [String; N])]) {
         for (at, cell) in row.iter().enumerate() {
             let width = rows.iter().map(|(_, r)| r[at].chars().count()).max().unwrap_or(0);
             let width = if at + 1 == N { 0 } else { width + 2 };
-            let coloured = if at == 1 || *style == Style::new().dimmed() { *style } else { Style::new() };
-            let _ = write!(line, "{coloured}{cell}{coloured:#}{:1$}", "", width.saturating_sub(cell.chars().count()));
+            let colored = if at == 1 || *style == Style::new().dimmed() { *style } else { Style::new() };
+            let _ = write!(line, "{colored}{cell}{colored:#}{:1$}", "", width.saturating_sub(cell.chars().count()));
         }
         text.push_str(line.trim_end());
         text.push('\n');
@@ -318,6 +329,6 @@ mod tests {
             "moves":[{"partition":9,"from":"n1","to":"n4","state":"catching_up","done_percent":40}]}"#;
         let text = anstream::adapter::strip_str(&table(&serde_json::from_str(cluster).unwrap())).to_string();
         assert!(text.contains("partition 9  n1    n4  catching_up  40 %"), "{text}");
-        assert_eq!([5, 200, 18_060, 187_200].map(span), ["5s", "3m 20s", "5h 1m", "2d 4h"]);
+        assert_eq!([5, 200, 18_060, 187_200].map(format_duration), ["5s", "3m 20s", "5h 1m", "2d 4h"]);
     }
 }

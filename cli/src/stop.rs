@@ -3,7 +3,7 @@
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Returns on SIGINT or SIGTERM. Never returns if the signal handlers cannot be installed.
-pub(crate) async fn signalled() {
+pub(crate) async fn signaled() {
     let (Ok(mut interrupt), Ok(mut terminate)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
     else {
         return std::future::pending().await;

@@ -18,7 +18,7 @@ fn style(status: Status) -> Style {
     }
 }
 
-fn word(status: Status) -> &'static str {
+fn status_name(status: Status) -> &'static str {
     match status {
         Status::Online => "online",
         Status::Away => "away",
@@ -30,8 +30,8 @@ fn word(status: Status) -> &'static str {
 
 /// Formats a presence with colors: `bob is away: lunch (mobile, web)`.
 pub(crate) fn line(presence: &Presence<'_>, now_ms: u64) -> String {
-    let (style, word) = (style(presence.status), word(presence.status));
-    let mut line = format!("{} is {style}{word}{style:#}", presence.user);
+    let (style, status_name) = (style(presence.status), status_name(presence.status));
+    let mut line = format!("{} is {style}{status_name}{style:#}", presence.user);
     if let Some(text) = &presence.text {
         line.push_str(": ");
         line.extend(text.chars().filter(|c| !c.is_control())); // control characters could manipulate the terminal
@@ -50,14 +50,14 @@ pub(crate) fn line(presence: &Presence<'_>, now_ms: u64) -> String {
 
 /// Formats a change of a room, one line per member: `bob is in chat-42 (web)`.
 pub(crate) fn room_lines(change: &RoomChange) -> Vec<String> {
-    let (green, grey, room) = (AnsiColor::Green.on_default(), Style::new().dimmed(), &change.room);
+    let (green, gray, room) = (AnsiColor::Green.on_default(), Style::new().dimmed(), &change.room);
     let line = |member: &Member, verb: &str, state: String| {
         format!("{} {verb} {room} ({}){state}", member.user, member.device)
     };
     let mut lines: Vec<String> = Vec::new();
     let here = |member| line(member, &format!("is {green}in{green:#}"), state(member));
     lines.extend(change.joined.iter().chain(&change.changed).map(here));
-    lines.extend(change.left.iter().map(|member| line(member, &format!("has {grey}left{grey:#}"), String::new())));
+    lines.extend(change.left.iter().map(|member| line(member, &format!("has {gray}left{gray:#}"), String::new())));
     if lines.is_empty() {
         lines.push(format!("{} in {room}", change.total));
     }
@@ -93,16 +93,16 @@ fn ago(ms: u64) -> String {
 }
 
 /// A progress bar with `length` steps and the label `what`. In a pipe or file only the label is written.
-pub(crate) fn bar(what: &'static str, length: usize) -> ProgressBar {
-    let bar = ProgressBar::new(length as u64).with_message(what);
-    if bar.is_hidden() {
+pub(crate) fn progress_bar(what: &'static str, length: usize) -> ProgressBar {
+    let progress_bar = ProgressBar::new(length as u64).with_message(what);
+    if progress_bar.is_hidden() {
         note(what);
     }
     // The template is fixed and valid. If it were not, the default style would do.
     if let Ok(style) = ProgressStyle::with_template("{msg:20} {wide_bar} {human_pos}/{human_len}  {eta} left") {
-        bar.set_style(style);
+        progress_bar.set_style(style);
     }
-    bar
+    progress_bar
 }
 
 #[cfg(test)]

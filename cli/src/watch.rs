@@ -24,7 +24,7 @@ pub(crate) enum WatchError {
     TooMany(usize),
     /// The connection is closed.
     #[error("request rejected ({0}): {1}")]
-    Refused(String, String),
+    Rejected(String, String),
     /// The connection is closed.
     #[error("the server closed the connection: {0}")]
     Ended(String),
@@ -44,20 +44,20 @@ pub(crate) async fn run(options: &WatchOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
     let credentials = Credentials::of(&options.client)?;
     if options.all {
-        return follow_everybody(server, &credentials, options.json).await;
+        return follow_change_feed(server, &credentials, options.json).await;
     }
     let following = Following::users(server, credentials.tokens("rollcall-watch", "service"), options.user.clone());
     let mut follower = Follower::start(following).await?;
     for room in &options.room {
         follower.join(room, None).await;
     }
-    let mut stopped = Box::pin(stop::signalled());
+    let mut stopped = Box::pin(stop::signaled());
     let outcome = loop {
         tokio::select! {
             () = &mut stopped => break Ok(()),
             event = follower.recv() => match event {
                 Event::Ended(why) => break Err(WatchError::Ended(reason(why)).into()),
-                Event::Refused(code, detail) => break Err(WatchError::Refused(code, detail).into()),
+                Event::Refused(code, detail) => break Err(WatchError::Rejected(code, detail).into()),
                 Event::Presence(update) if options.json => print_json(&update.json)?,
                 Event::Room(change) if options.json => {
                     print_json(&serde_json::to_string(&*change).map_err(Failure::failed)?)?;
@@ -71,14 +71,14 @@ pub(crate) async fn run(options: &WatchOptions) -> Result<(), Failure> {
 }
 
 /// Runs until a signal or the server ends it.
-async fn follow_everybody(server: Server, credentials: &Credentials, json: bool) -> Result<(), Failure> {
+async fn follow_change_feed(server: Server, credentials: &Credentials, json: bool) -> Result<(), Failure> {
     let client = Client::new(server, credentials.tokens("rollcall-watch", "service"))?;
-    let mut everybody = Everybody::from_start(client).await?;
-    let mut stopped = Box::pin(stop::signalled());
+    let mut feed = Everybody::from_start(client).await?;
+    let mut stopped = Box::pin(stop::signaled());
     loop {
         tokio::select! {
             () = &mut stopped => return Ok(()),
-            event = everybody.recv() => match event? {
+            event = feed.recv() => match event? {
                 EverybodyEvent::Presence(update) if json => print_json(&update.json)?,
                 EverybodyEvent::Presence(update) => print_presence(&update.presence)?,
                 EverybodyEvent::Reset if json => print_json(r#"{"reset":true}"#)?,

@@ -11,7 +11,7 @@ use std::{
 };
 
 /// Maximum number of users in a file, the same as for `--users`.
-const PEOPLE_MAX: usize = 1_000_000;
+const USERS_MAX: usize = 1_000_000;
 
 /// Why a graph file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -20,8 +20,8 @@ pub(crate) enum GraphError {
     Unreadable { file: PathBuf, source: std::io::Error },
     #[error("--graph {}, line {line}: expected two names separated by a space or a tab", file.display())]
     Line { file: PathBuf, line: usize },
-    #[error("--graph {}: the graph has {people} users, but must have 2 to {PEOPLE_MAX}", file.display())]
-    People { file: PathBuf, people: usize },
+    #[error("--graph {}: the graph has {people} users, but must have 2 to {USERS_MAX}", file.display())]
+    UserCount { file: PathBuf, people: usize },
 }
 
 /// The friends of each user, and which users change their status.
@@ -34,10 +34,9 @@ pub(super) struct FriendGraph {
 impl FriendGraph {
     /// Neighbors on a ring, half of them on each side.
     pub(super) fn ring(people: usize, friends: usize) -> Self {
-        let near = |person: usize| {
-            (1..=friends / 2).flat_map(|n| [(person + n) % people, (person + people - n) % people]).collect()
-        };
-        Self { of: (0..people).map(near).collect(), changing: people }
+        let neighbors =
+            |user: usize| (1..=friends / 2).flat_map(|n| [(user + n) % people, (user + people - n) % people]).collect();
+        Self { of: (0..people).map(neighbors).collect(), changing: people }
     }
 
     /// One user who changes status, and the friends who watch.
@@ -63,8 +62,8 @@ impl FriendGraph {
                 let next = numbers.len();
                 *numbers.entry(name.to_owned()).or_insert(next)
             });
-            if numbers.len() > PEOPLE_MAX {
-                return Err(GraphError::People { file: file.into(), people: numbers.len() });
+            if numbers.len() > USERS_MAX {
+                return Err(GraphError::UserCount { file: file.into(), people: numbers.len() });
             }
             of.resize_with(numbers.len(), Vec::new);
             if a != b {
@@ -77,7 +76,7 @@ impl FriendGraph {
             friends.dedup();
         }
         if of.len() < 2 {
-            return Err(GraphError::People { file: file.into(), people: of.len() });
+            return Err(GraphError::UserCount { file: file.into(), people: of.len() });
         }
         Ok(Self { changing: of.len(), of })
     }
@@ -86,12 +85,12 @@ impl FriendGraph {
         self.of.len()
     }
 
-    pub(super) fn of(&self, person: usize) -> &[usize] {
-        &self.of[person]
+    pub(super) fn of(&self, user: usize) -> &[usize] {
+        &self.of[user]
     }
 
     /// The mean number of friends per user, to one decimal place.
-    pub(super) fn each(&self) -> f64 {
+    pub(super) fn mean_degree(&self) -> f64 {
         let all: usize = self.of.iter().map(Vec::len).sum();
         (all as f64 / self.people().max(1) as f64 * 10.0).round() / 10.0
     }
@@ -122,6 +121,6 @@ mod tests {
         let refused = FriendGraph::read(file.path()).err().unwrap().to_string();
         assert!(refused.contains("line 2"), "{refused}");
         std::fs::write(file.path(), "# nobody\n").unwrap();
-        assert!(matches!(FriendGraph::read(file.path()), Err(GraphError::People { people: 0, .. })));
+        assert!(matches!(FriendGraph::read(file.path()), Err(GraphError::UserCount { people: 0, .. })));
     }
 }

@@ -6,16 +6,16 @@
 //! Owns the users of a run. It uses only the public API, so it can measure any cluster from anywhere. The users are deleted at
 //! the end, even if the run is interrupted. The exit code is 1 if a friend does not receive the latest acknowledged states.
 
-mod crowd;
-mod entrance;
+mod connector;
 mod friends;
-mod person;
 mod report;
 mod requests;
-mod tally;
+mod stats;
+mod user;
+mod websocket;
 
 use super::{
-    client::{self, Advise as _, Credentials},
+    client::{self, Credentials, WithHint as _},
     command_line::{BenchLoad, BenchOptions},
     connect::note,
     failure::{FAILED, Failure},
@@ -23,7 +23,7 @@ use super::{
 };
 use friends::FriendGraph;
 use futures::{StreamExt as _, stream};
-use report::printed;
+use report::render;
 use rollcall_client::{Client, ClientError, Server, SocketError};
 use std::{
     io::Write as _,
@@ -42,13 +42,13 @@ pub(crate) enum BenchError {
         "{sockets} sockets and {OWN_FILES} other files exceed the open file limit ({limit}): raise it with \
          `ulimit -n`"
     )]
-    Files { sockets: usize, limit: u64 },
-    #[error("{}", .0.advised())]
+    OpenFileLimit { sockets: usize, limit: u64 },
+    #[error("{}", .0.with_hint())]
     Client(#[from] ClientError),
-    #[error("{}", .0.advised())]
+    #[error("{}", .0.with_hint())]
     Socket(#[from] SocketError),
     #[error("the task of a simulated user failed: {0}")]
-    Ended(#[from] tokio::task::JoinError),
+    TaskFailed(#[from] tokio::task::JoinError),
 }
 
 /// One run of the benchmark.
@@ -67,7 +67,7 @@ struct Bench<'a> {
 pub(crate) async fn run(options: &BenchOptions) -> Result<bool, Failure> {
     let friends = friends(options)?;
     let credentials = Credentials::of(&options.client)?;
-    if !credentials.mints() {
+    if !credentials.can_mint() {
         return Err(Failure::usage("bench signs a token for each simulated user: use --auth-key instead of --token"));
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -79,9 +79,9 @@ pub(crate) async fn run(options: &BenchOptions) -> Result<bool, Failure> {
     let bench = Bench { options, friends, client, nodes, credentials, names };
     let measured = tokio::select! {
         measured = bench.measure() => measured.map_err(Failure::failed),
-        () = stop::signalled() => Err(Failure { code: FAILED, message: None }),
+        () = stop::signaled() => Err(Failure { code: FAILED, message: None }),
     };
-    bench.delete_people().await;
+    bench.delete_users().await;
     let (text, complete) = measured?;
     let mut out = std::io::stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(Failure::output)?;
@@ -113,15 +113,15 @@ impl Bench<'_> {
     async fn measure(&self) -> Result<(String, bool), BenchError> {
         let (sockets, limit) = (self.names.len(), open_files::raise());
         if sockets as u64 + OWN_FILES > limit {
-            return Err(BenchError::Files { sockets, limit });
+            return Err(BenchError::OpenFileLimit { sockets, limit });
         }
         let json = self.options.json;
         match self.options.load {
             BenchLoad::Friends | BenchLoad::Connects => {
                 let report = self.measure_friends().await?;
-                Ok((printed(&report, json), report.changed.as_ref().is_none_or(|changed| changed.complete)))
+                Ok((render(&report, json), report.changed.as_ref().is_none_or(|changed| changed.complete)))
             }
-            BenchLoad::Writes | BenchLoad::Reads => Ok((printed(&self.measure_requests().await?, json), true)),
+            BenchLoad::Writes | BenchLoad::Reads => Ok((render(&self.measure_requests().await?, json), true)),
         }
     }
 
@@ -131,14 +131,14 @@ impl Bench<'_> {
     }
 
     /// Deletes the simulated users, and reports how many could not be deleted.
-    async fn delete_people(&self) {
+    async fn delete_users(&self) {
         note("deleting users");
         let calls = self.names.iter().map(|name| async move { self.client.delete(&format!("/v1/users/{name}")).await });
         let outcomes: Vec<Result<String, ClientError>> =
             stream::iter(calls).buffer_unordered(IN_FLIGHT).collect().await;
         let failed: Vec<ClientError> = outcomes.into_iter().filter_map(Result::err).collect();
         if let Some(first) = failed.first() {
-            note(&format!("failed to delete {} users: {}", failed.len(), first.advised()));
+            note(&format!("failed to delete {} users: {}", failed.len(), first.with_hint()));
         }
     }
 }

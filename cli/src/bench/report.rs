@@ -1,6 +1,6 @@
 //! The results of a benchmark, as text and as JSON. Both contain only what was measured.
 
-use super::tally::Tally;
+use super::stats::BenchStats;
 use crate::latency::Latency;
 use serde::Serialize;
 use std::{
@@ -10,7 +10,7 @@ use std::{
 
 /// The count, throughput and latency of one kind of operation.
 #[derive(Debug, Serialize)]
-pub(super) struct Times {
+pub(super) struct OperationStats {
     count: u64,
     per_s: f64,
     p50_ms: f64,
@@ -18,7 +18,7 @@ pub(super) struct Times {
     worst_ms: f64,
 }
 
-impl Times {
+impl OperationStats {
     pub(super) fn of(latency: &Latency, time: Duration) -> Self {
         let [p50_ms, p99_ms, worst_ms] = [50.0, 99.0, 100.0].map(|percent| latency.percentile_ms(percent));
         let count = latency.count();
@@ -26,7 +26,7 @@ impl Times {
     }
 }
 
-impl fmt::Display for Times {
+impl fmt::Display for OperationStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { per_s, p50_ms, p99_ms, worst_ms, .. } = self;
         write!(f, "throughput {per_s:.0}/s; latency p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms, max {worst_ms:.1} ms")
@@ -49,9 +49,9 @@ pub(super) struct FriendsReport {
 /// The results of the status changes.
 #[derive(Debug, Serialize)]
 pub(super) struct ChangesReport {
-    acknowledged: Times,
+    acknowledged: OperationStats,
     refused: u64,
-    notifications: Times,
+    notifications: OperationStats,
     /// Notifications superseded by a later change of the same user. No other statistic includes them.
     covered: u64,
     /// How many frames carried the notifications.
@@ -61,9 +61,9 @@ pub(super) struct ChangesReport {
 }
 
 impl ChangesReport {
-    pub(super) fn of(tally: &Tally, time: Duration, complete: bool) -> Self {
-        let [acknowledged, notifications] = tally.times(|latency| Times::of(latency, time));
-        let (refused, covered, frames) = (tally.refused(), tally.covered(), tally.frames());
+    pub(super) fn of(stats: &BenchStats, time: Duration, complete: bool) -> Self {
+        let [acknowledged, notifications] = stats.map_latencies(|latency| OperationStats::of(latency, time));
+        let (refused, covered, frames) = (stats.rejected(), stats.superseded(), stats.frames());
         Self { acknowledged, refused, notifications, covered, frames, complete }
     }
 }
@@ -82,8 +82,8 @@ impl fmt::Display for FriendsReport {
         }
         writeln!(f, "changes        {} acknowledged, {refused} rejected; {acknowledged}", acknowledged.count)?;
         writeln!(f, "notifications  {} received, {covered} superseded; {notifications}", notifications.count)?;
-        let in_each = notifications.count as f64 / (*frames).max(1) as f64;
-        writeln!(f, "frames         {frames}, {in_each:.1} notifications per frame")?;
+        let per_frame = notifications.count as f64 / (*frames).max(1) as f64;
+        writeln!(f, "frames         {frames}, {per_frame:.1} notifications per frame")?;
         writeln!(f, "result         {end}")
     }
 }
@@ -92,7 +92,7 @@ impl fmt::Display for FriendsReport {
 #[derive(Debug, Serialize)]
 pub(super) struct RequestsReport {
     pub(super) connections: usize,
-    pub(super) answered: Times,
+    pub(super) answered: OperationStats,
     pub(super) refused: u64,
 }
 
@@ -105,7 +105,7 @@ impl fmt::Display for RequestsReport {
 }
 
 /// The report as a line of JSON, or as text.
-pub(super) fn printed(report: &(impl fmt::Display + Serialize), json: bool) -> String {
+pub(super) fn render(report: &(impl fmt::Display + Serialize), json: bool) -> String {
     let mut text = String::new();
     // Writing to a string cannot fail, and neither can serializing numbers.
     let _ = if json {

@@ -5,7 +5,7 @@
 
 use super::{
     Bench, BenchError, IN_FLIGHT,
-    report::{RequestsReport, Times},
+    report::{OperationStats, RequestsReport},
 };
 use crate::{command_line::BenchLoad, connect::note, latency::Latency};
 use futures::{StreamExt as _, TryStreamExt as _, future::ready, stream};
@@ -43,11 +43,11 @@ struct Requester {
     /// When the first request is due, and the interval. If `None`, each request follows the previous response.
     due: Option<(Instant, Duration)>,
     until: Instant,
-    counted: Arc<Counted>,
+    stats: Arc<RequestStats>,
 }
 
 #[derive(Default)]
-struct Counted {
+struct RequestStats {
     answered: Mutex<Latency>,
     refused: AtomicU64,
 }
@@ -63,16 +63,16 @@ impl Bench<'_> {
         let opened = (0..self.names.len()).map(|at| HttpConnection::open(&nodes[at % nodes.len()], &token));
         let connections: Vec<HttpConnection> = stream::iter(opened).buffered(IN_FLIGHT).try_collect().await?;
         note(if writes { "changing statuses" } else { "reading" });
-        let (begun, counted) = (Instant::now(), Arc::new(Counted::default()));
+        let (started, stats) = (Instant::now(), Arc::new(RequestStats::default()));
         let count = connections.len();
         let rate = self.options.changes_per_s.filter(|rate| *rate > 0);
         let pause = rate.map(|rate| Duration::from_secs_f64(1.0 / f64::from(rate)));
         let mut running = JoinSet::new();
         for (at, (connection, user)) in connections.into_iter().zip(&self.names).enumerate() {
-            let due = pause.map(|pause| (begun + pause.mul_f64(at as f64), pause.mul_f64(count as f64)));
-            let until = begun + self.options.duration;
-            let (nodes, token, user, counted) = (nodes.clone(), token.clone(), user.clone(), counted.clone());
-            let requester = Requester { connection, nodes, node: at, token, user, writes, due, until, counted };
+            let due = pause.map(|pause| (started + pause.mul_f64(at as f64), pause.mul_f64(count as f64)));
+            let until = started + self.options.duration;
+            let (nodes, token, user, stats) = (nodes.clone(), token.clone(), user.clone(), stats.clone());
+            let requester = Requester { connection, nodes, node: at, token, user, writes, due, until, stats };
             running.spawn(requester.run());
         }
         let all = async {
@@ -85,8 +85,8 @@ impl Bench<'_> {
             ended = all => ended?,
             () = self.keep_alive(&sessions) => {}
         }
-        let answered = Times::of(&counted.answered.lock(), begun.elapsed());
-        Ok(RequestsReport { connections: count, answered, refused: counted.refused.load(Ordering::Relaxed) })
+        let answered = OperationStats::of(&stats.answered.lock(), started.elapsed());
+        Ok(RequestsReport { connections: count, answered, refused: stats.refused.load(Ordering::Relaxed) })
     }
 
     /// Gives each user a session. Returns their paths.
@@ -97,8 +97,8 @@ impl Bench<'_> {
         }
         let opened = self.names.iter().map(|name| async move {
             let path = format!("/v1/users/{name}/sessions");
-            let answer = self.client.post(&path, &json!({})).await?;
-            Ok::<_, BenchError>(format!("{path}/{}", self.client.read::<Opened>(&answer)?.session))
+            let response = self.client.post(&path, &json!({})).await?;
+            Ok::<_, BenchError>(format!("{path}/{}", self.client.read::<Opened>(&response)?.session))
         });
         stream::iter(opened).buffered(IN_FLIGHT).try_collect().await
     }
@@ -135,13 +135,13 @@ impl Requester {
         let path = format!("/v1/users/{}/{}", self.user, if self.writes { "status" } else { "presence" });
         let mut number = 0;
         loop {
-            let mut begun = Instant::now();
+            let mut started = Instant::now();
             if let Some((due, pause)) = &mut self.due {
-                begun = *due;
+                started = *due;
                 *due += *pause;
-                sleep_until(begun.min(self.until)).await;
+                sleep_until(started.min(self.until)).await;
             }
-            if begun >= self.until || Instant::now() >= self.until {
+            if started >= self.until || Instant::now() >= self.until {
                 return Ok(());
             }
             number += 1;
@@ -157,10 +157,10 @@ impl Requester {
                 self.reconnect().await?;
             }
             if sent.is_ok_and(|status| (200..300).contains(&status)) {
-                let us = u64::try_from(begun.elapsed().as_micros()).unwrap_or(u64::MAX);
-                self.counted.answered.lock().record(us);
+                let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
+                self.stats.answered.lock().record(us);
             } else {
-                self.counted.refused.fetch_add(1, Ordering::Relaxed);
+                self.stats.refused.fetch_add(1, Ordering::Relaxed);
             }
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! Owns a client for each node, and the retries. A retry is safe, because every request is a read or an idempotent write.
 
-use super::patience::{Patience, may_pass};
+use super::retry::{Retry, is_transient};
 use rollcall_client::{Answer, Client, ClientError, Server};
 use serde::Serialize;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,54 +29,54 @@ impl ApiClient {
 
     /// Sends a GET, and returns the response body.
     pub(crate) async fn get(&self, path: &str) -> Result<String, ClientError> {
-        self.ask(&|client| client.get(path)).await
+        self.call(&|client| client.get(path)).await
     }
 
     /// Sends a GET with another token, and returns the response body.
     pub(crate) async fn get_with(&self, token: &str, path: &str) -> Result<String, ClientError> {
-        self.ask(&|client| client.with_tokens(token.to_owned()).get(path)).await
+        self.call(&|client| client.with_tokens(token.to_owned()).get(path)).await
     }
 
     /// Sends a POST that changes nothing, and returns the response body.
     pub(crate) async fn post(&self, path: &str, body: &(impl Serialize + Sync)) -> Result<String, ClientError> {
-        self.ask(&|client| client.post(path, body)).await
+        self.call(&|client| client.post(path, body)).await
     }
 
     /// Makes `others` contacts of `user`. Doing so twice changes nothing.
     pub(crate) async fn add_contacts(&self, user: &str, others: &[&str]) -> Result<(), ClientError> {
-        self.ask(&|client| client.add_contacts(user, others)).await
+        self.call(&|client| client.add_contacts(user, others)).await
     }
 
     /// Deletes a user. Idempotent. Always retries, even without `through_faults`, so that no user is left behind.
     pub(crate) async fn delete_user(&self, user: &str) -> Result<(), ClientError> {
         let path = format!("/v1/users/{user}");
-        self.ask_with(Patience::new(true), &|client| client.delete(&path)).await.map(drop)
+        self.call_with_retry(Retry::new(true), &|client| client.delete(&path)).await.map(drop)
     }
 
-    async fn ask<T>(&self, request: &(dyn Fn(&Client) -> Answer<'static, T> + Sync)) -> Result<T, ClientError> {
-        self.ask_with(Patience::new(self.through_faults), request).await
+    async fn call<T>(&self, request: &(dyn Fn(&Client) -> Answer<'static, T> + Sync)) -> Result<T, ClientError> {
+        self.call_with_retry(Retry::new(self.through_faults), request).await
     }
 
     /// Retries a request on the next node after a transient error.
-    async fn ask_with<T>(
+    async fn call_with_retry<T>(
         &self,
-        mut patience: Patience,
+        mut retry: Retry,
         request: &(dyn Fn(&Client) -> Answer<'static, T> + Sync),
     ) -> Result<T, ClientError> {
         loop {
-            match request(self.any()).await {
-                Err(e) if may_pass(&e) && patience.again().await => self.go_elsewhere(),
-                answer => return answer,
+            match request(self.current()).await {
+                Err(e) if is_transient(&e) && retry.wait().await => self.fail_over(),
+                response => return response,
             }
         }
     }
 
     /// The current node. It stays the same until a request fails.
-    fn any(&self) -> &Client {
+    fn current(&self) -> &Client {
         self.client(self.next.load(Ordering::Relaxed))
     }
 
-    fn go_elsewhere(&self) {
+    fn fail_over(&self) {
         self.next.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -4,10 +4,10 @@
 //! closed, everything acknowledged must have been seen, or the wait for it must be over.
 
 use super::{
-    account::Disturbance, frames::take, judge::ConnectionId, patience::connection_may_pass,
-    resumable_session::ResumableSession, stage::Stage, verdict::Fault,
+    checker::ConnectionId, context::ReplayContext, frames::handle_frame, ledger::Disturbance,
+    resumable_session::ResumableSession, retry::is_transient_socket_error, verdict::Violation,
 };
-use crate::client::Advise as _;
+use crate::client::WithHint as _;
 use rollcall_client::{Socket, SocketError, SocketEvent, Status};
 use std::sync::Arc;
 use tokio::{
@@ -22,7 +22,7 @@ pub(crate) enum Leave {
     /// With close code 1000. The session ends.
     Close,
     /// Without a close frame. The session waits to be resumed.
-    Vanish,
+    Abort,
 }
 
 /// A connected user.
@@ -35,12 +35,12 @@ pub(crate) struct ConnectedUser {
 impl ConnectedUser {
     /// Connects `resumable_session`, for the first time or again, and reads what is new about the contacts.
     pub(crate) async fn connect(
-        stage: &Arc<Stage>,
+        context: &Arc<ReplayContext>,
         mut resumable_session: ResumableSession,
     ) -> Result<Self, SocketError> {
-        let (connection, socket) = resumable_session.connect(stage).await?;
-        let (leave, order) = oneshot::channel();
-        let task = tokio::spawn(run(stage.clone(), resumable_session, connection, socket, order));
+        let (connection, socket) = resumable_session.connect(context).await?;
+        let (leave, leave_signal) = oneshot::channel();
+        let task = tokio::spawn(run(context.clone(), resumable_session, connection, socket, leave_signal));
         Ok(Self { leave, task })
     }
 
@@ -54,33 +54,33 @@ impl ConnectedUser {
 
 /// Reads the socket until the order to leave arrives.
 async fn run(
-    stage: Arc<Stage>,
+    context: Arc<ReplayContext>,
     mut resumable_session: ResumableSession,
     mut connection: ConnectionId,
     mut socket: Socket,
-    mut order: oneshot::Receiver<Leave>,
+    mut leave_signal: oneshot::Receiver<Leave>,
 ) -> ResumableSession {
     loop {
         tokio::select! {
             biased;
-            how = &mut order => {
+            how = &mut leave_signal => {
                 match how {
-                    Ok(Leave::Close) => close(&stage, &mut resumable_session, connection, socket).await,
+                    Ok(Leave::Close) => close(&context, &mut resumable_session, connection, socket).await,
                     // Without a player, no one will resume the session, so it is enough to drop the socket.
-                    Ok(Leave::Vanish) | Err(_) => {
-                        stage.judge().left(connection, None);
-                        resumable_session.lost(&stage);
+                    Ok(Leave::Abort) | Err(_) => {
+                        context.checker().left(connection, None);
+                        resumable_session.lost(&context);
                     }
                 }
                 return resumable_session;
             }
             event = socket.recv() => {
-                if heard(&stage, connection, event) {
+                if handle_event(&context, connection, event) {
                     continue;
                 }
                 // An order to leave that arrives meanwhile is handled after the attempt.
-                match recover(&stage, &mut resumable_session, connection).await {
-                    Some(came) => (connection, socket) = came,
+                match recover(&context, &mut resumable_session, connection).await {
+                    Some(reconnected) => (connection, socket) = reconnected,
                     None => return resumable_session,
                 }
             }
@@ -89,69 +89,71 @@ async fn run(
 }
 
 /// Reports an event to the checker. Returns whether the connection can still be used.
-fn heard(stage: &Stage, connection: ConnectionId, event: SocketEvent) -> bool {
+fn handle_event(context: &ReplayContext, connection: ConnectionId, event: SocketEvent) -> bool {
     let (fault, expected) = match event {
         SocketEvent::Ping => return true,
-        SocketEvent::Text(text) => match take(stage, connection, &text, false) {
+        SocketEvent::Text(text) => match handle_frame(context, connection, &text, false) {
             Ok(_) => return true,
-            Err(e) => (e.advised(), connection_may_pass(&e)),
+            Err(e) => (e.with_hint(), is_transient_socket_error(&e)),
         },
         SocketEvent::Over(code) => (format!("the connection closed unexpectedly, code {code:?}"), true),
     };
-    if !(stage.through_faults() && expected) {
-        stage.judge().report(Fault::Lost, || format!("user #{}: {fault}", connection.user));
+    if !(context.through_faults() && expected) {
+        context.checker().report(Violation::Lost, || format!("user #{}: {fault}", connection.user));
     }
     false
 }
 
 /// Handles a connection that ended unexpectedly. With `--through-faults`, its user reconnects.
 async fn recover(
-    stage: &Stage,
+    context: &ReplayContext,
     resumable_session: &mut ResumableSession,
     connection: ConnectionId,
 ) -> Option<(ConnectionId, Socket)> {
-    stage.judge().left(connection, None);
-    if !stage.through_faults() {
+    context.checker().left(connection, None);
+    if !context.through_faults() {
         return None;
     }
     let started = Instant::now();
-    stage.disruptions.lost();
-    resumable_session.lost(stage);
-    stage.judge().disturb(connection.user, Disturbance::Lost, stage.now_us());
-    let came = resumable_session.connect(stage).await;
-    stage.disruptions.found(started.elapsed(), came.is_ok());
-    if let Err(e) = &came {
-        stage.judge().report(Fault::Lost, || format!("user #{} failed to reconnect: {}", connection.user, e.advised()));
+    context.disruptions.lost();
+    resumable_session.lost(context);
+    context.checker().disturb(connection.user, Disturbance::Lost, context.now_us());
+    let reconnected = resumable_session.connect(context).await;
+    context.disruptions.reconnect_finished(started.elapsed(), reconnected.is_ok());
+    if let Err(e) = &reconnected {
+        context
+            .checker()
+            .report(Violation::Lost, || format!("user #{} failed to reconnect: {}", connection.user, e.with_hint()));
     }
-    came.ok()
+    reconnected.ok()
 }
 
 /// Ends the session, once everything acknowledged so far has been seen.
 async fn close(
-    stage: &Stage,
+    context: &ReplayContext,
     resumable_session: &mut ResumableSession,
     mut connection: ConnectionId,
     mut socket: Socket,
 ) {
-    let due = stage.judge().due(connection);
-    let mut deadline = Instant::now() + stage.sight_max();
-    while !stage.judge().caught_up(connection, &due) {
+    let due = context.checker().due(connection);
+    let mut deadline = Instant::now() + context.delivery_timeout();
+    while !context.checker().caught_up(connection, &due) {
         let Ok(event) = timeout_at(deadline, socket.recv()).await else { break };
-        if heard(stage, connection, event) {
+        if handle_event(context, connection, event) {
             continue;
         }
-        if !stage.through_faults() {
+        if !context.through_faults() {
             break;
         }
-        let Some(came) = recover(stage, resumable_session, connection).await else { break };
-        (connection, socket) = came;
-        deadline = Instant::now() + stage.sight_max();
+        let Some(reconnected) = recover(context, resumable_session, connection).await else { break };
+        (connection, socket) = reconnected;
+        deadline = Instant::now() + context.delivery_timeout();
     }
-    stage.judge().left(connection, Some(&due));
-    stage.judge().begin(connection.user, Status::Offline, stage.now_us());
-    if !resumable_session.close(stage, socket).await {
-        stage
-            .judge()
-            .report(Fault::Lost, || format!("user #{}: the server did not acknowledge the close", connection.user));
+    context.checker().left(connection, Some(&due));
+    context.checker().begin(connection.user, Status::Offline, context.now_us());
+    if !resumable_session.close(context, socket).await {
+        context
+            .checker()
+            .report(Violation::Lost, || format!("user #{}: the server did not acknowledge the close", connection.user));
     }
 }

@@ -10,14 +10,14 @@ use std::{
 /// The counters of one replay.
 #[derive(Debug, Default)]
 pub(crate) struct Disruptions {
-    away: AtomicU64,
+    disconnected: AtomicU64,
     reconnects: AtomicU64,
     resumed: AtomicU64,
     not_resumed: AtomicU64,
-    openings_repeated: AtomicU64,
-    closes_repeated: AtomicU64,
-    longest_away_ms: AtomicU64,
-    longest_repeated_ms: AtomicU64,
+    opens_retried: AtomicU64,
+    closes_retried: AtomicU64,
+    longest_reconnect_ms: AtomicU64,
+    longest_retry_ms: AtomicU64,
 }
 
 /// The counts at one moment.
@@ -29,12 +29,12 @@ pub(crate) struct Counts {
     pub(crate) resumed: u64,
     /// Sessions that had ended before they could be resumed.
     pub(crate) not_resumed: u64,
-    pub(crate) openings_repeated: u64,
-    pub(crate) closes_repeated: u64,
+    pub(crate) opens_retried: u64,
+    pub(crate) closes_retried: u64,
     /// The longest time without a connection.
-    pub(crate) longest_away_ms: u64,
+    pub(crate) longest_reconnect_ms: u64,
     /// The longest time until a retried step was acknowledged.
-    pub(crate) longest_repeated_ms: u64,
+    pub(crate) longest_retry_ms: u64,
 }
 
 fn ms(time: Duration) -> u64 {
@@ -44,37 +44,37 @@ fn ms(time: Duration) -> u64 {
 impl Disruptions {
     /// Counts a connection that ended unexpectedly.
     pub(crate) fn lost(&self) {
-        self.away.fetch_add(1, Relaxed);
+        self.disconnected.fetch_add(1, Relaxed);
     }
 
     /// The user is connected again after `time`, or has given up.
-    pub(crate) fn found(&self, time: Duration, connected: bool) {
-        self.away.fetch_sub(1, Relaxed);
+    pub(crate) fn reconnect_finished(&self, time: Duration, connected: bool) {
+        self.disconnected.fetch_sub(1, Relaxed);
         self.reconnects.fetch_add(u64::from(connected), Relaxed);
-        self.longest_away_ms.fetch_max(ms(time), Relaxed);
+        self.longest_reconnect_ms.fetch_max(ms(time), Relaxed);
     }
 
     /// How many users have lost their connection and wait for a new one.
-    pub(crate) fn away(&self) -> u64 {
-        self.away.load(Relaxed)
+    pub(crate) fn disconnected(&self) -> u64 {
+        self.disconnected.load(Relaxed)
     }
 
     /// Counts an attempt to resume a session.
-    pub(crate) fn took_up(&self, resumed: bool) {
+    pub(crate) fn resume_attempted(&self, resumed: bool) {
         let counter = if resumed { &self.resumed } else { &self.not_resumed };
         counter.fetch_add(1, Relaxed);
     }
 
     /// Counts an open that was retried and took `time`.
-    pub(crate) fn opening_repeated(&self, time: Duration) {
-        self.openings_repeated.fetch_add(1, Relaxed);
-        self.longest_repeated_ms.fetch_max(ms(time), Relaxed);
+    pub(crate) fn open_retried(&self, time: Duration) {
+        self.opens_retried.fetch_add(1, Relaxed);
+        self.longest_retry_ms.fetch_max(ms(time), Relaxed);
     }
 
     /// Counts a close that was retried and took `time`.
-    pub(crate) fn close_repeated(&self, time: Duration) {
-        self.closes_repeated.fetch_add(1, Relaxed);
-        self.longest_repeated_ms.fetch_max(ms(time), Relaxed);
+    pub(crate) fn close_retried(&self, time: Duration) {
+        self.closes_retried.fetch_add(1, Relaxed);
+        self.longest_retry_ms.fetch_max(ms(time), Relaxed);
     }
 
     pub(crate) fn counts(&self) -> Counts {
@@ -82,10 +82,10 @@ impl Disruptions {
             reconnects: self.reconnects.load(Relaxed),
             resumed: self.resumed.load(Relaxed),
             not_resumed: self.not_resumed.load(Relaxed),
-            openings_repeated: self.openings_repeated.load(Relaxed),
-            closes_repeated: self.closes_repeated.load(Relaxed),
-            longest_away_ms: self.longest_away_ms.load(Relaxed),
-            longest_repeated_ms: self.longest_repeated_ms.load(Relaxed),
+            opens_retried: self.opens_retried.load(Relaxed),
+            closes_retried: self.closes_retried.load(Relaxed),
+            longest_reconnect_ms: self.longest_reconnect_ms.load(Relaxed),
+            longest_retry_ms: self.longest_retry_ms.load(Relaxed),
         }
     }
 }

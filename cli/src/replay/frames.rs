@@ -2,33 +2,33 @@
 //!
 //! Owns the reading of snapshots, changes and goodbyes. Every frame is reported in the order of arrival.
 
-use super::{judge::ConnectionId, script::UserIx, stage::Stage, verdict::Fault};
+use super::{checker::ConnectionId, context::ReplayContext, script::UserIx, verdict::Violation};
 use rollcall_client::{ClientError, Frame, Socket, SocketError, SocketEvent};
 use serde::Serialize;
 use std::{collections::BTreeMap, time::Duration};
 use tokio::time::timeout;
 
 /// How long a notification may take before it is missing, and a snapshot before the connection has failed.
-pub(crate) const SIGHT_MAX: Duration = Duration::from_secs(10);
+pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Goodbyes that no injected fault explains: no session is revoked here, and every client reads at once.
-const GOODBYES_OF_NO_FAULT: [&str; 2] = ["revoked", "slow"];
+const UNEXPECTED_GOODBYES: [&str; 2] = ["revoked", "slow"];
 
 /// Requests what is newer than the versions that `connection` knows. Returns how many snapshots to expect.
-pub(crate) async fn ask_for_newer(
-    stage: &Stage,
+pub(crate) async fn request_newer(
+    context: &ReplayContext,
     connection: ConnectionId,
     socket: &mut Socket,
 ) -> Result<usize, SocketError> {
-    let known = stage.judge().known(connection);
+    let known = context.checker().known(connection);
     let frames = known.chunks(rollcall_presence::limits::WATCH_FRAME_MAX_IDS);
     let count = frames.len();
     for known in frames {
-        socket.send(watch(stage, known)).await?;
+        socket.send(watch(context, known)).await?;
     }
     Ok(count)
 }
 
-fn watch(stage: &Stage, known: &[(UserIx, u64)]) -> String {
+fn watch(context: &ReplayContext, known: &[(UserIx, u64)]) -> String {
     #[derive(Serialize)]
     struct Watch<'a> {
         #[serde(rename = "type")]
@@ -36,25 +36,27 @@ fn watch(stage: &Stage, known: &[(UserIx, u64)]) -> String {
         id: u64,
         users: BTreeMap<&'a str, u64>,
     }
-    let users = known.iter().map(|(user, version)| (stage.name(*user), *version)).collect();
+    let users = known.iter().map(|(user, version)| (context.name(*user), *version)).collect();
     // A map of strings and numbers always serializes.
     serde_json::to_string(&Watch { kind: "watch", id: 1, users }).unwrap_or_default()
 }
 
 /// Reads until `count` snapshots are complete.
-pub(crate) async fn take_snapshot(
-    stage: &Stage,
+pub(crate) async fn read_snapshots(
+    context: &ReplayContext,
     connection: ConnectionId,
     socket: &mut Socket,
     count: usize,
 ) -> Result<(), SocketError> {
     let broken =
-        |detail: String| SocketError::Broken { url: stage.api_client.first().server().url().to_owned(), detail };
+        |detail: String| SocketError::Broken { url: context.api_client.first().server().url().to_owned(), detail };
     let mut complete = 0;
-    let taken = timeout(SIGHT_MAX, async {
+    let taken = timeout(DELIVERY_TIMEOUT, async {
         while complete < count {
             match socket.recv().await {
-                SocketEvent::Text(text) if take(stage, connection, &text, count - complete > 1)? => complete += 1,
+                SocketEvent::Text(text) if handle_frame(context, connection, &text, count - complete > 1)? => {
+                    complete += 1
+                }
                 SocketEvent::Text(_) | SocketEvent::Ping => {}
                 SocketEvent::Over(code) => return Err(broken(format!("closed with {code:?} before the snapshot"))),
             }
@@ -65,26 +67,31 @@ pub(crate) async fn take_snapshot(
 }
 
 /// Reports one frame to the checker. Returns whether it completed a snapshot. `others` means that further snapshots follow.
-pub(crate) fn take(stage: &Stage, connection: ConnectionId, text: &str, others: bool) -> Result<bool, SocketError> {
+pub(crate) fn handle_frame(
+    context: &ReplayContext,
+    connection: ConnectionId,
+    text: &str,
+    others: bool,
+) -> Result<bool, SocketError> {
     let frame = Frame::read(text)?;
     let mut seen = Vec::with_capacity(frame.presences.len());
     for raw in &frame.presences {
-        match stage.frames(raw)? {
+        match context.presence(raw)? {
             Some(frames) => seen.push(frames),
-            None => stage
-                .judge()
-                .report(Fault::Wrong, || format!("user #{} received the presence of an unknown user", connection.user)),
+            None => context.checker().report(Violation::Wrong, || {
+                format!("user #{} received the presence of an unknown user", connection.user)
+            }),
         }
     }
     match &*frame.kind {
         "snapshot" => {
-            stage.judge().snapshot(connection, &seen, frame.more || others);
+            context.checker().snapshot(connection, &seen, frame.more || others);
             return Ok(!frame.more);
         }
         "presence" => {
-            let now_us = stage.now_us();
-            if stage.judge().change(connection, &seen, now_us) {
-                stage.seen.notify_waiters();
+            let now_us = context.now_us();
+            if context.checker().change(connection, &seen, now_us) {
+                context.seen.notify_waiters();
             }
         }
         "error" => {
@@ -94,10 +101,10 @@ pub(crate) fn take(stage: &Stage, connection: ConnectionId, text: &str, others: 
         }
         "goodbye" => {
             let reason = frame.reason.unwrap_or_default();
-            if stage.through_faults() && !GOODBYES_OF_NO_FAULT.contains(&&*reason) {
+            if context.through_faults() && !UNEXPECTED_GOODBYES.contains(&&*reason) {
                 return Ok(false);
             }
-            stage.judge().report(Fault::Lost, || format!("user #{}: goodbye, {reason}", connection.user));
+            context.checker().report(Violation::Lost, || format!("user #{}: goodbye, {reason}", connection.user));
         }
         // Other frame types are for newer clients.
         _ => {}

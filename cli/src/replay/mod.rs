@@ -6,38 +6,38 @@
 //!
 //! A replay *through faults* (`--through-faults`) allows nodes to fail while it runs.
 
-mod account;
 mod api_client;
-mod chain;
+mod checker;
 mod connected_user;
+mod context;
 mod disruptions;
-mod ending;
+mod final_checks;
 mod frames;
-mod judge;
-mod patience;
+mod ledger;
 mod player;
 mod report;
 mod resumable_session;
+mod retry;
 mod script;
-mod stage;
 mod synthetic;
 mod trace;
+mod transition_log;
 mod verdict;
 
 use super::{
-    client::{self, Advise as _, Credentials},
+    client::{self, Credentials, WithHint as _},
     command_line::ReplayOptions,
     failure::{FAILED, Failure},
     open_files, stop,
-    terminal::bar,
+    terminal::progress_bar,
 };
-use judge::{Judge, Strictness};
-use player::{Pace, Played, Player, STEPS_IN_FLIGHT};
+use checker::{Checker, Strictness};
+use context::ReplayContext;
+use player::{Pace, PlaybackStats, Player, STEPS_IN_FLIGHT};
 use report::Report;
 use rollcall_client::{ClientError, Status};
 use rollcall_config::text_file;
 use script::{Script, UserIx};
-use stage::Stage;
 use std::{
     io::Write as _,
     path::PathBuf,
@@ -70,24 +70,24 @@ pub(crate) enum ReplayError {
     Prefix(String, rollcall_presence::InvalidId),
     /// Nothing was sent.
     #[error("the trace has {0} concurrent users, but the open file limit is {1}: raise it with `ulimit -n`")]
-    FewFiles(usize, u64),
+    OpenFileLimit(usize, u64),
     /// Nothing was sent.
     #[error(
         "a replay requires at least two users and a file descriptor for each connection (the open file limit is {0})"
     )]
-    TooFew(u64),
+    TooFewUsers(u64),
     /// Contacts may have been added. All connections are closed.
-    #[error("{}", .0.advised())]
+    #[error("{}", .0.with_hint())]
     Client(#[from] ClientError),
     /// Contacts were added, but nothing was played.
     #[error("user {0} is already online: use a different --prefix, or wait until the user's sessions have ended")]
-    Busy(String),
+    AlreadyOnline(String),
 }
 
 /// Plays a script and prints the report. Returns `false` if there was a violation.
 pub(crate) async fn run(options: &ReplayOptions) -> Result<bool, Failure> {
     let open_files = open_files::raise();
-    let (script, what) = script_of(options, open_files)?;
+    let (script, what) = load_script(options, open_files)?;
     if let Some(file) = &options.write {
         let text = trace::write(&synthetic::messages(&script, options.seed));
         std::fs::write(file, text).map_err(|source| ReplayError::Unwritable { file: file.clone(), source })?;
@@ -102,21 +102,21 @@ pub(crate) async fn run(options: &ReplayOptions) -> Result<bool, Failure> {
         Some(prefix) => prefix.clone(),
         None => fresh_prefix()?,
     };
-    let stage = Arc::new(stage(options, script, &prefix)?);
+    let context = Arc::new(context(options, script, &prefix)?);
     if options.prefix.is_none() {
-        stage.are_all_invented();
+        context.mark_all_created();
     }
     let faults = if options.through_faults { ", tolerating faults" } else { "" };
-    let title = format!("{what}, {}{faults}, user IDs {prefix}*", said(pace));
+    let title = format!("{what}, {}{faults}, user IDs {prefix}*", describe_pace(pace));
     let played = tokio::select! {
-        played = play(&stage, pace, title) => played,
-        () = stop::signalled() => Err(Failure { code: FAILED, message: None }),
+        played = play(&context, pace, title) => played,
+        () = stop::signaled() => Err(Failure { code: FAILED, message: None }),
     };
-    stage.delete_people().await;
+    context.delete_users().await;
     played
 }
 
-fn said(pace: Pace) -> String {
+fn describe_pace(pace: Pace) -> String {
     match pace {
         Pace::Lockstep => "in lockstep".into(),
         Pace::Fast => "at full speed".into(),
@@ -125,7 +125,7 @@ fn said(pace: Pace) -> String {
 }
 
 /// The script to play, and its title.
-fn script_of(options: &ReplayOptions, open_files: u64) -> Result<(Script, String), ReplayError> {
+fn load_script(options: &ReplayOptions, open_files: u64) -> Result<(Script, String), ReplayError> {
     let Some(users) = options.synthetic else {
         let file = options.file.clone().unwrap_or_default();
         let unreadable = |source| ReplayError::Unreadable { file: file.clone(), source };
@@ -135,14 +135,14 @@ fn script_of(options: &ReplayOptions, open_files: u64) -> Result<(Script, String
         let script = trace::script(&messages);
         let peak = script.peak().0;
         if peak as u64 + OTHER_FILES > open_files {
-            return Err(ReplayError::FewFiles(peak, open_files));
+            return Err(ReplayError::OpenFileLimit(peak, open_files));
         }
         return Ok((script, format!("replay of {}", file.display())));
     };
     let most = u32::try_from(open_files.saturating_sub(OTHER_FILES)).unwrap_or(u32::MAX);
     let held = if options.write.is_some() { users } else { users.min(most) };
     if held < 2 {
-        return Err(ReplayError::TooFew(open_files));
+        return Err(ReplayError::TooFewUsers(open_files));
     }
     let mut what = format!("replay of {held} synthetic users, seed {}", options.seed);
     if held < users {
@@ -159,71 +159,71 @@ fn fresh_prefix() -> Result<String, Failure> {
     Ok(format!("r{hexadecimal}-"))
 }
 
-fn stage(options: &ReplayOptions, script: Script, prefix: &str) -> Result<Stage, Failure> {
+fn context(options: &ReplayOptions, script: Script, prefix: &str) -> Result<ReplayContext, Failure> {
     for name in &script.users {
         rollcall_presence::UserId::new(&format!("{prefix}{name}"))
             .map_err(|e| ReplayError::Prefix(prefix.into(), e))?;
     }
     let nodes = client::servers(&options.nodes, &options.client)?;
     let credentials = Credentials::of(&options.client)?;
-    if !credentials.mints() {
+    if !credentials.can_mint() {
         return Err(Failure::usage(ReplayError::NoKey));
     }
     let convergence_max = options.through_faults.then_some(options.convergence_max);
-    Ok(Stage::new(script, prefix, credentials, nodes, convergence_max)?)
+    Ok(ReplayContext::new(script, prefix, credentials, nodes, convergence_max)?)
 }
 
-async fn play(stage: &Arc<Stage>, pace: Pace, title: String) -> Result<bool, Failure> {
-    let shown = bar("loading contacts", stage.script.users.len());
-    stage.load_contacts(|| shown.inc(1)).await?;
+async fn play(context: &Arc<ReplayContext>, pace: Pace, title: String) -> Result<bool, Failure> {
+    let shown = progress_bar("loading contacts", context.script.users.len());
+    context.load_contacts(|| shown.inc(1)).await?;
     shown.finish_and_clear();
-    let before = stage.read_all().await?;
+    let before = context.read_all().await?;
     if let Some(busy) = before.iter().position(|s| s.status != Status::Offline) {
-        return Err(ReplayError::Busy(stage.name(busy as UserIx).into()).into());
+        return Err(ReplayError::AlreadyOnline(context.name(busy as UserIx).into()).into());
     }
     let strictness = match pace {
-        _ if stage.through_faults() => Strictness::ThroughFaults,
+        _ if context.through_faults() => Strictness::ThroughFaults,
         Pace::Lockstep => Strictness::EachTransition,
         Pace::Fast | Pace::Speed(_) => Strictness::LatestState,
     };
     let bases: Vec<u64> = before.iter().map(|s| s.version).collect();
-    stage.are_invented(&bases);
-    stage.begin(Judge::new(strictness, stage.script.friends.clone(), &bases));
+    context.mark_created(&bases);
+    context.begin(Checker::new(strictness, context.script.friends.clone(), &bases));
 
     let started = Instant::now();
-    let played = perform(stage, pace).await?;
+    let played = play_with_progress(context, pace).await?;
     let wall = started.elapsed();
     // Read before the checks below, which are not part of the measurement.
-    let memory = stage.memory().await?;
+    let memory = context.memory().await?;
 
-    if stage.through_faults() {
-        ending::everybody_offline(stage).await?;
+    if context.through_faults() {
+        final_checks::wait_until_all_offline(context).await?;
     }
-    let shown = bar("checking histories", stage.script.users.len());
-    let history = ending::check_histories(stage, || shown.inc(1)).await?;
+    let shown = progress_bar("checking histories", context.script.users.len());
+    let history = final_checks::check_histories(context, || shown.inc(1)).await?;
     shown.finish_and_clear();
-    ending::check_final(stage, &played, pace).await?;
-    let disruptions = stage.through_faults().then(|| stage.disruptions.counts());
-    let judge = stage.judge();
-    let (script, played, verdict, memory) = (&stage.script, &played, &judge.verdict(), &memory);
+    final_checks::check_final(context, &played, pace).await?;
+    let disruptions = context.through_faults().then(|| context.disruptions.counts());
+    let checker = context.checker();
+    let (script, played, verdict, memory) = (&context.script, &played, &checker.verdict(), &memory);
     let report =
-        Report { title, script, played, verdict, disruptions, history, latency: judge.latency(), wall, memory };
+        Report { title, script, played, verdict, disruptions, history, latency: checker.latency(), wall, memory };
     write!(std::io::stdout(), "{report}").map_err(Failure::output)?;
-    Ok(verdict.faults() == 0)
+    Ok(verdict.violations() == 0)
 }
 
 /// Plays the script and shows the progress.
-async fn perform(stage: &Arc<Stage>, pace: Pace) -> Result<Played, ClientError> {
-    let shown = bar("replaying", stage.script.steps.len());
-    let player = Player::new(stage.clone(), pace);
+async fn play_with_progress(context: &Arc<ReplayContext>, pace: Pace) -> Result<PlaybackStats, ClientError> {
+    let shown = progress_bar("replaying", context.script.steps.len());
+    let player = Player::new(context.clone(), pace);
     let play = player.play(|done| shown.set_position(done as u64));
     let mut tick = tokio::time::interval(TICK);
     tokio::pin!(play);
     let played = loop {
         tokio::select! {
             played = &mut play => break played,
-            _ = tick.tick(), if stage.through_faults() => {
-                let (reconnects, away) = (stage.disruptions.counts().reconnects, stage.disruptions.away());
+            _ = tick.tick(), if context.through_faults() => {
+                let (reconnects, away) = (context.disruptions.counts().reconnects, context.disruptions.disconnected());
                 shown.set_message(format!("replaying, {reconnects} reconnects, {away} disconnected"));
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! Owns the wording of its statistics: sessions, transitions, notifications, violations, latency, time and memory.
 
-use super::{disruptions::Counts, player::Played, script::Script, verdict::Verdict};
+use super::{disruptions::Counts, player::PlaybackStats, script::Script, verdict::Verdict};
 use crate::latency::Latency;
 use std::{
     collections::BTreeMap,
@@ -15,7 +15,7 @@ pub(crate) struct Report<'a> {
     /// What was played, and how.
     pub(crate) title: String,
     pub(crate) script: &'a Script,
-    pub(crate) played: &'a Played,
+    pub(crate) played: &'a PlaybackStats,
     pub(crate) verdict: &'a Verdict,
     /// Only in a replay through faults.
     pub(crate) disruptions: Option<Counts>,
@@ -64,7 +64,8 @@ impl fmt::Display for Report<'_> {
         line("states compared", format!("{} watcher-contact pairs, against reads", count(self.played.compared)))?;
         line("history compared", format!("{} entries", count(self.history)))?;
         if let Some(disruptions) = &self.disruptions {
-            let (away_s, repeated_s) = (seconds(disruptions.longest_away_ms), seconds(disruptions.longest_repeated_ms));
+            let (away_s, repeated_s) =
+                (seconds(disruptions.longest_reconnect_ms), seconds(disruptions.longest_retry_ms));
             let explained = count(verdict.explained);
             line("reconnects", format!("{}, the longest took {away_s} s", count(disruptions.reconnects)))?;
             line(
@@ -75,7 +76,7 @@ impl fmt::Display for Report<'_> {
                     count(disruptions.not_resumed)
                 ),
             )?;
-            let (openings, closes) = (count(disruptions.openings_repeated), count(disruptions.closes_repeated));
+            let (openings, closes) = (count(disruptions.opens_retried), count(disruptions.closes_retried));
             line("steps retried", format!("{openings} opens, {closes} closes, the longest took {repeated_s} s"))?;
             line("explained by faults", format!("{explained} history entries"))?;
         }
@@ -87,7 +88,7 @@ impl fmt::Display for Report<'_> {
         for note in &verdict.notes {
             writeln!(f, "  ! {note}")?;
         }
-        match verdict.faults() {
+        match verdict.violations() {
             0 => writeln!(f, "no differences"),
             1 => writeln!(f, "1 difference"),
             n => writeln!(f, "{} differences", count(n)),
@@ -145,7 +146,7 @@ mod tests {
     fn the_last_line_says_whether_there_was_a_difference() {
         let script = synthetic::script(4, 1);
         let (played, memory) =
-            (Played::default(), BTreeMap::from([("n1".into(), Some(1_048_576)), ("n2".into(), None)]));
+            (PlaybackStats::default(), BTreeMap::from([("n1".into(), Some(1_048_576)), ("n2".into(), None)]));
         let (latency, mut verdict) = (Latency::default(), Verdict::default());
         let report = |verdict: &Verdict| {
             let title = "t".into();

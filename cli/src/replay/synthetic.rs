@@ -5,7 +5,7 @@
 
 use super::{
     script::{Action, Friends, Script, Step, UserIx},
-    trace::{AFTERGLOW_S, GAP_MAX_S, Message},
+    trace::{GAP_MAX_S, Message, SESSION_TAIL_S},
 };
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -122,7 +122,7 @@ pub(crate) fn messages(script: &Script, seed: u64) -> Vec<Message<'_>> {
             Action::Open => opened[step.user as usize] = at_s,
             Action::End => {
                 let friends = script.friends.of(step.user);
-                let last_s = at_s.saturating_sub(AFTERGLOW_S);
+                let last_s = at_s.saturating_sub(SESSION_TAIL_S);
                 let mut at_s = opened[step.user as usize];
                 loop {
                     let target = friends[random.random_range(0..friends.len())];

@@ -11,7 +11,7 @@ use std::{
 };
 
 /// How long a session lasts after its last message, s.
-pub(crate) const AFTERGLOW_S: u64 = 300;
+pub(crate) const SESSION_TAIL_S: u64 = 300;
 /// A gap between messages longer than this starts a new session, s.
 pub(crate) const GAP_MAX_S: u64 = 900;
 /// Maximum number of messages in a trace. Limits the memory to about a gigabyte.
@@ -24,7 +24,7 @@ const MILLISECONDS: [&str; 4] = ["ms", "millis", "milliseconds", "msec"];
 /// Later times than this count milliseconds since 1970, or even smaller units: in seconds they would lie after the year 5000.
 const SECONDS_MAX: u64 = 100_000_000_000;
 /// The error values of spreadsheets.
-const BROKEN_CELLS: [&str; 8] = ["#REF!", "#N/A", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#SPILL!"];
+const SPREADSHEET_ERRORS: [&str; 8] = ["#REF!", "#N/A", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#SPILL!"];
 
 /// One recorded message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,7 +58,7 @@ pub(crate) fn messages(text: &str) -> Result<Vec<Message<'_>>, TraceError> {
         if index == 0 && line.to_ascii_lowercase().starts_with("sep=") {
             continue;
         }
-        if line.is_empty() || line.starts_with('#') && !BROKEN_CELLS.iter().any(|cell| line.starts_with(cell)) {
+        if line.is_empty() || line.starts_with('#') && !SPREADSHEET_ERRORS.iter().any(|cell| line.starts_with(cell)) {
             continue;
         }
         if std::mem::take(&mut is_first) && is_header(line) {
@@ -100,7 +100,7 @@ fn message(line: &str, in_ms: bool) -> Result<Message<'_>, &'static str> {
     };
     for id in [source, target] {
         // Checked with a letter before it, because a run puts its prefix there.
-        if BROKEN_CELLS.contains(&id) {
+        if SPREADSHEET_ERRORS.contains(&id) {
             return Err("contains a spreadsheet error value: fix the cell or delete the line");
         }
         if rollcall_presence::UserId::new(&format!("x{id}")).is_err() || id.is_empty() {
@@ -108,7 +108,7 @@ fn message(line: &str, in_ms: bool) -> Result<Message<'_>, &'static str> {
         }
     }
     // The limit keeps every later sum of milliseconds within 64 bits.
-    if BROKEN_CELLS.contains(&seconds) {
+    if SPREADSHEET_ERRORS.contains(&seconds) {
         return Err("contains a spreadsheet error value: fix the cell or delete the line");
     }
     let at = seconds.parse::<u64>().map(|at| in_seconds(if in_ms { at / 1_000 } else { at }));
@@ -137,7 +137,7 @@ pub(crate) fn write(messages: &[Message<'_>]) -> String {
 }
 
 /// The script for `messages`. Two users who exchanged a message are contacts. Each session of a sender lasts from its
-/// first message until [`AFTERGLOW_S`] after its last one.
+/// first message until [`SESSION_TAIL_S`] after its last one.
 pub(crate) fn script(messages: &[Message<'_>]) -> Script {
     let names: BTreeSet<&str> = messages.iter().flat_map(|m| [m.source, m.target]).collect();
     let index: BTreeMap<&str, UserIx> = names.iter().copied().zip(0..).collect();
@@ -166,8 +166,8 @@ fn sessions(times: &[u64]) -> Vec<(u64, u64)> {
     let mut sessions: Vec<(u64, u64)> = Vec::new();
     for &at in times {
         match sessions.last_mut() {
-            Some((_, ended)) if at - (*ended - AFTERGLOW_S) <= GAP_MAX_S => *ended = at + AFTERGLOW_S,
-            _ => sessions.push((at, at + AFTERGLOW_S)),
+            Some((_, ended)) if at - (*ended - SESSION_TAIL_S) <= GAP_MAX_S => *ended = at + SESSION_TAIL_S,
+            _ => sessions.push((at, at + SESSION_TAIL_S)),
         }
     }
     sessions

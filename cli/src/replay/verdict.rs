@@ -7,7 +7,7 @@ const NOTES_MAX: usize = 20;
 
 /// A difference between what should have been shown and what was.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum Violation {
     /// A connected contact was shown neither a transition nor anything newer.
     Missing,
     /// The same version was shown twice.
@@ -45,30 +45,30 @@ pub(crate) struct Verdict {
 
 impl Verdict {
     /// Counts a violation, and keeps its description if there is room.
-    pub(crate) fn add(&mut self, fault: Fault, words: impl FnOnce() -> String) {
-        self.count(fault, 1, words);
+    pub(crate) fn add(&mut self, violation: Violation, describe: impl FnOnce() -> String) {
+        self.count(violation, 1, describe);
     }
 
     /// Counts a violation `times` times, with one description.
-    pub(crate) fn count(&mut self, fault: Fault, times: u64, words: impl FnOnce() -> String) {
+    pub(crate) fn count(&mut self, violation: Violation, times: u64, describe: impl FnOnce() -> String) {
         if times == 0 {
             return;
         }
-        *match fault {
-            Fault::Missing => &mut self.missing,
-            Fault::Duplicated => &mut self.duplicated,
-            Fault::OutOfOrder => &mut self.out_of_order,
-            Fault::Wrong => &mut self.wrong,
-            Fault::Lost => &mut self.lost,
-            Fault::Failed => &mut self.failed,
+        *match violation {
+            Violation::Missing => &mut self.missing,
+            Violation::Duplicated => &mut self.duplicated,
+            Violation::OutOfOrder => &mut self.out_of_order,
+            Violation::Wrong => &mut self.wrong,
+            Violation::Lost => &mut self.lost,
+            Violation::Failed => &mut self.failed,
         } += times;
         if self.notes.len() < NOTES_MAX {
-            self.notes.push(words());
+            self.notes.push(describe());
         }
     }
 
     /// The number of violations.
-    pub(crate) fn faults(&self) -> u64 {
+    pub(crate) fn violations(&self) -> u64 {
         self.missing + self.duplicated + self.out_of_order + self.wrong + self.lost + self.failed
     }
 }
@@ -80,13 +80,20 @@ mod tests {
     #[test]
     fn every_fault_counts_and_only_the_first_are_told() {
         let mut verdict = Verdict::default();
-        for fault in [Fault::Missing, Fault::Duplicated, Fault::OutOfOrder, Fault::Wrong, Fault::Lost, Fault::Failed] {
-            verdict.count(fault, 10, || "x".into());
+        for violation in [
+            Violation::Missing,
+            Violation::Duplicated,
+            Violation::OutOfOrder,
+            Violation::Wrong,
+            Violation::Lost,
+            Violation::Failed,
+        ] {
+            verdict.count(violation, 10, || "x".into());
         }
-        verdict.count(Fault::Wrong, 0, || unreachable!());
-        assert_eq!((verdict.faults(), verdict.notes.len()), (60, 6));
+        verdict.count(Violation::Wrong, 0, || unreachable!());
+        assert_eq!((verdict.violations(), verdict.notes.len()), (60, 6));
         for _ in 0..100 {
-            verdict.add(Fault::Wrong, || "y".into());
+            verdict.add(Violation::Wrong, || "y".into());
         }
         assert_eq!(verdict.notes.len(), NOTES_MAX);
     }

@@ -3,7 +3,7 @@
 //! The cluster does the work, so it continues if the command is interrupted.
 
 use super::{
-    client::{self, Advise as _, Credentials},
+    client::{self, Credentials, WithHint as _},
     command_line::{NodeOptions, RemoveOptions},
     connect::note,
     failure::Failure,
@@ -16,13 +16,13 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// How often the status is read.
-const REPEAT: Duration = Duration::from_secs(1);
-const CUT_OFF: &str =
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const LOST_CONTACT: &str =
     "this node has lost contact with the cluster; it may be the node that was removed. Query another node with --url";
 /// How long status requests may fail. A node stops responding when it is removed, and also while it restarts.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a group may lack a quorum while the command waits. A node that is only restarting is back by then.
-const NO_QUORUM_MAX: Duration = Duration::from_secs(10);
+const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Moves the node's leaderships and clients to others.
 pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
@@ -87,7 +87,7 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
     }
     match client.delete(&format!("/v1/cluster/nodes/{node}")).await {
         Err(error @ ClientError::Refused { status: 409 | 503, .. }) if !missing.is_empty() => {
-            let (error, repair) = (error.advised(), cluster.repair_command());
+            let (error, repair) = (error.with_hint(), cluster.repair_command());
             return Err(Failure::failed(format!("{error}\nIf the missing nodes are permanently lost, run `{repair}`")));
         }
         response => response?,
@@ -129,14 +129,14 @@ async fn wait(
     if options.no_wait {
         return Ok(false);
     }
-    let (mut heard, mut told) = (Instant::now(), String::new());
+    let (mut last_contact, mut last_progress) = (Instant::now(), String::new());
     let mut quorate_at = Instant::now();
     loop {
-        let answer = tokio::select! {
-            answer = client.get("/v1/cluster/status") => answer,
-            () = stop::signalled() => return Err(stopped(options)),
+        let response = tokio::select! {
+            response = client.get("/v1/cluster/status") => response,
+            () = stop::signaled() => return Err(interrupted(options)),
         };
-        match answer {
+        match response {
             Ok(text) => {
                 let cluster: ClusterHealth = client.read(&text)?;
                 if cluster.removed().is_some_and(|removed| removed.name == options.node.as_str()) {
@@ -144,41 +144,45 @@ async fn wait(
                 }
                 // A node without a quorum may have an outdated member list.
                 if cluster.nodes_up.is_some() {
-                    heard = Instant::now();
+                    last_contact = Instant::now();
                     if is_done(&cluster) {
                         return Ok(true);
                     }
-                    if cluster.needs_repair() && quorate_at.elapsed() >= NO_QUORUM_MAX {
+                    if cluster.needs_repair() && quorate_at.elapsed() >= NO_QUORUM_TIMEOUT {
                         return Err(no_quorum(&cluster));
                     } else if !cluster.needs_repair() {
                         quorate_at = Instant::now();
                     }
-                    let news = left(&cluster).unwrap_or_else(|| "unreachable".into());
-                    if news != told {
-                        note(&format!("{}: {news}", options.node));
-                        told = news;
+                    let progress = left(&cluster).unwrap_or_else(|| "unreachable".into());
+                    if progress != last_progress {
+                        note(&format!("{}: {progress}", options.node));
+                        last_progress = progress;
                     }
-                } else if heard.elapsed() >= SILENCE_MAX {
-                    return Err(if cluster.needs_repair() { no_quorum(&cluster) } else { Failure::failed(CUT_OFF) });
+                } else if last_contact.elapsed() >= UNRESPONSIVE_TIMEOUT {
+                    return Err(if cluster.needs_repair() {
+                        no_quorum(&cluster)
+                    } else {
+                        Failure::failed(LOST_CONTACT)
+                    });
                 }
             }
-            Err(error) if is_passing(&error) && heard.elapsed() < SILENCE_MAX => {}
+            Err(error) if is_transient_error(&error) && last_contact.elapsed() < UNRESPONSIVE_TIMEOUT => {}
             Err(error) => {
                 return Err(Failure::failed(format!(
                     "{}\nThe operation continues in the cluster; query another node with --url",
-                    error.advised()
+                    error.with_hint()
                 )));
             }
         }
         tokio::select! {
-            () = stop::signalled() => return Err(stopped(options)),
-            () = sleep(REPEAT) => {}
+            () = stop::signaled() => return Err(interrupted(options)),
+            () = sleep(POLL_INTERVAL) => {}
         }
     }
 }
 
 /// The failure for an interrupted wait: the operation has not completed yet.
-fn stopped(options: &NodeOptions) -> Failure {
+fn interrupted(options: &NodeOptions) -> Failure {
     Failure::failed(format!(
         "interrupted; the operation continues in the cluster. Check {} with `rollcall status`",
         options.node
@@ -186,7 +190,7 @@ fn stopped(options: &NodeOptions) -> Failure {
 }
 
 /// Whether the error is transient.
-pub(crate) fn is_passing(error: &ClientError) -> bool {
+pub(crate) fn is_transient_error(error: &ClientError) -> bool {
     matches!(
         error,
         ClientError::Unreachable { .. } | ClientError::CutOff { .. } | ClientError::Refused { status: 503, .. }

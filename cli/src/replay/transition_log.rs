@@ -3,7 +3,7 @@
 //! Owns the transitions with the versions that the server gave them, and the first presence shown for each version. Finds
 //! versions that were shown with different bytes, and versions that no transition explains.
 
-use super::account::{Account, Disturbance, History};
+use super::ledger::{Disturbance, History, HistoryLedger};
 use rollcall_client::Status;
 
 /// A presence as a client was shown it.
@@ -18,7 +18,7 @@ pub(crate) struct Shown {
 
 /// The transitions of one user, in order. Each starts after the last one has ended.
 #[derive(Debug, Default)]
-pub(crate) struct Chain {
+pub(crate) struct TransitionLog {
     /// The version before the first transition.
     base: u64,
     begun: Vec<Status>,
@@ -27,12 +27,12 @@ pub(crate) struct Chain {
     online_requested_us: u64,
     offline_requested_us: u64,
     /// Only used in a replay through faults.
-    account: Account,
+    ledger: HistoryLedger,
     /// Versions below this one cannot be checked, because the server has dropped their history.
     oldest: u64,
 }
 
-impl Chain {
+impl TransitionLog {
     pub(crate) fn new(base: u64) -> Self {
         Self { base, ..Self::default() }
     }
@@ -54,20 +54,20 @@ impl Chain {
     }
 
     /// Records the presence after the last requested transition. Returns an error if it does not fit.
-    pub(crate) fn done(&mut self, truth: Shown) -> Result<(), String> {
+    pub(crate) fn done(&mut self, actual: Shown) -> Result<(), String> {
         let latest = self.latest();
-        let Some(asked) = self.begun.get(self.done.len()).copied() else {
+        let Some(requested) = self.begun.get(self.done.len()).copied() else {
             return Err("a transition completed that was never started".into());
         };
-        if truth.version <= latest {
+        if actual.version <= latest {
             self.cancel();
-            return Err(format!("{asked:?} was acknowledged, but the version stayed {}", truth.version));
+            return Err(format!("{requested:?} was acknowledged, but the version stayed {}", actual.version));
         }
-        self.done.push(truth.version);
-        if truth.status != asked {
-            return Err(format!("{asked:?} was acknowledged, but a read returned {:?}", truth.status));
+        self.done.push(actual.version);
+        if actual.status != requested {
+            return Err(format!("{requested:?} was acknowledged, but a read returned {:?}", actual.status));
         }
-        self.observe(truth)
+        self.observe(actual)
     }
 
     /// Records a presence that a client was shown. Returns an error if the same version was shown differently before.
@@ -94,34 +94,34 @@ impl Chain {
         Ok(())
     }
 
-    /// [`Chain::done`] for a replay through faults: a transition may have happened twice, or may not be visible.
-    pub(crate) fn acknowledge(&mut self, truth: Shown, now_us: u64) -> Result<(), String> {
-        let asked = self.begun.last().copied().unwrap_or(Status::Offline);
-        if truth.version > self.latest() {
-            self.done.push(truth.version);
+    /// [`TransitionLog::done`] for a replay through faults: a transition may have happened twice, or may not be visible.
+    pub(crate) fn acknowledge(&mut self, actual: Shown, now_us: u64) -> Result<(), String> {
+        let requested = self.begun.last().copied().unwrap_or(Status::Offline);
+        if actual.version > self.latest() {
+            self.done.push(actual.version);
         }
-        let acknowledged = self.account.acknowledge(asked, truth, self.base, now_us);
-        self.observe(truth).and(acknowledged)
+        let acknowledged = self.ledger.acknowledge(requested, actual, self.base, now_us);
+        self.observe(actual).and(acknowledged)
     }
 
     /// Records a fault that affected the user.
     pub(crate) fn disturb(&mut self, disturbance: Disturbance, now_us: u64) {
-        self.account.disturb(disturbance, self.latest(), now_us);
+        self.ledger.disturb(disturbance, self.latest(), now_us);
     }
 
     /// Records that the server did not resume the user's session, because it had ended after version `known`.
     pub(crate) fn ended(&mut self, known: u64, now_us: u64) {
-        self.account.ended(known, now_us);
+        self.ledger.ended(known, now_us);
     }
 
-    pub(crate) fn account(&self) -> &Account {
-        &self.account
+    pub(crate) fn ledger(&self) -> &HistoryLedger {
+        &self.ledger
     }
 
     /// Compares the server's history with what was acknowledged, and then takes it as the list of transitions. Returns
     /// how many entries only faults explain. Everything that is wrong goes to `wrong`.
-    pub(crate) fn learn(&mut self, history: &History, wrong: impl FnMut(String)) -> u64 {
-        let explained = self.account.settle(self.base, history, wrong);
+    pub(crate) fn apply_history(&mut self, history: &History, wrong: impl FnMut(String)) -> u64 {
+        let explained = self.ledger.reconcile(self.base, history, wrong);
         self.oldest = if history.complete { 0 } else { history.entries.first().map_or(0, |e| e.version) };
         self.done = history.entries.iter().map(|e| e.version).collect();
         self.begun = history.entries.iter().map(|e| e.status).collect();
@@ -129,7 +129,7 @@ impl Chain {
     }
 
     /// Whether the last requested transition was to `status`.
-    pub(crate) fn asked(&self, status: Status) -> bool {
+    pub(crate) fn requested(&self, status: Status) -> bool {
         self.begun.last() == Some(&status)
     }
 
@@ -159,7 +159,7 @@ impl Chain {
     }
 
     /// The versions and statuses of the transitions, oldest first.
-    pub(crate) fn made(&self) -> impl DoubleEndedIterator<Item = (u64, Status)> + '_ {
+    pub(crate) fn transitions(&self) -> impl DoubleEndedIterator<Item = (u64, Status)> + '_ {
         self.done.iter().copied().zip(self.begun.iter().copied())
     }
 
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn versions_must_rise_and_be_of_the_status_asked_for() {
-        let mut chain = Chain::new(5);
+        let mut chain = TransitionLog::new(5);
         chain.begin(Status::Online, 0);
         assert!(chain.done(shown(5, Status::Online, 1)).is_err(), "the version did not rise");
         chain.begin(Status::Online, 0);
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn one_version_has_one_presence_and_one_reason() {
-        let mut chain = Chain::new(0);
+        let mut chain = TransitionLog::new(0);
         chain.begin(Status::Online, 0);
         assert!(chain.observe(shown(3, Status::Online, 1)).is_ok());
         assert!(chain.observe(shown(3, Status::Online, 2)).is_err(), "other bytes");

@@ -4,9 +4,9 @@
 //! Counts every notification that is missing, repeated or out of order, or that has a version or status that the user never had.
 
 use super::{
-    chain::{Chain, Shown},
     script::{Friends, UserIx},
-    verdict::{Fault, Verdict},
+    transition_log::{Shown, TransitionLog},
+    verdict::{Verdict, Violation},
 };
 use crate::latency::Latency;
 use rollcall_client::Status;
@@ -32,14 +32,14 @@ pub(crate) struct ConnectionId {
 
 /// What a watcher knows of one contact.
 #[derive(Debug, Clone, Copy, Default)]
-struct Held {
+struct KnownState {
     first: u64,
     version: u64,
     received: u32,
     covered: bool,
     stale: bool,
     /// Known from an earlier connection, and not mentioned in the present one yet.
-    unsaid: bool,
+    unconfirmed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -47,14 +47,14 @@ struct Watcher {
     number: u32,
     connected: bool,
     resuming: bool,
-    held: Box<[Held]>,
+    held: Box<[KnownState]>,
     /// The contacts' last acknowledged versions when this connection was requested.
     floors: Box<[u64]>,
 }
 
 /// What one watcher was shown of one contact during one connection. It is counted when all versions are known.
 #[derive(Debug)]
-struct Stretch {
+struct Observation {
     watcher: UserIx,
     subject: UserIx,
     first: u64,
@@ -67,7 +67,7 @@ struct Stretch {
 
 /// A transition that connected contacts must still see.
 #[derive(Debug)]
-struct Awaited {
+struct PendingTransition {
     user: UserIx,
     status: Status,
     by: BTreeSet<UserIx>,
@@ -75,26 +75,26 @@ struct Awaited {
 
 /// Records what is requested and received in a replay, and counts the violations.
 #[derive(Debug)]
-pub(crate) struct Judge {
+pub(crate) struct Checker {
     strictness: Strictness,
     friends: Arc<Friends>,
-    chains: Vec<Chain>,
+    logs: Vec<TransitionLog>,
     watchers: Vec<Watcher>,
-    stretches: Vec<Stretch>,
-    awaited: Option<Awaited>,
+    observations: Vec<Observation>,
+    awaited: Option<PendingTransition>,
     latency: Latency,
     verdict: Verdict,
 }
 
-impl Judge {
+impl Checker {
     /// Creates a checker for users who are all offline, at the versions `bases`.
     pub(crate) fn new(strictness: Strictness, friends: Arc<Friends>, bases: &[u64]) -> Self {
         Self {
             strictness,
             friends,
-            chains: bases.iter().map(|base| Chain::new(*base)).collect(),
+            logs: bases.iter().map(|base| TransitionLog::new(*base)).collect(),
             watchers: bases.iter().map(|_| Watcher::default()).collect(),
-            stretches: Vec::new(),
+            observations: Vec::new(),
             awaited: None,
             latency: Latency::default(),
             verdict: Verdict::default(),
@@ -106,28 +106,28 @@ impl Judge {
     /// Records that `user` requests a transition. With [`Strictness::EachTransition`], every connected contact must now
     /// see it.
     pub(crate) fn begin(&mut self, user: UserIx, status: Status, now_us: u64) {
-        self.chains[user as usize].begin(status, now_us);
+        self.logs[user as usize].begin(status, now_us);
         if self.strictness == Strictness::EachTransition {
             let by = self.friends.of(user).iter().copied().filter(|f| self.watchers[*f as usize].connected).collect();
-            self.awaited = Some(Awaited { user, status, by });
+            self.awaited = Some(PendingTransition { user, status, by });
         }
     }
 
     /// Forgets the last requested transition, because it failed.
     pub(crate) fn cancel(&mut self, user: UserIx) {
-        self.chains[user as usize].cancel();
+        self.logs[user as usize].cancel();
         self.awaited = None;
     }
 
     /// Records the server's presence after the last requested transition.
-    pub(crate) fn done(&mut self, user: UserIx, truth: Shown, now_us: u64) {
-        let chain = &mut self.chains[user as usize];
+    pub(crate) fn done(&mut self, user: UserIx, actual: Shown, now_us: u64) {
+        let log = &mut self.logs[user as usize];
         let done = match self.strictness {
-            Strictness::ThroughFaults => chain.acknowledge(truth, now_us),
-            _ => chain.done(truth),
+            Strictness::ThroughFaults => log.acknowledge(actual, now_us),
+            _ => log.done(actual),
         };
         if let Err(wrong) = done {
-            self.verdict.add(Fault::Wrong, || format!("user #{user}: {wrong}"));
+            self.verdict.add(Violation::Wrong, || format!("user #{user}: {wrong}"));
         }
     }
 
@@ -141,7 +141,7 @@ impl Judge {
     pub(crate) fn give_up(&mut self) -> usize {
         let Some(awaited) = self.awaited.take() else { return 0 };
         for watcher in &awaited.by {
-            self.verdict.add(Fault::Wrong, || {
+            self.verdict.add(Violation::Wrong, || {
                 format!("user #{} {:?}: contact #{watcher} was not notified in time", awaited.user, awaited.status)
             });
         }
@@ -154,7 +154,7 @@ impl Judge {
     pub(crate) fn arriving(&mut self, user: UserIx) -> ConnectionId {
         let contacts = self.friends.of(user).len();
         let number = self.watchers[user as usize].number + 1;
-        let held = vec![Held::default(); contacts].into_boxed_slice();
+        let held = vec![KnownState::default(); contacts].into_boxed_slice();
         let floors = self.floors(user);
         self.watchers[user as usize] = Watcher { number, held, floors, ..Watcher::default() };
         ConnectionId { user, number }
@@ -166,7 +166,7 @@ impl Judge {
         let watcher = &mut self.watchers[user as usize];
         watcher.number += 1;
         watcher.resuming = true;
-        watcher.held.iter_mut().for_each(|held| held.unsaid = true);
+        watcher.held.iter_mut().for_each(|held| held.unconfirmed = true);
         watcher.floors = floors;
         ConnectionId { user, number: watcher.number }
     }
@@ -183,14 +183,20 @@ impl Judge {
             let Some(held) = self.held(connection, subject) else { continue };
             let before = *held;
             held.covered = true;
-            held.unsaid = false;
+            held.unconfirmed = false;
             held.stale = shown.stale;
             held.version = shown.version;
             self.observe(subject, shown);
             if self.strictness == Strictness::ThroughFaults {
-                self.taken_up(connection, subject, before, shown);
+                self.check_snapshot_entry(connection, subject, before, shown);
             } else if before.covered && shown.version <= before.version {
-                self.fault(Fault::Duplicated, connection, subject, shown, "was in the snapshot although already known");
+                self.violation(
+                    Violation::Duplicated,
+                    connection,
+                    subject,
+                    shown,
+                    "was in the snapshot although already known",
+                );
             }
         }
         if more {
@@ -210,7 +216,7 @@ impl Judge {
             // Through faults, each presence was compared with its floor when it arrived, because a stale one may be older.
             if !covered || (version < *floor && self.strictness != Strictness::ThroughFaults) {
                 held.covered = true;
-                self.verdict.add(Fault::Wrong, || {
+                self.verdict.add(Violation::Wrong, || {
                     format!(
                         "user #{user}: the snapshot has version {version} of contact #{subject}, expected at least \
                      {floor}"
@@ -228,24 +234,26 @@ impl Judge {
             let Some(held) = self.held(connection, subject) else { continue };
             let before = *held;
             if before.covered && shown.version == before.version {
-                (held.stale, held.unsaid) = (shown.stale, false);
+                (held.stale, held.unconfirmed) = (shown.stale, false);
                 // After a reconnect, a node may repeat a known version: it cannot know whether the client took it for stale.
-                if before.stale == shown.stale && !(before.unsaid && self.strictness == Strictness::ThroughFaults) {
-                    self.fault(Fault::Duplicated, connection, subject, shown, "was received twice");
+                if before.stale == shown.stale && !(before.unconfirmed && self.strictness == Strictness::ThroughFaults)
+                {
+                    self.violation(Violation::Duplicated, connection, subject, shown, "was received twice");
                 } else {
                     self.verdict.restated += 1;
                 }
             } else if !before.covered || shown.version < before.version {
-                let fault = if before.covered { Fault::OutOfOrder } else { Fault::Wrong };
-                self.fault(fault, connection, subject, shown, "was received out of order");
+                let violation = if before.covered { Violation::OutOfOrder } else { Violation::Wrong };
+                self.violation(violation, connection, subject, shown, "was received out of order");
             } else {
                 let received = before.received + 1;
-                *held = Held { version: shown.version, stale: shown.stale, received, unsaid: false, ..before };
+                *held =
+                    KnownState { version: shown.version, stale: shown.stale, received, unconfirmed: false, ..before };
                 self.observe(subject, shown);
-                let chain = &self.chains[subject as usize];
+                let log = &self.logs[subject as usize];
                 // A transition that a fault caused was never requested, so it has no latency.
-                if self.strictness != Strictness::ThroughFaults || chain.asked(shown.status) {
-                    self.latency.record(now_us.saturating_sub(chain.requested_us(shown.status)));
+                if self.strictness != Strictness::ThroughFaults || log.requested(shown.status) {
+                    self.latency.record(now_us.saturating_sub(log.requested_us(shown.status)));
                 }
                 completed |= self.credit(connection, subject, shown);
             }
@@ -263,7 +271,7 @@ impl Judge {
             .as_mut()
             .is_some_and(|a| a.user == subject && a.status == shown.status && a.by.remove(&connection.user));
         if !owed {
-            self.fault(Fault::Wrong, connection, subject, shown, "was received unexpectedly");
+            self.violation(Violation::Wrong, connection, subject, shown, "was received unexpectedly");
         }
         owed && self.all_seen()
     }
@@ -291,7 +299,7 @@ impl Judge {
             if held.first != held.version || due > held.version {
                 let (first, last, received) = (held.first, held.version, held.received);
                 let (watcher, subject) = (connection.user, *subject);
-                self.stretches.push(Stretch { watcher, subject, first, last, due, received, covered: false });
+                self.observations.push(Observation { watcher, subject, first, last, due, received, covered: false });
             }
             (held.first, held.received) = (held.version, 0);
         }
@@ -300,12 +308,12 @@ impl Judge {
     // --- findings ---
 
     /// Counts a violation that only the player can detect.
-    pub(crate) fn report(&mut self, fault: Fault, words: impl FnOnce() -> String) {
-        self.verdict.add(fault, words);
+    pub(crate) fn report(&mut self, violation: Violation, describe: impl FnOnce() -> String) {
+        self.verdict.add(violation, describe);
     }
 
-    pub(crate) fn chain(&self, user: UserIx) -> &Chain {
-        &self.chains[user as usize]
+    pub(crate) fn log(&self, user: UserIx) -> &TransitionLog {
+        &self.logs[user as usize]
     }
 
     pub(crate) fn latency(&self) -> &Latency {
@@ -313,8 +321,8 @@ impl Judge {
     }
 
     /// The number of violations found so far.
-    pub(crate) fn faults(&self) -> u64 {
-        self.verdict.faults()
+    pub(crate) fn violations(&self) -> u64 {
+        self.verdict.violations()
     }
 
     /// The oldest versions of the contacts that a new connection of `user` may be shown.
@@ -327,11 +335,11 @@ impl Judge {
     }
 
     fn latest_of_contacts(&self, user: UserIx) -> Box<[u64]> {
-        self.friends.of(user).iter().map(|f| self.chains[*f as usize].latest()).collect()
+        self.friends.of(user).iter().map(|f| self.logs[*f as usize].latest()).collect()
     }
 
     /// What `connection` knows of `subject`. `None` if the connection is over, or if `subject` is not a contact, which is a violation.
-    fn held(&mut self, connection: ConnectionId, subject: UserIx) -> Option<&mut Held> {
+    fn held(&mut self, connection: ConnectionId, subject: UserIx) -> Option<&mut KnownState> {
         let watcher = &mut self.watchers[connection.user as usize];
         if watcher.number != connection.number {
             return None;
@@ -339,7 +347,7 @@ impl Judge {
         match self.friends.of(connection.user).binary_search(&subject) {
             Ok(at) => watcher.held.get_mut(at),
             Err(_) => {
-                self.verdict.add(Fault::Wrong, || {
+                self.verdict.add(Violation::Wrong, || {
                     format!("user #{} received user #{subject}, who is not a contact", connection.user)
                 });
                 None
@@ -348,23 +356,23 @@ impl Judge {
     }
 
     fn observe(&mut self, subject: UserIx, shown: Shown) {
-        if let Err(wrong) = self.chains[subject as usize].observe(shown) {
-            self.verdict.add(Fault::Wrong, || format!("user #{subject}: {wrong}"));
+        if let Err(wrong) = self.logs[subject as usize].observe(shown) {
+            self.verdict.add(Violation::Wrong, || format!("user #{subject}: {wrong}"));
         }
     }
 
-    fn fault(&mut self, fault: Fault, connection: ConnectionId, subject: UserIx, shown: Shown, what: &str) {
-        self.verdict.add(fault, || {
+    fn violation(&mut self, violation: Violation, connection: ConnectionId, subject: UserIx, shown: Shown, what: &str) {
+        self.verdict.add(violation, || {
             format!("user #{}: contact #{subject} {:?} version {} {what}", connection.user, shown.status, shown.version)
         });
     }
 }
 
-#[path = "judge_counts.rs"]
+#[path = "checker_counts.rs"]
 mod counts;
-#[path = "judge_through_faults.rs"]
+#[path = "checker_through_faults.rs"]
 mod through_faults;
 
 #[cfg(test)]
-#[path = "judge_tests.rs"]
+#[path = "checker_tests.rs"]
 mod tests;

@@ -4,20 +4,20 @@
 //! microseconds, and never across an `await`.
 
 use super::{
-    account::{Entry, History},
     api_client::ApiClient,
-    chain::Shown,
+    checker::{Checker, Strictness},
     disruptions::Disruptions,
-    frames::SIGHT_MAX,
-    judge::{Judge, Strictness},
-    patience::{Patience, may_pass},
+    frames::DELIVERY_TIMEOUT,
+    ledger::{Entry, History},
+    retry::{Retry, is_transient},
     script::{Script, UserIx},
+    transition_log::Shown,
 };
 use crate::{
-    client::{self, Advise as _, Credentials},
+    client::{self, Credentials, WithHint as _},
     connect::note,
     stop,
-    terminal::bar,
+    terminal::progress_bar,
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::{Mutex, MutexGuard};
@@ -34,12 +34,12 @@ use std::{
 use tokio::sync::Notify;
 
 /// Control requests in flight. Enough to fill the server's commits, and few enough to be admitted.
-const REFEREE_IN_FLIGHT: usize = 32;
+const CONTROL_IN_FLIGHT: usize = 32;
 /// How long the tokens of a run are valid.
 const RUN_TTL: Duration = Duration::from_secs(7 * 86_400);
 
 /// The state that all tasks of a replay share.
-pub(crate) struct Stage {
+pub(crate) struct ReplayContext {
     pub(crate) script: Script,
     pub(crate) credentials: Credentials,
     pub(crate) api_client: ApiClient,
@@ -49,9 +49,9 @@ pub(crate) struct Stage {
     pub(crate) seen: Notify,
     names: Vec<String>,
     index: HashMap<String, UserIx>,
-    judge: Mutex<Judge>,
+    checker: Mutex<Checker>,
     /// The users that this run creates, which are deleted at the end.
-    invented: Mutex<Vec<usize>>,
+    created_users: Mutex<Vec<usize>>,
     nodes: Vec<Server>,
     next_node: AtomicUsize,
     /// How long convergence may take after a fault. Only set in a replay through faults.
@@ -60,7 +60,7 @@ pub(crate) struct Stage {
 }
 
 #[derive(Deserialize)]
-struct Sight<'a> {
+struct PresenceFields<'a> {
     #[serde(borrow)]
     user: Cow<'a, str>,
     status: Status,
@@ -69,7 +69,7 @@ struct Sight<'a> {
     stale: bool,
 }
 
-impl Stage {
+impl ReplayContext {
     /// `prefix` is put before every user's name. With `convergence_max`, nodes may fail during the replay.
     pub(crate) fn new(
         script: Script,
@@ -79,7 +79,7 @@ impl Stage {
         convergence_max: Option<Duration>,
     ) -> Result<Self, ClientError> {
         let bases = vec![0; script.users.len()];
-        let judge = Judge::new(Strictness::EachTransition, script.friends.clone(), &bases);
+        let checker = Checker::new(Strictness::EachTransition, script.friends.clone(), &bases);
         let names: Vec<String> = script.users.iter().map(|u| format!("{prefix}{u}")).collect();
         let index = names.iter().cloned().zip(0..).collect();
         let service = credentials.token("rollcall-replay", "service", RUN_TTL)?;
@@ -92,8 +92,8 @@ impl Stage {
             seen: Notify::new(),
             names,
             index,
-            judge: Mutex::new(judge),
-            invented: Mutex::default(),
+            checker: Mutex::new(checker),
+            created_users: Mutex::default(),
             nodes,
             next_node: AtomicUsize::new(0),
             started: Instant::now(),
@@ -101,25 +101,25 @@ impl Stage {
     }
 
     /// Marks all users as created by this run.
-    pub(crate) fn are_all_invented(&self) {
-        *self.invented.lock() = (0..self.names.len()).collect();
+    pub(crate) fn mark_all_created(&self) {
+        *self.created_users.lock() = (0..self.names.len()).collect();
     }
 
     /// Marks the users that did not exist before the run, given the versions of all presences at its start.
-    pub(crate) fn are_invented(&self, versions: &[u64]) {
-        let mut invented = self.invented.lock();
-        if invented.is_empty() {
-            *invented = (0..versions.len()).filter(|user| versions[*user] == 0).collect();
+    pub(crate) fn mark_created(&self, versions: &[u64]) {
+        let mut created_users = self.created_users.lock();
+        if created_users.is_empty() {
+            *created_users = (0..versions.len()).filter(|user| versions[*user] == 0).collect();
         }
     }
 
     /// Deletes the users that this run created, and reports how many could not be deleted.
-    pub(crate) async fn delete_people(&self) {
-        let invented = std::mem::take(&mut *self.invented.lock());
-        let (shown, mut left) = (bar("deleting users", invented.len()), invented.len());
-        let calls = invented.into_iter().map(|user| self.api_client.delete_user(&self.names[user]));
-        let mut outcomes = stream::iter(calls).buffer_unordered(REFEREE_IN_FLIGHT);
-        let (mut first, mut stopped) = (None, Box::pin(stop::signalled()));
+    pub(crate) async fn delete_users(&self) {
+        let created_users = std::mem::take(&mut *self.created_users.lock());
+        let (shown, mut left) = (progress_bar("deleting users", created_users.len()), created_users.len());
+        let calls = created_users.into_iter().map(|user| self.api_client.delete_user(&self.names[user]));
+        let mut outcomes = stream::iter(calls).buffer_unordered(CONTROL_IN_FLIGHT);
+        let (mut first, mut stopped) = (None, Box::pin(stop::signaled()));
         loop {
             let outcome = tokio::select! {
                 outcome = outcomes.next() => outcome,
@@ -129,9 +129,9 @@ impl Stage {
                 Some(Ok(())) => left -= 1,
                 Some(Err(error)) => {
                     // A transient error here means that no server responded for longer than a failover takes.
-                    let is_vain = may_pass(&error);
+                    let is_unavailable = is_transient(&error);
                     first.get_or_insert(error);
-                    if is_vain {
+                    if is_unavailable {
                         break;
                     }
                 }
@@ -141,18 +141,18 @@ impl Stage {
         }
         shown.finish_and_clear();
         if left > 0 {
-            let why = first.map_or_else(|| "interrupted".into(), |error| error.advised());
+            let why = first.map_or_else(|| "interrupted".into(), |error| error.with_hint());
             note(&format!("failed to delete {left} users: {why}"));
         }
     }
 
-    pub(crate) fn judge(&self) -> MutexGuard<'_, Judge> {
-        self.judge.lock()
+    pub(crate) fn checker(&self) -> MutexGuard<'_, Checker> {
+        self.checker.lock()
     }
 
     /// Installs the checker, once the initial presences are known.
-    pub(crate) fn begin(&self, judge: Judge) {
-        *self.judge.lock() = judge;
+    pub(crate) fn begin(&self, checker: Checker) {
+        *self.checker.lock() = checker;
     }
 
     pub(crate) fn name(&self, user: UserIx) -> &str {
@@ -170,8 +170,8 @@ impl Stage {
     }
 
     /// How long a connected watcher may wait for a notification.
-    pub(crate) fn sight_max(&self) -> Duration {
-        self.convergence_max.unwrap_or(SIGHT_MAX)
+    pub(crate) fn delivery_timeout(&self) -> Duration {
+        self.convergence_max.unwrap_or(DELIVERY_TIMEOUT)
     }
 
     /// The node for the next connection. Nodes take turns. Through faults, `left` is skipped if there is another node.
@@ -189,15 +189,15 @@ impl Stage {
     }
 
     /// Parses a presence and identifies its user. Returns `None` if the user is not in the script.
-    pub(crate) fn frames(&self, raw: &RawValue) -> Result<Option<(UserIx, Shown)>, UnreadableFrame> {
-        let frames: Sight<'_> = serde_json::from_str(raw.get())?;
-        let Some(user) = self.index.get(&*frames.user) else { return Ok(None) };
-        let digest = (!frames.stale).then(|| {
+    pub(crate) fn presence(&self, raw: &RawValue) -> Result<Option<(UserIx, Shown)>, UnreadableFrame> {
+        let presence: PresenceFields<'_> = serde_json::from_str(raw.get())?;
+        let Some(user) = self.index.get(&*presence.user) else { return Ok(None) };
+        let digest = (!presence.stale).then(|| {
             let mut hasher = DefaultHasher::new();
             hasher.write(raw.get().as_bytes());
             hasher.finish() as u32 // 32 bits are enough to notice different bytes
         });
-        Ok(Some((*user, Shown { version: frames.version, status: frames.status, stale: frames.stale, digest })))
+        Ok(Some((*user, Shown { version: presence.version, status: presence.status, stale: presence.stale, digest })))
     }
 
     /// Adds the contacts of every user, in bulk requests.
@@ -211,15 +211,15 @@ impl Stage {
                 Ok(())
             }
         });
-        stream::iter(calls).buffer_unordered(REFEREE_IN_FLIGHT).try_collect().await
+        stream::iter(calls).buffer_unordered(CONTROL_IN_FLIGHT).try_collect().await
     }
 
     /// The server's current presence of `user`. Through faults, waits until it is not stale.
     pub(crate) async fn read(&self, user: UserIx) -> Result<Shown, ClientError> {
-        let mut patience = Patience::new(self.through_faults());
+        let mut retry = Retry::new(self.through_faults());
         loop {
             let shown = self.read_once(user).await?;
-            if !shown.stale || !patience.again().await {
+            if !shown.stale || !retry.wait().await {
                 return Ok(shown);
             }
         }
@@ -228,18 +228,18 @@ impl Stage {
     async fn read_once(&self, user: UserIx) -> Result<Shown, ClientError> {
         let text = self.api_client.get(&format!("/v1/users/{}/presence", self.name(user))).await?;
         let raw: &RawValue = self.api_client.first().read(&text)?;
-        match self.frames(raw) {
+        match self.presence(raw) {
             Ok(Some((found, shown))) if found == user => Ok(shown),
-            _ => Err(self.foreign("the presence does not match the requested user")),
+            _ => Err(self.unexpected_response("the presence does not match the requested user")),
         }
     }
 
     /// The server's current presences of all users. Through faults, waits until none is stale.
     pub(crate) async fn read_all(&self) -> Result<Vec<Shown>, ClientError> {
-        let mut patience = Patience::new(self.through_faults());
+        let mut retry = Retry::new(self.through_faults());
         loop {
             let all = self.read_all_once().await?;
-            if all.iter().all(|shown| !shown.stale) || !patience.again().await {
+            if all.iter().all(|shown| !shown.stale) || !retry.wait().await {
                 return Ok(all);
             }
         }
@@ -251,18 +251,22 @@ impl Stage {
             users: &'a [String],
         }
         #[derive(Deserialize)]
-        struct Answer<'a> {
+        struct QueryResponse<'a> {
             #[serde(borrow)]
             presences: Vec<&'a RawValue>,
         }
         let mut all = Vec::with_capacity(self.names.len());
         for users in self.names.chunks(rollcall_presence::limits::QUERY_MAX_IDS) {
             let text = self.api_client.post("/v1/presence/query", &Query { users }).await?;
-            let answer: Answer<'_> = self.api_client.first().read(&text)?;
-            for raw in answer.presences {
-                match self.frames(raw) {
+            let response: QueryResponse<'_> = self.api_client.first().read(&text)?;
+            for raw in response.presences {
+                match self.presence(raw) {
                     Ok(Some((user, shown))) if user as usize == all.len() => all.push(shown),
-                    _ => return Err(self.foreign("the presences do not match the requested users and their order")),
+                    _ => {
+                        return Err(
+                            self.unexpected_response("the presences do not match the requested users and their order")
+                        );
+                    }
                 }
             }
         }
@@ -290,7 +294,7 @@ impl Stage {
         client::resident_bytes(self.api_client.first(), &text)
     }
 
-    fn foreign(&self, detail: &str) -> ClientError {
+    fn unexpected_response(&self, detail: &str) -> ClientError {
         ClientError::Foreign { url: self.api_client.first().server().url().to_owned(), detail: detail.into() }
     }
 }

@@ -4,7 +4,7 @@
 //! a history that lacks an acknowledged transition, or that has more entries than the faults explain. Pure: the caller
 //! provides the time.
 
-use super::chain::Shown;
+use super::transition_log::Shown;
 use rollcall_client::Status;
 use serde::Deserialize;
 
@@ -12,7 +12,7 @@ use serde::Deserialize;
 /// the detection of a dead node and a failover take half of it.
 const ORPHAN_MAX_US: u64 = 60_000_000;
 /// Entries that one fault explains: an ending and an opening, as when a session could not be resumed.
-const ENTRIES_A_FAULT: usize = 2;
+const ENTRIES_PER_FAULT: usize = 2;
 
 /// Why the server made an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
@@ -62,7 +62,7 @@ struct Ended {
 
 /// What is known for certain about one user.
 #[derive(Debug, Default)]
-pub(crate) struct Account {
+pub(crate) struct HistoryLedger {
     acknowledged: Vec<(u64, Status)>,
     /// The user's version at each fault.
     faults: Vec<u64>,
@@ -71,7 +71,7 @@ pub(crate) struct Account {
     ended: Vec<Ended>,
 }
 
-impl Account {
+impl HistoryLedger {
     /// Records a fault that affected the user at version `known`.
     pub(crate) fn disturb(&mut self, disturbance: Disturbance, known: u64, now_us: u64) {
         self.faults.push(known);
@@ -99,26 +99,32 @@ impl Account {
         }
     }
 
-    /// Records that the server acknowledged a transition to `asked`, and that a later read returned `truth`. Returns an
+    /// Records that the server acknowledged a transition to `requested`, and that a later read returned `actual`. Returns an
     /// error if they are inconsistent.
-    pub(crate) fn acknowledge(&mut self, asked: Status, truth: Shown, base: u64, now_us: u64) -> Result<(), String> {
+    pub(crate) fn acknowledge(
+        &mut self,
+        requested: Status,
+        actual: Shown,
+        base: u64,
+        now_us: u64,
+    ) -> Result<(), String> {
         let known = self.acknowledged.last().copied().unwrap_or((base, Status::Offline));
-        if truth.version < known.0 {
-            return Err(format!("a read returned version {} after version {}", truth.version, known.0));
+        if actual.version < known.0 {
+            return Err(format!("a read returned version {} after version {}", actual.version, known.0));
         }
-        self.acknowledged.push((truth.version, truth.status));
-        if truth.status != asked && !(asked == Status::Offline && self.may_have_orphans(now_us)) {
-            return Err(format!("{asked:?} was acknowledged, but a read returned {:?}", truth.status));
+        self.acknowledged.push((actual.version, actual.status));
+        if actual.status != requested && !(requested == Status::Offline && self.may_have_orphans(now_us)) {
+            return Err(format!("{requested:?} was acknowledged, but a read returned {:?}", actual.status));
         }
-        if truth.version == known.0 && truth.status != known.1 {
-            return Err(format!("{asked:?} was acknowledged, but the version stayed {}", truth.version));
+        if actual.version == known.0 && actual.status != known.1 {
+            return Err(format!("{requested:?} was acknowledged, but the version stayed {}", actual.version));
         }
         Ok(())
     }
 
     /// Compares the records with the server's history after version `base`. Returns how many entries only faults
     /// explain. Everything that is wrong goes to `wrong`.
-    pub(crate) fn settle(&self, base: u64, history: &History, mut wrong: impl FnMut(String)) -> u64 {
+    pub(crate) fn reconcile(&self, base: u64, history: &History, mut wrong: impl FnMut(String)) -> u64 {
         let entries = &history.entries;
         // If old entries were dropped, nothing before the oldest remaining one can be checked.
         let oldest = if history.complete { 0 } else { entries.first().map_or(0, |e| e.version) };
@@ -151,8 +157,8 @@ impl Account {
     fn explained(&self, entries: &[Entry], mut wrong: impl FnMut(String)) -> u64 {
         let mut explained = 0;
         for entry in entries.iter().filter(|e| self.acknowledged.iter().all(|(v, _)| *v != e.version)) {
-            let room = self.faults.iter().filter(|known| **known < entry.version).count() * ENTRIES_A_FAULT;
-            if explained < room && entry.reason != Reason::Other {
+            let allowance = self.faults.iter().filter(|known| **known < entry.version).count() * ENTRIES_PER_FAULT;
+            if explained < allowance && entry.reason != Reason::Other {
                 explained += 1;
             } else {
                 wrong(format!("history entry {entry:?} matches no transition and no fault"));
@@ -178,17 +184,17 @@ mod tests {
     }
 
     /// A user who came online as version 3 and went offline as version 5, both acknowledged.
-    fn visited() -> Account {
-        let mut account = Account::default();
+    fn visited() -> HistoryLedger {
+        let mut account = HistoryLedger::default();
         account.acknowledge(Online, read(3, Online), 0, 0).unwrap();
         account.acknowledge(Offline, read(5, Offline), 0, 0).unwrap();
         account
     }
 
     /// Returns how many entries faults explain, and how many things are wrong.
-    fn settle(account: &Account, history: &History) -> (u64, usize) {
+    fn reconcile(account: &HistoryLedger, history: &History) -> (u64, usize) {
         let mut wrong = 0;
-        (account.settle(0, history, |_| wrong += 1), wrong)
+        (account.reconcile(0, history, |_| wrong += 1), wrong)
     }
 
     const CAME: (u64, Status, Reason) = (3, Online, Reason::Connected);
@@ -196,63 +202,63 @@ mod tests {
 
     #[test]
     fn a_history_of_just_what_was_acknowledged_is_right() {
-        assert_eq!(settle(&visited(), &history(&[CAME, WENT])), (0, 0));
+        assert_eq!(reconcile(&visited(), &history(&[CAME, WENT])), (0, 0));
     }
 
     #[test]
     fn a_lost_acknowledged_transition_is_caught() {
-        assert_eq!(settle(&visited(), &history(&[CAME])), (0, 1));
-        assert!(settle(&visited(), &history(&[WENT])).1 >= 1);
+        assert_eq!(reconcile(&visited(), &history(&[CAME])), (0, 1));
+        assert!(reconcile(&visited(), &history(&[WENT])).1 >= 1);
         let mut disturbed = visited();
         disturbed.disturb(Lost, 0, 0);
-        assert!(settle(&disturbed, &history(&[CAME])).1 >= 1, "no fault excuses it");
-        assert!(settle(&visited(), &history(&[CAME, (5, Online, Reason::Connected)])).1 >= 1, "another status");
+        assert!(reconcile(&disturbed, &history(&[CAME])).1 >= 1, "no fault excuses it");
+        assert!(reconcile(&visited(), &history(&[CAME, (5, Online, Reason::Connected)])).1 >= 1, "another status");
     }
 
     #[test]
     fn only_a_fault_before_it_explains_more_in_the_history_and_no_more_than_two_entries() {
         let again = [(7, Online, Reason::Connected), (8, Offline, Reason::NodeLost)];
         let more = history(&[CAME, WENT, again[0], again[1]]);
-        assert_eq!(settle(&visited(), &more), (0, 2));
+        assert_eq!(reconcile(&visited(), &more), (0, 2));
         let mut disturbed = visited();
         disturbed.disturb(Lost, 8, 0);
-        assert_eq!(settle(&disturbed, &more), (0, 2), "the fault came later");
+        assert_eq!(reconcile(&disturbed, &more), (0, 2), "the fault came later");
         let mut disturbed = visited();
         disturbed.disturb(Lost, 5, 0);
-        assert_eq!(settle(&disturbed, &more), (2, 0));
+        assert_eq!(reconcile(&disturbed, &more), (2, 0));
         let third = [(9, Online, Reason::Connected)];
         let most: Vec<_> = [CAME, WENT].into_iter().chain(again).chain(third).collect();
-        assert_eq!(settle(&disturbed, &history(&most)), (2, 1));
+        assert_eq!(reconcile(&disturbed, &history(&most)), (2, 1));
         let set = history(&[CAME, WENT, (7, Online, Reason::Other)]);
-        assert_eq!(settle(&disturbed, &set), (0, 1), "no fault sets a status");
+        assert_eq!(reconcile(&disturbed, &set), (0, 1), "no fault sets a status");
     }
 
     #[test]
     fn an_entry_that_changes_nothing_or_does_not_rise_is_caught() {
         let mut disturbed = visited();
         disturbed.disturb(Unknown, 0, 0);
-        assert_eq!(settle(&disturbed, &history(&[CAME, (4, Online, Reason::Connected), WENT])), (1, 1));
-        assert!(settle(&visited(), &history(&[WENT, CAME])).1 >= 1);
+        assert_eq!(reconcile(&disturbed, &history(&[CAME, (4, Online, Reason::Connected), WENT])), (1, 1));
+        assert!(reconcile(&visited(), &history(&[WENT, CAME])).1 >= 1);
     }
 
     #[test]
     fn a_session_that_was_not_resumed_must_have_ended_unless_another_kept_the_user_online() {
         for orphan in [false, true] {
-            let mut account = Account::default();
+            let mut account = HistoryLedger::default();
             account.acknowledge(Online, read(3, Online), 0, 0).unwrap();
             account.disturb(if orphan { Unknown } else { Lost }, 3, 0);
             account.ended(3, 0);
             account.acknowledge(Offline, read(9, Offline), 0, 0).unwrap();
             let went = (9, Offline, Reason::Disconnected);
             let ended = [(5, Offline, Reason::Expired), (6, Online, Reason::Connected)];
-            assert_eq!(settle(&account, &history(&[CAME, ended[0], ended[1], went])), (2, 0));
-            assert_eq!(settle(&account, &history(&[CAME, went])), (0, usize::from(!orphan)));
+            assert_eq!(reconcile(&account, &history(&[CAME, ended[0], ended[1], went])), (2, 0));
+            assert_eq!(reconcile(&account, &history(&[CAME, went])), (0, usize::from(!orphan)));
         }
     }
 
     #[test]
     fn an_acknowledged_ending_shows_unless_an_orphan_may_keep_the_user_online() {
-        let mut account = Account::default();
+        let mut account = HistoryLedger::default();
         account.acknowledge(Online, read(3, Online), 0, 0).unwrap();
         assert!(account.acknowledge(Offline, read(3, Online), 0, 0).is_err());
         account.disturb(Unknown, 3, 0);
@@ -266,6 +272,6 @@ mod tests {
     #[test]
     fn what_a_history_no_longer_keeps_is_not_missed() {
         let cut = History { complete: false, ..history(&[WENT]) };
-        assert_eq!(settle(&visited(), &cut), (0, 0));
+        assert_eq!(reconcile(&visited(), &cut), (0, 0));
     }
 }

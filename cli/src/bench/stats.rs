@@ -11,12 +11,12 @@ use std::{
 };
 
 /// The counters of one run.
-pub(super) struct Tally {
+pub(super) struct BenchStats {
     started: Instant,
     acknowledged: Mutex<Latency>,
     seen: Mutex<Latency>,
-    covered: AtomicU64,
-    refused: AtomicU64,
+    superseded: AtomicU64,
+    rejected: AtomicU64,
     /// All frames with presences.
     received: AtomicU64,
     /// Frames that carried a notification.
@@ -27,12 +27,12 @@ pub(super) struct Tally {
 
 /// Identifies a change, and is sent as its status text: the user's sequence number, and the send time or scheduled time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct ChangeMarker {
     pub(super) number: u64,
     pub(super) sent_us: u64,
 }
 
-impl Mark {
+impl ChangeMarker {
     pub(super) fn text(self) -> String {
         format!("{}:{}", self.number, self.sent_us)
     }
@@ -43,17 +43,17 @@ impl Mark {
     }
 }
 
-impl Tally {
-    pub(super) fn new(people: usize) -> Self {
+impl BenchStats {
+    pub(super) fn new(users: usize) -> Self {
         Self {
             started: Instant::now(),
             acknowledged: Mutex::default(),
             seen: Mutex::default(),
-            covered: AtomicU64::new(0),
-            refused: AtomicU64::new(0),
+            superseded: AtomicU64::new(0),
+            rejected: AtomicU64::new(0),
             received: AtomicU64::new(0),
             frames: AtomicU64::new(0),
-            latest: (0..people).map(|_| AtomicU64::new(0)).collect(),
+            latest: (0..users).map(|_| AtomicU64::new(0)).collect(),
         }
     }
 
@@ -66,27 +66,27 @@ impl Tally {
         u64::try_from(moment.saturating_duration_since(self.started).as_micros()).unwrap_or(u64::MAX)
     }
 
-    /// Counts an acknowledged change of `person`.
-    pub(super) fn acknowledge(&self, person: usize, mark: Mark) {
+    /// Counts an acknowledged change of `user`.
+    pub(super) fn record_ack(&self, user: usize, mark: ChangeMarker) {
         self.acknowledged.lock().record(self.now_us().saturating_sub(mark.sent_us));
-        self.latest[person].store(mark.number, Ordering::Relaxed);
+        self.latest[user].store(mark.number, Ordering::Relaxed);
     }
 
     /// Counts a rejected change, which is counted nowhere else.
-    pub(super) fn refuse(&self) {
-        self.refused.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn record_rejection(&self) {
+        self.rejected.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a notification: a friend that knew change number `held` receives `mark`.
-    pub(super) fn see(&self, held: u64, mark: Mark) {
+    pub(super) fn record_notification(&self, held: u64, mark: ChangeMarker) {
         self.seen.lock().record(self.now_us().saturating_sub(mark.sent_us));
-        self.covered.fetch_add(mark.number.saturating_sub(held + 1), Ordering::Relaxed);
+        self.superseded.fetch_add(mark.number.saturating_sub(held + 1), Ordering::Relaxed);
     }
 
-    /// Counts a frame with presences. `brings` says whether a notification was among them.
-    pub(super) fn receive(&self, brings: bool) {
+    /// Counts a frame with presences. `has_notification` says whether a notification was among them.
+    pub(super) fn record_frame(&self, has_notification: bool) {
         self.received.fetch_add(1, Ordering::Relaxed);
-        self.frames.fetch_add(u64::from(brings), Ordering::Relaxed);
+        self.frames.fetch_add(u64::from(has_notification), Ordering::Relaxed);
     }
 
     pub(super) fn received(&self) -> u64 {
@@ -97,20 +97,20 @@ impl Tally {
         self.frames.load(Ordering::Relaxed)
     }
 
-    pub(super) fn latest(&self, person: usize) -> u64 {
-        self.latest[person].load(Ordering::Relaxed)
+    pub(super) fn latest(&self, user: usize) -> u64 {
+        self.latest[user].load(Ordering::Relaxed)
     }
 
-    pub(super) fn refused(&self) -> u64 {
-        self.refused.load(Ordering::Relaxed)
+    pub(super) fn rejected(&self) -> u64 {
+        self.rejected.load(Ordering::Relaxed)
     }
 
-    pub(super) fn covered(&self) -> u64 {
-        self.covered.load(Ordering::Relaxed)
+    pub(super) fn superseded(&self) -> u64 {
+        self.superseded.load(Ordering::Relaxed)
     }
 
     /// Applies `read` to the latencies of acknowledgments and of notifications.
-    pub(super) fn times<T>(&self, read: impl Fn(&Latency) -> T) -> [T; 2] {
+    pub(super) fn map_latencies<T>(&self, read: impl Fn(&Latency) -> T) -> [T; 2] {
         [read(&self.acknowledged.lock()), read(&self.seen.lock())]
     }
 }
@@ -121,18 +121,18 @@ mod tests {
 
     #[test]
     fn a_mark_is_read_as_it_was_written_and_nothing_else_is_one() {
-        let mark = Mark { number: 7, sent_us: 123 };
-        assert_eq!(Mark::read(&mark.text()), Some(mark));
+        let mark = ChangeMarker { number: 7, sent_us: 123 };
+        assert_eq!(ChangeMarker::read(&mark.text()), Some(mark));
         for other in ["", "7", "7:", "a:1", "in a call: back at 5"] {
-            assert_eq!(Mark::read(other), None, "{other}");
+            assert_eq!(ChangeMarker::read(other), None, "{other}");
         }
     }
 
     #[test]
     fn what_a_later_change_covers_is_counted_once() {
-        let tally = Tally::new(1);
-        tally.see(0, Mark { number: 1, sent_us: 0 });
-        tally.see(1, Mark { number: 4, sent_us: 0 });
-        assert_eq!((tally.covered(), tally.times(Latency::count)[1]), (2, 2));
+        let tally = BenchStats::new(1);
+        tally.record_notification(0, ChangeMarker { number: 1, sent_us: 0 });
+        tally.record_notification(1, ChangeMarker { number: 4, sent_us: 0 });
+        assert_eq!((tally.superseded(), tally.map_latencies(Latency::count)[1]), (2, 2));
     }
 }

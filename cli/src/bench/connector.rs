@@ -5,19 +5,19 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
 /// How long to keep trying to reconnect. A node restart takes less.
-const AWAY_MAX: Duration = Duration::from_secs(60);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay between two attempts.
-const PAUSE: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// The nodes, and a user's token.
-pub(super) struct Entrance {
+pub(super) struct Connector {
     pub(super) nodes: Arc<[Server]>,
     /// The index of the node to try next.
     pub(super) next: usize,
     pub(super) token: String,
 }
 
-impl Entrance {
+impl Connector {
     /// Opens a socket at the next node.
     pub(super) async fn open(&mut self) -> Result<Socket, SocketError> {
         let server = &self.nodes[self.next % self.nodes.len()];
@@ -28,11 +28,11 @@ impl Entrance {
     }
 
     /// Retries until a node accepts the connection.
-    pub(super) async fn open_again(&mut self) -> Result<Socket, SocketError> {
-        let until = Instant::now() + AWAY_MAX;
+    pub(super) async fn reconnect(&mut self) -> Result<Socket, SocketError> {
+        let until = Instant::now() + RECONNECT_TIMEOUT;
         loop {
             match self.open().await {
-                Err(_) if Instant::now() < until => sleep(PAUSE).await,
+                Err(_) if Instant::now() < until => sleep(RETRY_DELAY).await,
                 opened => return opened,
             }
         }

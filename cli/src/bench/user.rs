@@ -3,8 +3,8 @@
 //! A user has at most one change in flight; further ones are queued. The task ends when the command channel closes.
 
 use super::{
-    entrance::Entrance,
-    tally::{Mark, Tally},
+    connector::Connector,
+    stats::{BenchStats, ChangeMarker},
 };
 use rollcall_client::{Choice, Frame, Presence, Setting, Socket, SocketError, SocketEvent, command};
 use std::{
@@ -14,72 +14,72 @@ use std::{
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 /// A command for a simulated user.
-pub(super) enum Turn {
+pub(super) enum UserCommand {
     /// Change the status.
-    Change(Due),
+    Change(ScheduledChange),
     /// Report when the latest acknowledged state of every friend has been received.
     Settle,
 }
 
 /// A scheduled status change.
-pub(super) struct Due {
-    /// When, on the clock of the [`Tally`]. `None` is as soon as possible.
+pub(super) struct ScheduledChange {
+    /// When, on the clock of the [`BenchStats`]. `None` is as soon as possible.
     pub(super) at_us: Option<u64>,
     /// Held until the response arrives. The number of permits limits the changes in flight.
     pub(super) permit: OwnedSemaphorePermit,
 }
 
 /// A simulated user with a socket.
-pub(super) struct Person {
+pub(super) struct SimulatedUser {
     pub(super) index: usize,
     pub(super) socket: Socket,
-    pub(super) entrance: Entrance,
+    pub(super) connector: Connector,
     pub(super) friends: HashMap<String, usize>,
-    pub(super) tally: Arc<Tally>,
-    pub(super) turns: mpsc::Receiver<Turn>,
-    /// Receives the user's index once, after [`Turn::Settle`].
+    pub(super) stats: Arc<BenchStats>,
+    pub(super) commands: mpsc::Receiver<UserCommand>,
+    /// Receives the user's index once, after [`UserCommand::Settle`].
     pub(super) settled: mpsc::Sender<usize>,
 }
 
-impl Person {
+impl SimulatedUser {
     /// Runs until the command channel closes, and then closes the socket.
-    pub(super) async fn live(mut self) -> Result<(), SocketError> {
-        let mut held: HashMap<usize, u64> = HashMap::new();
-        let mut under_way: Option<(Mark, OwnedSemaphorePermit)> = None;
-        let mut due: VecDeque<Due> = VecDeque::new();
+    pub(super) async fn run(mut self) -> Result<(), SocketError> {
+        let mut known: HashMap<usize, u64> = HashMap::new();
+        let mut in_flight: Option<(ChangeMarker, OwnedSemaphorePermit)> = None;
+        let mut due: VecDeque<ScheduledChange> = VecDeque::new();
         let mut waiting = false;
         let mut number = 0;
         loop {
-            if under_way.is_none()
-                && let Some(Due { at_us, permit }) = due.pop_front()
+            if in_flight.is_none()
+                && let Some(ScheduledChange { at_us, permit }) = due.pop_front()
             {
                 number += 1;
-                let mark = Mark { number, sent_us: at_us.unwrap_or_else(|| self.tally.now_us()) };
+                let mark = ChangeMarker { number, sent_us: at_us.unwrap_or_else(|| self.stats.now_us()) };
                 self.change(mark).await;
-                under_way = Some((mark, permit));
+                in_flight = Some((mark, permit));
             }
             tokio::select! {
-                turn = self.turns.recv() => match turn {
-                    Some(Turn::Change(change)) => due.push_back(change),
-                    Some(Turn::Settle) => waiting = true,
+                turn = self.commands.recv() => match turn {
+                    Some(UserCommand::Change(change)) => due.push_back(change),
+                    Some(UserCommand::Settle) => waiting = true,
                     None => {
                         let _ = self.socket.close().await;
                         return Ok(());
                     }
                 },
                 event = self.socket.recv() => match event {
-                    SocketEvent::Text(text) => self.take(&text, &mut held, &mut under_way)?,
+                    SocketEvent::Text(text) => self.handle_frame(&text, &mut known, &mut in_flight)?,
                     SocketEvent::Ping => {}
                     // A lost node does not end the run: the user reconnects to the next one, which sends what was missed.
                     SocketEvent::Over(_) => {
-                        self.socket = self.entrance.open_again().await?;
-                        if let Some((mark, _)) = &under_way {
+                        self.socket = self.connector.reconnect().await?;
+                        if let Some((mark, _)) = &in_flight {
                             self.change(*mark).await;
                         }
                     }
                 },
             }
-            if waiting && self.holds_everything(&held) {
+            if waiting && self.is_caught_up(&known) {
                 waiting = false;
                 let _ = self.settled.send(self.index).await;
             }
@@ -87,53 +87,53 @@ impl Person {
     }
 
     /// Sends a change. If that fails, the connection is over, and the change is sent on the next one.
-    async fn change(&mut self, mark: Mark) {
+    async fn change(&mut self, mark: ChangeMarker) {
         let status = if mark.number.is_multiple_of(2) { Choice::Away } else { Choice::Dnd };
         let text = mark.text();
         let change = Setting { text: Some(&text), ..status.into() };
         let _ = self.socket.send(command::set_status(mark.number, &change)).await;
     }
 
-    fn take(
+    fn handle_frame(
         &self,
         text: &str,
-        held: &mut HashMap<usize, u64>,
-        under_way: &mut Option<(Mark, OwnedSemaphorePermit)>,
+        known: &mut HashMap<usize, u64>,
+        in_flight: &mut Option<(ChangeMarker, OwnedSemaphorePermit)>,
     ) -> Result<(), SocketError> {
         let read = Frame::read(text)?;
         match &*read.kind {
             "ok" => {
-                if let Some((mark, _)) = under_way.take() {
-                    self.tally.acknowledge(self.index, mark);
+                if let Some((mark, _)) = in_flight.take() {
+                    self.stats.record_ack(self.index, mark);
                 }
             }
             "error" => {
-                under_way.take();
-                self.tally.refuse();
+                in_flight.take();
+                self.stats.record_rejection();
             }
             _ => {
-                let mut brings = false;
+                let mut has_notification = false;
                 for raw in &read.presences {
                     let presence = Presence::read(raw)?;
                     let friend = self.friends.get(&*presence.user);
-                    let mark = presence.text.as_deref().and_then(Mark::read);
+                    let mark = presence.text.as_deref().and_then(ChangeMarker::read);
                     if let (Some(friend), Some(mark)) = (friend, mark) {
-                        let before = held.entry(*friend).or_default();
+                        let before = known.entry(*friend).or_default();
                         // A presence is sent again if only `stale` has changed.
                         if mark.number > *before {
-                            self.tally.see(*before, mark);
+                            self.stats.record_notification(*before, mark);
                             *before = mark.number;
-                            brings = true;
+                            has_notification = true;
                         }
                     }
                 }
-                self.tally.receive(brings);
+                self.stats.record_frame(has_notification);
             }
         }
         Ok(())
     }
 
-    fn holds_everything(&self, held: &HashMap<usize, u64>) -> bool {
-        self.friends.values().all(|friend| held.get(friend).copied().unwrap_or(0) >= self.tally.latest(*friend))
+    fn is_caught_up(&self, known: &HashMap<usize, u64>) -> bool {
+        self.friends.values().all(|friend| known.get(friend).copied().unwrap_or(0) >= self.stats.latest(*friend))
     }
 }

@@ -7,30 +7,30 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// How long a request or a connection is retried. Long enough to restart a killed node by hand.
-pub(crate) const REPEATED_MAX: Duration = Duration::from_secs(60);
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The limit of the first delay, in ms. Small, because another node takes over within seconds, and delays add to that.
-const FIRST_PAUSE_MAX_MS: u64 = 50;
+const FIRST_DELAY_MAX_MS: u64 = 50;
 /// The limit of every delay, in ms.
-const PAUSE_MAX_MS: u64 = 1_000;
+const DELAY_MAX_MS: u64 = 1_000;
 const UNAVAILABLE: u16 = 503;
 
 /// Limits the retries of one action.
 #[derive(Debug)]
-pub(crate) struct Patience {
+pub(crate) struct Retry {
     until: Option<Instant>,
     failures: u32,
 }
 
-impl Patience {
-    /// Allows retries from now on if `repeats` is true, otherwise never.
-    pub(crate) fn new(repeats: bool) -> Self {
-        Self { until: repeats.then(|| Instant::now() + REPEATED_MAX), failures: 0 }
+impl Retry {
+    /// Allows retries from now on if `enabled` is true, otherwise never.
+    pub(crate) fn new(enabled: bool) -> Self {
+        Self { until: enabled.then(|| Instant::now() + RETRY_TIMEOUT), failures: 0 }
     }
 
     /// Waits for a random time, longer after each failure. Returns whether to try again.
-    pub(crate) async fn again(&mut self) -> bool {
+    pub(crate) async fn wait(&mut self) -> bool {
         let Some(until) = self.until else { return false };
-        let longest_ms = FIRST_PAUSE_MAX_MS.saturating_mul(1 << self.failures.min(8)).min(PAUSE_MAX_MS);
+        let longest_ms = FIRST_DELAY_MAX_MS.saturating_mul(1 << self.failures.min(8)).min(DELAY_MAX_MS);
         self.failures = self.failures.saturating_add(1);
         let pause = Duration::from_millis(longest_ms).mul_f64(fraction());
         if Instant::now() + pause >= until {
@@ -42,7 +42,7 @@ impl Patience {
 }
 
 /// Whether a node that is stopping, starting or cut off explains the error.
-pub(crate) fn may_pass(error: &ClientError) -> bool {
+pub(crate) fn is_transient(error: &ClientError) -> bool {
     match error {
         ClientError::Unreachable { .. } | ClientError::CutOff { .. } => true,
         ClientError::Refused { status, code, .. } => *status == UNAVAILABLE || code == "unavailable",
@@ -50,17 +50,17 @@ pub(crate) fn may_pass(error: &ClientError) -> bool {
     }
 }
 
-/// [`may_pass`] for a connection.
-pub(crate) fn connection_may_pass(error: &SocketError) -> bool {
+/// [`is_transient`] for a connection.
+pub(crate) fn is_transient_socket_error(error: &SocketError) -> bool {
     match error {
-        SocketError::Refused(error) => may_pass(error),
+        SocketError::Refused(error) => is_transient(error),
         SocketError::Broken { .. } | SocketError::Later { .. } => true,
         SocketError::Unreadable(_) => false,
     }
 }
 
 /// Whether the server certainly did nothing.
-pub(crate) fn touched_nothing(error: &SocketError) -> bool {
+pub(crate) fn had_no_effect(error: &SocketError) -> bool {
     matches!(error, SocketError::Refused(ClientError::Unreachable { .. }))
 }
 
@@ -70,24 +70,24 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn repeats_end_and_need_patience() {
-        assert!(!Patience::new(false).again().await);
-        let (mut patience, started) = (Patience::new(true), Instant::now());
-        let mut repeats = 0;
-        while patience.again().await {
-            repeats += 1;
+        assert!(!Retry::new(false).wait().await);
+        let (mut retry, started) = (Retry::new(true), Instant::now());
+        let mut enabled = 0;
+        while retry.wait().await {
+            enabled += 1;
         }
         // A timer fires up to a millisecond late.
-        let longest = REPEATED_MAX + Duration::from_millis(1);
-        assert!(repeats > 50 && started.elapsed() <= longest, "{repeats} in {:?}", started.elapsed());
+        let longest = RETRY_TIMEOUT + Duration::from_millis(1);
+        assert!(enabled > 50 && started.elapsed() <= longest, "{enabled} in {:?}", started.elapsed());
     }
 
     #[test]
     fn a_refusal_that_a_fault_does_not_explain_is_final() {
         let refused = |status, code: &str| ClientError::Refused { status, code: code.into(), detail: String::new() };
-        assert!(may_pass(&refused(503, "unavailable")) && may_pass(&refused(0, "unavailable")));
-        assert!(!may_pass(&refused(500, "internal")) && !may_pass(&refused(422, "limit_exceeded")));
+        assert!(is_transient(&refused(503, "unavailable")) && is_transient(&refused(0, "unavailable")));
+        assert!(!is_transient(&refused(500, "internal")) && !is_transient(&refused(422, "limit_exceeded")));
         let gone = ClientError::Unreachable { url: String::new() };
-        assert!(may_pass(&gone) && touched_nothing(&gone.into()));
-        assert!(!touched_nothing(&refused(503, "unavailable").into()), "it may be carried out later");
+        assert!(is_transient(&gone) && had_no_effect(&gone.into()));
+        assert!(!had_no_effect(&refused(503, "unavailable").into()), "it may be carried out later");
     }
 }
