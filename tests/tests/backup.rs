@@ -185,7 +185,7 @@ async fn what_was_backed_up_while_people_wrote_is_all_there_in_a_cluster_of_anot
     let restore = || run(&old.directory, &address, &new.keys.join("auth.key"), &["restore", "b"]);
     let (code, printed) = restore();
     assert_eq!(code, Some(0), "{printed}");
-    assert!(printed.contains("17 users restored and 0 left alone"), "{printed}");
+    assert!(printed.contains("17 users restored and 0 skipped"), "{printed}");
     let mut after = BTreeMap::new();
     for (at, user) in people.iter().enumerate() {
         let user = new.client(at % 3, &user.id, "user");
@@ -203,7 +203,7 @@ async fn what_was_backed_up_while_people_wrote_is_all_there_in_a_cluster_of_anot
     are_there_up_to_one_moment(&new, &writers, &sure, &acknowledged).await;
     // A second restore changes nothing, and versions continue to rise.
     let (code, printed) = restore();
-    assert!(code == Some(0) && printed.contains("0 users restored and 17 left alone"), "{printed}");
+    assert!(code == Some(0) && printed.contains("0 users restored and 17 skipped"), "{printed}");
     for (at, user) in people.iter().enumerate() {
         let user = new.client((at + 1) % 3, &user.id, "user");
         let (_, version) = &after[&user.id];
@@ -260,7 +260,10 @@ async fn a_backup_that_is_not_whole_is_refused_and_nothing_is_restored() {
         fs::write(&file, bytes).expect("a file");
         let (code, printed) = at(&new, &["restore", what]);
         assert_eq!(code, Some(1), "{what}: {printed}");
-        assert!(printed.contains("no whole backup") && printed.contains("nothing was restored"), "{what}: {printed}");
+        assert!(
+            printed.contains("not a complete backup") && printed.contains("nothing was restored"),
+            "{what}: {printed}"
+        );
         let status = new.admin().get("/v1/cluster/status").await.must(200);
         let users: u64 =
             status["partitions"].as_array().into_iter().flatten().filter_map(|p| p["users"].as_u64()).sum();
@@ -295,12 +298,12 @@ async fn who_is_there_is_left_alone_unless_overwritten_and_watchers_are_told() {
     of_bob.until_status(&alice.id, "away").await;
     let as_it_is = everything(&alice).await;
     let (code, printed) = at(&server, &["restore", "b"]);
-    assert!(code == Some(0) && printed.contains("1 users restored and 1 left alone"), "{printed}");
+    assert!(code == Some(0) && printed.contains("1 users restored and 1 skipped"), "{printed}");
     assert_eq!(everything(&alice).await, as_it_is);
     assert_eq!(gone.get("/v1/users/me/profile").await.must(200)["name"], "as it was");
 
     let (code, printed) = at(&server, &["restore", "b", "--overwrite"]);
-    assert!(code == Some(0) && printed.contains("2 users restored and 0 left alone"), "{printed}");
+    assert!(code == Some(0) && printed.contains("2 users restored and 0 skipped"), "{printed}");
     of_bob.until_status(&alice.id, "dnd").await;
     let (read, version) = everything(&alice).await;
     assert_eq!(read["profile"]["name"], "as it was");

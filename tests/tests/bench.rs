@@ -33,10 +33,10 @@ async fn a_bench_measures_and_leaves_nobody_behind() {
     let mut run = bench(&args);
     assert_eq!(run.finish().code(), Some(0), "{}", run.output);
     let printed = run.output.to_string();
-    assert!(printed.contains("everybody holds what was acknowledged"), "{printed}");
+    assert!(printed.contains("all users received the latest acknowledged state"), "{printed}");
     let changes = figure(&printed, "changes", "acknowledged");
-    assert!(changes > 0 && figure(&printed, "changes", "refused") == 0, "{printed}");
-    let told = figure(&printed, "notifications", "seen") + figure(&printed, "notifications", "covered");
+    assert!(changes > 0 && figure(&printed, "changes", "rejected") == 0, "{printed}");
+    let told = figure(&printed, "notifications", "received") + figure(&printed, "notifications", "superseded");
     assert_eq!(told, changes * 4, "every change is told to four friends, or covered by a later one:\n{printed}");
     let service = server().service();
     for person in ["crowd-000000", "crowd-000029"] {
@@ -60,7 +60,7 @@ async fn a_bench_goes_on_when_a_node_is_lost() {
     cluster.kill9(1);
     assert_eq!(writing.finish().code(), Some(0), "{}", writing.output);
     assert_eq!(run.finish().code(), Some(0), "{}", run.output);
-    assert!(run.output.to_string().contains("everybody holds what was acknowledged"), "{}", run.output);
+    assert!(run.output.to_string().contains("all users received the latest acknowledged state"), "{}", run.output);
 }
 
 /// Runs a bench with `--json`. Returns what it measured.

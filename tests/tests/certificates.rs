@@ -214,12 +214,12 @@ async fn a_peer_certificate_from_an_unknown_ca_only_warns_at_startup_but_is_reje
     trust(&other.root);
     assert_eq!(check(), Some(2));
     let node = Node::start(folder.path());
-    until_logged(&node.process.output, &["starting with a certificate", "is not trusted"]).await;
+    until_logged(&node.process.output, &["starting with an invalid certificate", "is not trusted"]).await;
 
     let until_s = now_s() + 30 * DAY_S;
     other.issue(folder.path(), "renewed", now_s() - DAY_S..until_s);
     trust(&ours.root);
-    until_logged(&node.process.output, &["the peer certificate was read anew"]).await;
+    until_logged(&node.process.output, &["reloaded the peer certificate"]).await;
     for (from, to) in [("renewed.pem", "peer.pem"), ("renewed.key", "peer.key")] {
         fs::rename(folder.path().join(from), folder.path().join(to)).expect("a file");
     }

@@ -390,7 +390,7 @@ async fn a_request_that_fails_is_in_the_log_with_its_id() {
     refused.problem(503, "unavailable");
     eventually("the request is in the log", async || {
         let log = cluster.node(0).output().err();
-        log.lines().any(|line| line.contains("a request failed") && line.contains("at-night-1")).then_some(())
+        log.lines().any(|line| line.contains("request failed") && line.contains("at-night-1")).then_some(())
     })
     .await;
 }

@@ -135,11 +135,11 @@ async fn the_cluster_key_is_changed_while_nodes_serve() {
     fs::write(&next, format!("{}\n", "e".repeat(64))).expect("a new key");
     fs::rename(&next, &key).expect("the new key");
     for at in 0..cluster.len() {
-        says(cluster.node(at), "name the old one in cluster.old_key_file").await;
+        says(cluster.node(at), "set cluster.old_key_file to the old key").await;
     }
     fs::write(&settings, format!("[cluster]\nold_key_file = {old:?}\n")).expect("a configuration");
     for at in 0..cluster.len() {
-        says(cluster.node(at), "the cluster key was read anew").await;
+        says(cluster.node(at), "reloaded the cluster key").await;
     }
     // This node has only the old key, as if it had been forgotten.
     let late = cluster.try_join(|launch| launch.set("cluster.key_file", old.display()));
@@ -165,10 +165,10 @@ async fn what_cannot_be_used_changes_nothing_and_is_logged() {
     let mut socket = old.connect("watch=none").await;
 
     write("[[auth.keys]\nkid = ");
-    says(&server, "the new settings cannot be used, and what was in use before stays").await;
+    says(&server, "cannot reload the settings, keeping the previous state").await;
     write(&configuration(folder.path(), &[SPRING, AUTUMN]));
     fs::write(folder.path().join(KEYS[AUTUMN].0), "too short\n").expect("a key file");
-    says(&server, "the new keys cannot be used, and what was in use before stays").await;
+    says(&server, "cannot reload the keys, keeping the previous state").await;
     socket.fence().await;
     new.get("/v1/users/me/presence").await.problem(401, "unauthenticated");
 

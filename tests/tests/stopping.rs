@@ -89,7 +89,7 @@ async fn balancers_are_told_before_the_port_closes() {
     server.ask_to_stop();
     eventually("/readyz says that the node stops", async || {
         let ready = alice.get("/readyz").await;
-        (ready.status == 503 && ready.body.contains("stopping")).then_some(())
+        (ready.status == 503 && ready.body.contains("shutting down")).then_some(())
     })
     .await;
     let answer = alice.get("/v1/users/me/presence").await;

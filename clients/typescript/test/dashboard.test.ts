@@ -37,6 +37,6 @@ describe.runIf(executablePath)('the dashboard', () => {
     await health.filter({ hasNotText: 'healthy' }).waitFor();
     console.log(`the dashboard noticed after ${String(Date.now() - killed)} ms`);
     await health.filter({ hasText: 'degraded' }).waitFor();
-    await page.locator('#troubles', { hasText: 'Not reached: n3' }).waitFor();
+    await page.locator('#troubles', { hasText: 'Unreachable: n3' }).waitFor();
   });
 });

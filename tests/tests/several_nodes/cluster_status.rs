@@ -65,7 +65,7 @@ async fn a_killed_node_is_unreachable_and_a_lone_survivor_says_what_it_cannot_co
     }
     let (said, code) = asked(&cluster, 0, &["--check"]);
     assert!(
-        code == Some(3) && said.contains(" degraded, 2 of 3 nodes up") && said.contains("not reached: n3"),
+        code == Some(3) && said.contains(" degraded, 2 of 3 nodes up") && said.contains("unreachable: n3"),
         "{code:?} {said}"
     );
     cluster.kill9(1);

@@ -101,7 +101,7 @@ async fn a_node_that_is_not_let_in_says_why_and_goes_on_asking() {
         eventually(&format!("{why:?} is said of {join}"), async || {
             let said = node.output.err();
             let line = said.lines().find(|l| l.contains(join.as_str()) && l.contains(why));
-            line.map(|line| assert!(line.contains("goes on asking"), "{line}"))
+            line.map(|line| assert!(line.contains("retrying"), "{line}"))
         })
         .await;
         assert!(!node.output.is_closed(), "{}", node.output);
@@ -116,7 +116,7 @@ async fn a_node_that_the_others_cannot_reach_says_so() {
     socket.bind("127.0.0.1:0".parse().expect("an address")).expect("a port");
     let closed = socket.local_addr().expect("its address");
     let at = cluster.begin_join(|l| l.set("peer.advertise", closed));
-    let says = |line: &str| line.contains("does not reach this node") && line.contains("peer.advertise");
+    let says = |line: &str| line.contains("has no connection back to this node") && line.contains("peer.advertise");
     eventually("its log names the setting", async || cluster.node(at).output().err().lines().any(says).then_some(()))
         .await;
 }

@@ -21,7 +21,7 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     drop(node);
     table.ours(&rate, done.figure("/connected_per_s"));
     table.ours(&cost, done.phase("connecting").used.as_secs_f64() * 1e6 / people);
-    let taken = done.memory_kib("leaving").saturating_sub(done.memory_kib("connecting"));
+    let taken = done.memory_kib("disconnecting").saturating_sub(done.memory_kib("connecting"));
     table.ours(&memory, taken as f64 / people);
     if plan.alone {
         return;

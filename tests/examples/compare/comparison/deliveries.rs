@@ -56,7 +56,7 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     for rate in &RATES {
         let per_s = rate.per_s.to_string();
         let done = node.bench(&["--graph", &graph, "--changes-per-s", &per_s, "--duration", &duration]).await;
-        let changing = done.phase("changing");
+        let changing = done.phase("changing statuses");
         let us_each = |path| changing.used.as_secs_f64() * 1e6 / done.figure(path).max(1.0);
         table.ours(&rate.cost(), us_each("/notifications/count"));
         table.ours(&rate.frame(), us_each("/frames"));

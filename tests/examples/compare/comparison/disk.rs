@@ -61,14 +61,14 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     let args = ["--load", "writes", "--connections", &connections, "--duration", &duration];
     let done = nodes
         .bench_with(&args, |phase| match phase {
-            "changing" => {
+            "changing statuses" => {
                 let folders = folders.clone();
                 filling = Some(tokio::spawn(async move {
                     sleep(fills).await;
                     taken(&folders)
                 }));
             }
-            "deleting the people" => full = taken(&folders),
+            "deleting users" => full = taken(&folders),
             _ => {}
         })
         .await;

@@ -65,7 +65,7 @@ pub(super) async fn changes(plan: &Plan, table: &mut Table) {
     let nodes = Nodes::start(3, plan).await;
     let args = ["--users", &people, "--friends", &friends, "--changes-per-s", &rate, "--duration", &duration];
     let done = nodes.bench(&args).await;
-    let used = done.phase("changing").used;
+    let used = done.phase("changing statuses").used;
     table.ours(&cost, used.as_secs_f64() * 1_000.0 / done.figure("/acknowledged/count"));
     table.ours(&half, done.figure("/acknowledged/p50_ms"));
     drop(nodes);

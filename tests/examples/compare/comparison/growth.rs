@@ -38,18 +38,18 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
         let node = Nodes::start(1, plan).await;
         let done = node.bench(&args).await;
         let (users, told) = (*people as f64, done.figure("/notifications/count").max(1.0));
-        let taken = done.memory_kib("changing").saturating_sub(done.memory_kib("connecting"));
+        let taken = done.memory_kib("changing statuses").saturating_sub(done.memory_kib("connecting"));
         let us = |phase| done.phase(phase).used.as_secs_f64() * 1e6;
         table.ours(&figure("memory per connected user", &of, "KiB"), taken as f64 / users);
         table.ours(&figure("CPU time per connection", &of, "µs"), us("connecting") / users);
-        table.ours(&figure("CPU time per delivery", &of, "µs"), us("changing") / told);
+        table.ours(&figure("CPU time per delivery", &of, "µs"), us("changing statuses") / told);
     }
     let [people, friends] = [plan.people, FRIENDS].map(|n| n.to_string());
     let args = ["--users", &people, "--friends", &friends, "--changes-per-s", &rate, "--duration", &duration];
     for count in &plan.sizes.nodes {
         let nodes = Nodes::start(*count, plan).await;
         let done = nodes.bench(&args).await;
-        let used = done.phase("changing").used.as_secs_f64() * 1_000.0;
+        let used = done.phase("changing statuses").used.as_secs_f64() * 1_000.0;
         let what = format!("cluster CPU time per write, {rate}/s, {FRIENDS} friends each");
         table.ours(&figure(&what, &format!("{count} nodes"), "ms"), used / done.figure("/acknowledged/count").max(1.0));
     }
