@@ -123,7 +123,7 @@ impl Homes {
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `OutcomeUnknown`.
     pub async fn request(&self, user: &UserId, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        tracing::trace!(target: "rollcall::path", hop = "Homes::ask");
+        tracing::trace!(target: "rollcall::path", hop = "Homes::request");
         self.request_home(self.of(user), request).await
     }
 
