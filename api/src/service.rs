@@ -321,7 +321,7 @@ pub trait Connection: Send + 'static {
     /// each with its version.
     ///
     /// # Errors
-    /// `LimitExceeded` (`watches of one user`) or `Unavailable`; nothing changed.
+    /// `LimitExceeded` (`watches per user`) or `Unavailable`; nothing changed.
     async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError>;
 
     /// Stops watching `users`. No delivery about them follows.

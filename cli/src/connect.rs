@@ -235,7 +235,7 @@ pub(crate) fn print(event: &Event, user: &str) -> Result<(), Failure> {
             }
         }
         Event::Removed(room) => {
-            note(&format!("removed from {room}: the user was removed from the room or has lost access to it"))
+            note(&format!("removed from {room}: a service removed you, or your token does not permit the room"))
         }
         Event::Unwatched(users) => note(&format!("no longer in the contacts of {user}: {}", users.join(", "))),
         Event::Refused(code, detail) => note(&format!("request rejected ({code}): {detail}")),

@@ -140,7 +140,7 @@ async fn wait(
             Ok(text) => {
                 let cluster: ClusterHealth = client.read(&text)?;
                 if cluster.removed().is_some_and(|removed| removed.name == options.node.as_str()) {
-                    return Ok(true); // the server that was asked is the one that is gone
+                    return Ok(true); // the queried server is the one that is gone
                 }
                 // A node without a quorum may have an outdated member list.
                 if cluster.nodes_up.is_some() {

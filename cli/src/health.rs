@@ -404,7 +404,7 @@ pub(crate) mod tests {
     fn a_drained_node_is_not_missed_and_one_alone_has_no_spare() {
         assert_eq!(cluster(|status| status["nodes"][2]["state"] = "drained".into()).health(), Health::Healthy);
         let all = cluster(|status| (0..3).for_each(|at| status["nodes"][at]["state"] = "drained".into()));
-        assert_eq!((all.health(), all.problems().len()), (Health::Down, 1), "nobody takes new clients");
+        assert_eq!((all.health(), all.problems().len()), (Health::Down, 1), "no node accepts new clients");
         let alone = cluster(|status| {
             status["ring"]["replication"] = 1.into();
             status["partitions"][0]["replicas"] = json!(["n1"]);

@@ -143,7 +143,7 @@ pub enum LoadError {
     Invalid {
         /// The broken rules.
         invalid: InvalidSettings,
-        /// Where the values in question came from, except defaults.
+        /// Where these values came from, except defaults.
         origins: Vec<(&'static str, Origin)>,
     },
 }

@@ -87,7 +87,7 @@ section! {
         /// Client address advertised to other nodes and to clients. Defaults to `http.listen`.
         advertise: Option<String> = None, Constraint::Address { example: "presence-1.example.net:7700" },
             "Set it when clients reach the node at an address other than the listen address";
-        /// Separate address for health checks and metrics. Defaults to `http.listen`.
+        /// Separate address for health checks and metrics. If unset, they are served on `http.listen`.
         ops_listen: Option<String> = None, Constraint::OptionalListen { example: "127.0.0.1:7790" },
             "These endpoints need no token, so you may want to keep them on an internal network";
         /// TLS certificate for clients: a PEM file with the full certificate chain.

@@ -131,7 +131,7 @@ impl Settings {
         let mut reject = |rule: String| violations.push(InvalidSetting { keys: vec!["webhooks"], rule });
         let mut seen = BTreeSet::new();
         if self.webhooks.len() > WEBHOOKS_MAX {
-            reject(format!("webhooks ({}) must be at most {WEBHOOKS_MAX}", self.webhooks.len()));
+            reject(format!("webhooks has {} entries, but must have at most {WEBHOOKS_MAX}", self.webhooks.len()));
         }
         for (i, webhook) in self.webhooks.iter().enumerate() {
             let (name, url) = (&webhook.name, &webhook.url);

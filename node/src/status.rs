@@ -245,7 +245,7 @@ fn stats_of(name: &NodeName, points: Vec<RecentPoint>) -> NodeFigures {
     NodeFigures { name: name.clone(), points: points.into_iter().map(point).collect() }
 }
 
-/// The state of a member, as far as this node can tell.
+/// The state of a member, as this node sees it.
 fn state(member: &Member, has_placement_leader: bool, reported: bool) -> NodeState {
     if !has_placement_leader && !reported {
         return NodeState::Unknown; // its last known state may be long outdated

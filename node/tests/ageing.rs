@@ -127,7 +127,7 @@ async fn the_key_of_a_deletion_does_not_outlive_its_time() {
     single_home.home.serve(HomeRequest::Write { user: alice(), intent: Intent::DeleteUser, key }).await.unwrap();
     let now =
         || single_home.cluster.partition(PartitionId(0)).read(|view| view.expired(None, 10, u64::MAX, 1).unwrap());
-    assert_eq!(now().unwrap().users, [alice()], "its row is there, for who asks again");
+    assert_eq!(now().unwrap().users, [alice()], "its row remains for a repeated request");
     single_home.advance(KEY_LIFETIME_MS);
     let sweeping = tokio::spawn(drop_expired(vec![single_home.home.clone()]));
     until("its row is gone", || now().unwrap().last.is_none()).await;

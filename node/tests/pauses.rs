@@ -32,7 +32,7 @@ async fn a_status_expires_at_its_time_although_the_process_stood_still_and_no_se
             home.tick();
             let HomeReply::Status { presence, .. } = home.serve(HomeRequest::Status(alice.clone())).await.unwrap()
             else {
-                unreachable!("a status was asked for")
+                unreachable!("a status was requested")
             };
             assert_ne!(presence.status, Status::Offline, "the pause was taken for silence");
             if presence.status == Status::Online {

@@ -41,7 +41,7 @@ const NOISE: Duration = Duration::from_millis(20);
 /// What one slow reader may cost the server, in KiB: its connection, a mark for each watched user, and the frame that is being sent. The 64
 /// KiB in the socket's buffer belong to the kernel.
 const SLOW_MAX_KIB: u64 = 128;
-/// How long one socket reads nothing. This is longer than the 30 s in the contract, and less than the further 10 s after which the server
+/// How long one socket reads nothing. This is longer than the documented 30 s, and less than the further 10 s after which the server
 /// gives up the goodbye.
 const SILENT_FOR: Duration = Duration::from_secs(36);
 

@@ -180,7 +180,7 @@ async fn watch(socket: &mut Socket, star: &str) {
     socket.send(command::watch(1, &[star])).await.expect("an open connection");
     loop {
         match socket.recv().await {
-            SocketEvent::Text(text) if Frame::read(&text).expect("a frame of the contract").kind == "snapshot" => {
+            SocketEvent::Text(text) if Frame::read(&text).expect("a valid frame").kind == "snapshot" => {
                 return;
             }
             SocketEvent::Text(_) | SocketEvent::Ping => {}
@@ -219,7 +219,7 @@ async fn listen(socket: &mut Socket, owner: &str, reader: usize, seen: &Mutex<Re
             return false;
         }
         SocketEvent::Text(text) => {
-            let frame = Frame::read(&text).expect("a frame of the contract");
+            let frame = Frame::read(&text).expect("a valid frame");
             match &*frame.kind {
                 "ok" => seen.acknowledged += 1,
                 "presence" => {

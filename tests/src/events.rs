@@ -34,7 +34,7 @@ impl Events {
     /// Reads the next event and skips comments.
     ///
     /// # Panics
-    /// If no event arrives within the deadline, or one does not have exactly the lines that the contract names.
+    /// If no event arrives within the deadline, or one does not have exactly the lines that `docs/reference/sse.md` specifies.
     pub async fn next(&mut self) -> ServerEvent {
         self.next_if_any().await.expect("an event before the end")
     }

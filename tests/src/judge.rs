@@ -1,4 +1,4 @@
-//! Checks the frames of one connection against the contract.
+//! Checks the frames of one connection against `docs/reference/websocket.md`.
 //!
 //! Every presence has all fields, and a frame has at most one for each user. Versions never fall, except to 0, and nothing is sent twice.
 //! The judge keeps the presences that a client would have. It needs no connection, so that tests can show that it finds each violation.

@@ -123,7 +123,7 @@ impl Load {
 #[derive(Debug)]
 pub struct LoadResult {
     history: History,
-    /// Answers that the contract does not allow.
+    /// Responses that the API does not allow.
     foreign: Vec<String>,
     /// How many users there were.
     pub users: usize,
@@ -160,7 +160,7 @@ impl LoadResult {
 
     /// The promises that were broken, each with its cases.
     fn faults(&self) -> BTreeMap<&'static str, Vec<String>> {
-        let mut faults = BTreeMap::from([("answers are those of the contract", self.foreign.clone())]);
+        let mut faults = BTreeMap::from([("responses conform to the API", self.foreign.clone())]);
         faults.insert("the load proves something", validity(&self.history));
         for verdict in CHECKERS.map(|check| check(&self.history)) {
             faults.insert(verdict.promise, verdict.violations.into_iter().map(|violation| violation.0).collect());
@@ -236,7 +236,7 @@ mod tests {
     #[test]
     fn whatever_somebody_notices_of_a_disturbed_cluster_is_a_fault() {
         assert_eq!(faults(|_| ()), [] as [&str; 0]);
-        assert_eq!(faults(|r| r.foreign.push("500".into())), ["answers are those of the contract"]);
+        assert_eq!(faults(|r| r.foreign.push("500".into())), ["responses conform to the API"]);
         assert_eq!(faults(|r| r.history.quiet_at = None), ["the load proves something"]);
         let gone = |r: &mut LoadResult| drop(r.history.pages[0].entries.remove(1));
         assert!(faults(gone).contains(&"acknowledged writes are never lost"));

@@ -1,6 +1,6 @@
 //! A WebSocket client that checks every frame it reads.
 //!
-//! Each frame passes through the [`Judge`], so no test can overlook a broken promise of the contract. Waiting has deadlines. To show that
+//! Each frame passes through the [`Judge`], so no test can overlook a protocol violation. Waiting has deadlines. To show that
 //! nothing was sent, a test sends a ping and checks that nothing arrives before the answer; see [`fence`](Socket::fence).
 
 use crate::{
@@ -167,7 +167,7 @@ impl Socket {
         self.welcome["resume"].as_str().unwrap_or_else(|| panic!("no resume in {}", self.welcome)).to_owned()
     }
 
-    /// The latest presence of `user` on this connection, updated as the contract tells clients to.
+    /// The latest presence of `user` on this connection, updated as `docs/reference/websocket.md` specifies.
     #[must_use]
     pub fn held(&self, user: &str) -> Option<&Value> {
         self.judge.held(user)
@@ -179,7 +179,7 @@ impl Socket {
         self.held(user).and_then(|p| p["version"].as_u64()).unwrap_or(0)
     }
 
-    /// The room as this connection has it, updated as the contract tells clients to.
+    /// The room as this connection has it, updated as `docs/reference/websocket.md` specifies.
     ///
     /// # Panics
     /// If it is not in the room.

@@ -121,7 +121,7 @@ async fn one_that_reads_nothing_for_long_is_closed_as_slow() {
     };
     assert_eq!(connections().await, Some(1));
     churn(&users, CHANGES).await;
-    // The contract lets a client be silent for 30 s, which is as long as one deadline.
+    // The protocol lets a client be silent for 30 s, which is as long as one deadline.
     eventually_within(DEADLINE * 2, "the node gives the connection up", async || {
         (connections().await == Some(0)).then_some(())
     })

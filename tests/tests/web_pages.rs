@@ -1,4 +1,4 @@
-//! What a node answers without a token beside the contract's calls: metrics, the OpenAPI document and the web pages.
+//! What a node serves without a token, apart from the API: metrics, the OpenAPI document and the web pages.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 

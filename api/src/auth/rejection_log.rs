@@ -38,7 +38,7 @@ impl Default for RejectionLog {
 
 impl fmt::Debug for RejectionLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RefusalLog").finish_non_exhaustive()
+        f.debug_struct("RejectionLog").finish_non_exhaustive()
     }
 }
 

@@ -417,6 +417,6 @@ pub(crate) fn no_content() -> HandlerResult {
 
 /// Logs that the service returned the wrong type of response for the call, and returns an internal error.
 pub(crate) fn unexpected(what: &impl std::fmt::Debug) -> Problem {
-    tracing::error!(answer = ?what, "unexpected response from the presence service");
+    tracing::error!(response = ?what, "unexpected response from the presence service");
     Problem::new(Code::Internal, "internal error")
 }

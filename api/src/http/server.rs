@@ -52,7 +52,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const STOP_MAX: Duration = Duration::from_secs(10);
 /// How long a shutdown waits for connections without a request. A request may be on its way.
 const SILENT_DRAIN_MAX: Duration = Duration::from_millis(500);
-/// How long a shutdown then waits for upgraded connections. The service has already asked them to close.
+/// How long a shutdown then waits for upgraded connections. The service has already signaled them to close.
 const UPGRADED_DRAIN_MAX: Duration = Duration::from_secs(3);
 
 /// Listens on `address` with a small send buffer for each connection.

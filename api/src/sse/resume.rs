@@ -213,7 +213,7 @@ mod tests {
         let sent = streams.begin(7, viewer("alice"), KnownPresences::default());
         sent.lock().presences(1, &[Arc::new(of(5, true))]);
         let known = streams.known(&viewer("alice"), EventId { stream: 7, seq: 1 });
-        assert_eq!(known.version(&user("b")), None, "it is asked for anew");
+        assert_eq!(known.version(&user("b")), None, "it is requested again");
         let update =
             [of(5, true), of(5, false), of(4, false), of(6, true), of(0, false)].map(|held| known.lacks(&held));
         assert_eq!(update, [false, true, false, true, true]);

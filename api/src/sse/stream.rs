@@ -207,6 +207,6 @@ impl Drop for ClientEvents {
 
 impl fmt::Debug for ClientEvents {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Events").field("id", &self.id).finish_non_exhaustive()
+        f.debug_struct("ClientEvents").field("id", &self.id).finish_non_exhaustive()
     }
 }

@@ -112,7 +112,7 @@ impl Wake for ConnectionHandle {
 
 impl fmt::Debug for ConnectionHandle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Line").field("is_called", &self.is_queued).finish_non_exhaustive()
+        f.debug_struct("ConnectionHandle").field("is_queued", &self.is_queued).finish_non_exhaustive()
     }
 }
 

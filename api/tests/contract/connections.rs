@@ -54,7 +54,7 @@ async fn a_head_of_the_event_stream_opens_nothing() {
     let stage = Stage::new().await;
     let head = stage.by("alice", Method::HEAD, "/v1/events").send().await.unwrap();
     assert_eq!(head.status(), 200);
-    assert_eq!(stage.fake.calls.load(Ordering::Relaxed), 0, "the service was asked for a connection");
+    assert_eq!(stage.fake.calls.load(Ordering::Relaxed), 0, "the service received a connection request");
     assert_eq!(stage.connections.open(), 0);
 }
 
@@ -96,7 +96,7 @@ async fn a_client_that_answers_pings_stays() {
 async fn a_client_that_answers_no_pings_is_lost() {
     let stage = Stage::new().await;
     let _socket = stage.observe("alice", "?watch=none").await;
-    // With paused time, the clock jumps to the next timer whenever all tasks are idle. The client reads no pings, so it answers none.
+    // With paused time, the clock jumps to the next timer whenever all tasks are idle. The client reads no pings, so it sends no pongs.
     tokio::time::pause();
     let started = tokio::time::Instant::now();
     timeout(Duration::from_secs(120), stage.fake.endings()).await.expect("it ends");

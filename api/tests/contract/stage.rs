@@ -154,7 +154,7 @@ impl Socket {
     pub(crate) async fn refused(request: Request) -> u16 {
         match connect_async(request).await {
             Err(Error::Http(response)) => response.status().as_u16(),
-            other => panic!("not refused: {other:?}"),
+            other => panic!("not rejected: {other:?}"),
         }
     }
 
@@ -162,7 +162,7 @@ impl Socket {
         self.0.send(Message::text(frame.to_string())).await.unwrap();
     }
 
-    /// The next text frame. Pings before it are answered and skipped.
+    /// The next text frame. Pings before it get a pong and are skipped.
     pub(crate) async fn next(&mut self) -> Value {
         loop {
             match timeout(DEADLINE, self.0.next()).await.expect("a frame in time").expect("an open socket") {

@@ -88,6 +88,6 @@ mod tests {
         assert!(!is_transient(&refused(500, "internal")) && !is_transient(&refused(422, "limit_exceeded")));
         let gone = ClientError::Unreachable { url: String::new() };
         assert!(is_transient(&gone) && had_no_effect(&gone.into()));
-        assert!(!had_no_effect(&refused(503, "unavailable").into()), "it may be carried out later");
+        assert!(!had_no_effect(&refused(503, "unavailable").into()), "it may take effect later");
     }
 }

@@ -56,7 +56,7 @@ fn friends(users: u32, random: &mut ChaCha8Rng) -> Friends {
         reach.partition_point(|r| *r <= at).min(count.saturating_sub(1)) as UserIx
     };
     let mut pairs: Vec<(UserIx, UserIx)> = Vec::new();
-    // Some draws repeat a pair. Further rounds make up for them.
+    // Some draws repeat a pair. Further passes make up for them.
     for _ in 0..8 {
         let lacking = (mean * count / 2).saturating_sub(pairs.len());
         for _ in 0..lacking {

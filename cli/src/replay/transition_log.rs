@@ -200,6 +200,6 @@ mod tests {
         assert!(chain.done(shown(3, Status::Online, 1)).is_ok());
         assert_eq!(chain.unexplained().count(), 0);
         assert!(chain.observe(shown(4, Status::Away, 1)).is_ok());
-        assert_eq!(chain.unexplained().count(), 1, "nobody asked for that");
+        assert_eq!(chain.unexplained().count(), 1, "it was not requested");
     }
 }

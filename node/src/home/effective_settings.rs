@@ -7,7 +7,7 @@ use rollcall_presence::{Visibility, command::HISTORY_AGE_NEVER};
 /// The strictest visibility and the longest history age of all members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EffectiveSettings {
-    /// Who may see a presence. `None` while the node cannot tell, because another member may be stricter.
+    /// Who may see a presence. `None` while it is unknown, because another member may be stricter.
     pub visibility: Option<Visibility>,
     /// How long history entries are kept, ms.
     pub history_age_ms: u64,

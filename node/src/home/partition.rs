@@ -293,7 +293,7 @@ impl HomePartition {
     /// Confirms that this home holds its lease: a read from now on reflects every acknowledged write.
     ///
     /// # Errors
-    /// `NoHome` when it does not hold the lease, or cannot tell in time. A home that is cut off could wait for a majority forever.
+    /// `NoHome` when it does not hold the lease, or cannot confirm it in time. A home that is cut off could wait for a majority forever.
     pub async fn confirm_lease(&self) -> Result<(), HomeError> {
         if self.is_suspended() {
             return Err(HomeError::NoHome);

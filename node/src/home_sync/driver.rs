@@ -220,7 +220,7 @@ impl HomeSync {
         self.was_isolated.store(true, Ordering::Release);
     }
 
-    /// Checks whether this node was declared dead. Its own clocks cannot tell.
+    /// Checks whether this node was declared dead. Its own clocks cannot detect that.
     fn check_declared_dead(&self) {
         let deaths = self.homes.peers().links().deaths();
         if self.deaths.swap(deaths, Ordering::AcqRel) != deaths {

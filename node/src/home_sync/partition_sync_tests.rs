@@ -206,7 +206,7 @@ fn what_comes_after_a_gap_is_followed_only_once_the_home_has_heard_everything() 
     assert_eq!(sync.on(TICK, 2 + SYNC_RETRY_MS), [SyncEffect::Announce]);
     assert_eq!(sync.on(decided(5), 400), [SyncEffect::Decided]);
     sync.on(SyncEvent::UpdateBatch(home.clone(), 6), 400);
-    assert!(sync.has_all_decisions(&home, 6), "before its watchers' homes were asked, too");
+    assert!(sync.has_all_decisions(&home, 6), "before its watchers' homes were queried, too");
 }
 
 #[test]

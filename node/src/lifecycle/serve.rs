@@ -271,7 +271,7 @@ async fn start_from(
     let (mut serving, vital) = (Vec::new(), &assembled.on_fatal);
     if let Some(ops) = ops {
         let server = rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone()));
-        serving.push(spawn_critical("serving operators", vital, server));
+        serving.push(spawn_critical("serving health checks and metrics", vital, server));
     }
     serving.push(spawn_critical("serving clients", vital, rollcall_api::serve(listener, api.clone(), until(stopped))));
     let config = source.file().map(ToOwned::to_owned);

@@ -119,7 +119,7 @@ impl PeerNodes {
     /// Sends `node` a request, and waits for the response.
     ///
     /// # Errors
-    /// [`PeerError`]. The request may have taken effect only after `Unanswered`.
+    /// [`PeerError`]. The request may have taken effect only after `NoResponse`.
     pub async fn request(
         &self,
         node: &NodeName,

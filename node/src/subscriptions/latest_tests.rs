@@ -15,7 +15,7 @@ fn what_came_ahead_of_the_homes_decisions_is_for_those_allowed_since() {
     alice.set_presence(&presence("alice", 5), 5, false, KnownDecisions::Partial);
     assert_eq!(watch.versions(), [], "bob was allowed at revision 1: that may have ended");
     alice.set_stale(true);
-    assert_eq!(watch.versions(), [sent("alice", 1)], "what he was told of is stale");
+    assert_eq!(watch.versions(), [sent("alice", 1)], "what he received is stale");
     let carol =
         Watch { outbox: Outbox::new(Viewer { user: user("carol"), service: false }), subjects: Subjects::default() };
     assert!(carol.outbox.add(&watch.subjects, &user("alice"), false));
@@ -66,7 +66,7 @@ fn what_was_pending_when_decisions_went_missing_is_still_told() {
     alice.mark_unconfirmed();
     watch.decide("alice", false, 10);
     watch.decide("alice", true, 12);
-    assert_eq!(watch.versions(), [], "what was before the permission ended is not told after it");
+    assert_eq!(watch.versions(), [], "what was before the permission ended is not sent after it");
 }
 
 #[test]

@@ -126,7 +126,7 @@ fn a_revoked_view_is_told_at_once_and_not_revived_by_a_late_grant() {
     assert_eq!(watch.versions(), [sent("alice", 0)]);
     watch.outbox.granted(&user("alice"), allowed_at(1), allowed_at(6), false);
     watch.set_presence("alice", 8, 8);
-    assert_eq!(watch.versions(), [], "a change of somebody who may not be seen is silent");
+    assert_eq!(watch.versions(), [], "a change of a hidden user is not sent");
     watch.decide("alice", true, 9);
     assert_eq!(watch.versions(), [sent("alice", 8)]);
 }
@@ -225,7 +225,7 @@ fn a_contact_whose_explicit_watch_came_to_nothing_is_a_contact_as_before() {
     assert!(outbox.add(&subjects, &user("alice"), false));
     assert!(outbox.add(&subjects, &user("alice"), true));
     assert!(!outbox.remove(&subjects, &user("alice"), WatchReason::Explicit, |_| panic!("the contact is watched")));
-    assert_eq!(outbox.explicit_with(std::iter::empty()), 0, "it does not count as asked for");
+    assert_eq!(outbox.explicit_with(std::iter::empty()), 0, "it does not count as requested");
     assert!(outbox.remove(&subjects, &user("alice"), WatchReason::Contact, |_| {}), "it goes with the contact");
 }
 
@@ -259,7 +259,7 @@ fn who_knows_more_is_not_sent_an_older_state_that_cannot_be_confirmed() {
     alice.set_stale(true);
     let snapshot = |known| watch.outbox.snapshot(&[(user("alice"), known)]);
     assert_eq!(snapshot(None).len(), 1);
-    assert_eq!(snapshot(Some(1)).len(), 1, "that it is stale is told of the version that is held");
+    assert_eq!(snapshot(Some(1)).len(), 1, "the known version is reported as stale");
     assert!(snapshot(Some(5)).is_empty());
     // A replica that catches up brings versions that the client knows already.
     alice.set_presence(&presence("alice", 3), 3, true, KnownDecisions::Complete);
@@ -330,6 +330,6 @@ fn a_user_who_is_watched_again_is_not_said_to_be_unwatched_afterwards() {
     let watch = Watch::of(&["alice", "carol"]);
     watch.outbox.notify_unwatched(vec![user("alice"), user("carol")]);
     watch.outbox.snapshot(&[(user("alice"), None)]);
-    let Some(Delivery::Unwatched(users)) = watch.poll() else { panic!("nothing was told") };
+    let Some(Delivery::Unwatched(users)) = watch.poll() else { panic!("nothing was sent") };
     assert_eq!(users, [user("carol")]);
 }

@@ -69,6 +69,6 @@ mod tests {
         }
         assert_eq!((sent().as_deref(), sent()), (Some("third"), None));
         outbox.set_manual_status(setting("third"), 4);
-        assert_eq!(sent(), None, "a home that repeats it tells nothing new");
+        assert_eq!(sent(), None, "a home that repeats it causes no update");
     }
 }

@@ -188,7 +188,7 @@ impl ConnectionRegistry {
         let watched = self.watched_by(&viewer.user);
         let max = self.limits.watches_of_user;
         if new > 0 && watched + new > max as usize {
-            return Err(ServiceError::LimitExceeded { what: "watches of one user", max: u64::from(max) });
+            return Err(ServiceError::LimitExceeded { what: "watches per user", max: u64::from(max) });
         }
         Ok(())
     }

@@ -56,7 +56,7 @@ pub enum WebhookError {
         source: SecretError,
     },
     /// The system has no CA certificates, or TLS cannot be initialized.
-    #[error("webhooks cannot be sent: {0}")]
+    #[error("cannot start webhook delivery: {0}")]
     Client(String),
 }
 

@@ -111,10 +111,10 @@ fn update_warnings(node: &Node, receiver: &Receiver) {
     let problem = match most_rejected.unwrap_or_default() {
         0 => return node.warnings.clear(WarningCode::WebhookRejectsUsers, name),
         REJECTED_USERS_MAX.. => {
-            format!("{REJECTED_USERS_MAX} users of one partition, and one more stops that partition")
+            format!("{REJECTED_USERS_MAX} users of one partition (one more stops deliveries for that partition)")
         }
         _ => "the presences of some users".to_owned(),
     };
-    let detail = format!("webhook {name}: the receiver rejects {problem}; the log names them; fix the receiver");
+    let detail = format!("webhook {name}: the receiver rejects {problem}: find them in the log, and fix the receiver");
     node.warnings.raise(WarningCode::WebhookRejectsUsers, name, detail);
 }

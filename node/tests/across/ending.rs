@@ -34,7 +34,7 @@ async fn graces(stage: &Stage, count: usize) {
         stage.list(0, &passing, ListKind::Contacts, &[&carol], &[]).await;
         watcher.watch(&[&passing]).await;
         let online = Client::connect(stage, 0, &passing).await;
-        watcher.until("somebody came", |c| c.sees(&passing, "status", "online")).await;
+        watcher.until("a user came online", |c| c.sees(&passing, "status", "online")).await;
         drop(online);
         watcher.until("a grace has passed", |c| c.sees(&passing, "status", "offline")).await;
     }
@@ -130,7 +130,7 @@ async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_th
     // The death is committed, but the node has not learned of it when its links are back. By its own clocks it was never away.
     stage.nodes[2].links.deaths[0].store(1, Ordering::SeqCst);
     stage.net.heal();
-    online.until("told to come back", |c| c.goodbye == Some(GoodbyeReason::Isolated)).await;
+    online.until("instructed to reconnect", |c| c.goodbye == Some(GoodbyeReason::Isolated)).await;
     drop(online);
     stage.end().await;
 }
@@ -342,7 +342,7 @@ async fn a_node_is_not_empty_while_somebody_who_closes_waits_for_the_session_to_
     stage.no_home(partition_of(&alice, PARTITIONS));
     let closing = tokio::spawn(connection.close(Disconnect::Closed));
     stage.until("the connection is gone", || sockets.count() == 0).await;
-    assert!(!sockets.have_all_ended() && !closing.is_finished(), "nobody has ended the session yet");
+    assert!(!sockets.have_all_ended() && !closing.is_finished(), "the session has not ended yet");
     stage.make_home(partition_of(&alice, PARTITIONS), 1);
     closing.await.unwrap();
     assert!(sockets.have_all_ended());

@@ -130,7 +130,7 @@ async fn a_write_whose_answer_is_lost_is_not_sent_again() {
     let unknown = stage.write(2, &user, status("once")).await;
     assert!(matches!(unknown, Err(ServiceError::Unavailable { .. })), "{unknown:?}");
     let reasons = stage.reasons(0, &user).await;
-    assert_eq!(reasons.len(), 1, "carried out {} times", reasons.len());
+    assert_eq!(reasons.len(), 1, "applied {} times", reasons.len());
     stage.end().await;
 }
 

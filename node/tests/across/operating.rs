@@ -56,7 +56,7 @@ async fn a_snapshot_that_waited_for_one_home_while_its_node_was_cut_off_marks_th
     let node = &stage.nodes[2];
     let cut_off = async {
         let told = || node.assembled.node.registry.subjects().get(&alice).and_then(|subject| subject.latest());
-        stage.until("the first home has answered", || told().is_some_and(|presence| !presence.stale)).await;
+        stage.until("the first home has responded", || told().is_some_and(|presence| !presence.stale)).await;
         node.links.confirmed.send_replace(false);
         stage.make_home(waited_for, 2);
     };
@@ -83,7 +83,7 @@ async fn clients_of_a_drained_node_go_elsewhere_without_an_event() {
     assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
     let again = online.resume(&stage, 1, &alice).await;
     assert!(again.welcome.resumed);
-    assert_eq!(stage.reasons(2, &alice).await.len(), 1, "it still answers, and nothing happened to alice");
+    assert_eq!(stage.reasons(2, &alice).await.len(), 1, "it still responds, and nothing happened to alice");
     drop((online, again));
     stage.end().await;
 }

@@ -40,10 +40,10 @@ async fn an_invisible_user_is_in_no_list_whatever_the_client_says_meanwhile() {
     let invisible =
         Intent::PutStatus { status: ManualStatus::Invisible, text: None, meta: Meta::empty(), expires_in_s: None };
     stage.write(0, &alice, invisible).await.unwrap();
-    stage.until("the room's home is told that alice is invisible", || is_asked(1)).await;
+    stage.until("the room's home is notified that alice is invisible", || is_asked(1)).await;
     let typing = Meta::from_compact_json("{\"typing\":true}".to_owned(), 100).unwrap();
     let (told, ()) = tokio::join!(client.connection.set_room_state(&room, typing), async {
-        stage.until("the home is asked again", || is_asked(2)).await;
+        stage.until("the home is queried again", || is_asked(2)).await;
         drop(held);
     });
     told.unwrap();

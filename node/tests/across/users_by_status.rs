@@ -27,7 +27,7 @@ async fn users_are_not_listed_while_the_home_of_some_cannot_answer() {
     assert_eq!((all.items.into_iter().map(|p| p.user).collect::<BTreeSet<_>>(), all.next), (users, None));
     let last = PartitionId(PARTITIONS - 1);
     stage.no_home(last);
-    assert!(refused(page(100).await), "a replica may be behind, and leave somebody out");
+    assert!(refused(page(100).await), "a replica may be behind, and omit a user");
     stage.make_home(last, 0);
     assert_eq!(page(100).await.unwrap().items.len(), 12);
     drop(online);

@@ -243,7 +243,7 @@ async fn contacts_that_cannot_be_followed_leave_the_connection_as_it_was() {
     let hold = |held| (0..3).for_each(|at| stage.group(at, &alice).held.store(held, Ordering::Relaxed));
     stage.no_home(partition);
     hold(false);
-    assert!(friend.connection.watch_contacts(Vec::new()).await.is_err(), "nobody can tell of alice");
+    assert!(friend.connection.watch_contacts(Vec::new()).await.is_err(), "no node can report on alice");
     hold(true);
     stage.make_home(partition, 0);
     stage.until("announced", || stage.nodes.iter().all(|n| n.assembled.home_sync.is_settled())).await;
@@ -256,7 +256,7 @@ async fn contacts_that_cannot_be_followed_leave_the_connection_as_it_was() {
     assert!(!watches_carol());
     assert!(
         friend.connection.watch_contacts(Vec::new()).await.is_ok() && watches_carol(),
-        "asked again, it follows them"
+        "the repeated request watches them"
     );
     let session = friend.welcome.session.clone().unwrap();
     let end = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: 0 };

@@ -35,7 +35,7 @@ pub struct ManualClock {
     pub ahead_ms: AtomicU64,
     /// Whether no other node confirms the clock.
     pub is_unsure: AtomicBool,
-    /// How often the clock was asked whether it is confirmed.
+    /// How often the clock was checked for confirmation.
     pub asked: AtomicU32,
 }
 

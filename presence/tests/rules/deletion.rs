@@ -19,7 +19,7 @@ fn the_key_of_a_deletion_goes_once_it_has_expired() {
         world.users[0] == Stored::default()
     };
     let lifetime_ms = i64::try_from(KEY_LIFETIME_MS).unwrap();
-    assert!(!tidied(&mut world, lifetime_ms - 1), "it must be answered as before until then");
+    assert!(!tidied(&mut world, lifetime_ms - 1), "it must get the same response until then");
     assert!(tidied(&mut world, 1));
 }
 

@@ -1,4 +1,4 @@
-//! A repeated request with an idempotency key has one effect and one answer. Another request with the same key has none.
+//! A repeated request with an idempotency key has one effect and one response. Another request with the same key has none.
 
 use crate::{
     step::{Step, Wish, any_history, history_of, key, living, wish},

@@ -1,4 +1,4 @@
-//! Other users cannot tell turning invisible from signing off, and see nothing of what an invisible user does.
+//! Other users cannot distinguish turning invisible from signing off, and see nothing of what an invisible user does.
 
 use crate::{
     step::{Step, Wish, hidden, history_of, living, put_privacy, user},

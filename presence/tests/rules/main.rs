@@ -1,4 +1,4 @@
-//! Tests the rules of presence with random histories. Each module checks one promise, through the public API alone.
+//! Tests the rules of presence with random histories. Each module checks one invariant, through the public API alone.
 //!
 //! A history is a list of [`Step`](step::Step)s, which proptest shrinks. A [`World`](world::World) stores what the outcomes
 //! say, as a replica does. So a test notices if an outcome leaves something out.

@@ -1,4 +1,4 @@
-//! Votes and leaders are spread evenly, and little is moved for that. The figures are printed with `--nocapture`.
+//! Votes and leaders are spread evenly, and little is moved for that. The statistics are printed with `--nocapture`.
 
 use crate::placement_world::{Cluster, Names, node, spread};
 use proptest::{

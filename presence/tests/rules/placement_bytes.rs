@@ -1,4 +1,4 @@
-//! Pins the bytes of the placement and its commands, and checks that any bytes are decoded or refused.
+//! Pins the bytes of the placement and its commands, and checks that any bytes are decoded or rejected.
 
 use crate::{
     golden_bytes::golden,

@@ -1,4 +1,4 @@
-//! What each command of the placement does, and why it is refused.
+//! What each command of the placement does, and why it is rejected.
 
 use crate::placement_world::{Cluster, newcomer, node, spread};
 use proptest::{collection::btree_set, prelude::*};

@@ -10,7 +10,7 @@ fn any_history() -> impl Strategy<Value = Vec<Event>> {
     vec(any_event(), 0..400)
 }
 
-/// A cluster after `history`. Every promise is checked after each event.
+/// A cluster after `history`. Every invariant is checked after each event.
 fn after(history: &[Event], partitions: u16, replication: u8) -> Cluster {
     let mut cluster = Cluster::new(partitions, replication);
     for event in history {

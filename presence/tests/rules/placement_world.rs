@@ -128,7 +128,7 @@ impl Cluster {
         }
     }
 
-    /// Commits `command`, and checks everything that `apply_placement` promises of a command.
+    /// Commits `command`, and checks everything that `apply_placement` guarantees for a command.
     pub(crate) fn commit(&mut self, command: &PlacementCommand) -> Result<Applied, PlacementRejection> {
         let before = self.placement.clone();
         let answer = apply_placement(&mut self.placement, command);
@@ -192,7 +192,7 @@ impl Cluster {
         self.elect();
     }
 
-    /// Starts the node's process, which asks to be admitted.
+    /// Starts the node's process, which requests admission.
     pub(crate) fn start(&mut self, at: usize) {
         self.start_with_rules(at, 1);
     }
@@ -272,7 +272,7 @@ impl Cluster {
         }
     }
 
-    /// The report of partition `at`, if its group has reached what the placement asks for.
+    /// The report of partition `at`, if its group has reached what the placement specifies.
     pub(crate) fn report(&self, at: usize) -> Option<PlacementCommand> {
         let (group, target) = (&self.groups[at], self.placement.partitions[at].target.as_ref()?);
         let same = |names: &Names, wanted: &[NodeName]| names.iter().eq(wanted);

@@ -17,7 +17,7 @@ pub(crate) fn carried(record: &UserRecord) -> Option<Option<Box<str>>> {
     carrying.next_back().map(|session| session.session_status.text.clone())
 }
 
-/// The statuses that the contract demands, computed independently of the rules.
+/// The statuses that `docs/reference/http-api.md` specifies, computed independently of the rules.
 fn status_of(record: &UserRecord) -> Status {
     let alive = !record.sessions.is_empty();
     let active = record.sessions.iter().any(|s| s.activity == Activity::Active);
@@ -139,7 +139,7 @@ proptest! {
             }
             if let Some(shown) = done.shown_after().last_seen {
                 prop_assert!(Some(&shown) >= latest.get(&done.user));
-                prop_assert!(shown <= done.outcome.at, "nobody was seen in the future");
+                prop_assert!(shown <= done.outcome.at, "last seen is never in the future");
                 latest.insert(done.user, shown);
             }
         }

@@ -1,4 +1,4 @@
-//! Bytes from a disk or another node can be anything. They are decoded or refused, and never cause a panic.
+//! Bytes from a disk or another node can be anything. They are decoded or rejected, and never cause a panic.
 
 use crate::{step::any_history, world::World};
 use proptest::{collection::vec, prelude::*};

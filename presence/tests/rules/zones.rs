@@ -1,4 +1,4 @@
-//! Replicas and the placement's voters spread over zones, and the loss of a zone stops nobody where three have nodes.
+//! Replicas and the placement's voters spread over zones, and with three zones the loss of one causes no outage.
 
 use crate::placement_world::{Cluster, has_majority, node};
 use rollcall_presence::{

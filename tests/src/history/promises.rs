@@ -1,4 +1,4 @@
-//! The settings and time limits that a run is judged by. Limits that no setting defines come from the design.
+//! The settings and time limits that a run is checked against. Limits that no setting defines are constants here.
 
 use super::Micros;
 use serde::{Deserialize, Serialize};

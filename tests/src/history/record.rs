@@ -177,7 +177,7 @@ pub struct Presence {
 }
 
 impl Presence {
-    /// Reads a presence from the contract's JSON. `None` if a field is missing.
+    /// Reads a presence from the API's JSON. `None` if a field is missing.
     #[must_use]
     pub fn of(presence: &Value) -> Option<Self> {
         let mut whole = presence.clone();
@@ -317,7 +317,7 @@ pub struct ReadEntry {
     pub status: String,
     /// The text. `None` also while the user is offline.
     pub text: Option<String>,
-    /// The reason that the contract defines.
+    /// The reason that `docs/reference/http-api.md` defines.
     pub reason: String,
     /// When the change happened, by the home's wall clock. `None` if this was before the run.
     #[serde(default)]

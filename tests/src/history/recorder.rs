@@ -91,7 +91,7 @@ impl Recorder {
         self.0.acknowledged.load(Ordering::Relaxed)
     }
 
-    /// Notes an answer that the contract does not allow while nodes come and go. It is no part of the history.
+    /// Notes a response that the API does not allow while nodes come and go. It is not part of the history.
     pub(super) fn record_foreign(&self, answer: String) {
         let mut foreign = self.0.foreign.lock().unwrap_or_else(PoisonError::into_inner);
         if foreign.len() < FOREIGN_MAX {

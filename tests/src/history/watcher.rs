@@ -26,7 +26,7 @@ pub(super) const PING_EVERY: Duration = Duration::from_millis(400);
 /// How long a node may leave pings unanswered before the client gives up the connection.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(4);
 
-/// The presences that the watcher has now, updated as the contract tells clients to.
+/// The presences that the watcher has now, updated as `docs/reference/websocket.md` specifies.
 type HeldPresence = Arc<Mutex<BTreeMap<String, Presence>>>;
 
 /// One watcher's connections, one after the other. Each watches the same users and sends the versions that the watcher already has.

@@ -45,7 +45,7 @@ pub(super) fn status_of(write: &Op) -> Option<&str> {
 
 /// The earliest time at which `op` may have taken effect a second time, or `None` if it did not.
 ///
-/// The contract allows this for a repeated write if the user has made [`KEYS_KEPT`] other writes in between, since the server then no
+/// The API allows this for a repeated write if the user has made [`KEYS_KEPT`] other writes in between, since the server then no
 /// longer remembers its idempotency key.
 pub(super) fn came_again(history: &History, op: &Op, named: &BTreeMap<&str, Vec<&ReadEntry>>) -> Option<Micros> {
     let entries = named.get(op.serial.as_deref()?)?;

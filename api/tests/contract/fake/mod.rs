@@ -35,7 +35,7 @@ use tokio::sync::{OwnedMutexGuard, watch};
 use users::Users;
 
 /// The error for a call that this fake does not implement.
-const NOT_ASKED: &str = "no test with this service asks for it";
+const NOT_ASKED: &str = "no test with this service requests it";
 
 pub(crate) fn now() -> UnixMs {
     UnixMs::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
@@ -100,7 +100,7 @@ impl Fake {
         self.write_now(&UserId::new(user).unwrap(), put, None).unwrap();
     }
 
-    /// Tells all connections that these users are no longer watched.
+    /// Notifies all connections that these users are no longer watched.
     pub(crate) fn unwatch(&self, users: &[&str]) {
         for outbox in self.connections.lock().values_mut() {
             outbox.unwatched.extend(users.iter().map(|user| UserId::new(user).unwrap()));

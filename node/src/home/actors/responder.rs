@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn an_actor_that_stops_leaves_an_answer_as_far_as_one_is_known() {
-        assert!(matches!(left(|_| ()), Err(HomeError::NoHome)), "nothing was done: the next home is asked");
+        assert!(matches!(left(|_| ()), Err(HomeError::NoHome)), "nothing was done: the request goes to the next home");
         assert!(matches!(left(Responder::mark_proposed), Err(HomeError::OutcomeUnknown)));
         let moved = Err(ProposeError::NotLeader { leader: None });
         assert!(matches!(left(|reply| reply.set_result(&moved)), Err(HomeError::NoHome)));

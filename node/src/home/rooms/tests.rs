@@ -139,7 +139,7 @@ fn a_new_home_answers_once_every_live_node_has_announced() {
     next.announce("n2", vec![(session("bob", 1), bob.clone())], vec![alice.clone()]);
     let whole = next.whole();
     assert_eq!(whole.members.len(), 2);
-    assert!([alice, bob].iter().all(|member| whole.members.contains(member)), "nobody came or left: {whole:?}");
+    assert!([alice, bob].iter().all(|member| whole.members.contains(member)), "no member joined or left: {whole:?}");
     assert!(whole.version > RoomVersion { term: 1, leader_term: 1, change: u64::MAX });
 }
 

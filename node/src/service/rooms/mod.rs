@@ -81,7 +81,7 @@ impl Node {
         let _changing = changing.lock().await;
         let max = self.limits.rooms;
         if self.registry.rooms().count_without(of.number, &id) >= max as usize {
-            return Err(ServiceError::LimitExceeded { what: "rooms of a connection", max: u64::from(max) });
+            return Err(ServiceError::LimitExceeded { what: "rooms per connection", max: u64::from(max) });
         }
         let mut wanted = LocalMember::new(of.outbox.clone(), of.session.cloned(), of.device.clone());
         wanted.changing = changing.clone();
@@ -280,7 +280,7 @@ impl Node {
                         return Ok(AcceptedReport { room, membership, reporting });
                     }
                     RoomReply::Full { max } => {
-                        return Err(ServiceError::LimitExceeded { what: "members of this room", max });
+                        return Err(ServiceError::LimitExceeded { what: "members in this room", max });
                     }
                     RoomReply::Outdated => return Err(ServiceError::UnknownSession),
                     RoomReply::NotReady => {}

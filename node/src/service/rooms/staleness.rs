@@ -57,7 +57,7 @@ impl Node {
         (peers.links().deaths(), is_down)
     }
 
-    /// The longest remaining grace period of a lost node's session, ms. `None` if a home cannot tell.
+    /// The longest remaining grace period of a lost node's session, ms. `None` if a home does not know it.
     async fn remaining_grace(&self, live: &[NodeInstance]) -> Option<u64> {
         let requests = self.homes.partitions().iter().map(|home| async move {
             match self.homes.request_grace(home.id(), GraceRequest::Remaining { live: live.to_vec() }).await {
