@@ -233,8 +233,8 @@ async fn wait_until_ready(nodes: &mut [RunningNode]) -> Result<(), DevError> {
                 if let Ok(Some(_)) = node.child.try_wait() {
                     return Err(DevError::Exited(node.plan.name.clone()));
                 }
-                let asked = http.get(&url).timeout(READY_MAX).send().await;
-                if asked.is_ok_and(|response| response.status().is_success()) {
+                let probe = http.get(&url).timeout(READY_MAX).send().await;
+                if probe.is_ok_and(|response| response.status().is_success()) {
                     return Ok(());
                 }
                 sleep(READY_POLL_INTERVAL).await;
@@ -281,8 +281,8 @@ fn describe_exit(how: std::io::Result<ExitStatus>) -> String {
 /// Sends SIGTERM to every node, and waits until it has exited.
 async fn stop_nodes(nodes: Vec<RunningNode>) {
     join_all(nodes.into_iter().map(|mut node| async move {
-        let asked = node.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
-        if let Some(process) = asked {
+        let pid = node.child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+        if let Some(process) = pid {
             // Fails if the node has just exited, which is fine.
             let _ = kill_process(process, Signal::TERM);
         }

@@ -73,8 +73,11 @@ mod tests {
         assert!(LOCAL.iter().chain(WITH_SECRETS).all(|key| row(key).is_some()));
         assert_eq!(compared.len() + LOCAL.len() + WITH_SECRETS.len(), table().count());
         for key in compared.keys() {
-            let bound = row(key).unwrap().bound;
-            assert!(!matches!(bound, Constraint::Path | Constraint::OptionalPath { .. }), "{key} is a path: list it");
+            let constraint = row(key).unwrap().constraint;
+            assert!(
+                !matches!(constraint, Constraint::Path | Constraint::OptionalPath { .. }),
+                "{key} is a path: list it"
+            );
         }
     }
 

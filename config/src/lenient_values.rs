@@ -17,15 +17,15 @@ const SIZE_UNITS: [(&str, u64); 7] = [
 ];
 
 /// Normalizes `given` for a setting with this constraint. A value that is not recognized is returned unchanged.
-pub(crate) fn normalize(bound: &Constraint, given: Value) -> Value {
-    if let (Constraint::Keys, Value::Array(tag, keys)) = (bound, &given) {
+pub(crate) fn normalize(constraint: &Constraint, given: Value) -> Value {
+    if let (Constraint::Keys, Value::Array(tag, keys)) = (constraint, &given) {
         return Value::Array(*tag, keys.iter().cloned().map(normalize_key).collect());
     }
-    if matches!((bound, &given), (Constraint::Origins, Value::Array(..))) {
+    if matches!((constraint, &given), (Constraint::Origins, Value::Array(..))) {
         return origins(given);
     }
     let Some(text) = given.as_str().map(str::trim) else { return given };
-    let normalized = match bound {
+    let normalized = match constraint {
         Constraint::Integer { unit, .. } => parse_quantity(text, unit).map(Value::from),
         Constraint::OneOfIntegers(_) => parse_quantity(text, "").map(Value::from),
         Constraint::Flag { .. } => parse_flag(text).map(Value::from),
@@ -40,7 +40,7 @@ pub(crate) fn normalize(bound: &Constraint, given: Value) -> Value {
         Constraint::Addresses | Constraint::Origins | Constraint::Networks if !text.starts_with('[') => {
             let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
             let items = Value::from(items.map(Value::from).collect::<Vec<_>>());
-            Some(if matches!(bound, Constraint::Origins) { origins(items) } else { items })
+            Some(if matches!(constraint, Constraint::Origins) { origins(items) } else { items })
         }
         _ => None,
     };
@@ -104,8 +104,8 @@ fn parse_flag(text: &str) -> Option<bool> {
 }
 
 /// An example value to append to the rule in an error message, or an empty string.
-pub(crate) fn example(bound: &Constraint) -> &'static str {
-    match bound {
+pub(crate) fn example(constraint: &Constraint) -> &'static str {
+    match constraint {
         Constraint::Integer { unit: "ms", max, .. } if *max < 20_000 => ", such as \"500ms\"",
         Constraint::Integer { unit: "ms" | "s", .. } => ", such as \"20s\"",
         Constraint::Integer { unit: "bytes", .. } => ", such as \"64MB\"",
@@ -117,8 +117,8 @@ pub(crate) fn example(bound: &Constraint) -> &'static str {
 mod tests {
     use super::*;
 
-    fn taken(bound: Constraint, text: &str) -> Option<u64> {
-        normalize(&bound, Value::from(text)).to_u128().and_then(|number| u64::try_from(number).ok())
+    fn taken(constraint: Constraint, text: &str) -> Option<u64> {
+        normalize(&constraint, Value::from(text)).to_u128().and_then(|number| u64::try_from(number).ok())
     }
 
     #[test]

@@ -404,14 +404,14 @@ impl Layer {
                     errors.push(unknown(&key, origin.clone()));
                     return false;
                 };
-                *value = normalize(&row.bound, value.clone());
-                let fits = match row.bound {
+                *value = normalize(&row.constraint, value.clone());
+                let fits = match row.constraint {
                     Constraint::Integer { .. } | Constraint::OneOfIntegers(_) => {
                         value.to_u128().is_some() || value.to_i128().is_some_and(|number| number >= 0)
                     }
                     Constraint::OneOf(words) => value.as_str().is_some_and(|value| words.contains(&value)),
                     Constraint::Flag { .. } => value.to_bool().is_some(),
-                    _ if row.bound.is_list() => value.as_array().is_some(),
+                    _ if row.constraint.is_list() => value.as_array().is_some(),
                     _ => value.as_str().is_some() || matches!(value, Value::Empty(..)),
                 };
                 if !fits {
@@ -454,7 +454,7 @@ fn unknown(key: &str, origin: Origin) -> LoadError {
 }
 
 fn expected(row: &SettingRow, found: &str) -> String {
-    format!("found {found}, expected {}{}", row.bound.rule(), example(&row.bound))
+    format!("found {found}, expected {}{}", row.constraint.rule(), example(&row.constraint))
 }
 
 /// Parses a file. Tolerates the unusual line endings and spaces that some editors write.
@@ -481,17 +481,17 @@ fn unquoted(text: &str, error: &toml::de::Error) -> Option<String> {
 /// Parses the text of a variable or an option. Text settings are taken as they are. Lists are TOML (`["a", "b"]`) or separated by commas.
 /// Everything else is TOML. Empty text means no value if the setting is optional.
 fn read(row: &SettingRow, text: &str) -> Result<Value, String> {
-    let optional = row.bound.example().is_some();
+    let optional = row.constraint.example().is_some();
     if optional && text.is_empty() {
         return Value::serialize(None::<String>).map_err(|e| e.to_string());
     }
-    let normalized = normalize(&row.bound, Value::from(text));
-    if row.bound.is_text() || normalized.as_str().is_none() {
+    let normalized = normalize(&row.constraint, Value::from(text));
+    if row.constraint.is_text() || normalized.as_str().is_none() {
         return Ok(normalized);
     }
     let document = format!("value = {}", text.trim());
     let expected = || expected(row, &format!("{text:?}"));
     let mut table: toml::Table = toml::from_str(&document).map_err(|_| expected())?;
     let value = table.remove("value").filter(|_| table.is_empty()).ok_or_else(expected)?;
-    Ok(normalize(&row.bound, Value::serialize(value).map_err(|_| expected())?))
+    Ok(normalize(&row.constraint, Value::serialize(value).map_err(|_| expected())?))
 }

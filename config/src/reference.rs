@@ -76,7 +76,7 @@ pub fn page() -> String {
             section = row.section;
             let _ = write!(page, "\n## {section}\n\n{COLUMNS}");
         }
-        let (default, rule) = (default_of(row), row.bound.rule());
+        let (default, rule) = (default_of(row), row.constraint.rule());
         let _ = writeln!(page, "| `{}` | `{default}` | {rule} | {} | {}. |", row.key, row.what.trim(), row.reason);
     }
     page
@@ -92,7 +92,7 @@ pub fn example() -> String {
     let mut section = "";
     let mut keys = false;
     for row in table() {
-        if row.bound == Constraint::Webhooks {
+        if row.constraint == Constraint::Webhooks {
             let _ = write!(file, "\n{WEBHOOKS}");
             continue;
         }
@@ -104,13 +104,13 @@ pub fn example() -> String {
             section = row.section;
             let _ = write!(file, "\n[{section}]\n");
         }
-        if row.bound == Constraint::Keys {
+        if row.constraint == Constraint::Keys {
             keys = true; // in TOML, an array of tables must follow the section's plain keys
             continue;
         }
         let name = row.key.trim_start_matches(section).trim_start_matches('.');
-        let _ = writeln!(file, "# {}\n# {}.\n# Must be {}.", row.what.trim(), row.reason, row.bound.rule());
-        let _ = match (row.bound, row.bound.example()) {
+        let _ = writeln!(file, "# {}\n# {}.\n# Must be {}.", row.what.trim(), row.reason, row.constraint.rule());
+        let _ = match (row.constraint, row.constraint.example()) {
             (Constraint::Flag { recommended: Some(choice) }, _) => {
                 writeln!(file, "# Recommended:\n# {name} = {choice}")
             }

@@ -8,10 +8,10 @@ use rollcall_presence::{Visibility, limits};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
-/// Declares a section, with fields as `name: type = default, bound, reason;`.
+/// Declares a section, with fields as `name: type = default, constraint, reason;`.
 macro_rules! section {
     ($(#[doc = $about:literal])+ $section:ident as $name:literal {
-        $($(#[doc = $doc:literal])+ $field:ident: $type:ty = $default:expr, $bound:expr, $reason:literal;)+
+        $($(#[doc = $doc:literal])+ $field:ident: $type:ty = $default:expr, $constraint:expr, $reason:literal;)+
     }) => {
         $(#[doc = $about])+
         #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ macro_rules! section {
                 section: $name,
                 key: concat!($name, ".", stringify!($field)),
                 what: concat!($($doc),+),
-                bound: $bound,
+                constraint: $constraint,
                 reason: $reason,
             }),+];
         }
@@ -204,7 +204,7 @@ pub(crate) const WEBHOOKS: &[SettingRow] = &[SettingRow {
     section: "webhooks",
     key: "webhooks",
     what: "Endpoints that receive every change to a public presence, signed according to Standard Webhooks 1.0.",
-    bound: Constraint::Webhooks,
+    constraint: Constraint::Webhooks,
     reason: "Lets a backend react to changes without holding a connection. Configure the same webhooks on every node",
 }];
 

@@ -19,7 +19,7 @@ pub struct SettingRow {
     /// What the setting means.
     pub what: &'static str,
     /// Which values are allowed.
-    pub bound: Constraint,
+    pub constraint: Constraint,
     /// The rationale for the default or the constraint: one or more sentences, without the final period.
     pub reason: &'static str,
 }

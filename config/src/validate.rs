@@ -65,13 +65,13 @@ impl Settings {
         let mut violations = Vec::new();
         for row in table() {
             let value = values.find_ref(row.key);
-            if value.is_some_and(|v| row.bound.allows(v)) {
+            if value.is_some_and(|v| row.constraint.allows(v)) {
                 continue;
             }
             let found = value.map_or_else(|| "unreadable".into(), as_toml);
             violations.push(InvalidSetting {
                 keys: vec![row.key],
-                rule: format!("{} ({found}) must be {}", row.key, row.bound.rule()),
+                rule: format!("{} ({found}) must be {}", row.key, row.constraint.rule()),
             });
         }
         violations
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
     use crate::settings::{Algorithm, AuthKey, Scope, Webhook};
 
-    fn refusal(change: impl FnOnce(&mut Settings)) -> String {
+    fn rejection(change: impl FnOnce(&mut Settings)) -> String {
         let mut settings = Settings::default();
         change(&mut settings);
         settings.validate().unwrap_err().to_string()
@@ -232,15 +232,15 @@ mod tests {
     #[test]
     fn a_refusal_names_both_values_and_the_rule() {
         assert_eq!(
-            refusal(|s| s.cluster.election_ms = 300),
+            rejection(|s| s.cluster.election_ms = 300),
             "cluster.election_ms (300) must be at least 3 × cluster.heartbeat_ms (200)"
         );
         assert_eq!(
-            refusal(|s| s.presence.session_ttl_ms = 50_000),
+            rejection(|s| s.presence.session_ttl_ms = 50_000),
             "presence.session_ttl_ms (50000) must be at least 2 × presence.heartbeat_ms (30000)"
         );
         assert_eq!(
-            refusal(|s| s.peer.listen = "127.0.0.1:7700".into()),
+            rejection(|s| s.peer.listen = "127.0.0.1:7700".into()),
             "http.listen (\"127.0.0.1:7700\") must differ from peer.listen (\"127.0.0.1:7700\")"
         );
     }
@@ -251,8 +251,8 @@ mod tests {
             s.peer.listen = "0.0.0.0:7701".into();
             s.cluster.join = vec!["10.0.0.1:7701".into()];
         };
-        let refusal = refusal(join);
-        assert!(refusal.contains("\"0.0.0.0:7701\"") && refusal.contains("10.0.0.1:7701"), "{refusal}");
+        let rejection = rejection(join);
+        assert!(rejection.contains("\"0.0.0.0:7701\"") && rejection.contains("10.0.0.1:7701"), "{rejection}");
         let mut settings = Settings::default();
         join(&mut settings);
         settings.peer.advertise = Some("10.0.0.2:7701".into());
@@ -268,48 +268,55 @@ mod tests {
             users: None,
         };
         let url = "https://crm.example.net/presence";
-        assert!(refusal(|s| s.webhooks = vec![hook("a b", url)]).contains("webhooks[0].name (\"a b\")"));
-        assert!(refusal(|s| s.webhooks = vec![hook("a", url), hook("a", url)]).contains("must be unique"));
+        assert!(rejection(|s| s.webhooks = vec![hook("a b", url)]).contains("webhooks[0].name (\"a b\")"));
+        assert!(rejection(|s| s.webhooks = vec![hook("a", url), hook("a", url)]).contains("must be unique"));
         for bad in ["crm.example.net", "http://127.0.0.1:99999/x", "http://[::1]:x"] {
-            assert!(refusal(|s| s.webhooks = vec![hook("a", bad)]).contains("must be a URL, such as https"), "{bad}");
+            assert!(rejection(|s| s.webhooks = vec![hook("a", bad)]).contains("must be a URL, such as https"), "{bad}");
         }
         assert!(
-            refusal(|s| s.webhooks = vec![Webhook { users: Some("a b".into()), ..hook("a", url) }])
+            rejection(|s| s.webhooks = vec![Webhook { users: Some("a b".into()), ..hook("a", url) }])
                 .contains("user id prefix")
         );
-        assert!(refusal(|s| s.webhooks = vec![Webhook { secret_file: "".into(), ..hook("a", url) }]).contains("path"));
+        assert!(
+            rejection(|s| s.webhooks = vec![Webhook { secret_file: "".into(), ..hook("a", url) }]).contains("path")
+        );
     }
 
     #[test]
     fn a_value_out_of_bounds_is_named_with_its_bound() {
-        assert_eq!(refusal(|s| s.cluster.partitions = 1_025), "cluster.partitions (1025) must be 1 to 1024");
-        assert_eq!(refusal(|s| s.cluster.partitions = 0), "cluster.partitions (0) must be 1 to 1024");
-        assert_eq!(refusal(|s| s.cluster.replication = 2), "cluster.replication (2) must be 1 or 3");
-        assert_eq!(refusal(|s| s.presence.grace_ms = 3_600_001), "presence.grace_ms (3600001) must be 0 to 3600000 ms");
-        assert_eq!(refusal(|s| s.http.listen = "7700".into()), "http.listen (\"7700\") must be host:port");
+        assert_eq!(rejection(|s| s.cluster.partitions = 1_025), "cluster.partitions (1025) must be 1 to 1024");
+        assert_eq!(rejection(|s| s.cluster.partitions = 0), "cluster.partitions (0) must be 1 to 1024");
+        assert_eq!(rejection(|s| s.cluster.replication = 2), "cluster.replication (2) must be 1 or 3");
         assert_eq!(
-            refusal(|s| s.node.name = "node one".into()),
+            rejection(|s| s.presence.grace_ms = 3_600_001),
+            "presence.grace_ms (3600001) must be 0 to 3600000 ms"
+        );
+        assert_eq!(rejection(|s| s.http.listen = "7700".into()), "http.listen (\"7700\") must be host:port");
+        assert_eq!(
+            rejection(|s| s.node.name = "node one".into()),
             "node.name (\"node one\") must be 1 to 64 bytes of A-Z a-z 0-9 . _ -"
         );
-        assert!(refusal(|s| s.cluster.join = vec!["n2".into()]).starts_with("cluster.join ([\"n2\"]) must be"));
-        assert!(refusal(|s| s.http.allowed_origins = vec!["https://a/".into()]).starts_with("http.allowed_origins ("));
+        assert!(rejection(|s| s.cluster.join = vec!["n2".into()]).starts_with("cluster.join ([\"n2\"]) must be"));
+        assert!(
+            rejection(|s| s.http.allowed_origins = vec!["https://a/".into()]).starts_with("http.allowed_origins (")
+        );
     }
 
     #[test]
     fn every_broken_rule_is_named_at_once() {
-        let refusal = refusal(|s| {
+        let rejection = rejection(|s| {
             s.limits.sessions = 0;
             s.cluster.replication = 5;
             s.log.filter = String::new();
         });
-        assert_eq!(refusal.lines().count(), 3, "{refusal}");
+        assert_eq!(rejection.lines().count(), 3, "{rejection}");
     }
 
     #[test]
     fn the_files_of_a_certificate_come_together() {
-        let alone = refusal(|s| s.http.certificate = Some("c.pem".into()));
+        let alone = rejection(|s| s.http.certificate = Some("c.pem".into()));
         assert_eq!(alone, "http.certificate (\"c.pem\"), http.private_key (none) must be set together or not at all");
-        assert!(refusal(|s| s.peer.private_key = Some("k".into())).contains("peer.authorities (none)"));
+        assert!(rejection(|s| s.peer.private_key = Some("k".into())).contains("peer.authorities (none)"));
     }
 
     #[test]
@@ -321,10 +328,10 @@ mod tests {
             scopes: vec![Scope::User],
             default,
         };
-        assert!(refusal(|s| s.auth.keys = vec![key("a", false), key("a", false)]).contains("must be unique"));
-        assert!(refusal(|s| s.auth.keys = vec![key("a", true), key("b", true)]).contains("\"a\" and \"b\""));
-        assert!(refusal(|s| s.auth.keys = vec![key("", false)]).contains("auth.keys[0].kid (\"\")"));
-        let both = refusal(|s| {
+        assert!(rejection(|s| s.auth.keys = vec![key("a", false), key("a", false)]).contains("must be unique"));
+        assert!(rejection(|s| s.auth.keys = vec![key("a", true), key("b", true)]).contains("\"a\" and \"b\""));
+        assert!(rejection(|s| s.auth.keys = vec![key("", false)]).contains("auth.keys[0].kid (\"\")"));
+        let both = rejection(|s| {
             s.auth.keys = vec![key("local", false)];
             s.auth.key_file = Some("k".into());
         });

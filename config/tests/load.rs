@@ -105,13 +105,13 @@ fn client_variables_are_no_settings() {
 
 #[test]
 fn what_kubernetes_tells_of_services_is_no_setting() {
-    let told = [
+    let injected = [
         ("ROLLCALL_SERVICE_HOST", "10.96.0.12"),
         ("ROLLCALL_SERVICE_PORT_HTTP", "7700"),
         ("ROLLCALL_PORT", "tcp://10.96.0.12:7700"),
         ("ROLLCALL_PEERS_PORT_7701_TCP_ADDR", "10.96.0.13"),
     ];
-    assert_eq!(from_environment(&told).unwrap().settings, Settings::default());
+    assert_eq!(from_environment(&injected).unwrap().settings, Settings::default());
 }
 
 #[test]
@@ -121,30 +121,36 @@ fn an_unknown_key_is_refused_with_the_nearest_one() {
         ("ROLLCALL_PRESENCE__GRACEMS", "ROLLCALL_PRESENCE__GRACE_MS"),
         ("ROLLCALL_HTTP_LISTEN", "ROLLCALL_HTTP__LISTEN"),
     ] {
-        let refusal = from_environment(&[(name, "5")]).unwrap_err().to_string();
-        assert!(refusal.contains(&format!("did you mean {meant}?")), "{refusal}");
+        let rejection = from_environment(&[(name, "5")]).unwrap_err().to_string();
+        assert!(rejection.contains(&format!("did you mean {meant}?")), "{rejection}");
     }
-    let refusal = load(Some(&file("[presence]\ngrace = 5\n").path), [], []).unwrap_err().to_string();
-    assert!(refusal.contains("did you mean presence.grace_ms?"), "{refusal}");
+    let rejection = load(Some(&file("[presence]\ngrace = 5\n").path), [], []).unwrap_err().to_string();
+    assert!(rejection.contains("did you mean presence.grace_ms?"), "{rejection}");
 }
 
 #[test]
 fn an_unknown_key_is_named_with_its_place() {
     let bad = file("[presence]\ngrace = 5\n");
-    let refusal = load(Some(&bad.path), [], []).unwrap_err().to_string();
-    assert!(refusal.starts_with(&format!("unknown setting presence.grace (file {})", bad.path.display())), "{refusal}");
-    assert!(refusal.contains("[presence] has grace_ms, session_ttl_ms"), "{refusal}");
-    let refusal = load(Some(&file("[presense]\ngrace_ms = 5\n").path), [], []).unwrap_err().to_string();
-    assert!(refusal.starts_with("unknown setting presense (file"), "{refusal}");
-    let refusal = load(Some(&file("node = 5\n").path), [], []).unwrap_err().to_string();
-    assert!(refusal.starts_with("unknown setting node (file"), "{refusal}");
+    let rejection = load(Some(&bad.path), [], []).unwrap_err().to_string();
+    assert!(
+        rejection.starts_with(&format!("unknown setting presence.grace (file {})", bad.path.display())),
+        "{rejection}"
+    );
+    assert!(rejection.contains("[presence] has grace_ms, session_ttl_ms"), "{rejection}");
+    let rejection = load(Some(&file("[presense]\ngrace_ms = 5\n").path), [], []).unwrap_err().to_string();
+    assert!(rejection.starts_with("unknown setting presense (file"), "{rejection}");
+    let rejection = load(Some(&file("node = 5\n").path), [], []).unwrap_err().to_string();
+    assert!(rejection.starts_with("unknown setting node (file"), "{rejection}");
     for name in ["ROLLCALL_PRESENCE__GRACE", "ROLLCALL_GRACE_MS", "ROLLCALL_PRESENCE_GRACE_MS", "ROLLCALL_"] {
-        let refusal = from_environment(&[(name, "5")]).unwrap_err().to_string();
-        assert!(refusal.contains(&format!("(environment {name})")), "{refusal}");
+        let rejection = from_environment(&[(name, "5")]).unwrap_err().to_string();
+        assert!(rejection.contains(&format!("(environment {name})")), "{rejection}");
     }
     let key = "[[auth.keys]]\nkid = 'a'\nalgorithm = 'EdDSA'\nfile = 'a.pem'\nscope = ['user']\n";
-    let refusal = load(Some(&file(key).path), [], []).unwrap_err().to_string();
-    assert!(refusal.contains("scope") && refusal.contains("auth.keys") && refusal.contains("file"), "{refusal}");
+    let rejection = load(Some(&file(key).path), [], []).unwrap_err().to_string();
+    assert!(
+        rejection.contains("scope") && rejection.contains("auth.keys") && rejection.contains("file"),
+        "{rejection}"
+    );
 }
 
 #[test]
@@ -158,14 +164,14 @@ fn a_value_of_another_type_is_named_with_its_place() {
         ("ROLLCALL_HTTP__ALLOWED_ORIGINS", "[1, 2]"),
         ("ROLLCALL_AUTH__KEYS", "a,b"),
     ] {
-        let refusal = from_environment(&[(name, value)]).unwrap_err().to_string();
-        assert!(refusal.contains(name), "{name}={value}: {refusal}");
+        let rejection = from_environment(&[(name, value)]).unwrap_err().to_string();
+        assert!(rejection.contains(name), "{name}={value}: {rejection}");
         let key = name.trim_start_matches("ROLLCALL_").replace("__", ".").to_lowercase();
-        assert!(refusal.contains(&key), "{refusal}");
+        assert!(rejection.contains(&key), "{rejection}");
     }
     let bad = file("[http]\nlisten = 7700\n");
-    let refusal = load(Some(&bad.path), [], []).unwrap_err().to_string();
-    assert!(refusal.starts_with("http.listen (file "), "{refusal}");
+    let rejection = load(Some(&bad.path), [], []).unwrap_err().to_string();
+    assert!(rejection.starts_with("http.listen (file "), "{rejection}");
 }
 
 #[test]
@@ -184,7 +190,7 @@ fn values_are_taken_for_what_they_mean_in_a_file_and_in_the_environment() {
 fn all_that_is_wrong_is_said_at_once() {
     let text = "[presence]\ngrace = 5\nsession_ttl_ms = 'soon'\n[htpp]\nlisten = 'x'\n[cluster]\nreplication = 2\n\
         [log]\nformat = 'xml'\n[limits]\nrooms = 16.5\n";
-    let refusal =
+    let rejection =
         load(Some(&file(text).path), variables(&[("ROLLCALL_NODE__NAMES", "n")]), []).unwrap_err().to_string();
     for part in [
         "unknown setting presence.grace (file",
@@ -197,24 +203,24 @@ fn all_that_is_wrong_is_said_at_once() {
         "limits.rooms (file",
         "unknown setting node.names (environment ROLLCALL_NODE__NAMES)",
     ] {
-        assert!(refusal.contains(part), "{part}: {refusal}");
+        assert!(rejection.contains(part), "{part}: {rejection}");
     }
-    assert_eq!(refusal.matches("session_ttl_ms (").count(), 1, "{refusal}");
+    assert_eq!(rejection.matches("session_ttl_ms (").count(), 1, "{rejection}");
 }
 
 #[test]
 fn a_file_that_is_no_text_says_how_to_save_it() {
     let file = file("");
     fs::write(&file.path, b"[node]\nname = \"caf\xE9\"\n").unwrap();
-    let refusal = load(Some(&file.path), [], []).unwrap_err().to_string();
-    assert!(refusal.contains("save it as UTF-8"), "{refusal}");
+    let rejection = load(Some(&file.path), [], []).unwrap_err().to_string();
+    assert!(rejection.contains("save it as UTF-8"), "{rejection}");
 }
 
 #[test]
 fn a_broken_rule_says_where_the_values_come_from() {
-    let refusal = from_environment(&[("ROLLCALL_CLUSTER__ELECTION_MS", "300")]).unwrap_err().to_string();
+    let rejection = from_environment(&[("ROLLCALL_CLUSTER__ELECTION_MS", "300")]).unwrap_err().to_string();
     assert_eq!(
-        refusal,
+        rejection,
         "cluster.election_ms (300) must be at least 3 × cluster.heartbeat_ms (200)\n  \
          cluster.election_ms comes from environment ROLLCALL_CLUSTER__ELECTION_MS"
     );
@@ -224,8 +230,8 @@ fn a_broken_rule_says_where_the_values_come_from() {
 fn a_file_that_is_missing_or_no_toml_is_refused() {
     let missing = PathBuf::from("there-is-no-such-file.toml");
     assert!(matches!(load(Some(&missing), [], []), Err(LoadError::Unreadable { .. })));
-    let refusal = load(Some(&file("[presence\n").path), [], []).unwrap_err().to_string();
-    assert!(refusal.contains("is not valid TOML") && refusal.contains("line 1"), "{refusal}");
+    let rejection = load(Some(&file("[presence\n").path), [], []).unwrap_err().to_string();
+    assert!(rejection.contains("is not valid TOML") && rejection.contains("line 1"), "{rejection}");
 }
 
 #[test]
@@ -235,11 +241,11 @@ fn text_without_quotes_is_refused_with_what_to_write() {
         ("visibility = everyone", "strings must be quoted: visibility = \"everyone\""),
         ("visibility = ”everyone”", "strings must be quoted: visibility = \"everyone\""),
     ] {
-        let refusal = load(Some(&file(&format!("[presence]\n{line}\n")).path), [], []).unwrap_err().to_string();
-        assert!(refusal.ends_with(wanted), "{refusal}");
+        let rejection = load(Some(&file(&format!("[presence]\n{line}\n")).path), [], []).unwrap_err().to_string();
+        assert!(rejection.ends_with(wanted), "{rejection}");
     }
-    let refusal = load(Some(&file("[presence]\nflush_ms = -1\n").path), [], []).unwrap_err().to_string();
-    assert!(refusal.contains("found -1, expected"), "{refusal}");
+    let rejection = load(Some(&file("[presence]\nflush_ms = -1\n").path), [], []).unwrap_err().to_string();
+    assert!(rejection.contains("found -1, expected"), "{rejection}");
 }
 
 #[test]
@@ -259,8 +265,11 @@ fn a_default_heartbeat_follows_a_shorter_ttl() {
         "default, following presence.session_ttl_ms"
     );
     let both = [("ROLLCALL_PRESENCE__SESSION_TTL_MS", "1500"), ("ROLLCALL_PRESENCE__HEARTBEAT_MS", "751")];
-    let refusal = from_environment(&both).unwrap_err().to_string();
-    assert!(refusal.contains("session_ttl_ms (1500) must be at least 2 × presence.heartbeat_ms (751)"), "{refusal}");
+    let rejection = from_environment(&both).unwrap_err().to_string();
+    assert!(
+        rejection.contains("session_ttl_ms (1500) must be at least 2 × presence.heartbeat_ms (751)"),
+        "{rejection}"
+    );
 }
 
 #[test]
@@ -287,9 +296,9 @@ fn a_raised_limit_raises_those_that_came_out_of_it() {
 
 #[test]
 fn certificates_of_peers_come_together_or_not_at_all() {
-    let refusal = from_environment(&[("ROLLCALL_PEER__CERTIFICATE", "peer.pem")]).unwrap_err().to_string();
+    let rejection = from_environment(&[("ROLLCALL_PEER__CERTIFICATE", "peer.pem")]).unwrap_err().to_string();
     let rule = "peer.certificate (\"peer.pem\"), peer.private_key (none), peer.authorities (none) must be set together";
-    assert!(refusal.starts_with(rule), "{refusal}");
+    assert!(rejection.starts_with(rule), "{rejection}");
     let all = ["CERTIFICATE", "PRIVATE_KEY", "AUTHORITIES"].map(|name| format!("ROLLCALL_PEER__{name}"));
     let all: Vec<(&str, &str)> = all.iter().map(|name| (name.as_str(), "file.pem")).collect();
     assert!(from_environment(&all).is_ok());

@@ -93,7 +93,7 @@ async fn nothing_is_too_old_by_a_clock_that_nobody_confirms() {
     hands.is_unsure.store(true, Ordering::Relaxed);
     hands.ahead_ms.store(AGE_MS * 9, Ordering::Relaxed);
     let sweeping = tokio::spawn(drop_expired(vec![single_home.home.clone()]));
-    until("two looks", || hands.asked.load(Ordering::Relaxed) >= 2).await;
+    until("two looks", || hands.checks.load(Ordering::Relaxed) >= 2).await;
     assert_eq!(stored(&single_home).len(), 9);
     hands.is_unsure.store(false, Ordering::Relaxed);
     until("all is too old", || stored(&single_home).is_empty()).await;

@@ -71,12 +71,12 @@ async fn replicas_know_that_a_partition_is_alive_although_nobody_is_heard_for_lo
     let home = single_home.home.clone();
     assert_eq!(home.last_seen(false).concat().len(), 1);
     single_home.advance(DAY_MS / 2);
-    let told = home.last_seen(false).concat();
+    let reported = home.last_seen(false).concat();
     let group = single_home.cluster.partition(PartitionId(0)).clone();
     let mut known = 0;
     single_home
         .take_over(group, |replica| {
-            replica.merge_last_seen(told, false);
+            replica.merge_last_seen(reported, false);
             known = replica.alive_until();
         })
         .await;
@@ -147,7 +147,7 @@ async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
     let mut single_home = online().await;
     let inner = single_home.cluster.partition(PartitionId(0)).clone();
     let group = Arc::new(Read { inner, then: Mutex::default() });
-    let (told, ended) = oneshot::channel();
+    let (reported, ended) = oneshot::channel();
     let prepare = |home: &Arc<HomePartition>| {
         let (fanout, intent) = (Fanout::default(), Intent::DeleteUser);
         fanout.begin(vec![home.clone()]);
@@ -156,7 +156,7 @@ async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
         let outcome = Outcome { ended: vec![SessionId::new("a-session").unwrap()], ..nothing };
         *group.then.lock().unwrap() = Some(Box::new(move || {
             fanout.applied(PartitionId(0), 1, &[Arc::new(outcome)]);
-            told.send(()).unwrap();
+            reported.send(()).unwrap();
         }));
     };
     single_home.take_over(group.clone(), prepare).await;

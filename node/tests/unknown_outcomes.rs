@@ -166,8 +166,8 @@ impl Stage {
     /// Connects while the disk is blocked, so that the outcome is unknown.
     async fn connect_into_the_unknown(&self, resume: Option<String>) {
         self.stall.set(true);
-        let refused = self.connect(resume).await.map(|(welcome, _)| welcome);
-        assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
+        let rejected = self.connect(resume).await.map(|(welcome, _)| welcome);
+        assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
         self.stall.set(false);
     }
 
@@ -251,8 +251,8 @@ async fn a_session_over_http_that_opened_after_its_client_had_given_up_ends_afte
         resume_hash: None,
     };
     stage.slow.set(true);
-    let refused = stage.service.write(&stage.alice, intent, None).await;
-    assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
+    let rejected = stage.service.write(&stage.alice, intent, None).await;
+    assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     stage.slow.set(false);
     stage.until_applied(async || stage.reasons().await == [Reason::Expired, Reason::Connected]).await;
     stage.end().await;

@@ -26,8 +26,8 @@ fn a_mistyped_path_fails_the_check_in_every_setting() {
     let folder = tempfile::tempdir().expect("a directory");
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).expect("a certificate");
     let names_a_file =
-        |bound| matches!(bound, Constraint::OptionalPath { .. } | Constraint::Keys | Constraint::Webhooks);
-    let names: Vec<&str> = table().filter(|row| names_a_file(row.bound)).map(|row| row.key).collect();
+        |constraint| matches!(constraint, Constraint::OptionalPath { .. } | Constraint::Keys | Constraint::Webhooks);
+    let names: Vec<&str> = table().filter(|row| names_a_file(row.constraint)).map(|row| row.key).collect();
     for name in &names {
         let content = match name.rsplit('.').next() {
             Some("certificate" | "authorities") => made.cert.pem(),

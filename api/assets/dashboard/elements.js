@@ -84,8 +84,8 @@ export function replaceContent(id, content) {
  * @returns {Promise<boolean>}
  */
 export async function confirmAction(prompt, confirmLabel) {
-  const dialog = /** @type {HTMLDialogElement} */ (byId('ask'));
-  byId('question').textContent = prompt;
+  const dialog = /** @type {HTMLDialogElement} */ (byId('confirmation'));
+  byId('confirmation-text').textContent = prompt;
   byId('yes').textContent = confirmLabel;
   dialog.returnValue = '';
   dialog.showModal();

@@ -248,15 +248,15 @@ mod tests {
     const NOW: UnixMs = 1_790_000_000_000;
     const EXP: u64 = NOW / 1_000 + 60;
 
-    fn judged(claim_rules: &ClaimRules, changes: Value) -> Result<UnixMs, String> {
+    fn validated(claim_rules: &ClaimRules, changes: Value) -> Result<UnixMs, String> {
         let mut claims = json!({ "sub": "alice", "exp": EXP });
         claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
-        judged_json(claim_rules, &claims.to_string())
+        validated_json(claim_rules, &claims.to_string())
     }
 
-    fn judged_json(claim_rules: &ClaimRules, claims: &str) -> Result<UnixMs, String> {
-        let judged = ClaimMap::parse(claims.as_bytes()).and_then(|claims| claim_rules.validate(&claims, NOW));
-        judged.map(|claimed| claimed.until).map_err(|wrong| wrong.to_string())
+    fn validated_json(claim_rules: &ClaimRules, claims: &str) -> Result<UnixMs, String> {
+        let validated = ClaimMap::parse(claims.as_bytes()).and_then(|claims| claim_rules.validate(&claims, NOW));
+        validated.map(|claimed| claimed.until).map_err(|wrong| wrong.to_string())
     }
 
     #[test]
@@ -287,7 +287,7 @@ mod tests {
             (json!({ "scope": ["user", 4711] }), "scope: must be a space-separated string or an array"),
             (json!({ "scope": { "user": true } }), "scope: must be a space-separated string or an array"),
         ] {
-            let rejected = judged(&ClaimRules::default(), change.clone()).unwrap_err();
+            let rejected = validated(&ClaimRules::default(), change.clone()).unwrap_err();
             assert!(rejected.starts_with(said), "{change}: {rejected}");
             assert!(!rejected.contains("4711") && !rejected.contains("al ice"), "its value is in {rejected}");
         }
@@ -299,12 +299,12 @@ mod tests {
             (json!({ "iss": "id.example", "aud": ["billing", "mail"] }), "aud: does not match auth.audience"),
             (json!({ "iss": "id.example", "aud": ["rollcall", 7] }), "aud: does not match auth.audience"),
         ] {
-            let rejected = judged(&strict, change.clone()).unwrap_err();
+            let rejected = validated(&strict, change.clone()).unwrap_err();
             assert!(rejected.starts_with(said), "{change}: {rejected}");
             assert!(!rejected.contains("evil") && !rejected.contains("billing"), "its value is in {rejected}");
         }
         let good = json!({ "iss": ["id.example"], "aud": ["mail", "rollcall"], "nbf": null });
-        assert!(judged(&strict, good).is_ok());
+        assert!(validated(&strict, good).is_ok());
     }
 
     #[test]
@@ -317,7 +317,7 @@ mod tests {
             r#""rooms":["\ud83d"]"#,
             r#""big":1e999"#,
         ] {
-            assert!(judged_json(&ClaimRules::default(), &with(ignored)).is_ok(), "{ignored}");
+            assert!(validated_json(&ClaimRules::default(), &with(ignored)).is_ok(), "{ignored}");
         }
         let strict = ClaimRules { issuer: Some("id.example".into()), ..ClaimRules::default() };
         for (claim_rules, claim, json) in [
@@ -325,41 +325,41 @@ mod tests {
             (&ClaimRules::default(), "scope", r#""scope":"\ud83d""#),
             (&strict, "iss", r#""iss":"\ud83d""#),
         ] {
-            let rejected = judged_json(claim_rules, &with(json)).unwrap_err();
+            let rejected = validated_json(claim_rules, &with(json)).unwrap_err();
             assert!(rejected.starts_with(&format!("{claim}: contains a truncated character")), "{rejected}");
         }
-        assert!(judged_json(&ClaimRules::default(), "[]").unwrap_err().starts_with("claims: must be a JSON object"));
+        assert!(validated_json(&ClaimRules::default(), "[]").unwrap_err().starts_with("claims: must be a JSON object"));
     }
 
     #[test]
     fn an_audience_that_nobody_configured_is_refused_where_that_is_wished() {
-        let wished = ClaimRules { refuse_unconfigured_audience: true, ..ClaimRules::default() };
+        let rejecting = ClaimRules { refuse_unconfigured_audience: true, ..ClaimRules::default() };
         for aud in [json!("billing"), json!(["rollcall"]), json!([])] {
-            assert!(judged(&ClaimRules::default(), json!({ "aud": aud })).is_ok());
-            let rejected = judged(&wished, json!({ "aud": aud })).unwrap_err();
+            assert!(validated(&ClaimRules::default(), json!({ "aud": aud })).is_ok());
+            let rejected = validated(&rejecting, json!({ "aud": aud })).unwrap_err();
             assert!(rejected.starts_with("aud: ") && rejected.contains("auth.audience"), "{rejected}");
         }
-        assert!(judged(&wished, json!({})).is_ok() && judged(&wished, json!({ "aud": null })).is_ok());
-        let configured = ClaimRules { audience: Some("rollcall".into()), ..wished };
-        assert!(judged(&configured, json!({ "aud": "rollcall" })).is_ok());
+        assert!(validated(&rejecting, json!({})).is_ok() && validated(&rejecting, json!({ "aud": null })).is_ok());
+        let configured = ClaimRules { audience: Some("rollcall".into()), ..rejecting };
+        assert!(validated(&configured, json!({ "aud": "rollcall" })).is_ok());
     }
 
     #[test]
     fn a_token_is_good_for_the_whole_last_second_of_its_leeway() {
-        let good = |exp: Value| judged(&ClaimRules::default(), json!({ "exp": exp }));
+        let good = |exp: Value| validated(&ClaimRules::default(), json!({ "exp": exp }));
         let second = NOW / 1_000;
         assert_eq!(good(json!(second - 10)), Ok(NOW + 1_000));
         assert!(good(json!(second - 11)).is_err());
         assert_eq!(good(json!(second as f64 + 0.5)), good(json!(second + 1)));
-        assert!(judged(&ClaimRules::default(), json!({ "nbf": second + 10 })).is_ok());
-        assert!(judged(&ClaimRules::default(), json!({ "nbf": second + 11 })).is_err());
+        assert!(validated(&ClaimRules::default(), json!({ "nbf": second + 10 })).is_ok());
+        assert!(validated(&ClaimRules::default(), json!({ "nbf": second + 11 })).is_err());
     }
 
     #[test]
     fn a_token_may_last_for_ever() {
         // The largest integers and dates that common languages use for "never".
         for exp in [json!(9_007_199_254_740_991_u64), json!(i64::MAX), json!(253_402_300_799_u64), json!(1e300)] {
-            assert!(judged(&ClaimRules::default(), json!({ "exp": exp })).is_ok(), "{exp}");
+            assert!(validated(&ClaimRules::default(), json!({ "exp": exp })).is_ok(), "{exp}");
         }
     }
 }

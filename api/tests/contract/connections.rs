@@ -40,12 +40,12 @@ async fn an_event_stream_says_why_it_ends_and_when_to_come_back() {
         let stage = Stage::new().await;
         let stream = stage.by("alice", Method::GET, "/v1/events").send().await.unwrap();
         stage.fake.goodbye(reason, 1_200);
-        let told = timeout(DEADLINE, stream.text()).await.expect("the stream ends").unwrap();
-        let lines: Vec<&str> = told.trim_end().rsplit("\n\n").next().unwrap().lines().collect();
-        assert_eq!((lines[0], lines[3]), ("event: goodbye", "retry: 1200"), "{told}");
+        let sent_text = timeout(DEADLINE, stream.text()).await.expect("the stream ends").unwrap();
+        let lines: Vec<&str> = sent_text.trim_end().rsplit("\n\n").next().unwrap().lines().collect();
+        assert_eq!((lines[0], lines[3]), ("event: goodbye", "retry: 1200"), "{sent_text}");
         let data: Value = serde_json::from_str(lines[2].strip_prefix("data: ").unwrap()).unwrap();
         let said = (&data["reason"], &data["reconnect"], &data["after_ms"]);
-        assert_eq!(said, (&json!(name), &json!(true), &json!(1_200)), "{told}");
+        assert_eq!(said, (&json!(name), &json!(true), &json!(1_200)), "{sent_text}");
     }
 }
 
@@ -78,7 +78,7 @@ async fn any_frame_is_a_sign_of_life() {
     let mut socket = stage.observe("alice", "?watch=none").await;
     socket.0.send(Message::Ping(Vec::new().into())).await.unwrap();
     until("the ping was heard", || stage.fake.heard() == 1).await;
-    socket.ask(json!({ "type": "ping" })).await;
+    socket.round_trip(json!({ "type": "ping" })).await;
     assert_eq!(stage.fake.heard(), 2);
 }
 
@@ -108,7 +108,7 @@ async fn a_client_that_answers_no_pings_is_lost() {
 async fn changes_come_while_a_write_is_under_way() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
-    socket.ask(json!({ "type": "watch", "id": 1, "users": ["bob"] })).await;
+    socket.round_trip(json!({ "type": "watch", "id": 1, "users": ["bob"] })).await;
     let held = stage.fake.hold_writes();
     socket.say(json!({ "type": "status", "id": 2, "status": "dnd" })).await;
     stage.fake.open_quietly("bob");
@@ -122,7 +122,7 @@ async fn a_quiet_connection_is_told_at_once_and_a_busy_one_in_fewer_newer_frames
     let stage = Stage::with(Presence { flush_ms: 300, ..Presence::default() }).await;
     stage.fake.open_quietly("bob");
     let mut socket = stage.observe("alice", "?watch=none").await;
-    socket.ask(json!({ "type": "watch", "id": 1, "users": ["bob"] })).await;
+    socket.round_trip(json!({ "type": "watch", "id": 1, "users": ["bob"] })).await;
     stage.fake.describe_quietly("bob", 0);
     let first = socket.next().await;
     for n in 1..=40 {
@@ -139,7 +139,7 @@ async fn a_quiet_connection_is_told_at_once_and_a_busy_one_in_fewer_newer_frames
 async fn news_that_come_at_once_are_all_told_in_order() {
     let stage = Stage::with(Presence { flush_ms: 0, ..Presence::default() }).await;
     let mut socket = stage.observe("alice", "?watch=none").await;
-    socket.ask(json!({ "type": "ping" })).await;
+    socket.round_trip(json!({ "type": "ping" })).await;
     stage.fake.unwatch(&["bob", "carol", "dave"]);
     for user in ["bob", "carol", "dave"] {
         assert_eq!(socket.next().await, json!({ "type": "unwatched", "users": [user] }));
@@ -152,7 +152,7 @@ async fn changes_that_a_socket_takes_in_parts_arrive_whole_and_in_order() {
     let mut socket = stage.observe("alice", "?watch=none").await;
     let users: Vec<String> = (0..40).map(|n| format!("u{n}")).collect();
     users.iter().for_each(|user| stage.fake.open_quietly(user));
-    socket.ask(json!({ "type": "watch", "id": 1, "users": users })).await;
+    socket.round_trip(json!({ "type": "watch", "id": 1, "users": users })).await;
     // The client does not read yet, and the changes are more than the buffers of both sides hold. So one frame stays in the middle.
     for round in 0..20 {
         users.iter().for_each(|user| stage.fake.describe_quietly(user, 1_900 + round % 2));

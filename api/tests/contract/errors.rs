@@ -22,7 +22,7 @@ async fn errors_of_the_service_have_their_status_code_and_time_to_come_back() {
         (ServiceError::Internal, 500, "internal", None),
     ];
     for (error, status, code, after) in cases {
-        *stage.fake.refusal.lock() = Some(error);
+        *stage.fake.rejection.lock() = Some(error);
         for call in [
             stage.by("alice", Method::GET, "/v1/users/me/presence"),
             stage.by("alice", Method::PUT, "/v1/users/me/status").json(&json!({ "status": "away" })),
@@ -42,10 +42,10 @@ async fn errors_of_the_service_have_their_status_code_and_time_to_come_back() {
 async fn a_handshake_is_refused_as_the_service_says() {
     let stage = Stage::new().await;
     for (error, status) in [(unavailable(1), 503), (ServiceError::LimitExceeded { what: "connections", max: 1 }, 422)] {
-        *stage.fake.refusal.lock() = Some(error);
-        assert_eq!(Socket::refused(stage.handshake("alice", "")).await, status);
+        *stage.fake.rejection.lock() = Some(error);
+        assert_eq!(Socket::rejected(stage.handshake("alice", "")).await, status);
     }
-    *stage.fake.refusal.lock() = Some(unavailable(7));
+    *stage.fake.rejection.lock() = Some(unavailable(7));
     let mut browser = stage.anonymous_handshake("?watch=none");
     let offer = format!("rollcall.v1, bearer.{}", token("alice"));
     browser.headers_mut().insert("sec-websocket-protocol", offer.parse().unwrap());
@@ -58,11 +58,11 @@ async fn a_handshake_is_refused_as_the_service_says() {
 async fn a_frame_is_refused_with_its_id_and_the_time_to_come_back() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
-    *stage.fake.refusal.lock() = Some(unavailable(900));
+    *stage.fake.rejection.lock() = Some(unavailable(900));
     for frame in
         [json!({ "type": "watch", "id": 6, "users": ["bob"] }), json!({ "type": "status", "id": 6, "status": "dnd" })]
     {
-        let error = socket.ask(frame).await;
+        let error = socket.round_trip(frame).await;
         assert_eq!((&error["code"], &error["after_ms"], &error["id"]), (&json!("unavailable"), &json!(900), &json!(6)));
     }
 }
@@ -70,7 +70,7 @@ async fn a_frame_is_refused_with_its_id_and_the_time_to_come_back() {
 #[tokio::test]
 async fn contacts_that_cannot_be_read_end_the_connection_with_an_error() {
     let stage = Stage::new().await;
-    *stage.fake.contacts_refusal.lock() = Some(unavailable(5));
+    *stage.fake.contacts_rejection.lock() = Some(unavailable(5));
     let mut socket = stage.observe("alice", "").await;
     assert_eq!(socket.next().await["code"], "unavailable");
     assert_eq!(socket.closed().await, 1_013);
@@ -79,7 +79,7 @@ async fn contacts_that_cannot_be_read_end_the_connection_with_an_error() {
 #[tokio::test]
 async fn a_node_that_cannot_serve_lives_and_is_not_ready() {
     let stage = Stage::new().await;
-    *stage.fake.refusal.lock() = Some(ServiceError::Internal);
+    *stage.fake.rejection.lock() = Some(ServiceError::Internal);
     assert_eq!(stage.call(Method::GET, "/healthz").send().await.unwrap().status(), 200);
     problem(stage.call(Method::GET, "/readyz").send().await.unwrap(), 503, "unavailable").await;
 }

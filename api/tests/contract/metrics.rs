@@ -41,7 +41,7 @@ async fn requests_are_counted_by_their_template_and_refusals_by_their_code() {
 async fn frames_of_a_connection_are_counted_both_ways() {
     let stage = Stage::new().await;
     let mut socket = stage.observe("alice", "?watch=none").await;
-    assert_eq!(socket.ask(serde_json::json!({ "type": "ping", "id": 1 })).await["type"], "pong");
+    assert_eq!(socket.round_trip(serde_json::json!({ "type": "ping", "id": 1 })).await["type"], "pong");
     let metrics = metrics(&stage).await;
     assert_eq!(value(&metrics, "rollcall_websocket_frames_received_total"), Some(1.0));
     assert_eq!(value(&metrics, "rollcall_websocket_frames_sent_total"), Some(2.0));

@@ -43,12 +43,12 @@ async fn ids_that_some_node_cannot_read_are_refused_wherever_they_come_in() {
         let before = stage.fake.calls.load(Ordering::Relaxed);
         let codes = named_everywhere(&stage, user).await;
         assert!(codes.iter().all(|code| *code == 400), "{user}: {codes:?}");
-        assert_eq!(Socket::refused(stage.handshake(user, "")).await, 400);
+        assert_eq!(Socket::rejected(stage.handshake(user, "")).await, 400);
         for kind in ["watch", "unwatch"] {
-            let refused = socket.ask(json!({ "type": kind, "id": 1, "users": [user] })).await;
-            assert_eq!(refused["code"], "invalid_request");
+            let rejected = socket.round_trip(json!({ "type": kind, "id": 1, "users": [user] })).await;
+            assert_eq!(rejected["code"], "invalid_request");
         }
-        socket.ask(json!({ "type": "ping" })).await; // ten invalid frames in a row would close the connection
+        socket.round_trip(json!({ "type": "ping" })).await; // ten invalid frames in a row would close the connection
         assert_eq!(stage.fake.calls.load(Ordering::Relaxed), before, "none of it reached the service");
         let why = stage.by(user, Method::GET, "/v1/users/me/presence").send().await.unwrap();
         assert!(problem(why, 400, "invalid_request").await.starts_with("sub: "));
@@ -61,26 +61,26 @@ async fn a_session_carries_a_status_once_every_node_can_read_it() {
     let stage = Stage::new().await;
     let call = json!({ "device": "call", "activity": "idle", "status": "dnd", "text": "in a call" });
     *stage.fake.rules.lock() = PROTOCOL_WITH_SESSION_STATUS - 1;
-    let refused = stage.post("alice", "/v1/users/me/sessions", call.clone()).await;
-    assert!(problem(refused, 400, "invalid_request").await.starts_with("status:"));
+    let rejected = stage.post("alice", "/v1/users/me/sessions", call.clone()).await;
+    assert!(problem(rejected, 400, "invalid_request").await.starts_with("status:"));
     let opened: Value = stage.post("alice", "/v1/users/me/sessions", json!({})).await.json().await.unwrap();
     let path = format!("/v1/users/me/sessions/{}", opened["session"].as_str().unwrap());
     problem(stage.put("alice", &path, json!({ "status": "dnd" })).await, 400, "invalid_request").await;
     assert_eq!(stage.put("alice", &path, json!({ "status": "online" })).await.status(), 204, "it carries nothing");
     let mut socket = stage.observe("alice", "?watch=none").await;
     let frame = json!({ "type": "activity", "id": 1, "status": "dnd" });
-    assert_eq!(socket.ask(frame.clone()).await["code"], "invalid_request");
+    assert_eq!(socket.round_trip(frame.clone()).await["code"], "invalid_request");
     *stage.fake.rules.lock() = PROTOCOL_WITH_SESSION_STATUS;
     assert_eq!(stage.post("alice", "/v1/users/me/sessions", call).await.status(), 201);
     assert_eq!(stage.get("alice", "/v1/users/me/presence").await["text"], "in a call");
-    assert_eq!(socket.ask(frame).await, json!({ "type": "ok", "id": 1 }));
+    assert_eq!(socket.round_trip(frame).await, json!({ "type": "ok", "id": 1 }));
 }
 
 #[tokio::test]
 async fn the_setting_is_refused_while_some_node_cannot_tell_it() {
     let stage = Stage::new().await;
-    assert_eq!(Socket::refused(stage.handshake("alice", "?setting=yes")).await, 400);
+    assert_eq!(Socket::rejected(stage.handshake("alice", "?setting=yes")).await, 400);
     *stage.fake.rules.lock() = PROTOCOL_WITH_SETTING_FRAME - 1;
-    assert_eq!(Socket::refused(stage.handshake("alice", "?setting=true")).await, 400);
+    assert_eq!(Socket::rejected(stage.handshake("alice", "?setting=true")).await, 400);
     stage.observe("alice", "?setting=false").await;
 }

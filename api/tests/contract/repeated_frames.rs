@@ -18,7 +18,7 @@ async fn expect_oks(socket: &mut Socket, ids: RangeInclusive<u64>) {
 }
 
 async fn expect_pong(socket: &mut Socket) {
-    assert_eq!(socket.ask(json!({ "type": "ping", "id": 0 })).await, json!({ "type": "pong", "id": 0 }));
+    assert_eq!(socket.round_trip(json!({ "type": "ping", "id": 0 })).await, json!({ "type": "pong", "id": 0 }));
 }
 
 #[tokio::test]
@@ -29,7 +29,7 @@ async fn the_newest_state_replaces_a_waiting_one_and_other_frames_do_not_wait() 
     // Five seconds at 120 states a second fit both the default rate limit and the limit of pending responses.
     send_states(&mut socket, 1..=600).await;
     expect_pong(&mut socket).await;
-    let other = socket.ask(json!({ "type": "state", "id": 0, "room": "other", "state": {} })).await;
+    let other = socket.round_trip(json!({ "type": "state", "id": 0, "room": "other", "state": {} })).await;
     assert_eq!(other, json!({ "type": "ok", "id": 0 }));
     socket.say(json!({ "type": "leave", "id": 601, "room": "slow" })).await;
     until("the leave is read", || stage.fake.heard() == 603).await;
@@ -46,7 +46,7 @@ async fn a_failed_state_fails_each_frame_that_it_replaced() {
     let held = stage.fake.hold_writes();
     send_states(&mut socket, 1..=3).await;
     expect_pong(&mut socket).await;
-    *stage.fake.refusal.lock() = Some(ServiceError::Unavailable { why: "no home", after_ms: 1 });
+    *stage.fake.rejection.lock() = Some(ServiceError::Unavailable { why: "no home", after_ms: 1 });
     drop(held);
     for id in 1..=3 {
         let error = socket.next().await;
@@ -104,7 +104,7 @@ async fn identical_activity_frames_that_queued_up_share_a_commit() {
     assert!(calls() - before < 50, "{} commits", calls() - before);
     let before = calls();
     for state in ["idle", "idle", "active"] {
-        assert_eq!(socket.ask(activity(1, state)).await["type"], "ok");
+        assert_eq!(socket.round_trip(activity(1, state)).await["type"], "ok");
     }
     assert_eq!(calls() - before, 3, "a client that waits for each response gets a commit for each");
 }

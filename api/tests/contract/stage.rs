@@ -151,7 +151,7 @@ impl Socket {
     }
 
     /// Expects that the handshake is rejected, and returns the HTTP status.
-    pub(crate) async fn refused(request: Request) -> u16 {
+    pub(crate) async fn rejected(request: Request) -> u16 {
         match connect_async(request).await {
             Err(Error::Http(response)) => response.status().as_u16(),
             other => panic!("not rejected: {other:?}"),
@@ -174,7 +174,7 @@ impl Socket {
     }
 
     /// Sends a frame and returns its response.
-    pub(crate) async fn ask(&mut self, frame: Value) -> Value {
+    pub(crate) async fn round_trip(&mut self, frame: Value) -> Value {
         self.say(frame).await;
         self.next().await
     }

@@ -11,12 +11,12 @@ const ORIGIN: &str = "https://app.example";
 /// A node that is starting, until this is dropped.
 struct Starting {
     address: String,
-    answering: JoinHandle<()>,
+    server_task: JoinHandle<()>,
 }
 
 impl Drop for Starting {
     fn drop(&mut self) {
-        self.answering.abort();
+        self.server_task.abort();
     }
 }
 
@@ -24,10 +24,10 @@ impl Starting {
     fn new() -> Self {
         let listener = bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let answering = tokio::spawn(async move {
+        let server_task = tokio::spawn(async move {
             serve_while_starting(&listener, None, &[ORIGIN.to_owned()]).await;
         });
-        Self { address, answering }
+        Self { address, server_task }
     }
 
     fn handshake(&self, lines: &[(&'static str, String)]) -> Request {
@@ -62,18 +62,18 @@ async fn a_page_is_told_by_a_frame_when_to_come_back_and_others_by_503() {
         assert_eq!(page.closed().await, 4_503);
     }
     let header = ("authorization", format!("Bearer {}", token("alice")));
-    assert_eq!(Socket::refused(starting.handshake(&[header])).await, 503);
+    assert_eq!(Socket::rejected(starting.handshake(&[header])).await, 503);
     let foreign = ("origin", "https://evil.example".to_owned());
-    assert_eq!(Socket::refused(starting.handshake(&[offer, foreign])).await, 403);
+    assert_eq!(Socket::rejected(starting.handshake(&[offer, foreign])).await, 403);
 }
 
 #[tokio::test]
 async fn a_page_may_read_that_the_node_is_starting() {
     let starting = Starting::new();
     assert_eq!(starting.call(Method::OPTIONS, "/v1/users/me/presence").await.status(), 204);
-    let refused = starting.call(Method::GET, "/v1/users/me/presence").await;
-    assert_eq!(refused.headers()["access-control-allow-origin"], ORIGIN);
-    assert!(refused.headers().contains_key("retry-after"));
-    problem(refused, 503, "unavailable").await;
+    let rejected = starting.call(Method::GET, "/v1/users/me/presence").await;
+    assert_eq!(rejected.headers()["access-control-allow-origin"], ORIGIN);
+    assert!(rejected.headers().contains_key("retry-after"));
+    problem(rejected, 503, "unavailable").await;
     assert_eq!(starting.call(Method::GET, "/healthz").await.status(), 200);
 }

@@ -20,8 +20,8 @@ pub(crate) enum GraphError {
     Unreadable { file: PathBuf, source: std::io::Error },
     #[error("--graph {}, line {line}: expected two names separated by a space or a tab", file.display())]
     Line { file: PathBuf, line: usize },
-    #[error("--graph {}: the graph has {people} users, but must have 2 to {USERS_MAX}", file.display())]
-    UserCount { file: PathBuf, people: usize },
+    #[error("--graph {}: the graph has {user_count} users, but must have 2 to {USERS_MAX}", file.display())]
+    UserCount { file: PathBuf, user_count: usize },
 }
 
 /// The friends of each user, and which users change their status.
@@ -33,10 +33,11 @@ pub(super) struct FriendGraph {
 
 impl FriendGraph {
     /// Neighbors on a ring, half of them on each side.
-    pub(super) fn ring(people: usize, friends: usize) -> Self {
-        let neighbors =
-            |user: usize| (1..=friends / 2).flat_map(|n| [(user + n) % people, (user + people - n) % people]).collect();
-        Self { of: (0..people).map(neighbors).collect(), changing: people }
+    pub(super) fn ring(user_count: usize, friends: usize) -> Self {
+        let neighbors = |user: usize| {
+            (1..=friends / 2).flat_map(|n| [(user + n) % user_count, (user + user_count - n) % user_count]).collect()
+        };
+        Self { of: (0..user_count).map(neighbors).collect(), changing: user_count }
     }
 
     /// One user who changes status, and the friends who watch.
@@ -63,7 +64,7 @@ impl FriendGraph {
                 *numbers.entry(name.to_owned()).or_insert(next)
             });
             if numbers.len() > USERS_MAX {
-                return Err(GraphError::UserCount { file: file.into(), people: numbers.len() });
+                return Err(GraphError::UserCount { file: file.into(), user_count: numbers.len() });
             }
             of.resize_with(numbers.len(), Vec::new);
             if a != b {
@@ -76,12 +77,12 @@ impl FriendGraph {
             friends.dedup();
         }
         if of.len() < 2 {
-            return Err(GraphError::UserCount { file: file.into(), people: of.len() });
+            return Err(GraphError::UserCount { file: file.into(), user_count: of.len() });
         }
         Ok(Self { changing: of.len(), of })
     }
 
-    pub(super) fn people(&self) -> usize {
+    pub(super) fn user_count(&self) -> usize {
         self.of.len()
     }
 
@@ -92,7 +93,7 @@ impl FriendGraph {
     /// The mean number of friends per user, to one decimal place.
     pub(super) fn mean_degree(&self) -> f64 {
         let all: usize = self.of.iter().map(Vec::len).sum();
-        (all as f64 / self.people().max(1) as f64 * 10.0).round() / 10.0
+        (all as f64 / self.user_count().max(1) as f64 * 10.0).round() / 10.0
     }
 }
 
@@ -107,7 +108,7 @@ mod tests {
         for (friends, pairs) in
             [(FriendGraph::ring(9, 4), 36), (FriendGraph::star(5), 10), (FriendGraph::read(file.path()).unwrap(), 4)]
         {
-            let all = (0..friends.people()).flat_map(|a| friends.of(a).iter().map(move |b| (a, *b)));
+            let all = (0..friends.user_count()).flat_map(|a| friends.of(a).iter().map(move |b| (a, *b)));
             let all: Vec<(usize, usize)> = all.collect();
             assert_eq!(all.len(), pairs);
             assert!(all.iter().all(|(a, b)| a != b && friends.of(*b).contains(a)), "{all:?}");
@@ -118,9 +119,9 @@ mod tests {
     fn a_file_of_something_else_is_refused_with_its_line() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "a b\na b c\n").unwrap();
-        let refused = FriendGraph::read(file.path()).err().unwrap().to_string();
-        assert!(refused.contains("line 2"), "{refused}");
+        let rejected = FriendGraph::read(file.path()).err().unwrap().to_string();
+        assert!(rejected.contains("line 2"), "{rejected}");
         std::fs::write(file.path(), "# nobody\n").unwrap();
-        assert!(matches!(FriendGraph::read(file.path()), Err(GraphError::UserCount { people: 0, .. })));
+        assert!(matches!(FriendGraph::read(file.path()), Err(GraphError::UserCount { user_count: 0, .. })));
     }
 }

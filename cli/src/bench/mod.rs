@@ -72,7 +72,7 @@ pub(crate) async fn run(options: &BenchOptions) -> Result<bool, Failure> {
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let prefix = options.prefix.clone().unwrap_or_else(|| format!("bench-{}-", now.as_millis()));
-    let names: Vec<String> = (0..friends.people()).map(|n| format!("{prefix}{n:06}")).collect();
+    let names: Vec<String> = (0..friends.user_count()).map(|n| format!("{prefix}{n:06}")).collect();
     let server = client::server(&options.client)?;
     let nodes = client::servers(&options.nodes, &options.client)?;
     let client = Client::new(server, credentials.service_during(options.duration).map_err(Failure::failed)?)?;

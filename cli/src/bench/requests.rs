@@ -48,8 +48,8 @@ struct Requester {
 
 #[derive(Default)]
 struct RequestStats {
-    answered: Mutex<Latency>,
-    refused: AtomicU64,
+    succeeded: Mutex<Latency>,
+    failed: AtomicU64,
 }
 
 impl Bench<'_> {
@@ -85,8 +85,8 @@ impl Bench<'_> {
             ended = all => ended?,
             () = self.keep_alive(&sessions) => {}
         }
-        let answered = OperationStats::of(&stats.answered.lock(), started.elapsed());
-        Ok(RequestsReport { connections: count, answered, refused: stats.refused.load(Ordering::Relaxed) })
+        let answered = OperationStats::of(&stats.succeeded.lock(), started.elapsed());
+        Ok(RequestsReport { connections: count, answered, refused: stats.failed.load(Ordering::Relaxed) })
     }
 
     /// Gives each user a session. Returns their paths.
@@ -158,9 +158,9 @@ impl Requester {
             }
             if sent.is_ok_and(|status| (200..300).contains(&status)) {
                 let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-                self.stats.answered.lock().record(us);
+                self.stats.succeeded.lock().record(us);
             } else {
-                self.stats.refused.fetch_add(1, Ordering::Relaxed);
+                self.stats.failed.fetch_add(1, Ordering::Relaxed);
             }
         }
     }

@@ -83,11 +83,11 @@ mod tests {
 
     #[test]
     fn a_refusal_that_a_fault_does_not_explain_is_final() {
-        let refused = |status, code: &str| ClientError::Refused { status, code: code.into(), detail: String::new() };
-        assert!(is_transient(&refused(503, "unavailable")) && is_transient(&refused(0, "unavailable")));
-        assert!(!is_transient(&refused(500, "internal")) && !is_transient(&refused(422, "limit_exceeded")));
+        let rejected = |status, code: &str| ClientError::Refused { status, code: code.into(), detail: String::new() };
+        assert!(is_transient(&rejected(503, "unavailable")) && is_transient(&rejected(0, "unavailable")));
+        assert!(!is_transient(&rejected(500, "internal")) && !is_transient(&rejected(422, "limit_exceeded")));
         let gone = ClientError::Unreachable { url: String::new() };
         assert!(is_transient(&gone) && had_no_effect(&gone.into()));
-        assert!(!had_no_effect(&refused(503, "unavailable").into()), "it may take effect later");
+        assert!(!had_no_effect(&rejected(503, "unavailable").into()), "it may take effect later");
     }
 }

@@ -263,7 +263,7 @@ mod tests {
     }
 
     /// Who has joined, changed and left.
-    fn told(event: Option<Event>) -> [Vec<String>; 3] {
+    fn changes_of(event: Option<Event>) -> [Vec<String>; 3] {
         let Some(Event::Room(change)) = event else { panic!("{event:?}") };
         [change.joined, change.changed, change.left].map(|members| members.into_iter().map(|m| m.id).collect())
     }
@@ -273,13 +273,14 @@ mod tests {
         let mut rooms = Rooms::new(true);
         rooms.join("r", Some(Map::new()));
         assert!(rooms.handle_frame(&list(&[member("a", false)], true)).is_none());
-        let [joined, changed, left] = told(rooms.handle_frame(&list(&[member("b", false)], false)));
+        let [joined, changed, left] = changes_of(rooms.handle_frame(&list(&[member("b", false)], false)));
         assert_eq!((joined, changed, left), (vec!["a".into(), "b".into()], vec![], vec![]));
 
         // A part of a list that the lost connection did not finish counts for nothing.
         assert!(rooms.handle_frame(&list(&[member("x", false)], true)).is_none());
         rooms.reconnected();
-        let [joined, changed, left] = told(rooms.handle_frame(&list(&[member("b", true), member("c", false)], false)));
+        let [joined, changed, left] =
+            changes_of(rooms.handle_frame(&list(&[member("b", true), member("c", false)], false)));
         assert_eq!((joined, changed, left), (vec!["c".into()], vec!["b".into()], vec!["a".into()]));
         assert_eq!(rooms.get("r").unwrap().members.len(), 2);
     }
@@ -291,7 +292,7 @@ mod tests {
         rooms.handle_frame(&list(&[member("a", false), member("b", false)], false));
         let frame = json!({"type": "room", "room": "r", "joined": [member("c", false)],
             "changed": [{"member": "b", "state": {"typing": true}}], "left": ["a"], "total": 2});
-        let [joined, changed, left] = told(rooms.handle_frame(&frame.to_string()));
+        let [joined, changed, left] = changes_of(rooms.handle_frame(&frame.to_string()));
         assert_eq!((joined, changed, left), (vec!["c".into()], vec!["b".into()], vec!["a".into()]));
         let room = rooms.get("r").unwrap();
         assert_eq!(room.members.keys().collect::<Vec<_>>(), ["b", "c"]);

@@ -41,14 +41,14 @@ mod tests {
     #[test]
     fn what_was_taken_up_in_another_term_is_behind_until_it_is_laid_down_or_taken_up_again() {
         let instance = NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 };
-        let mut current_tenure = CurrentLeaderTerm::default();
-        assert!(!current_tenure.is_behind(1));
-        assert!(current_tenure.begin_term(&instance, 1).is_some());
-        assert!(!current_tenure.is_behind(1));
-        assert!(current_tenure.is_behind(3));
-        assert!(current_tenure.begin_term(&instance, 3).is_some());
-        assert!(!current_tenure.is_behind(3));
-        current_tenure.reset();
-        assert!(!current_tenure.is_behind(5));
+        let mut current_term = CurrentLeaderTerm::default();
+        assert!(!current_term.is_behind(1));
+        assert!(current_term.begin_term(&instance, 1).is_some());
+        assert!(!current_term.is_behind(1));
+        assert!(current_term.is_behind(3));
+        assert!(current_term.begin_term(&instance, 3).is_some());
+        assert!(!current_term.is_behind(3));
+        current_term.reset();
+        assert!(!current_term.is_behind(5));
     }
 }

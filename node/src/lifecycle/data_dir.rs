@@ -239,9 +239,9 @@ mod tests {
     fn what_others_may_count_on_stays_open_and_is_told_but_the_database_is_closed() {
         let (_around, path) = open_one(0o755);
         fs::write(path.join("notes.txt"), "x").unwrap();
-        let told = prepare_cluster(&path).unwrap().unwrap();
+        let warning_text = prepare_cluster(&path).unwrap().unwrap();
         let says = ["notes.txt", &path.display().to_string(), "chmod go-rwx"];
-        assert!(says.iter().all(|word| told.contains(word)), "{told}");
+        assert!(says.iter().all(|word| warning_text.contains(word)), "{warning_text}");
         assert_eq!((mode(&path), mode(&path.join("store/db"))), (0o755, 0o600));
         let (_around, path) = open_one(0o1777);
         assert!(prepare_cluster(&path).unwrap().is_some());
@@ -255,8 +255,8 @@ mod tests {
             eprintln!("NOT RUN: only root can give a directory away");
             return;
         }
-        let told = prepare_cluster(&path).unwrap().unwrap();
-        assert!(told.contains("chmod o-rwx"), "anything else would lock this account out: {told}");
+        let warning_text = prepare_cluster(&path).unwrap().unwrap();
+        assert!(warning_text.contains("chmod o-rwx"), "anything else would lock this account out: {warning_text}");
         assert_eq!(mode(&path), 0o755);
         fs::set_permissions(&path, Permissions::from_mode(0o770)).unwrap();
         assert_eq!(prepare_cluster(&path).unwrap(), None, "its group is how this account gets there");

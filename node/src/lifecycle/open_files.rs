@@ -26,10 +26,10 @@ pub(crate) fn current_limit() -> u64 {
 pub(crate) fn fit(limits: &mut Limits) -> u32 {
     let files = raise();
     let sockets = for_clients(files);
-    let (fit, asked) = (rollcall_api::max_streams(sockets), limits.connections);
-    if fit < asked {
+    let (fit, configured) = (rollcall_api::max_streams(sockets), limits.connections);
+    if fit < configured {
         tracing::info!(
-            "the open file limit of {files} allows {fit} clients, not {asked} (limits.connections); raise it if \
+            "the open file limit of {files} allows {fit} clients, not {configured} (limits.connections); raise it if \
              you expect more (ulimit -n, or LimitNOFILE in systemd)"
         );
         limits.connections = fit;

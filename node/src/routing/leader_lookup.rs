@@ -51,14 +51,14 @@ mod tests {
         let placement =
             Placement { partitions: vec![Assignment { voters, ..Assignment::default() }], ..Placement::default() };
         let lookup = LeaderLookup::new(1);
-        let mut asked = Vec::new();
+        let mut queried = Vec::new();
         for _ in 0..4 {
             let next = lookup.next(PartitionId(0), &placement, &name("n2"));
             assert_eq!(lookup.next(PartitionId(0), &placement, &name("n2")), None, "one at a time");
-            asked.extend(next.map(|node| node.to_string()));
+            queried.extend(next.map(|node| node.to_string()));
             tokio::time::advance(Duration::from_millis(HOME_POLL_MS)).await;
         }
-        assert_eq!(asked, ["n1", "n3", "n1", "n3"]);
+        assert_eq!(queried, ["n1", "n3", "n1", "n3"]);
         assert_eq!(lookup.next(PartitionId(0), &Placement::default(), &name("n2")), None);
         assert_eq!(lookup.next(PartitionId(7), &placement, &name("n2")), None);
     }

@@ -18,7 +18,7 @@ pub struct Client {
     /// The texts of its own manual statuses, in the order in which they were sent.
     pub settings: Vec<Option<Box<str>>>,
     /// Every presence it was sent, in order.
-    pub told: Vec<Value>,
+    pub reported: Vec<Value>,
     pub goodbye: Option<GoodbyeReason>,
 }
 
@@ -43,8 +43,8 @@ impl Client {
         let viewer = Viewer { user: user.clone(), service: false };
         let request = ConnectRequest { viewer, session, watch_contacts: false, setting };
         let (welcome, connection) = stage.service(at).connect(request).await?;
-        let (held, told) = (HashMap::new(), Vec::new());
-        Ok(Self { welcome, connection, held, settings: Vec::new(), told, goodbye: None })
+        let (held, reported) = (HashMap::new(), Vec::new());
+        Ok(Self { welcome, connection, held, settings: Vec::new(), reported, goodbye: None })
     }
 
     /// An observer that is sent the user's own manual status.
@@ -79,7 +79,7 @@ impl Client {
                 let (was, is) = (held["version"].as_u64().unwrap(), presence["version"].as_u64().unwrap());
                 assert!(is == 0 || is >= was, "versions fell: {held} then {presence}");
             }
-            self.told.push(presence.clone());
+            self.reported.push(presence.clone());
             self.held.insert(user, presence);
         }
     }
@@ -112,7 +112,7 @@ impl Client {
 
     /// How often the client was sent that a visible user is offline.
     pub fn offlines(&self) -> usize {
-        self.told.iter().filter(|p| p["status"] == "offline" && p["version"].as_u64().unwrap() > 0).count()
+        self.reported.iter().filter(|p| p["status"] == "offline" && p["version"].as_u64().unwrap() > 0).count()
     }
 }
 

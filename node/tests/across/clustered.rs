@@ -42,7 +42,7 @@ async fn when_a_node_is_killed_its_users_are_written_again_and_only_who_does_not
     friend.until("dave offline", |c| c.sees(&dave, "status", "offline")).await;
     real.put(0, &alice, "alive").await;
     friend.until("alice alive", |c| c.sees(&alice, "text", "alive")).await;
-    assert_eq!(friend.offlines(), 1, "{:?}", friend.told);
+    assert_eq!(friend.offlines(), 1, "{:?}", friend.reported);
     assert_eq!(real.reasons(1, &dave).await, [Reason::Connected, Reason::NodeLost]);
     assert_eq!(real.reasons(1, &alice).await, [Reason::Connected, Reason::StatusSet, Reason::StatusSet]);
     drop((friend, back));
@@ -98,7 +98,7 @@ async fn a_node_is_emptied_under_writes_and_nobody_sees_anything_but_the_goodbye
     assert!(again.welcome.resumed);
     real.put(1, &alice, "moved").await;
     friend.until("the text", |c| c.sees(&alice, "text", "moved")).await;
-    assert_eq!(friend.offlines(), 0, "{:?}", friend.told);
+    assert_eq!(friend.offlines(), 0, "{:?}", friend.reported);
     drop((online, again, friend));
     real.end().await;
 }
@@ -136,7 +136,7 @@ async fn with_one_link_cut_in_one_direction_or_both_nobody_alive_is_shown_offlin
         let text = format!("healed {round}");
         for friend in &mut friends {
             friend.until(&text, |c| c.sees(&alice, "text", text.as_str()) && c.sees(&alice, "stale", false)).await;
-            assert_eq!(friend.offlines(), 0, "{:?}", friend.told);
+            assert_eq!(friend.offlines(), 0, "{:?}", friend.reported);
         }
     }
     let reasons = real.reasons(1, &alice).await;

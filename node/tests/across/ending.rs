@@ -54,7 +54,7 @@ async fn sessions_of_a_dead_node_end_once_after_their_grace() {
     stage.make_home(partition_of(&alice, PARTITIONS), 1);
     stage.put(0, &alice, "still off").await;
     assert_eq!(stage.reasons(0, &alice).await, [Reason::Connected, Reason::NodeLost, Reason::StatusSet]);
-    assert_eq!(friend.offlines(), 1, "{:?}", friend.told);
+    assert_eq!(friend.offlines(), 1, "{:?}", friend.reported);
     drop(friend);
     stage.end().await;
 }
@@ -74,7 +74,7 @@ async fn a_session_resumed_on_another_node_takes_no_harm_from_the_death_of_the_f
     graces(&stage, 3).await; // nothing must happen during this time
     stage.put(0, &alice, "alive").await;
     friend.until("the text", |c| c.sees(&alice, "text", "alive")).await;
-    assert_eq!(friend.offlines(), 0, "{:?}", friend.told);
+    assert_eq!(friend.offlines(), 0, "{:?}", friend.reported);
     assert_eq!(stage.reasons(0, &alice).await, [Reason::Connected, Reason::StatusSet]);
     drop((second, friend));
     stage.end().await;
@@ -138,7 +138,7 @@ async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_th
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_its_node_went_through() {
     let stage = Stage::new().await;
-    let told = async |nth, cause| {
+    let reported = async |nth, cause| {
         let alice = Stage::user_at(0, nth);
         let mut online = Client::connect(&stage, 2, &alice).await;
         // By its own clock the node was paused, as after a jump of the wall clock.
@@ -149,11 +149,11 @@ async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_i
         online.until("a goodbye", |c| c.goodbye.is_some()).await;
         online.goodbye.unwrap()
     };
-    assert_eq!(told(0, EndCause::Closed).await, GoodbyeReason::Revoked);
-    assert_eq!(told(1, EndCause::NodeLost).await, GoodbyeReason::Revoked, "some node may not know more");
+    assert_eq!(reported(0, EndCause::Closed).await, GoodbyeReason::Revoked);
+    assert_eq!(reported(1, EndCause::NodeLost).await, GoodbyeReason::Revoked, "some node may not know more");
     stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
-    assert_eq!(told(2, EndCause::Closed).await, GoodbyeReason::Revoked);
-    assert_eq!(told(3, EndCause::NodeLost).await, GoodbyeReason::Isolated);
+    assert_eq!(reported(2, EndCause::Closed).await, GoodbyeReason::Revoked);
+    assert_eq!(reported(3, EndCause::NodeLost).await, GoodbyeReason::Isolated);
     stage.end().await;
 }
 
@@ -210,7 +210,7 @@ async fn a_new_home_does_not_end_what_a_live_node_has_not_announced_yet() {
     stage.net.heal();
     stage.put(0, &alice, "alive").await;
     friend.until("the text", |c| c.sees(&alice, "text", "alive")).await;
-    assert_eq!(friend.offlines(), 0, "{:?}", friend.told);
+    assert_eq!(friend.offlines(), 0, "{:?}", friend.reported);
     drop((online, friend));
     stage.end().await;
 }

@@ -54,7 +54,7 @@ async fn a_partition_whose_actor_panicked_is_taken_up_anew_and_nobody_misses_any
     assert_eq!(stage.service(1).sessions(&alice).await.unwrap().len(), 1);
     drop(online);
     friend.until("its session ends", |c| c.sees(&alice, "status", "offline")).await;
-    assert_eq!(friend.offlines(), 1, "{:?}", friend.told);
+    assert_eq!(friend.offlines(), 1, "{:?}", friend.reported);
     drop(friend);
     stage.end().await;
 }
@@ -72,8 +72,8 @@ async fn a_partition_that_fails_thrice_in_a_minute_is_unhealthy_alone_and_is_ser
     break_its_actor(&stage, &alice, u32::MAX);
     stage.until("it is given up", || home_of(&stage, &alice).is_suspended()).await;
     for at in 0..2 {
-        let refused = stage.write(at, &alice, status("lost")).await;
-        assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
+        let rejected = stage.write(at, &alice, status("lost")).await;
+        assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
         stage.put(at, &neighbour, "as ever").await;
     }
     assert_eq!(unhealthy().await, [partition_of(&alice, PARTITIONS)]);

@@ -113,10 +113,10 @@ async fn without_a_home_presences_are_stale_and_everything_else_is_refused() {
         let seen = stage.nodes[2].service.presences(&viewer, std::slice::from_ref(&user)).await.unwrap();
         assert!(seen[0].stale, "{seen:?}");
         assert!(stage.nodes[2].service.status(&user).await.unwrap().1.stale);
-        let refused = stage.write(2, &user, status("now")).await;
-        assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
-        let refused = stage.nodes[2].service.privacy(&user).await.map(|_| ());
-        assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
+        let rejected = stage.write(2, &user, status("now")).await;
+        assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
+        let rejected = stage.nodes[2].service.privacy(&user).await.map(|_| ());
+        assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     }
     stage.end().await;
 }
@@ -140,8 +140,8 @@ async fn a_home_that_cannot_confirm_itself_acknowledges_no_heartbeat() {
     let (user, session) = http_session(&stage).await;
     stage.nodes[2].service.heartbeat(&user, &session, None, None, None).await.unwrap();
     stage.group(0, &user).confirms.store(false, Ordering::Relaxed);
-    let refused = stage.nodes[2].service.heartbeat(&user, &session, None, None, None).await.map(|_| ());
-    assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
+    let rejected = stage.nodes[2].service.heartbeat(&user, &session, None, None, None).await.map(|_| ());
+    assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     stage.end().await;
 }
 

@@ -15,8 +15,8 @@ use std::{
 use tokio::sync::{mpsc, oneshot, watch};
 
 enum Item {
-    Tell(Vec<u8>),
-    Question(Vec<u8>, oneshot::Sender<Vec<u8>>),
+    Notification(Vec<u8>),
+    Request(Vec<u8>, oneshot::Sender<Vec<u8>>),
 }
 
 type Direction = (NodeName, NodeName);
@@ -84,8 +84,8 @@ impl Net {
         tokio::spawn(async move {
             while let Some(item) = items.recv().await {
                 match item {
-                    Item::Tell(message) => lane.on_notification(&from, message),
-                    Item::Question(request, response) => {
+                    Item::Notification(message) => lane.on_notification(&from, message),
+                    Item::Request(request, response) => {
                         let (lane, net, from, to) = (lane.clone(), net.clone(), from.clone(), to.clone());
                         tokio::spawn(async move {
                             if let Some(reply) = lane.on_request(&from, request).await
@@ -121,12 +121,12 @@ impl PeerLinks for NetLinks {
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
         Box::pin(async move {
             let way = self.net.way(&self.this, to).filter(|_| !self.net.is_cut(&self.this.node, to));
-            let (response, answered) = oneshot::channel();
-            let sent = way.is_some_and(|way| way.send(Item::Question(request, response)).is_ok());
+            let (response, responded) = oneshot::channel();
+            let sent = way.is_some_and(|way| way.send(Item::Request(request, response)).is_ok());
             if !sent {
                 return Err(LinkError::Unreachable(to.clone()));
             }
-            match tokio::time::timeout(wait, answered).await {
+            match tokio::time::timeout(wait, responded).await {
                 Ok(Ok(reply)) => Ok(reply),
                 _ => Err(LinkError::NoResponse(to.clone())),
             }
@@ -143,7 +143,7 @@ impl PeerLinks for NetLinks {
             *left -= 1;
             return true;
         }
-        self.net.way(&self.this, to).is_some_and(|way| way.send(Item::Tell(message)).is_ok())
+        self.net.way(&self.this, to).is_some_and(|way| way.send(Item::Notification(message)).is_ok())
     }
 
     fn placement(&self) -> watch::Receiver<Arc<Placement>> {

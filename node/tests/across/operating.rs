@@ -28,8 +28,8 @@ async fn a_node_that_loses_the_cluster_says_stale_then_isolated_and_takes_client
     assert!(friend.sees(&alice, "status", "online"), "silence is no offline: {:?}", friend.held);
     friend.until("isolated", |c| c.goodbye == Some(GoodbyeReason::Isolated)).await;
     assert_eq!(friend.offlines(), 0);
-    let refused = Client::try_connect(&stage, 2, &bob, None).await.map(|_| ());
-    assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
+    let rejected = Client::try_connect(&stage, 2, &bob, None).await.map(|_| ());
+    assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     assert!(stage.nodes[2].service.ready().await.is_err());
     stage.net.heal();
     stage.nodes[2].links.confirmed.send_replace(true);
@@ -55,8 +55,8 @@ async fn a_snapshot_that_waited_for_one_home_while_its_node_was_cut_off_marks_th
     stage.no_home(waited_for);
     let node = &stage.nodes[2];
     let cut_off = async {
-        let told = || node.assembled.node.registry.subjects().get(&alice).and_then(|subject| subject.latest());
-        stage.until("the first home has responded", || told().is_some_and(|presence| !presence.stale)).await;
+        let reported = || node.assembled.node.registry.subjects().get(&alice).and_then(|subject| subject.latest());
+        stage.until("the first home has responded", || reported().is_some_and(|presence| !presence.stale)).await;
         node.links.confirmed.send_replace(false);
         stage.make_home(waited_for, 2);
     };
@@ -79,8 +79,8 @@ async fn clients_of_a_drained_node_go_elsewhere_without_an_event() {
         stage.make_home(rollcall_presence::PartitionId(partition), 0);
     }
     online.until("drain", |c| c.goodbye == Some(GoodbyeReason::Drain)).await;
-    let refused = Client::try_connect(&stage, 2, &alice, None).await.map(|_| ());
-    assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
+    let rejected = Client::try_connect(&stage, 2, &alice, None).await.map(|_| ());
+    assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     let again = online.resume(&stage, 1, &alice).await;
     assert!(again.welcome.resumed);
     assert_eq!(stage.reasons(2, &alice).await.len(), 1, "it still responds, and nothing happened to alice");
@@ -103,8 +103,8 @@ async fn a_removed_node_takes_no_connections() {
         stage.make_home(rollcall_presence::PartitionId(partition), 0);
     }
     online.until("drain", |c| c.goodbye == Some(GoodbyeReason::Drain)).await;
-    let refused = Client::try_connect(&stage, 2, &alice, None).await.map(|_| ());
-    assert!(matches!(refused, Err(ServiceError::Unavailable { .. })), "{refused:?}");
+    let rejected = Client::try_connect(&stage, 2, &alice, None).await.map(|_| ());
+    assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     drop(online);
     stage.end().await;
 }

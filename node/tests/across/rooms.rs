@@ -35,18 +35,18 @@ async fn an_invisible_user_is_in_no_list_whatever_the_client_says_meanwhile() {
 
     let home = stage.nodes[1].groups[usize::from(partition_of_room(&room, PARTITIONS).0)].clone();
     let held = home.confirming.lock().await;
-    let asked = home.asked_to_confirm.load(Ordering::Relaxed);
-    let is_asked = |times| home.asked_to_confirm.load(Ordering::Relaxed) >= asked + times;
+    let checks = home.confirm_requests.load(Ordering::Relaxed);
+    let is_requested = |times| home.confirm_requests.load(Ordering::Relaxed) >= checks + times;
     let invisible =
         Intent::PutStatus { status: ManualStatus::Invisible, text: None, meta: Meta::empty(), expires_in_s: None };
     stage.write(0, &alice, invisible).await.unwrap();
-    stage.until("the room's home is notified that alice is invisible", || is_asked(1)).await;
+    stage.until("the room's home is notified that alice is invisible", || is_requested(1)).await;
     let typing = Meta::from_compact_json("{\"typing\":true}".to_owned(), 100).unwrap();
-    let (told, ()) = tokio::join!(client.connection.set_room_state(&room, typing), async {
-        stage.until("the home is queried again", || is_asked(2)).await;
+    let (reported, ()) = tokio::join!(client.connection.set_room_state(&room, typing), async {
+        stage.until("the home is queried again", || is_requested(2)).await;
         drop(held);
     });
-    told.unwrap();
+    reported.unwrap();
     until_members(&stage, &room, 0).await;
     drop(client);
     stage.end().await;

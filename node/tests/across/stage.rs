@@ -53,7 +53,7 @@ pub struct SharedGroup {
     /// While a test holds this, attempts to confirm the lease wait, and with them all requests to the home.
     pub confirming: tokio::sync::Mutex<()>,
     /// How many such attempts there were.
-    pub asked_to_confirm: AtomicU32,
+    pub confirm_requests: AtomicU32,
     /// While a test holds this, proposals wait, and go on in their order.
     pub proposals: tokio::sync::Mutex<()>,
 }
@@ -106,7 +106,7 @@ impl RaftGroup for SharedGroup {
     fn confirm(&self) -> BoxFuture<'_, Result<u64, NotLeader>> {
         Box::pin(async move {
             assert!(!self.breaks_confirming.swap(false, Ordering::Relaxed), "planned");
-            self.asked_to_confirm.fetch_add(1, Ordering::Relaxed);
+            self.confirm_requests.fetch_add(1, Ordering::Relaxed);
             drop(self.confirming.lock().await);
             let term = self.term()?;
             if self.confirms.load(Ordering::Relaxed) { Ok(term) } else { Err(NotLeader { leader: None }) }
@@ -311,7 +311,7 @@ async fn node(index: usize, fanout: Arc<Fanout>, cluster: &Cluster, net: &Arc<Ne
                 breaks_confirming: AtomicBool::new(false),
                 proposed: AtomicU32::new(0),
                 confirming: tokio::sync::Mutex::default(),
-                asked_to_confirm: AtomicU32::new(0),
+                confirm_requests: AtomicU32::new(0),
                 proposals: tokio::sync::Mutex::default(),
             })
         })

@@ -20,14 +20,14 @@ async fn users_are_not_listed_while_the_home_of_some_cannot_answer() {
         let wanted = StatusQuery { statuses: vec![Status::Online], limit, after: None };
         stage.service(2).users_by_status(wanted).await
     };
-    let refused = |page: Result<Page<_, _>, ServiceError>| matches!(page, Err(ServiceError::Unavailable { .. }));
-    assert!(refused(page(100).await), "some node does not know this request");
+    let rejected = |page: Result<Page<_, _>, ServiceError>| matches!(page, Err(ServiceError::Unavailable { .. }));
+    assert!(rejected(page(100).await), "some node does not know this request");
     stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     let all = page(100).await.unwrap();
     assert_eq!((all.items.into_iter().map(|p| p.user).collect::<BTreeSet<_>>(), all.next), (users, None));
     let last = PartitionId(PARTITIONS - 1);
     stage.no_home(last);
-    assert!(refused(page(100).await), "a replica may be behind, and omit a user");
+    assert!(rejected(page(100).await), "a replica may be behind, and omit a user");
     stage.make_home(last, 0);
     assert_eq!(page(100).await.unwrap().items.len(), 12);
     drop(online);

@@ -93,7 +93,7 @@ async fn after_a_cut_heals_a_watcher_holds_what_the_home_holds() {
     stage.net.heal();
     friend.until("the text", |c| c.sees(&alice, "text", "meanwhile") && c.sees(&alice, "stale", false)).await;
     friend.until("never seen", |c| c.sees(&dave, "version", 0) && c.sees(&dave, "stale", false)).await;
-    assert_eq!(friend.offlines(), 0, "{:?}", friend.told);
+    assert_eq!(friend.offlines(), 0, "{:?}", friend.reported);
     drop((online, friend));
     stage.end().await;
 }
@@ -117,7 +117,7 @@ async fn a_home_that_moves_is_told_of_watches_and_connections_and_nobody_seems_o
         stage.list(0, &bob, ListKind::Contacts, &[&carol], &[]).await;
         friend.until("the new contact", |c| c.held.contains_key(&carol)).await;
     }
-    assert_eq!(friend.offlines(), 0, "{:?}", friend.told);
+    assert_eq!(friend.offlines(), 0, "{:?}", friend.reported);
     drop((online, friend));
     stage.end().await;
 }
@@ -155,7 +155,7 @@ async fn who_missed_the_end_of_a_permission_is_not_shown_what_came_after() {
     stage.list(0, &alice, ListKind::Contacts, &[], &[&bob]).await;
     stage.put(0, &alice, "not for bob").await;
     friend.until("the never-seen user", |c| c.sees(&alice, "version", 0)).await;
-    assert!(friend.told.iter().all(|p| p["text"] != "not for bob"), "{:?}", friend.told);
+    assert!(friend.reported.iter().all(|p| p["text"] != "not for bob"), "{:?}", friend.reported);
     drop((online, friend));
     stage.end().await;
 }
@@ -180,7 +180,7 @@ async fn nor_is_it_shown_what_others_on_its_node_ask_for() {
     friend.until("that the home is lost", |c| c.sees(&alice, "stale", true)).await;
     stage.net.heal();
     friend.until("the never-seen user", |c| c.sees(&alice, "version", 0)).await;
-    assert!(friend.told.iter().all(|p| p["text"] != "not for bob"), "{:?}", friend.told);
+    assert!(friend.reported.iter().all(|p| p["text"] != "not for bob"), "{:?}", friend.reported);
     stage.put(0, &alice, "for carol").await;
     other.until("the next change", |c| c.sees(&alice, "text", "for carol")).await;
     drop((online, friend, other));

@@ -36,7 +36,7 @@ pub struct ManualClock {
     /// Whether no other node confirms the clock.
     pub is_unsure: AtomicBool,
     /// How often the clock was checked for confirmation.
-    pub asked: AtomicU32,
+    pub checks: AtomicU32,
 }
 
 impl Clock for ManualClock {
@@ -45,7 +45,7 @@ impl Clock for ManualClock {
     }
 
     fn is_confirmed(&self) -> bool {
-        self.asked.fetch_add(1, Ordering::Relaxed);
+        self.checks.fetch_add(1, Ordering::Relaxed);
         !self.is_unsure.load(Ordering::Relaxed)
     }
 
@@ -57,7 +57,7 @@ impl Clock for ManualClock {
 /// The nodes of a cluster in which no node holds a socket.
 struct NoPeers(NodeInstance);
 
-fn nobody() -> Arc<NoPeers> {
+fn no_peers() -> Arc<NoPeers> {
     Arc::new(NoPeers(NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }))
 }
 
@@ -134,7 +134,7 @@ impl SingleHome {
         let observer = Arc::new(Fanout::default());
         let cluster = Cluster::start_with(options, observer, Arc::new(NoPresence), surroundings).await.unwrap();
         let group = cluster.partition(PartitionId(0)).clone();
-        let home = HomePartition::new(group, config, hands.clone(), nobody());
+        let home = HomePartition::new(group, config, hands.clone(), no_peers());
         let (actor, _) = PartitionActor::spawn(None, PartitionActor, home.clone()).await.unwrap();
         Self { home, cluster, hands, config, actor, _folder: folder }
     }
@@ -142,7 +142,7 @@ impl SingleHome {
     /// Replaces the home by a new one for the same users, after `prepare` was called with it.
     pub async fn take_over(&mut self, group: Arc<dyn RaftGroup>, prepare: impl FnOnce(&Arc<HomePartition>)) {
         self.settle().await;
-        self.home = HomePartition::new(group, self.config, self.hands.clone(), nobody());
+        self.home = HomePartition::new(group, self.config, self.hands.clone(), no_peers());
         prepare(&self.home);
         (self.actor, _) = PartitionActor::spawn(None, PartitionActor, self.home.clone()).await.unwrap();
     }

@@ -1,7 +1,7 @@
 //! The history has exactly one entry for each change of the setting or of the sessions taken together.
 
 use crate::{
-    public_presence::carried,
+    public_presence::session_status_of,
     step::{Step, Wish, any_history},
     world::{Done, POLICY, World},
 };
@@ -37,7 +37,7 @@ fn reason(done: &Done) -> Option<Reason> {
             _ => Reason::Disconnected,
         });
     }
-    if carried(&was) != carried(&is) {
+    if session_status_of(&was) != session_status_of(&is) {
         return Some(Reason::SessionStatus);
     }
     if was_active != active {
@@ -48,14 +48,14 @@ fn reason(done: &Done) -> Option<Reason> {
 
 fn text(record: &UserRecord) -> Option<Box<str>> {
     let is_automatic = record.setting.status == ManualStatus::Online;
-    record.setting.text.clone().or(carried(record).filter(|_| is_automatic).flatten())
+    record.setting.text.clone().or(session_status_of(record).filter(|_| is_automatic).flatten())
 }
 
 fn status(record: &UserRecord) -> TrueStatus {
     match (aggregate(record), record.setting.status) {
         ((false, ..), _) => TrueStatus::Offline,
         (_, ManualStatus::Invisible) => TrueStatus::Invisible,
-        (_, ManualStatus::Online) if carried(record).is_some() => TrueStatus::Dnd,
+        (_, ManualStatus::Online) if session_status_of(record).is_some() => TrueStatus::Dnd,
         (_, ManualStatus::Away) | ((_, false, _), ManualStatus::Online) => TrueStatus::Away,
         (_, ManualStatus::Dnd) => TrueStatus::Dnd,
         ((_, true, _), ManualStatus::Online) => TrueStatus::Online,
@@ -106,7 +106,7 @@ proptest! {
         world.policy.history_age_ms = age_ms;
         for step in &history {
             for wish in [None, Some(Wish::Plain(Intent::DropExpired))] {
-                let asked = wish.is_some();
+                let requested = wish.is_some();
                 let done = match wish {
                     Some(wish) => world.act(&Step { user: step.user, after_ms: 0, key: None, wish }),
                     None => world.act(step),
@@ -121,10 +121,10 @@ proptest! {
                     prop_assert!(is_expired(entry) || *seq < by_count, "{:?} was dropped", entry);
                 }
                 let added = kept.keys().any(|seq| !was.contains_key(seq));
-                if asked || (added && was.len() <= 4) {
+                if requested || (added && was.len() <= 4) {
                     prop_assert!(!kept.values().any(is_expired), "{:?} is left", kept);
                 }
-                if asked {
+                if requested {
                     prop_assert_eq!(done.shown_before(), done.shown_after());
                     prop_assert_eq!(done.outcome.presence, None);
                 }

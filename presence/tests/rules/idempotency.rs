@@ -79,8 +79,8 @@ fn the_latest_sixteen_keys_are_remembered() {
     }
     assert_eq!(keys.look_up(&key((0, 1)), 20), KeyLookup::New);
     for name in 1..=u8::try_from(KEYS_MAX).unwrap() {
-        let KeyLookup::Repeated(answer) = keys.look_up(&key((name, 1)), 20) else { panic!("{name} is forgotten") };
-        assert_eq!(*answer, Ok(CommandReply::Total(u32::from(name))));
+        let KeyLookup::Repeated(response) = keys.look_up(&key((name, 1)), 20) else { panic!("{name} is forgotten") };
+        assert_eq!(*response, Ok(CommandReply::Total(u32::from(name))));
         assert_eq!(keys.look_up(&key((name, 2)), 20), KeyLookup::Reused);
     }
 }

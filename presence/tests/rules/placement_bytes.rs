@@ -91,7 +91,7 @@ fn a_command() {
 
 #[test]
 fn a_refusal_of_a_command() {
-    let refusals = [
+    let rejections = [
         Rejection::NotBootstrapped,
         Rejection::AlreadyBootstrapped("c".into()),
         Rejection::BadCluster,
@@ -116,7 +116,7 @@ fn a_refusal_of_a_command() {
         Rejection::CannotLead(node(1)),
     ];
     golden(
-        &refusals,
+        &rejections,
         "000101630203036e303104036e3031050102060102070102080161090a0b036e30310c010d036e30310e036e30 \
             310f036e303110036e3031110112011301140115036e3031",
     );

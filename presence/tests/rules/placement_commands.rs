@@ -77,8 +77,8 @@ fn a_newcomer_with_an_address_or_version_that_is_none_is_refused() {
         let http = Command::Admit(JoiningNode { http: bad.into(), ..newcomer(1, 1) });
         let peer = Command::Admit(JoiningNode { peer: bad.into(), ..newcomer(1, 1) });
         for command in [http, peer] {
-            let Err(Rejection::BadAddress(told)) = cluster.commit(&command) else { panic!("{bad} was taken") };
-            assert!(told.len() <= limits::ADDRESS_MAX_BYTES && bad.starts_with(&told));
+            let Err(Rejection::BadAddress(reported)) = cluster.commit(&command) else { panic!("{bad} was taken") };
+            assert!(reported.len() <= limits::ADDRESS_MAX_BYTES && bad.starts_with(&reported));
         }
     }
     for bad in ["", &"1".repeat(65)] {

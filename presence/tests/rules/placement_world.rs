@@ -131,17 +131,17 @@ impl Cluster {
     /// Commits `command`, and checks everything that `apply_placement` guarantees for a command.
     pub(crate) fn commit(&mut self, command: &PlacementCommand) -> Result<Applied, PlacementRejection> {
         let before = self.placement.clone();
-        let answer = apply_placement(&mut self.placement, command);
-        if answer == Ok(Applied::Changed) {
+        let response = apply_placement(&mut self.placement, command);
+        if response == Ok(Applied::Changed) {
             assert_eq!(self.placement.epoch, before.epoch + 1, "after {command:?}");
         } else {
-            assert_eq!(self.placement, before, "{command:?} touched something: {answer:?}");
+            assert_eq!(self.placement, before, "{command:?} touched something: {response:?}");
         }
         let once = self.placement.clone();
         let again = apply_placement(&mut self.placement, command);
         assert_ne!(again, Ok(Applied::Changed), "{command:?} has an effect twice");
         assert_eq!(self.placement, once);
-        answer
+        response
     }
 
     pub(crate) fn plan(&self) -> Vec<Move> {

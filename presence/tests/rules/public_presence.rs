@@ -12,7 +12,7 @@ use rollcall_presence::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The text of the session that was opened last of those that carry `dnd`; `None` if none does.
-pub(crate) fn carried(record: &UserRecord) -> Option<Option<Box<str>>> {
+pub(crate) fn session_status_of(record: &UserRecord) -> Option<Option<Box<str>>> {
     let mut carrying = record.sessions.iter().filter(|s| s.session_status.status == SessionStatusKind::Dnd);
     carrying.next_back().map(|session| session.session_status.text.clone())
 }
@@ -26,7 +26,7 @@ fn status_of(record: &UserRecord) -> Status {
         ManualStatus::Invisible => Status::Offline,
         ManualStatus::Away => Status::Away,
         ManualStatus::Dnd => Status::Dnd,
-        ManualStatus::Online if carried(record).is_some() => Status::Dnd,
+        ManualStatus::Online if session_status_of(record).is_some() => Status::Dnd,
         ManualStatus::Online => [Status::Away, Status::Online][usize::from(active)],
     }
 }
@@ -80,7 +80,7 @@ fn expected(done: &Done, times: Times) -> PublicPresence {
     presence.since = times.since.filter(|_| !(offline && hides(record.privacy.last_seen)));
     presence.last_seen = times.last_seen.filter(|_| offline && !hides(record.privacy.last_seen));
     if !offline {
-        let of_session = carried(&record).filter(|_| record.setting.status == ManualStatus::Online).flatten();
+        let of_session = session_status_of(&record).filter(|_| record.setting.status == ManualStatus::Online).flatten();
         presence.text = record.setting.text.clone().or(of_session);
         presence.meta = record.setting.meta.clone();
         presence.devices = devices.into_iter().filter(|_| !hides(record.privacy.devices)).collect();
@@ -114,8 +114,8 @@ proptest! {
             let (before, after) = (done.shown_before(), done.shown_after());
             let same = bytes_without_version(before.clone()) == bytes_without_version(after.clone());
             if done.outcome.deleted {
-                let told = done.outcome.presence.clone().map(|p| p.version);
-                prop_assert_eq!(told, (before.version > 0).then_some(0));
+                let reported = done.outcome.presence.clone().map(|p| p.version);
+                prop_assert_eq!(reported, (before.version > 0).then_some(0));
             } else if same {
                 prop_assert_eq!(after.version, before.version);
                 prop_assert_eq!(&done.outcome.presence, &None);
@@ -170,8 +170,8 @@ proptest! {
             prop_assert!(is <= POLICY.sessions_max as usize);
             if let (Intent::OpenSession { session, .. }, None) = (&done.command.intent, &done.command.key) {
                 let full = was == POLICY.sessions_max as usize && done.before.known().session(session).is_none();
-                let refused = matches!(done.outcome.reply, Err(Rejection::LimitExceeded { max: 3, .. }));
-                prop_assert_eq!(refused, full);
+                let rejected = matches!(done.outcome.reply, Err(Rejection::LimitExceeded { max: 3, .. }));
+                prop_assert_eq!(rejected, full);
             }
         }
     }

@@ -107,23 +107,21 @@ fn set_activity() -> impl Strategy<Value = Intent> {
     (0..5u8, activity()).prop_map(|(id, activity)| Intent::SetActivity { session: session(id), activity })
 }
 
-fn carried() -> impl Strategy<Value = SessionStatus> {
+fn any_session_status() -> impl Strategy<Value = SessionStatus> {
     let status = prop_oneof![Just(SessionStatusKind::Online), Just(SessionStatusKind::Dnd)];
     let text = option::of(prop_oneof![Just("in a call"), Just("presenting")]);
     (status, text).prop_map(|(status, text)| SessionStatus { status, text: text.map(Into::into) })
 }
 
 fn open_carrying() -> impl Strategy<Value = Intent> {
-    (0..5u8, 0..3u8, activity(), carried()).prop_map(|(id, on, activity, session_status)| {
+    (0..5u8, 0..3u8, activity(), any_session_status()).prop_map(|(id, on, activity, session_status)| {
         Intent::OpenSessionWithStatus { session: session(id), device: device(on), activity, session_status }
     })
 }
 
-fn set_carried() -> impl Strategy<Value = Intent> {
-    (0..5u8, option::of(activity()), carried()).prop_map(|(id, activity, session_status)| Intent::SetSessionStatus {
-        session: session(id),
-        activity,
-        session_status,
+fn set_session_status() -> impl Strategy<Value = Intent> {
+    (0..5u8, option::of(activity()), any_session_status()).prop_map(|(id, activity, session_status)| {
+        Intent::SetSessionStatus { session: session(id), activity, session_status }
     })
 }
 
@@ -203,7 +201,7 @@ pub(crate) fn living() -> impl Strategy<Value = Wish> {
         1 => end_held().prop_map(Wish::Plain),
         4 => set_activity().prop_map(Wish::Plain),
         2 => open_carrying().prop_map(Wish::Plain),
-        3 => set_carried().prop_map(Wish::Plain),
+        3 => set_session_status().prop_map(Wish::Plain),
         5 => end(),
         6 => put_status(any_status()).prop_map(Wish::Plain),
         1 => Just(Wish::Plain(Intent::ClearStatus)),
@@ -223,7 +221,7 @@ pub(crate) fn hidden() -> impl Strategy<Value = Wish> {
         1 => end_held().prop_map(Wish::Plain),
         3 => set_activity().prop_map(Wish::Plain),
         1 => open_carrying().prop_map(Wish::Plain),
-        1 => set_carried().prop_map(Wish::Plain),
+        1 => set_session_status().prop_map(Wish::Plain),
         4 => end(),
         2 => put_status(Just(ManualStatus::Invisible)).prop_map(unlimited).prop_map(Wish::Plain),
         1 => Just(Wish::Expire { due: false }),

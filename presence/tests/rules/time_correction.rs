@@ -115,7 +115,7 @@ fn a_refused_command_puts_no_times_right() {
     world.put(0, open());
     world.clock -= HOUR_MS;
     world.correct(world.clock);
-    let refused = world.put(0, Intent::SetActivity { session: session(4), activity: Activity::Idle });
-    assert_eq!(refused.outcome.reply, Err(Rejection::UnknownSession));
-    assert_eq!((refused.after, refused.outcome.rows.len()), (refused.before, 0));
+    let rejected = world.put(0, Intent::SetActivity { session: session(4), activity: Activity::Idle });
+    assert_eq!(rejected.outcome.reply, Err(Rejection::UnknownSession));
+    assert_eq!((rejected.after, rejected.outcome.rows.len()), (rejected.before, 0));
 }

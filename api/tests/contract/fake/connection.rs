@@ -1,6 +1,6 @@
 //! A connection of the fake service. Its outbox holds the latest state of each watched user.
 
-use super::{Fake, NOT_ASKED, now, users::Users};
+use super::{Fake, NOT_REQUESTED, now, users::Users};
 use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_api::{
@@ -44,10 +44,10 @@ impl Outbox {
 
     /// Takes up what has changed of the watched users.
     pub(super) fn update(&mut self, users: &Users) {
-        for (user, told) in &mut self.watched {
+        for (user, sent_text) in &mut self.watched {
             let encoded = EncodedPresence::new(&users.seen(user), false);
-            if *told != *encoded.json {
-                *told = encoded.json.to_string();
+            if *sent_text != *encoded.json {
+                *sent_text = encoded.json.to_string();
                 self.pending.insert(user.clone(), Arc::new(encoded));
             }
         }
@@ -119,7 +119,7 @@ impl Connection for FakeConnection {
     }
 
     async fn contacts_snapshot(&mut self) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
-        self.fake.contacts_refusal.lock().take().map_or(Ok(Vec::new()), Err)
+        self.fake.contacts_rejection.lock().take().map_or(Ok(Vec::new()), Err)
     }
 
     async fn watch_contacts(&mut self, _: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError> {
@@ -133,16 +133,16 @@ impl Connection for FakeConnection {
     async fn activity(
         &mut self,
         activity: Option<Activity>,
-        carried: Option<SessionStatus>,
+        session_status: Option<SessionStatus>,
     ) -> Result<(), ServiceError> {
         drop(self.fake.gate.lock().await);
         let (user, session) = self.with(|outbox| (outbox.user.clone(), outbox.session.clone()));
-        let intent = Intent::for_session_update(session.ok_or(ServiceError::UnknownSession)?, activity, carried);
+        let intent = Intent::for_session_update(session.ok_or(ServiceError::UnknownSession)?, activity, session_status);
         intent.map_or(Ok(()), |intent| self.fake.write_now(&user, intent, None).map(drop))
     }
 
     async fn join_room(&mut self, _: RoomId, _: Option<RoomEntry>) -> Result<RoomList, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     fn set_room_state(&self, room: &RoomId, state: Meta) -> BoxFuture<'static, Result<(), ServiceError>> {

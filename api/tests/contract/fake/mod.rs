@@ -35,7 +35,7 @@ use tokio::sync::{OwnedMutexGuard, watch};
 use users::Users;
 
 /// The error for a call that this fake does not implement.
-const NOT_ASKED: &str = "no test with this service requests it";
+const NOT_REQUESTED: &str = "no test with this service requests it";
 
 pub(crate) fn now() -> UnixMs {
     UnixMs::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis()).unwrap()
@@ -50,9 +50,9 @@ pub(crate) struct Fake {
     /// How the connections ended, in order.
     endings: watch::Sender<Vec<Disconnect>>,
     /// The error that every call returns.
-    pub(crate) refusal: Mutex<Option<ServiceError>>,
+    pub(crate) rejection: Mutex<Option<ServiceError>>,
     /// The error that the contacts' snapshot returns.
-    pub(crate) contacts_refusal: Mutex<Option<ServiceError>>,
+    pub(crate) contacts_rejection: Mutex<Option<ServiceError>>,
     /// Whether reads are marked stale.
     pub(crate) stale: Mutex<bool>,
     /// The protocol version of the simulated cluster.
@@ -73,8 +73,8 @@ impl Fake {
             connections: Mutex::default(),
             next: AtomicU64::new(1),
             endings: watch::Sender::default(),
-            refusal: Mutex::default(),
-            contacts_refusal: Mutex::default(),
+            rejection: Mutex::default(),
+            contacts_rejection: Mutex::default(),
             stale: Mutex::default(),
             rules: Mutex::new(PROTOCOL_VERSION),
             calls: AtomicU64::new(0),
@@ -133,15 +133,15 @@ impl Fake {
 
     fn allowed(&self) -> Result<(), ServiceError> {
         self.calls.fetch_add(1, Ordering::Relaxed);
-        self.refusal.lock().clone().map_or(Ok(()), Err)
+        self.rejection.lock().clone().map_or(Ok(()), Err)
     }
 
     fn write_now(&self, user: &UserId, intent: Intent, key: Option<RequestKey>) -> Result<CommandReply, ServiceError> {
         self.allowed()?;
         let mut users = self.users.lock();
-        let answer = users.write(user, intent, key, now())?;
+        let response = users.write(user, intent, key, now())?;
         self.connections.lock().values_mut().for_each(|outbox| outbox.update(&users));
-        Ok(answer)
+        Ok(response)
     }
 
     fn open(&self, user: &UserId, kind: SessionKind) -> Result<SessionId, ServiceError> {
@@ -184,17 +184,17 @@ impl PresenceService for Fake {
         user: &UserId,
         session: &SessionId,
         activity: Option<Activity>,
-        carried: Option<SessionStatus>,
+        session_status: Option<SessionStatus>,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
-        match Intent::for_session_update(session.clone(), activity, carried) {
+        match Intent::for_session_update(session.clone(), activity, session_status) {
             Some(intent) => self.write_now(user, intent, key).map(drop),
             None => self.allowed(),
         }
     }
 
     async fn sessions(&self, _: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {
@@ -214,16 +214,16 @@ impl PresenceService for Fake {
     }
 
     async fn privacy(&self, _: &UserId) -> Result<Privacy, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn profile(&self, _: &Viewer, _: &UserId) -> Result<Profile, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn presences(&self, _: &Viewer, asked: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError> {
+    async fn presences(&self, _: &Viewer, requested: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError> {
         self.allowed()?;
-        Ok(asked.iter().map(|user| self.seen(user)).collect())
+        Ok(requested.iter().map(|user| self.seen(user)).collect())
     }
 
     async fn users_by_status(&self, _: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
@@ -231,11 +231,11 @@ impl PresenceService for Fake {
     }
 
     async fn change_feed(&self, _: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn history(&self, _: &UserId, _: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
@@ -272,11 +272,11 @@ impl PresenceService for Fake {
     }
 
     async fn cluster_status(&self) -> ClusterStatus {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn cluster_stats(&self) -> ClusterFigures {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     fn protocol_version(&self) -> u16 {
@@ -288,23 +288,23 @@ impl PresenceService for Fake {
     }
 
     async fn drain(&self, _: &NodeName) -> Result<(), ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn remove(&self, _: &NodeName) -> Result<(), ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn repair(&self, _: &[NodeName], _: bool) -> Result<rollcall_api::repair::RepairStatus, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn backup(&self) -> Result<BoxStream<'static, Bytes>, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn restore(&self, _: Bytes, _: bool) -> Result<RestoreCounts, ServiceError> {
-        unreachable!("{NOT_ASKED}")
+        unreachable!("{NOT_REQUESTED}")
     }
 
     async fn ready(&self) -> Result<(), &'static str> {

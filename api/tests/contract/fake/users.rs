@@ -66,7 +66,7 @@ impl Users {
         let (record, keys) = self.users.entry(user.clone()).or_default();
         let command = Command { user: user.clone(), term: 1, at, key, intent };
         let outcome = apply(&mut self.ledger, 1, &Policy::default(), record, keys, &Nothing, &command);
-        outcome.reply.map_err(|refusal| match refusal {
+        outcome.reply.map_err(|rejection| match rejection {
             Rejection::UnknownSession => ServiceError::UnknownSession,
             _ => ServiceError::Internal,
         })

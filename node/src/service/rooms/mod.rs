@@ -341,12 +341,12 @@ impl Node {
     ) -> Result<(), ServiceError> {
         self.require_room_support()?;
         self.remove_from_room(id, user).await;
-        let question = PeerRequest::RemoveFromRoom { room: id.clone(), user: user.clone() };
+        let removal = PeerRequest::RemoveFromRoom { room: id.clone(), user: user.clone() };
         let others = self.homes.peers().live().into_iter().skip(1);
         let requests = others.map(|other| {
-            let question = &question;
+            let removal = &removal;
             async move {
-                match self.homes.peers().request(&other.node, question, Duration::from_millis(HOME_WAIT_MS)).await {
+                match self.homes.peers().request(&other.node, removal, Duration::from_millis(HOME_WAIT_MS)).await {
                     Ok(reply) => reply == PeerReply::Done,
                     Err(error) => error == PeerError::Unreachable && self.is_drained(&other.node),
                 }
