@@ -176,7 +176,7 @@ fn client_frames() -> Vec<(&'static str, Shape)> {
         (
             "StateFrame",
             request(
-                "Replaces this member's state in a room. The server rejects the frame if `state` is omitted.",
+                "Replaces this member's state in a room. The server rejects the frame if `state` is omitted or null.",
                 &["type", "room"],
                 [("type", constant("state")), ("id", request_id()), ("room", named("RoomId")), ("state", state())],
             ),

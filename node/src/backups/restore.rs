@@ -69,7 +69,7 @@ fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUs
             Item::split_off(body).map_err(|e| e.to_string())?.ok_or("the last backup item is truncated")?;
         body = &body[len..];
         let Item::User { user, part } = item else {
-            return Err("the body must contain only user items, without the backup's header or end marker".into());
+            return Err("the body must contain only the user items of a backup".into());
         };
         if let Some(fault) = part.validation_error(now) {
             return Err(format!("{user}: {fault}"));

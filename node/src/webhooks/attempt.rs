@@ -1,6 +1,6 @@
 //! One attempt to deliver a list of items: packs them into requests, splits failed requests, and finds the items that the receiver rejects.
 //!
-//! Pure, and independent of what the items are. A status code is the same for a bad item and a broken receiver, so an attempt keeps splitting
+//! Pure, and independent of what the items are. A bad item and a broken receiver look the same, so an attempt keeps splitting
 //! only while the receiver also accepts something. Without such evidence it sends a few single items as probes, and then stops.
 
 use std::collections::VecDeque;

@@ -107,7 +107,7 @@ async fn garbage(address: SocketAddr, done: Arc<Done>) {
     }
 }
 
-/// Sends frames of an unknown type, on one connection for as long as it lasts.
+/// Sends mostly frames of an unknown type, on one connection for as long as it lasts.
 async fn frames(address: SocketAddr, bearer: String, done: Arc<Done>) {
     loop {
         let query = "session=false&watch=none";
