@@ -401,8 +401,8 @@ pub(crate) fn restore() -> RouteDescription {
     call(Admin, "cluster", "restore", "Restore users from a backup")
         .text(
             "`rollcall restore` validates a backup file and sends it to this endpoint. The body contains complete \
-             backup items in their original order. The request is safe to retry. It is rejected while any node \
-             runs an older version.",
+             user items in their original order, and no other items. The request is safe to retry. \
+             It is rejected while any node runs an older version.",
         )
         .flag("overwrite", "true overwrites existing users. The default is false.")
         .bytes_body()
