@@ -49,15 +49,15 @@ impl Cluster {
     /// addresses to join.
     ///
     /// # Errors
-    /// [`StartError`], saying what to do.
+    /// [`StartError`], which says what to do.
     pub fn start(options: Options, observer: Arc<dyn Observer>) -> BoxFuture<'static, Result<Arc<Self>, StartError>> {
         Self::start_with(options, observer, Arc::new(NoPresence), Environment::default())
     }
 
-    /// Like [`start`](Self::start), with the presence lane and the surroundings (links, disk, clocks, the end of the process) passed in.
+    /// Like [`start`](Self::start), with the presence lane and the environment (links, disk, clocks, process exit) passed in.
     ///
     /// # Errors
-    /// [`StartError`], saying what to do.
+    /// [`StartError`], which says what to do.
     pub fn start_with(
         options: Options,
         observer: Arc<dyn Observer>,
@@ -94,13 +94,13 @@ impl Cluster {
         &self.replica_set.partitions()[usize::from(id.0)]
     }
 
-    /// The placement as applied here: the members of the cluster, and which of them keep which replicas. It may lag.
+    /// The placement as applied here: the members of the cluster, and which of them host which replicas. It may lag.
     #[must_use]
     pub fn placement(&self) -> watch::Receiver<Arc<Placement>> {
         self.control.placement()
     }
 
-    /// The partitions of which this node keeps a replica.
+    /// The partitions of which this node hosts a replica.
     #[must_use]
     pub fn hosted_partitions(&self) -> Vec<PartitionId> {
         self.replica_set.held()
@@ -244,7 +244,7 @@ impl Cluster {
         self.writer.batches()
     }
 
-    /// Ends all groups, makes waiting writes durable, closes the store and releases the directory. A second call does nothing.
+    /// Stops all groups, makes waiting writes durable, closes the store and releases the directory. A second call does nothing.
     pub fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.shutdown())
     }

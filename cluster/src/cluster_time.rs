@@ -1,9 +1,9 @@
-//! The current time, as the median of the clocks of a majority shows it.
+//! The cluster time: the median of the clocks of a majority of the members.
 //!
 //! The placement leader responds to each heartbeat with the median time. Between responses this node adds what its monotonic clock has
-//! measured, so setting the wall clock has no effect. The current time is never behind what the leader said. It may be ahead by as long as
-//! the request traveled. After a jump of this node's wall clock against the monotonic one the current time is unknown until the next
-//! response, because the machine may have been suspended.
+//! measured, so setting the wall clock has no effect. The current time is never behind the time that the leader reported. It may be ahead
+//! by up to the latency of the request. After a jump of this node's wall clock against the monotonic one the current time is unknown until
+//! the next response, because the machine may have been suspended.
 
 use crate::options::{WallClock, unix_ms};
 use parking_lot::Mutex;
@@ -69,7 +69,7 @@ impl Default for ClusterTime {
 }
 
 impl ClusterTime {
-    /// Without a response yet: only `wall_clock` is known.
+    /// Creates the cluster time. Until the first response, only `wall_clock` is known.
     #[must_use]
     pub(crate) fn new(wall_clock: WallClock) -> Self {
         let last_jump = Mutex::new((offset(wall_clock(), Duration::ZERO), None));
@@ -99,7 +99,7 @@ impl ClusterTime {
         self.samples.lock().push(ClockSample { median, local });
     }
 
-    /// What the median clock shows now, if that is known.
+    /// The current median time, if known.
     pub(crate) fn median(&self) -> Option<UnixMs> {
         self.median_at((self.wall_clock)(), self.started.elapsed())
     }

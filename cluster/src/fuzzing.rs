@@ -1,5 +1,5 @@
-//! Entry points to the decoders of bytes from disks and from other nodes, for the fuzz targets in `fuzz/` and for the test
-//! that replays their kept inputs.
+//! Entry points to the decoders of bytes from disks and from other nodes, for the fuzz targets in `fuzz/` and for the test that replays
+//! their saved inputs.
 //!
 //! Compiled for fuzzing and tests only. No input may make a function panic. It checks that an accepted value
 //! is encoded and decoded again without a change.

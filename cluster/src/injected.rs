@@ -7,7 +7,7 @@
 pub enum InjectedClusterBug {
     /// The writer acknowledges a batch before it is synced.
     NoSyncData,
-    /// A command that was made in another term is applied as if it were of the current one.
+    /// A command that was created in another term is applied as if it were of the current one.
     NoTermFence,
     /// A home serves reads without confirming that it still leads.
     LeaseReadsWhilePaused,

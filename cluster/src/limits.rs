@@ -1,17 +1,16 @@
 //! Every limit of the store, the Raft groups, the placement and its leases, each with its reason.
 //!
-//! The limits of the presence rules are in `presence`. Where a comment says that something "waits", its caller is held back; nothing is
-//! dropped.
+//! The limits of the presence state machine are in `presence`. Where a comment says that something "waits", its caller is held back;
+//! nothing is dropped.
 
 /// Longest stored value, bytes; longer ones are cut into pieces. sled splits leaves by the number of values, and moves a leaf of 128 KiB
 /// into a file that it never syncs. A leaf of 17 values of this size stays far below that.
 pub(crate) const VALUE_MAX_BYTES: usize = 4_096;
-/// Maximum bytes of log entries in one batch of the writer. Such a batch takes about 10 ms, and each of its callers waits for the whole
-/// batch.
+/// Maximum bytes of log entries in one write batch. Such a batch takes about 10 ms, and each of its callers waits for the whole batch.
 pub(crate) const BATCH_APPEND_MAX_BYTES: usize = 1_024 * 1_024;
 /// Maximum bytes of applied rows in one batch, for the same reason.
 pub(crate) const BATCH_STATE_MAX_BYTES: usize = 1_024 * 1_024;
-/// Maximum bytes of bulk work (snapshots, purges) in one batch. Writes must never notice it.
+/// Maximum bytes of bulk work (snapshots, purges) in one batch. It must not delay writes noticeably.
 pub(crate) const BATCH_BULK_MAX_BYTES: usize = 256 * 1_024;
 /// Maximum bytes of log entries that wait for the writer, over all groups. Further appends wait for room.
 pub(crate) const APPEND_QUEUE_MAX_BYTES: usize = 32 * 1_024 * 1_024;
@@ -21,23 +20,23 @@ pub(crate) const OVERLAY_MAX_BYTES: usize = 16 * 1_024 * 1_024;
 /// How long applied rows may wait for a batch, ms. Their entries are in the log already, so no caller waits for them: they go with an
 /// append, or in a batch of their own after this time.
 pub(crate) const LAZY_MAX_MS: u64 = 100;
-/// How long applied rows gather before they go with an append, ms. A row that changes again meanwhile is written once, and so is the header of
-/// each state. The other half of [`LAZY_MAX_MS`] is left for an append to come.
+/// How long applied rows gather before they go with an append, ms. A row that changes again meanwhile is written once, and so is the header
+/// of each state. The other half of [`LAZY_MAX_MS`] is left for an append to come.
 pub(crate) const LAZY_GATHER_MS: u64 = LAZY_MAX_MS / 2;
 /// Applied rows that go with the next append in any case, bytes. More would make its callers wait for over a millisecond.
 pub(crate) const LAZY_GATHER_BYTES: usize = 64 * 1_024;
-/// Applied rows that start a batch at once, bytes: half of what may wait, so that applying does not stop.
+/// Applied rows that trigger a batch immediately, bytes: half of what may wait, so that applying does not stop.
 pub(crate) const LAZY_MAX_BYTES: usize = OVERLAY_MAX_BYTES / 2;
 /// Size at which the WAL rotates to its other file and a checkpoint writes its records to the database, bytes: a few thousand changes. The
 /// rows are held in memory until then, and a start after a crash reads them again.
 pub(crate) const WAL_ROTATE_BYTES: u64 = 2 * 1_024 * 1_024;
-/// Longest time that changes wait for a checkpoint, ms. What is deleted leaves the database that late.
+/// Longest time that changes wait for a checkpoint, ms. Deleted data can stay in the database for this long.
 pub(crate) const WAL_ROTATE_MS: u64 = 60_000;
 /// Maximum bytes of rows that a checkpoint passes to sled at once. Each such write is synced, and readers wait while it is applied, some
 /// milliseconds.
 pub(crate) const CHECKPOINT_BATCH_BYTES: usize = 32 * 1_024;
-/// How long a checkpoint rests after a batch at most, ms. It takes rows at twice the rate at which new ones come, so that it costs as much at any
-/// time; when none come, it is done within some seconds.
+/// Longest pause of a checkpoint after a batch, ms. A checkpoint writes rows at twice the rate at which new ones arrive, which spreads its
+/// cost evenly. Without new rows it finishes within a few seconds.
 pub(crate) const CHECKPOINT_PAUSE_MS: u64 = 20;
 /// Changed rows that are looked up at once while a range is read. Many readers want only the next row.
 pub(crate) const SCAN_WINDOW_ROWS: usize = 64;
@@ -49,26 +48,27 @@ pub(crate) const WATERMARK_LAG_MS: u64 = 100;
 pub(crate) const BATCH_SPACING_MS: u64 = 2;
 /// Smallest database that is compacted at startup, bytes. Smaller ones are not worth the delay.
 pub(crate) const COMPACTION_MIN_BYTES: u64 = 64 * 1_024 * 1_024;
-/// Size of a new database in percent of its rows: 171 was measured with rows of 144 bytes, and longer rows need less. Contacts with long ids took 700.
+/// Size of a new database in percent of its rows: 171 was measured with rows of 144 bytes, and longer rows need less. Contacts with long
+/// ids took 700.
 pub(crate) const SLED_OVERHEAD_PERCENT: u64 = 175;
 /// Free disk space that must remain beside the compacted copy, bytes: other processes write, too.
 pub(crate) const COMPACTION_SPARE_BYTES: u64 = 64 * 1_024 * 1_024;
-/// Bytes of copied rows after which the speed of the copy and the room for it are looked at: some milliseconds.
+/// Bytes of copied rows between two checks of the copy's speed and the free disk space: a few milliseconds of work.
 pub(crate) const COMPACTION_CHECK_BYTES: u64 = 256 * 1_024;
 /// Time after which a compaction's duration is estimated from its speed, ms.
 pub(crate) const COMPACTION_ESTIMATE_AFTER_MS: u64 = 2_000;
 /// A batch that takes longer than this, ms, makes the node give up its leaderships. Clients wait longer than this.
 pub(crate) const STALL_YIELD_MS: u64 = 2_000;
-/// A batch that takes longer than this, ms, ends the process. The disk counts as lost, and the other nodes take over.
+/// A batch that takes longer than this, ms, terminates the process. The disk counts as lost, and the other nodes take over.
 pub(crate) const STALL_FATAL_MS: u64 = 30_000;
 /// How often the writer is checked for a stall, ms: a quarter of the shortest stall that must be noticed.
 pub(crate) const STALL_CHECK_MS: u64 = STALL_YIELD_MS / 4;
-/// How long a task that does side work rests after a panic before it starts again, ms. If it panics each time, it must not fill the log.
+/// Delay before a non-critical task restarts after a panic, ms. If it panics each time, it must not fill the log.
 pub(crate) const RESTART_PAUSE_MS: u64 = 5_000;
 
 /// Entries of one group that are proposed and not yet applied. New commands gather meanwhile, which makes the next entries larger.
 pub(crate) const ENTRIES_IN_FLIGHT: usize = 4;
-/// Maximum bytes of commands in one entry: a quarter of the most that is decoded.
+/// Maximum bytes of commands in one entry: a quarter of the decoder's limit.
 pub(crate) const ENTRY_MAX_BYTES: usize = 1_024 * 1_024;
 /// Contacts and blocks after which one search for times ahead of the current time stops. The lists of its last user are read to the end.
 /// Nothing is applied during a search, so it may take only a few milliseconds.
@@ -115,11 +115,11 @@ pub(crate) const STREAM_RETAINED_MAX_BYTES: usize = 16 * 1_024 * 1_024;
 
 /// Requests, and commands to the state machine, that can wait in a Raft group. Further senders wait for room.
 pub(crate) const RAFT_CHANNEL_SIZE: u64 = 256;
-/// Notices that can wait in a Raft group. The group sends some of them to itself, and would deadlock if there were no room. It handles up
-/// to 5,000 requests before it takes a notice, and each request makes two notices at most. While the disk hangs ([`STALL_FATAL_MS`] at
-/// most), ticks and responses of other members are added. Only notices that wait use memory.
+/// Notifications that can be queued in a Raft group. The group sends some of them to itself, and would deadlock on a full queue. It handles
+/// up to 5,000 requests before it reads a notification, and each request produces at most two. While the disk hangs ([`STALL_FATAL_MS`] at
+/// most), ticks and responses of other members are added. Only queued notifications use memory.
 pub(crate) const RAFT_NOTIFICATION_CHANNEL_SIZE: u64 = 65_536;
-/// Entries in one append to a peer. An entry can have 1 MiB, so a few are much already.
+/// Entries in one append to a peer. An entry can have 1 MiB, so the limit is low.
 pub(crate) const RAFT_PAYLOAD_ENTRIES: u64 = 64;
 /// A learner that lacks at most this many entries counts as caught up. Entries hold up to 64 commands.
 pub(crate) const RAFT_LAG_ENTRIES: u64 = 64;
@@ -172,7 +172,7 @@ pub(crate) const SWEEP_MS: u64 = 1_000;
 pub(crate) const VOTE_PROBE_TIMEOUT_MS: u64 = 500;
 /// How long a step of a group (a membership change, a leadership transfer) may take, ms, before the group is checked again.
 pub(crate) const STEP_MS: u64 = 5_000;
-/// How long the layer above may take to prepare a leadership transfer, ms. The leadership transfer works without that preparation.
+/// How long the layer above may take to prepare a leadership transfer, ms. The transfer also works without that preparation.
 pub(crate) const TRANSFER_HOOK_TIMEOUT_MS: u64 = 2_000;
 /// A voter that has missed more heartbeats than this, and the slack below on top, gets no leadership: it may be dead.
 pub(crate) const HEARTBEATS_MISSED_MAX: u32 = 3;
@@ -214,8 +214,8 @@ pub(crate) const REPAIR_TERM_GAP: u64 = 1_000_000;
 pub(crate) const REPAIR_REVISION_GAP: u64 = 4 * rollcall_presence::limits::RESTORED_VERSION_GAP;
 /// How often a node checks with unlinked members whether it is fenced, ms. Each check opens one connection to each of them.
 pub(crate) const FENCE_CHECK_MS: u64 = 2_000;
-/// How often a node looks for dropped links, which trigger that check at once, ms. Looking sends nothing. A fenced node that resumes after a
-/// pause can acknowledge writes for about this long.
+/// How often a node looks for dropped links, which trigger that check at once, ms. Looking sends nothing. A fenced node that resumes after
+/// a pause can acknowledge writes for about this long.
 pub(crate) const FENCE_LINK_POLL_MS: u64 = 50;
 /// How long such a check waits, ms: enough for a handshake between continents.
 pub(crate) const FENCE_TIMEOUT_MS: u64 = 2_000;

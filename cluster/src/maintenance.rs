@@ -1,5 +1,5 @@
 //! Background work next to the writes: watching the writer and the groups, taking snapshots of one group after the other, and purging logs
-//! that hold something of a deleted user.
+//! that hold data of a deleted user.
 
 use crate::{
     group_ids::name_of,
@@ -47,8 +47,8 @@ impl Stall {
     }
 }
 
-/// Gives up the leaderships of this node while its writer is stalled. Ends the process if the stall lasts, if something stored could not be
-/// read, or if a group has failed: its partition would have no home until the node is restarted.
+/// Gives up the leaderships of this node while its writer is stalled. Terminates the process if the stall lasts, if something stored could
+/// not be read, or if a group has failed: its partition would have no home until the node is restarted.
 pub(crate) async fn watch_store(
     (writer, failed_read): (Arc<Writer>, FailedRead),
     replica_set: Arc<ReplicaSet>,
@@ -144,7 +144,7 @@ async fn transfer_leaderships(replica_set: &ReplicaSet) {
     join_all(all).await;
 }
 
-/// Runs a task that the node cannot work without. If it panics, the node ends.
+/// Runs a task that the node cannot work without. If it panics, the node exits.
 pub fn spawn_critical(
     what: &'static str,
     on_fatal: &OnFatal,
@@ -158,7 +158,7 @@ pub fn spawn_critical(
     })
 }
 
-/// Runs a task that does side work. If it panics, the panic is logged, and the task starts again after a pause of 5 s.
+/// Runs a non-critical task. If it panics, the panic is logged, and the task starts again after a pause of 5 s.
 pub fn spawn_supervised<F>(what: &'static str, run: impl Fn() -> F + Send + 'static) -> JoinHandle<()>
 where
     F: Future<Output = ()> + Send + 'static,

@@ -42,7 +42,7 @@ pub struct Options {
     pub join: Vec<String>,
     /// How long a node without data tries to join, ms.
     pub join_timeout_ms: u64,
-    /// Wanted replicas of each partition, 1 or 3. Only the bootstrapping node's setting counts.
+    /// The number of replicas of each partition, 1 or 3. Only the bootstrapping node's setting counts.
     pub replication: u8,
     /// The address on which this node listens for peers. With port 0 the system chooses a free port.
     pub peer_listen: SocketAddr,
@@ -53,17 +53,17 @@ pub struct Options {
     /// The release version, for display.
     pub version: String,
     /// The keys with which nodes prove that they may be members, at least one. Any of them is accepted, and the first that another node
-    /// takes is used there.
+    /// accepts is used there.
     pub cluster_keys: Vec<Vec<u8>>,
     /// Certificates for the links to peers. Without them the links are not encrypted.
     pub peer_tls: Option<TlsPem>,
     /// How long the replicas of a dead node wait for its return before they are rebuilt elsewhere, ms.
     pub replace_after_ms: u64,
-    /// What this node shares its fate with, such as a data center. Replicas spread over zones.
+    /// This node's failure domain, such as a data center. Replicas spread over zones.
     pub zone: Option<ZoneName>,
-    /// The time after which no log holds anything of a deleted user, s.
+    /// The time after which no log holds data of a deleted user, s.
     pub erase_within_s: u64,
-    /// How long compaction may take at startup, ms. With 0 it never does.
+    /// How long compaction may take at startup, ms. 0 disables compaction.
     pub compaction_ms: u64,
 }
 
@@ -120,7 +120,7 @@ impl Options {
 /// Creates the links of a node from its identity and its peer handler.
 pub type LinkFactory = Box<dyn FnOnce(Peer, Arc<dyn PeerHandler>) -> Arc<dyn PeerLink> + Send>;
 
-/// Called before this node transfers the leadership of a partition. The leadership transfer waits for it, for a limited time.
+/// Called before this node transfers the leadership of a partition. The transfer waits for it, for a limited time.
 pub type BeforeTransfer = Arc<dyn Fn(PartitionId, NodeName) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The wall clock of this machine, ms since the epoch. It may be wrong, and may jump.
@@ -132,7 +132,7 @@ pub(crate) fn unix_ms() -> u64 {
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A part of a batch of the store's writer.
+/// A phase of a write batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BatchPhase {
     /// The batch is handed to the disk.
@@ -145,13 +145,13 @@ pub enum BatchPhase {
     Acknowledge,
 }
 
-/// Called before each part of a batch; says how long that part takes. An error ends the writer, as a failed disk does.
+/// Called before each phase of a batch; returns how long that phase takes. An error stops the writer, as a failed disk does.
 pub type DiskPace = Arc<dyn Fn(BatchPhase) -> std::io::Result<Duration> + Send + Sync>;
 
 /// Parts of the environment that tests and simulations replace. Each has a default.
 #[derive(Default)]
 pub struct Environment {
-    /// Makes the links to other nodes. By default they are streams over sockets, as the options say.
+    /// Creates the links to other nodes. By default they are streams over sockets, as the options say.
     pub link: Option<LinkFactory>,
     /// Where to dial a peer's address. By default that is the address itself.
     pub dial: Option<Dial>,
@@ -171,7 +171,7 @@ pub struct Environment {
     pub compaction_min_bytes: Option<u64>,
     /// Called after each step of a compaction.
     pub compaction_step: Option<AfterStep>,
-    /// Called when the process must end. By default it logs the reason and exits with code 1.
+    /// Called when the process must exit. By default it logs the reason and exits with code 1.
     pub on_fatal: Option<OnFatal>,
     /// Called before each leadership transfer of a partition.
     pub before_transfer: Option<BeforeTransfer>,

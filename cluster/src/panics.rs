@@ -1,8 +1,8 @@
-//! What a panic said.
+//! Extracts the message of a panic.
 
 use std::any::Any;
 
-/// The text of a panic.
+/// The message of a panic.
 #[must_use]
 pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);

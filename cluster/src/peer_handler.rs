@@ -1,6 +1,6 @@
 //! The handler for requests from peers: it passes their requests to the groups and to the controller, and decides which peers may link.
 //!
-//! It is made before the links, which need it, and before the groups, which need the links. Until the groups are set it responds to no
+//! It is created before the links, which need it, and before the groups, which need the links. Until the groups are set it responds to no
 //! peer.
 
 use crate::{
@@ -27,7 +27,7 @@ pub(crate) struct NodeHandler {
     lane: Arc<dyn PresenceLane>,
 }
 
-/// Peers that may link although the placement here does not name them.
+/// Peers that may link although the local placement does not name them.
 #[derive(Default)]
 struct ExtraPeers {
     /// Members that were named by the member that admitted this node. Its placement is newer than the one here, until the one here names
@@ -35,8 +35,8 @@ struct ExtraPeers {
     introduced: BTreeMap<NodeName, MemberInfo>,
     /// Removed members, which still have to learn of their removal.
     leaving: BTreeMap<NodeName, MemberInfo>,
-    /// Members that have started at a new address, which the placement here does not know yet, with the generation of that
-    /// start. If a whole cluster restarts at new addresses, this lets it elect the leader that commits them.
+    /// Members that have started at a new address, which the local placement does not know yet, with the generation of that start. If a
+    /// whole cluster restarts at new addresses, this lets it elect the leader that commits them.
     moved: BTreeMap<NodeName, (u64, String)>,
     /// The placement that was seen last.
     known: Option<Arc<Placement>>,
@@ -50,7 +50,7 @@ impl ExtraPeers {
 }
 
 impl NodeHandler {
-    /// Without groups: it responds to no peer yet.
+    /// Creates a handler without groups, which responds to no peer yet.
     #[must_use]
     pub(crate) fn new(lane: Arc<dyn PresenceLane>) -> Arc<Self> {
         let (replica_set, control) = (OnceLock::new(), OnceLock::new());
@@ -74,14 +74,14 @@ impl NodeHandler {
         let _ = self.control.set(Arc::downgrade(control));
     }
 
-    /// Accepts `members`, although the placement here may not know them yet.
+    /// Accepts `members`, although the local placement may not know them yet.
     pub(crate) fn introduce(&self, members: &[MemberInfo]) {
         let mut extra_peers = self.extra_peers.lock();
         extra_peers.introduced = members.iter().map(|member| (member.name.clone(), member.clone())).collect();
     }
 
-    /// Records a new placement. `is_registered` says that it is up to date and names this node instance, so that introductions are no longer
-    /// needed. Members that it no longer names stay guests until [`forget`](Self::forget).
+    /// Records a new placement. `is_registered` says that it is up to date and names this node instance, so that introductions are no
+    /// longer needed. Members that it no longer names stay extra peers until [`forget`](Self::forget).
     pub(crate) fn observe_placement(&self, placement: &Arc<Placement>, is_registered: bool) {
         let mut extra_peers = self.extra_peers.lock();
         if is_registered {
@@ -129,12 +129,12 @@ impl NodeHandler {
         members.collect()
     }
 
-    /// Ends the time that a removed node had to learn of its removal.
+    /// Forgets a removed node, once it has had time to learn of its removal.
     pub(crate) fn forget(&self, name: &NodeName) {
         self.extra_peers.lock().leaving.remove(name);
     }
 
-    /// The addresses of the guests.
+    /// The addresses of the extra peers.
     pub(crate) fn extra_peers(&self) -> BTreeMap<NodeName, String> {
         let extra_peers = self.extra_peers.lock();
         let all = extra_peers.leaving.values().chain(extra_peers.introduced.values());

@@ -1,9 +1,9 @@
 //! Recovers a cluster whose quorum is lost permanently, from the data that one node has left.
 //!
-//! It works on the directory of a stopped node, in three steps. First every log gets an entry that makes this node the only voter. Then
-//! the groups run once, without links, and the placement is updated. At last all remaining users get versions above those that lost
-//! replicas may have published. Inspecting changes nothing, and an interrupted recovery can be repeated. Writes that this node never
-//! received are lost, and so are partitions that it does not hold.
+//! It works on the directory of a stopped node, in three steps. First every log gets an entry that makes this node the only voter. Then the
+//! groups run once, without links, and the placement is updated. Finally, all remaining users get versions above those that lost replicas
+//! may have published. Inspecting changes nothing, and an interrupted recovery can be repeated. Writes that this node never received are
+//! lost, and so are partitions that it does not hold.
 
 mod raise_versions;
 

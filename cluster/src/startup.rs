@@ -81,7 +81,7 @@ struct StartedLinks {
 /// Starts a node.
 ///
 /// # Errors
-/// [`StartError`], saying what to do.
+/// [`StartError`], which says what to do.
 pub(crate) async fn start(
     options: Options,
     observer: Arc<dyn Observer>,
@@ -346,7 +346,7 @@ pub(crate) async fn close_store(writer: &Arc<Writer>, disk: &Arc<dyn Disk>) {
     }
 }
 
-/// Makes the links to peers: those that were passed in, or streams over sockets.
+/// Creates the links to peers: those that were passed in, or streams over sockets.
 async fn start_links(
     options: &Options,
     identity: &StoredIdentity,
@@ -446,7 +446,7 @@ async fn verify_membership(
     Ok(())
 }
 
-/// Logs the reason and ends the process, because a half-working node must not continue.
+/// Logs the reason and terminates the process, because a half-working node must not continue.
 #[must_use]
 pub fn exit_process() -> OnFatal {
     Arc::new(|reason| {

@@ -26,7 +26,7 @@ struct PendingUser {
     pieces: Vec<u8>,
 }
 
-/// Takes rows, and makes items of them.
+/// Builds backup items from rows.
 pub(super) struct ItemBuilder {
     backup: u64,
     alive_until: UnixMs,
@@ -36,7 +36,7 @@ pub(super) struct ItemBuilder {
 }
 
 impl ItemBuilder {
-    /// Starts the items of a backup with this number. Sessions that are live count as live until `alive_until` at least.
+    /// Creates a builder for the backup with this number. Live sessions count as live until at least `alive_until`.
     pub(super) fn new(backup: u64, alive_until: UnixMs) -> Self {
         Self { backup, alive_until, open: None, items: Vec::new(), totals: BackupTotals::default() }
     }
@@ -51,7 +51,7 @@ impl ItemBuilder {
         (std::mem::take(&mut self.items), std::mem::take(&mut self.totals))
     }
 
-    /// Takes the next row.
+    /// Adds the next row.
     ///
     /// # Errors
     /// When the row is corrupt.
@@ -102,7 +102,7 @@ impl ItemBuilder {
         self.open = None;
     }
 
-    /// Makes an item of the current part.
+    /// Emits the current part as an item.
     fn emit_part(&mut self, last: Option<BackupRecord>) {
         let Some(open) = &mut self.open else { return };
         let next = RestorePart {
@@ -140,7 +140,7 @@ impl PendingUser {
         Ok(Self { id: parse_user_id(user)?, record: None, profile: None, part, part_bytes: 0, pieces: Vec::new() })
     }
 
-    /// Takes a piece of a long value. Returns the value once it is complete.
+    /// Adds a piece of a long value. Returns the value once it is complete.
     fn push_piece<T: bincode::Decode<()>>(&mut self, piece: &[u8]) -> io::Result<Option<T>> {
         self.pieces.extend_from_slice(piece);
         let len = envelope::sealed_len(&self.pieces).map_err(corrupt)?;

@@ -1,7 +1,7 @@
 //! Backups: the users of a cluster as a sequence of sealed items, in the same form in a file and between nodes.
 //!
-//! Each item is an envelope that is complete by itself and has a limited length. A backup that passes the check is everything that its
-//! cluster wrote into it: every item has the right checksum, every user has all parts, and the end marker has the right counts.
+//! Each item is an envelope that is complete by itself and has a limited length. A backup that passes the check contains everything that
+//! its cluster wrote into it: every item has the right checksum, every user has all parts, and the end marker has the right counts.
 
 mod item_builder;
 mod reader;
@@ -26,7 +26,7 @@ pub enum Item {
     Begin {
         /// A random number, repeated in every part of the backup.
         backup: u64,
-        /// The cluster that the backup was made of.
+        /// The cluster that the backup was taken from.
         cluster_id: String,
         /// When the backup was started, by the clock of the node that made it.
         taken_at: UnixMs,
@@ -94,7 +94,7 @@ pub enum BackupError {
     /// The end marker is missing.
     #[error("the data is truncated: the end marker is missing")]
     Truncated,
-    /// The end marker has other counts than the backup.
+    /// The counts in the end marker do not match the backup.
     #[error(
         "the end marker records {} users and {} history entries, but the backup contains {} and {}",
         marked.users, marked.history, held.users, held.history
@@ -127,7 +127,7 @@ impl Item {
         bytes.get(..len).map(|sealed| Ok((len, decode_item(sealed)?))).transpose()
     }
 
-    /// Reads the next item, and returns it with its length; `None` at the end. It takes no more memory than an item can need.
+    /// Reads the next item, and returns it with its length; `None` at the end. Memory use is limited to the size of one item.
     ///
     /// # Errors
     /// When the bytes are not a complete and intact item.

@@ -1,4 +1,4 @@
-//! Reads the users of a partition from the replica here, page by page, all at one revision.
+//! Reads the users of a partition from the local replica, page by page, all at one revision.
 
 use super::{BackupTotals, Item, item_builder::ItemBuilder};
 use crate::{
@@ -21,7 +21,7 @@ pub struct BackupPage {
     pub is_end: bool,
 }
 
-/// Why a section cannot be read to its end. Everything that was read of it is void then.
+/// Why a section cannot be read to its end. Everything that was read from it must be discarded.
 #[derive(Debug, Error)]
 pub enum ReadBackupError {
     /// The replica is gone, or was replaced.
@@ -63,7 +63,7 @@ impl Partition {
     /// `alive_until` at least.
     ///
     /// # Errors
-    /// [`NotHosted`] when no replica is kept here.
+    /// [`NotHosted`] when no replica is hosted here.
     pub fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHosted> {
         self.with_state(|state| {
             let (header, _, stream) = state.stream();

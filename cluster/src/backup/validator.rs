@@ -1,4 +1,4 @@
-//! Checks whether items form a complete backup. It takes them one after the other, from a file or from another node.
+//! Checks whether items form a complete backup. Items arrive one at a time, from a file or from another node.
 
 use super::{BackupError, BackupTotals, Item};
 use rollcall_presence::{UnixMs, UserId};
@@ -33,7 +33,7 @@ pub struct BackupValidator {
 /// The description of a complete backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ValidatedBackup {
-    /// The cluster that the backup was made of.
+    /// The cluster that the backup was taken from.
     pub cluster_id: String,
     /// When the backup was started.
     pub taken_at: UnixMs,
@@ -50,7 +50,7 @@ impl BackupValidator {
     /// Checks the next item, which is `len` bytes long.
     ///
     /// # Errors
-    /// When the item must not come here.
+    /// When the item is out of order.
     pub fn push(&mut self, len: usize, item: &Item) -> Result<(), BackupError> {
         let from = self.bytes;
         self.bytes += len as u64;

@@ -1,4 +1,4 @@
-//! Accepts the streams that peers open: does the handshake, and starts serving requests.
+//! Accepts the streams that peers open: performs the handshake, and starts serving requests.
 //!
 //! A reader never waits for a response: requests beyond the limit are rejected. Messages that need no response are delivered in the order
 //! in which they were sent, before later requests. A node without the cluster key, or that is not admitted, reaches nothing behind the
@@ -21,7 +21,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
-/// A stream from a peer that has proved itself.
+/// A stream from a peer that is authenticated.
 pub(crate) struct Accepted {
     serial: u64,
     /// The peer that opened it.
@@ -75,7 +75,7 @@ async fn accept(
     finish(incoming, cut).await;
 }
 
-/// Sends what still waits. The other side ends the stream once it has read that.
+/// Flushes the queued messages. The other side closes the stream once it has read them.
 async fn finish(mut incoming: Incoming, cut: AbortOnDrop) {
     cut.0.finish();
     let read = async { while let Ok(Some(_)) = incoming.message().await {} };
@@ -113,7 +113,7 @@ impl LinkContext {
             None => Err(HandshakeRejection::WrongKey),
         };
         let key = admitted.map_err(|reason| {
-            // If it lasts, the node that dials says so.
+            // If a transient rejection persists, the dialing node logs it.
             if !reason.is_transient() && self.is_new_rejection(&peer.name, &reason) {
                 tracing::warn!(peer = %peer.name, raft_id = peer.raft_id, "rejected a peer connection; error sent to the peer: {reason}");
             }

@@ -1,6 +1,6 @@
-//! The lanes that this node dials. It connects, does the handshake and reads the responses, and starts again when the lane ends.
+//! The lanes that this node dials. It connects, performs the handshake and reads the responses, and starts again when the lane ends.
 //!
-//! The other end of an open lane has proved itself. A rejection is logged once for each reason.
+//! The other end of an open lane is authenticated. A rejection is logged once for each reason.
 
 use super::{
     frame::{FrameKind, LaneMessage, Messages},
@@ -36,7 +36,7 @@ pub(crate) enum DialFailure {
     /// There is no connection, or it ended.
     #[error("{0}")]
     Unreachable(String),
-    /// The other side rejected, or is not the node that was meant.
+    /// The other side rejected the handshake, or is not the expected node.
     #[error("handshake rejected: {0}")]
     Rejected(HandshakeRejection),
     /// The TLS handshake failed.
@@ -57,7 +57,7 @@ pub(crate) enum DialFailure {
 /// Receives the next step of a handshake.
 ///
 /// # Errors
-/// [`DialFailure`], also when the other side rejects.
+/// [`DialFailure`], also when the other side rejects the handshake.
 pub(crate) async fn next_handshake_message(incoming: &mut Incoming) -> Result<HandshakeMessage, DialFailure> {
     let frame = incoming.message().await.map_err(|status| DialFailure::Unreachable(status.message().to_owned()))?;
     let frame = frame.ok_or_else(|| DialFailure::Unreachable("the stream closed during the handshake".into()))?;
@@ -108,7 +108,7 @@ pub(crate) async fn open(
     Err(DialFailure::Rejected(HandshakeRejection::WrongKey))
 }
 
-/// Opens a stream and does the handshake. Afterwards `outbox` is the lane to the returned peer.
+/// Opens a stream and performs the handshake. Afterwards `outbox` is the lane to the returned peer.
 ///
 /// # Errors
 /// [`DialFailure`].
@@ -216,7 +216,7 @@ impl OpenLane {
     }
 }
 
-/// Cuts the lane when it is dropped.
+/// Aborts the lane when it is dropped.
 pub(crate) struct AbortOnDrop(pub(crate) Arc<LaneOutbox>);
 
 impl Drop for AbortOnDrop {
@@ -298,7 +298,7 @@ impl UnreachableSince {
     }
 }
 
-/// A random wait between half of `wait_ms` and all of it, so that nodes do not dial each other in step.
+/// A random wait between half of `wait_ms` and all of it, so that nodes do not dial each other in lockstep.
 fn jittered(wait_ms: u64) -> Duration {
     let random = getrandom::u32().unwrap_or(u32::MAX);
     Duration::from_millis(wait_ms / 2 + wait_ms * u64::from(random) / (2 * u64::from(u32::MAX)))

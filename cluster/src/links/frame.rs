@@ -23,7 +23,7 @@ pub(crate) enum FrameKind {
     Busy = 4,
     /// A message that needs no response. These messages are numbered from 1 on each lane.
     Notification = 5,
-    /// The sender stops on purpose.
+    /// The sender is shutting down.
     Goodbye = 6,
     /// The dialer has opened the lane. Messages that were sent before it never come after this.
     Ready = 7,
@@ -103,12 +103,12 @@ impl LaneMessage {
     }
 }
 
-/// A frame does not consist of whole messages. Nothing after the damage was read.
+/// A frame contains an invalid or truncated message. Nothing after it was read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("malformed frame: it contains an invalid or truncated message")]
 pub(crate) struct Malformed;
 
-/// The messages of a frame, in order. They end at the first damage.
+/// The messages of a frame, in order. Iteration stops at the first invalid message.
 pub(crate) struct Messages(Bytes);
 
 impl Messages {

@@ -1,8 +1,7 @@
-//! The handshake of a lane. Both nodes say who they are and prove that they have the cluster key, without sending the
-//! key.
+//! The handshake of a lane. Both nodes identify themselves and prove that they have the cluster key, without sending the key.
 //!
-//! The dialer's greeting has a nonce, and the challenge in response has another one. Each side proves itself by an HMAC-SHA-256 over the
-//! whole exchange. The dialer proves first, so a node without the key learns nothing. Tests pin the bytes.
+//! The dialer's greeting has a nonce, and the challenge in response has another one. Each side authenticates with an HMAC-SHA-256 over the
+//! whole exchange. The dialer authenticates first, so a node without the key learns nothing. Tests pin the bytes.
 
 use super::{interface::Peer, limits::PROTOCOL};
 use bincode::{Decode, Encode};
@@ -34,7 +33,7 @@ pub(crate) struct Hello {
     pub(crate) lane: Lane,
     /// The cluster id, as the dialer knows it.
     pub(crate) cluster_id: String,
-    /// The node that the dialer means; `None` in a join request.
+    /// The node that the dialer expects; `None` in a join request.
     pub(crate) to: Option<NodeName>,
     /// The dialing node.
     pub(crate) from: WirePeer,
@@ -76,13 +75,13 @@ impl From<WirePeer> for Peer {
 /// Why a stream was rejected. Nothing was exchanged over it. The numbers are part of the protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Error, Encode, Decode)]
 pub(crate) enum HandshakeRejection {
-    /// The other node has another version of the protocol.
+    /// The other node uses a different link protocol version.
     #[error("the remote node uses link protocol version {theirs}, not {PROTOCOL}")]
     Protocol {
         /// Its version.
         theirs: u16,
     },
-    /// The other node has another cluster key.
+    /// The other node has a different cluster key.
     #[error("the cluster keys do not match")]
     WrongKey,
     /// The other node belongs to another cluster.
@@ -106,7 +105,7 @@ pub(crate) enum HandshakeRejection {
 }
 
 impl HandshakeRejection {
-    /// Whether this is usual while a node joins or starts again, and passes: one side has not learned it yet.
+    /// Whether this rejection is expected and temporary while a node joins or restarts: one side has not learned of the change yet.
     pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::NotAdmitted) || matches!(self, Self::WrongCluster { theirs } if theirs.is_empty())
     }
@@ -145,7 +144,7 @@ impl fmt::Debug for ClusterKey {
     }
 }
 
-/// The side that proves itself. A proof of one side is invalid for the other, so it cannot be sent back as a response.
+/// The side that authenticates. A proof of one side is invalid for the other, so it cannot be sent back as a response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Prover {
     /// The dialing node.
@@ -155,7 +154,7 @@ pub(crate) enum Prover {
 }
 
 impl ClusterKey {
-    /// Makes the key from these bytes.
+    /// Derives the key from these bytes.
     #[must_use]
     pub(crate) fn new(bytes: &[u8]) -> Self {
         let mut block = [0; 64];
@@ -182,7 +181,7 @@ impl ClusterKey {
         self.mac(prover, hello, challenge).finalize().into_bytes().into()
     }
 
-    /// Whether `proof` shows that `prover` has this key. The check takes the same time for every result.
+    /// Whether `proof` shows that `prover` has this key. The check runs in constant time.
     #[must_use]
     pub(crate) fn verify(&self, prover: Prover, hello: &Hello, challenge: &Challenge, proof: &[u8; 32]) -> bool {
         self.mac(prover, hello, challenge).verify_slice(proof).is_ok()

@@ -21,7 +21,7 @@ pub type GroupSnapshotResponse = SnapshotResponse<TypeConfig>;
 /// The vote of the leader that sends a snapshot.
 pub type LeaderVote = Vote;
 
-/// A node instance as its peers know it. The handshake of its link has proved it.
+/// A node instance as its peers know it. The link's handshake has authenticated it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Peer {
     /// Its name.
@@ -63,7 +63,7 @@ pub enum JoinFailure {
         /// The reason.
         reason: String,
     },
-    /// The node there has another cluster key.
+    /// The node there has a different cluster key.
     #[error("the node at {address} uses a different cluster key")]
     WrongKey {
         /// The address that was contacted.
@@ -132,11 +132,11 @@ pub trait PeerLink: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Says goodbye to all peers and ends all links.
+    /// Notifies all peers of the shutdown and closes all links.
     fn stop(&self) -> BoxFuture<'_, ()>;
 }
 
-/// The responses of a node to its peers.
+/// Handles the requests of a node's peers.
 pub trait PeerHandler: Send + Sync + 'static {
     /// Whether a link with this node instance is allowed: it must be a member with this Raft id, of a known or a newer generation.
     fn admits(&self, peer: &Peer) -> bool;
@@ -149,7 +149,7 @@ pub trait PeerHandler: Send + Sync + 'static {
         request: RaftRequest,
     ) -> BoxFuture<'a, Option<RaftResponse>>;
 
-    /// Takes a snapshot for a group; `None` when the group does not run here, or could not take it.
+    /// Receives a snapshot for a group; `None` when the group does not run here, or could not install it.
     fn snapshot<'a>(
         &'a self,
         from: &'a Peer,
@@ -178,14 +178,14 @@ pub trait PresenceLane: Send + Sync + 'static {
     /// Handles a request; `None` when it is malformed.
     fn on_request<'a>(&'a self, from: &'a Peer, request: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>>;
 
-    /// Takes a message that needs no response. Messages come in the order in which they were sent, and before requests that were sent
+    /// Handles a message that needs no response. Messages come in the order in which they were sent, and before requests that were sent
     /// later.
     fn on_notification(&self, from: &Peer, message: Vec<u8>);
 
     /// The link to `peer` exists, possibly again. Earlier messages of both sides may be lost.
     fn on_linked(&self, peer: &Peer);
 
-    /// The link to `peer` is lost. The peer may still live.
+    /// The link to `peer` is lost. The peer may still be alive.
     fn on_unlinked(&self, peer: &Peer);
 }
 

@@ -1,11 +1,11 @@
-//! The accepted cluster keys. Besides the current one there are others while the key is being changed on all nodes in turn, or if its file
-//! can be read in two ways.
+//! The accepted cluster keys. Besides the current one there are others while the key is being rotated, or if its file can be read in two
+//! ways.
 
 use super::handshake::ClusterKey;
 use parking_lot::RwLock;
 use std::sync::Arc;
 
-/// The accepted cluster keys, at least one. This node proves itself with the first that the other node takes.
+/// The accepted cluster keys, at least one. This node authenticates with the first one that the other node accepts.
 pub(crate) struct ClusterKeys(RwLock<Arc<[ClusterKey]>>);
 
 impl ClusterKeys {

@@ -18,8 +18,8 @@ pub(crate) const MESSAGE_MAX_BYTES: usize = FRAME_MAX_BYTES - 2 * FRAME_MERGE_BY
 pub(crate) const RAFT_QUEUE_MAX_MESSAGES: usize = 8_192;
 /// Bytes that wait on the Raft lane: eight appends of the largest size.
 pub(crate) const RAFT_QUEUE_MAX_BYTES: usize = 16 * 1_024 * 1_024;
-/// Messages that wait on the presence lane: those of one second on a busy node. With more than that the peer is too slow,
-/// and the lane is dropped. The repair afterwards sends less than what waits here.
+/// Messages that wait on the presence lane: those of one second on a busy node. With more than that the peer is too slow, and the lane is
+/// dropped. The resynchronization afterwards sends less than what waits here.
 pub(crate) const PRESENCE_QUEUE_MAX_MESSAGES: usize = 65_536;
 /// Bytes that wait on the presence lane. With more, the lane is dropped too.
 pub(crate) const PRESENCE_QUEUE_MAX_BYTES: usize = 16 * 1_024 * 1_024;
@@ -45,19 +45,20 @@ pub(crate) const BACKOFF_MIN_MS: u64 = 50;
 pub(crate) const BACKOFF_MAX_MS: u64 = 1_000;
 /// How long a peer may be unreachable before that is logged, ms: longer than an ordinary restart.
 pub(crate) const UNREACHABLE_LOG_AFTER_MS: u64 = 5_000;
-/// How long a peer that this node reaches may take to reach this node, before the log says so.
+/// How long a peer that this node reaches may take to reach this node, before a warning is logged.
 pub(crate) const ONE_WAY_MS: u64 = 10_000;
 /// How long the same failed TLS handshake is not logged again, ms. Peers retry every second.
 pub(crate) const TLS_FAILURE_LOG_INTERVAL_MS: u64 = 60_000;
-/// Different failed TLS handshakes that are logged per interval. Anyone who reaches the port can cause them, so they must not fill the disk.
+/// Different failed TLS handshakes that are logged per interval. Anyone who reaches the port can cause them, so they must not fill the
+/// disk.
 pub(crate) const TLS_FAILURES_LOGGED_MAX: usize = 20;
-/// How long saying goodbye to the peers may take at a stop, ms. It is only a courtesy.
+/// How long notifying the peers of a shutdown may take, ms. The notification is best effort.
 pub(crate) const GOODBYE_MAX_MS: u64 = 500;
 
 /// Chunks of a snapshot that are sent before the receiver has confirmed them, 128 KiB each. That is enough for a fast
 /// link, and needs little memory.
 pub(crate) const SNAPSHOT_WINDOW: usize = 4;
-/// Snapshots that are sent to one peer at once. They share its disk, which takes bulk work slowly on purpose.
+/// Snapshots that are sent to one peer at once. They share its disk, which throttles bulk work.
 pub(crate) const SNAPSHOTS_PER_PEER_MAX: usize = 2;
 /// Snapshots received at once, from all peers.
 pub(crate) const SNAPSHOTS_INCOMING_MAX: usize = 16;

@@ -43,7 +43,7 @@ pub(crate) struct LiveLane {
     pub(crate) requests: PendingRequests,
 }
 
-/// The place of the lane to a peer, filled while the lane is open.
+/// The slot for the lane to a peer, filled while the lane is open.
 #[derive(Default)]
 pub(crate) struct LaneSlot(Mutex<Option<Arc<LiveLane>>>);
 
@@ -168,7 +168,7 @@ pub(crate) struct LinkContext {
     pub(crate) tasks: Tasks,
     /// Whether the links are ending.
     pub(crate) stopping: AtomicBool,
-    /// The accepted streams that have proved themselves.
+    /// The accepted streams that are authenticated.
     pub(crate) accepted: Mutex<Vec<Accepted>>,
     /// Limits the handshakes that run at once.
     pub(crate) handshakes: Arc<Semaphore>,
@@ -180,7 +180,7 @@ pub(crate) struct LinkContext {
 }
 
 impl LinkContext {
-    /// Makes the context of a node that knows no members yet. Its tasks run on the current runtime.
+    /// Creates the context of a node that knows no members yet. Its tasks run on the current runtime.
     #[must_use]
     pub(crate) fn new(
         me: Peer,
@@ -240,7 +240,7 @@ impl LinkContext {
         self.serial.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Whether `peer` was never rejected before, or for another reason. Only then is it worth a line in the log.
+    /// Whether `peer` was never rejected before, or for another reason. Only then is the rejection logged.
     pub(crate) fn is_new_rejection(&self, peer: &NodeName, reason: &HandshakeRejection) -> bool {
         let mut rejected = self.rejected.lock();
         if rejected.len() >= MEMBERS_MAX && !rejected.contains_key(peer) {
@@ -249,13 +249,13 @@ impl LinkContext {
         rejected.insert(peer.clone(), reason.clone()).as_ref() != Some(reason)
     }
 
-    /// Forgets the last rejection of `peer`, because it was accepted. Its next rejection is logged again. One that looks for another node
-    /// at this address can be accepted and rejected in turns for a while.
+    /// Forgets the last rejection of `peer`, because it was accepted. Its next rejection is logged again. A `WrongNode` rejection is kept:
+    /// a peer that expects another node at this address may be accepted and rejected alternately for a while.
     pub(crate) fn clear_rejection(&self, peer: &NodeName) {
         self.rejected.lock().retain(|name, reason| name != peer || matches!(reason, HandshakeRejection::WrongNode(_)));
     }
 
-    /// Says goodbye to all peers. The lanes end once the other sides have read that.
+    /// Notifies all peers of the shutdown. The lanes end once the other sides have read that.
     pub(crate) fn send_goodbye(&self) {
         let goodbye = |outbox: &LaneOutbox| {
             let _ = outbox.push(LaneMessage::empty(FrameKind::Goodbye)); // a lane that is full or has ended shows its end anyway

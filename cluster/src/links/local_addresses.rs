@@ -17,7 +17,7 @@ pub fn is_local_only(address: &str) -> bool {
     ip.map_or_else(|_| is_local_name(host), |ip| ip.is_loopback() || ip.is_unspecified())
 }
 
-/// Whether a name, or an address in its short form such as `127.1`, stands for the machine itself.
+/// Whether a name, or an address in its short form such as `127.1`, refers to the machine itself.
 fn is_local_name(host: &str) -> bool {
     const NAMES: [&str; 4] = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
     let name = host.trim_end_matches('.').to_ascii_lowercase();
@@ -25,8 +25,8 @@ fn is_local_name(host: &str) -> bool {
     is_short || NAMES.contains(&name.as_str()) || name.ends_with(".localhost")
 }
 
-/// Advice about a member that cannot be reached at `address`, if the address itself is the cause. A node that listens `here` for its own
-/// machine alone has all its peers there.
+/// Advice about a member that cannot be reached at `address`, if the address itself is the cause. There is none if this node listens on a
+/// loopback address (`here`), because all its peers are then local.
 pub(crate) fn address_hint(here: SocketAddr, address: &str) -> &'static str {
     if !is_local_only(address) || here.ip().is_loopback() {
         return "";

@@ -34,7 +34,7 @@ pub struct KeepAlive {
 }
 
 impl Default for KeepAlive {
-    /// 500 ms and 1 s: a dead peer is noticed within 1.5 s, and a busy machine is not taken for a dead one.
+    /// 500 ms and 1 s: a dead peer is noticed within 1.5 s, and a busy machine is not mistaken for a dead one.
     fn default() -> Self {
         Self { interval: Duration::from_millis(500), timeout: Duration::from_secs(1) }
     }
@@ -74,7 +74,7 @@ pub enum PeersError {
         /// The reason.
         source: io::Error,
     },
-    /// The certificates don't fit together.
+    /// The certificates do not match.
     #[error("invalid peer TLS certificates: {0}")]
     Certificates(String),
 }

@@ -1,7 +1,7 @@
 //! The messages that wait to be sent on a lane: a bounded queue that an HTTP/2 stream reads.
 //!
-//! Messages that are ready at once leave in one frame. A full queue rejects, and an ended lane takes nothing. No task runs between the
-//! queue and the connection.
+//! Messages that are ready at once leave in one frame. A full queue or a closed lane rejects new messages. No task runs between the queue
+//! and the connection.
 
 use super::{
     frame::{FrameKind, LaneMessage},
@@ -27,7 +27,7 @@ pub(crate) enum OutgoingFrame {
     Messages(Vec<LaneMessage>),
 }
 
-/// Why a message was not taken.
+/// Why a message was not queued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PushError {
     /// The queue is full.
@@ -99,12 +99,12 @@ impl LaneOutbox {
         })
     }
 
-    /// Takes no more messages. Those that wait are still sent.
+    /// Accepts no more messages. Those that wait are still sent.
     pub(crate) fn finish(&self) {
         self.change(|queue| queue.closed = true);
     }
 
-    /// Takes no more messages, and drops those that wait.
+    /// Accepts no more messages, and drops those that wait.
     pub(crate) fn abort(&self) {
         self.change(|queue| {
             queue.closed = true;
@@ -115,7 +115,7 @@ impl LaneOutbox {
         self.aborted.notify_one();
     }
 
-    /// Waits until the lane is cut by either side. Only the task that reads the lane may call this.
+    /// Waits until the lane is aborted by either side. Only the task that reads the lane may call this.
     pub(crate) async fn aborted(&self) {
         self.aborted.notified().await;
     }

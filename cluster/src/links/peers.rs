@@ -72,8 +72,8 @@ impl Peers {
         self.address
     }
 
-    /// Starts serving peers. This node is `me`, and `handler` handles their requests. `on_fatal` is called if the server ends before the links
-    /// are stopped. Must be called on a tokio runtime.
+    /// Starts serving peers. This node is `me`, and `handler` handles their requests. `on_fatal` is called if the server ends before the
+    /// links are stopped. Must be called on a tokio runtime.
     #[must_use]
     pub fn serve(self, me: Peer, handler: Arc<dyn PeerHandler>, on_fatal: &OnFatal) -> Arc<dyn PeerLink> {
         let keys = ClusterKeys::new(&self.options.keys);
@@ -164,7 +164,7 @@ impl ServedLinks {
         let read = async {
             while let Ok(Some(frame)) = incoming.message().await {
                 if Messages::of(frame).flatten().any(|message| requests.complete(message)) {
-                    return std::future::pending().await; // `questions.ask` returns the response
+                    return std::future::pending().await; // `requests.request` returns the response
                 }
             }
         };
@@ -203,7 +203,7 @@ impl ServedLinks {
     }
 }
 
-/// The text of an error and of all its causes.
+/// The message of an error and of all its causes.
 fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

@@ -34,7 +34,7 @@ fn keepalive_ticks() -> Interval {
     ticks
 }
 
-/// Sends a snapshot to `member`, under the identity that its lane has proved.
+/// Sends a snapshot to `member`, under the identity that its lane has authenticated.
 ///
 /// # Errors
 /// [`LinkError`].

@@ -181,7 +181,7 @@ impl Transport {
     /// The endpoint for `dial_address`. The certificate there must be for the host of `address`.
     ///
     /// # Errors
-    /// When the address is invalid, or the certificates do not fit together.
+    /// When the address is invalid, or the certificates do not match.
     pub(crate) fn endpoint(&self, dial_address: &str, address: &str) -> Result<Endpoint, tonic::transport::Error> {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         let mut endpoint = Endpoint::from_shared(format!("{scheme}://{dial_address}"))?;
@@ -301,7 +301,7 @@ pub(crate) fn connections(
         let permit = Arc::clone(&permits).acquire_owned().await.ok()?;
         let accepted = listener.accept().await;
         if accepted.is_err() {
-            // Most likely the process has no free file descriptors. Trying again at once would only use up the processor.
+            // Most likely the process has no free file descriptors. Trying again at once would only waste CPU time.
             sleep(Duration::from_millis(BACKOFF_MIN_MS)).await;
         }
         Some(((accepted, permit), (listener, permits)))

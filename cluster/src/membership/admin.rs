@@ -1,4 +1,4 @@
-//! The requests of operators, which any node takes: drain and remove. Also a node's own leaving.
+//! Admin requests, which any node accepts: drain and remove. Also the drain of this node before it stops.
 
 use super::{
     Controller,
@@ -21,7 +21,7 @@ pub enum AdminError {
     /// No member has this name.
     #[error("no member has this name")]
     Unknown,
-    /// The node keeps the last replica of a partition, or is the only one that can hand it over.
+    /// The node holds the last replica of a partition, or is the only one that can transfer it.
     #[error("the node holds the last replica of a partition, or is the only node that can transfer it")]
     LastReplica,
     /// The placement rejects it in its current state.
@@ -30,7 +30,7 @@ pub enum AdminError {
     /// No placement leader was reached.
     #[error("this node cannot reach a placement leader")]
     NoLeader,
-    /// The request may have been taken, or may still be.
+    /// The request may have taken effect, or may still do so.
     #[error("the outcome of the request is unknown; check `rollcall status` and retry")]
     OutcomeUnknown,
 }
@@ -86,8 +86,8 @@ impl Controller {
         led.into_iter().all(|id| !self.has_successor(id))
     }
 
-    /// Whether another living member could lead the group. In a partition a learner counts too, since it gets a vote while
-    /// this node drains. In the placement group the votes stay where they are.
+    /// Whether another live member could lead the group. In a partition a learner counts too, since it gets a vote while this node drains.
+    /// In the placement group the votes stay where they are.
     fn has_successor(&self, id: PartitionId) -> bool {
         let placement = self.current_placement();
         let Some(group) = self.context.replica_set.group(id) else { return false };

@@ -1,4 +1,4 @@
-//! The bootstrap of a cluster by nodes that all start alike, with the same `cluster.join`.
+//! The bootstrap of a cluster by nodes that all start with the same `cluster.join`.
 //!
 //! The node that is listed first bootstraps the cluster, once every other listed node has reported that it has no cluster either and has
 //! the same list. Without a response it waits: a node that does not respond may belong to an existing cluster. So a first node that lost
@@ -15,7 +15,7 @@ pub(crate) fn respond_while_waiting(waiting: WaitingNode, request: &[u8]) -> Opt
     (decoded == MembershipRequest::Waiting).then(|| MembershipResponse::Waiting(waiting).sealed())
 }
 
-/// Checks which nodes in the list of `me` also wait for a cluster; `None` for those that do not say so.
+/// Checks which nodes in the list of `me` also wait for a cluster; `None` for each one that does not report that.
 pub(super) async fn find_waiting_nodes(link: &dyn PeerLink, me: &WaitingNode) -> Vec<Option<WaitingNode>> {
     let request = MembershipRequest::Waiting.sealed();
     let responses = join_all(me.join.iter().map(|address| link.join(address, request.clone()))).await;
@@ -32,7 +32,7 @@ pub(super) fn should_bootstrap(me: &WaitingNode, peer: &str, waiting: &[Option<W
     // A node may be unable to reach itself by its public address.
     let is_first = first.as_ref().is_some_and(|first| first.raft_id == me.raft_id) || me.join[0] == peer;
     let mut known = BTreeSet::from([me.raft_id]);
-    // Two addresses that lead to one node say nothing of a third node.
+    // Two addresses that lead to one node prove nothing about a third node.
     let mut is_another = |node: &Option<WaitingNode>| {
         node.as_ref().is_some_and(|node| node.join == me.join && known.insert(node.raft_id))
     };

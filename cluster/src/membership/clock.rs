@@ -1,4 +1,4 @@
-//! Checks the wall clocks of nodes by their heartbeats, and computes what the median shows.
+//! Checks the wall clocks of nodes by their heartbeats, and computes the median time.
 //!
 //! The rule, for any number of nodes: the clocks are sorted, and the median is right as long as fewer than half are wrong. An even number
 //! of clocks has two in the middle. While those two differ, it is unknown which one is right: neither corrects the time, and neither counts
@@ -41,7 +41,7 @@ fn signed_diff(a: u64, b: u64) -> i64 {
     i64::try_from(i128::from(a) - i128::from(b)).unwrap_or(i64::MAX)
 }
 
-/// The two middle ones of some clocks, each given by how far it is `ahead` of this node's. Of an odd number they are the same one.
+/// The two middle values of a set of clocks, each given by how far it is `ahead` of this node's. For an odd count they are the same.
 fn middle_pair(ahead: &mut [i64]) -> Option<(i64, i64)> {
     ahead.sort_unstable();
     Some((*ahead.get(ahead.len().checked_sub(1)? / 2)?, *ahead.get(ahead.len() / 2)?))
@@ -54,8 +54,8 @@ pub(crate) fn is_outlier(ahead_ms: i64, all: impl Iterator<Item = ClockOffset>) 
         .is_some_and(|(earlier, later)| ahead_ms.abs_diff(ahead_ms.clamp(earlier, later)) > CLOCK_SKEW_MAX_MS)
 }
 
-/// What the median clock shows; `None` unless the clocks of a majority of all `members` are known, and while the two in the middle differ.
-/// Clocks that were measured before this node's own clock was set do not count.
+/// The median time; `None` unless the clocks of a majority of all `members` are known, and while the two in the middle differ. Clocks that
+/// were measured before this node's own clock was set do not count.
 pub(crate) fn median(clocks: impl Iterator<Item = ClockOffset>, members: usize, local: LocalClocks) -> Option<u64> {
     let local_offset_ms = signed_diff(local.unix_ms, local.now_ms);
     let same = clocks.filter(|clock| clock.local_offset_ms.abs_diff(local_offset_ms) <= JUMP_MS);

@@ -97,7 +97,8 @@ impl Controller {
         }
     }
 
-    /// Ends the process if the cluster has admitted a duplicate instead. Sends nothing while the cluster is in contact with this node.
+    /// Terminates the process if the cluster has admitted a duplicate instead. Sends nothing while the cluster is in contact with this
+    /// node.
     pub(super) async fn watch_for_duplicates(self: Arc<Self>) {
         let interval = Duration::from_millis(DUPLICATE_CHECK_MS);
         while !self.is_removed() {
@@ -119,7 +120,7 @@ impl Controller {
         }
     }
 
-    /// Ends the process, and returns true, if this node has a new address and another process runs as this node at the previous one.
+    /// Terminates the process, and returns true, if this node has a new address and another process runs as this node at the previous one.
     /// That process cannot find this one while the members are down.
     pub(super) async fn exit_if_previous_address_is_in_use(&self, placement: &Placement) -> bool {
         let previous = placement.members.get(self.me()).map(|member| member.peer.as_str());
@@ -127,7 +128,7 @@ impl Controller {
         self.exit_if_duplicate(placement, |address, other| address == previous && other.nonce != self.nonce).await
     }
 
-    /// Ends the process, and returns true, if there is a duplicate for which `wins` holds.
+    /// Terminates the process, and returns true, if there is a duplicate for which `wins` holds.
     async fn exit_if_duplicate(&self, placement: &Placement, wins: impl Fn(&str, &ProcessIdentity) -> bool) -> bool {
         let base = &self.context;
         let search = DuplicateSearch {

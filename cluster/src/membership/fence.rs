@@ -1,9 +1,9 @@
 //! Decides which placement the leader of a group may act on: none that is older than its leadership.
 //!
 //! An earlier leader of the group may have applied a later change already, which this node has not seen. So this node waits for the
-//! response to the first heartbeat that it has sent as leader of the group. That response says which epoch is needed. Later responses do
-//! not raise it, so a node that applies the placement more slowly than it changes still gets there. The fence is pure: time comes in from
-//! outside.
+//! response to the first heartbeat that it has sent as leader of the group. That response specifies which epoch is needed. Later responses
+//! do not raise it, so a node that applies the placement more slowly than it changes still gets there. The fence is pure: the caller
+//! supplies the time.
 
 use super::quorum_contact::Confirmed;
 use rollcall_presence::PartitionId;

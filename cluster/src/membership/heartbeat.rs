@@ -101,7 +101,7 @@ impl Controller {
         });
     }
 
-    /// Waits until the placement here is as new as this call, as its leader confirms; `false` when that took longer than `max_wait`.
+    /// Waits until the local placement is as new as this call, as its leader confirms; `false` when that took longer than `max_wait`.
     pub(crate) async fn catch_up(&self, max_wait: Duration) -> bool {
         let (sent_at, mut confirmed, mut placement) = (Instant::now(), self.confirmed.subscribe(), self.placement());
         self.heartbeat_now.notify_one();
@@ -113,7 +113,7 @@ impl Controller {
         timeout(max_wait, caught_up).await.is_ok_and(|caught_up| caught_up.is_some())
     }
 
-    /// Ends the confirmed state once the last confirmation is too old.
+    /// Clears the confirmed state once the last confirmation is too old.
     fn expire_confirmation(&self) {
         let now = *self.quorum_contact.borrow();
         let is_fresh = now.last_confirmed.is_some_and(|at| at.elapsed() < Duration::from_millis(QUORUM_CONTACT_MS));

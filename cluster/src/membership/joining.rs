@@ -1,4 +1,4 @@
-//! The join of a node that has no cluster yet.
+//! Joins a node that has no cluster yet.
 //!
 //! Such a node runs its links, but no groups. A node that is rejected has changed nothing anywhere, and its error says what to do. A node
 //! that is admitted twice, because the first response was lost, is one member. If all nodes start with the same settings, there is no
@@ -69,7 +69,7 @@ impl JoinResults {
 /// Retries until the node is admitted, is rejected or must bootstrap the cluster, or `max_wait` elapses.
 ///
 /// # Errors
-/// [`StartError`], saying what to do.
+/// [`StartError`], which says what to do.
 pub(crate) async fn join(
     link: &dyn PeerLink,
     params: &JoinParams<'_>,
@@ -149,7 +149,7 @@ async fn should_bootstrap_now(link: &dyn PeerLink, params: &JoinParams<'_>, said
 }
 
 /// Checks in parallel whether the configured addresses belong to this node's cluster, for up to `max_wait`. A response from another cluster
-/// ends the start. Missing responses do not matter, since the whole cluster may be starting.
+/// aborts startup. Missing responses do not matter, since the whole cluster may be starting.
 ///
 /// # Errors
 /// `WrongCluster` and `WrongKey`; nothing was changed anywhere.

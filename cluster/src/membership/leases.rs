@@ -1,8 +1,7 @@
-//! The leases of all members at the placement leader: which members live, and what to declare from that.
+//! The leases of all members at the placement leader: which members are alive, and which to declare up or dead.
 //!
-//! Time comes in from outside, as ms of any clock that never goes back. A node is declared dead only after a full lease of silence. The
-//! lease counts from when this leader first knew of the node instance, and only while this leader was awake all the time. Broken links
-//! do not count.
+//! The caller supplies the time, in ms of any monotonic clock. A node is declared dead only after a full lease of silence. The lease counts
+//! from when this leader first knew of the node instance, and only while this leader was awake all the time. Broken links do not count.
 
 use super::{clock, message::Heartbeat};
 use crate::limits::{AWAKE_MAX_MS, CLOCKS_MIN, LEASE_MS};
@@ -141,7 +140,7 @@ impl LeaseTable {
         self.live(placement, now_ms).into_iter().filter(|name| !is_off(name)).collect()
     }
 
-    /// Whether the clocks of all living members have a verdict.
+    /// Whether the clocks of all live members have a verdict.
     #[must_use]
     pub(crate) fn has_clock_verdicts(&self, placement: &Placement, now_ms: u64) -> bool {
         let mut live = placement.members.iter().filter(|(name, member)| self.is_live(name, member, now_ms));
@@ -199,8 +198,8 @@ impl LeaseTable {
         due.min()
     }
 
-    /// What the median clock shows while this node's shows `unix_ms`; `None` unless the clocks of a majority of the members are known. A
-    /// member that is down does not count, unless its heartbeats have resumed.
+    /// The median time when this node's clock shows `unix_ms`; `None` unless the clocks of a majority of the members are known. A member
+    /// that is down does not count, unless its heartbeats have resumed.
     #[must_use]
     pub(crate) fn median_unix_ms(&self, placement: &Placement, now_ms: u64, unix_ms: u64) -> Option<u64> {
         let there =

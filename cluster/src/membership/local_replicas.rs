@@ -1,6 +1,6 @@
-//! Makes the replicas of this node follow the placement: opens those that it gives to this node, and drops the others.
+//! Reconciles the replicas of this node with the placement: opens those that it assigns to this node, and drops the others.
 //!
-//! The placement here may be outdated, and the latest one may give the replica back to this node. So a replica is first closed to peers.
+//! The local placement may be outdated, and the latest one may assign the replica back to this node. So a replica is first closed to peers.
 //! Then a quorum has to confirm the placement. The replica is dropped only if the confirmed placement does not name this node either. This
 //! way no group ever counts on a dropped replica: a leader that adds this node again does so after the confirmation, and has had no
 //! response from the replica since it was closed.

@@ -1,7 +1,7 @@
 //! The control requests that nodes send each other about cluster membership, and their responses.
 //!
-//! They are sealed in an envelope like everything stored. The order of the variants gives their tags, and golden bytes pin them. Bytes
-//! that do not open are ignored, and cost no more than their length.
+//! They are sealed in an envelope like everything stored. The order of the variants gives their tags, and golden bytes pin them. Invalid
+//! messages are ignored, and cost no more than their length.
 
 use crate::{
     repair::report::SurvivorReport,
@@ -32,13 +32,13 @@ pub(crate) struct HeartbeatResponse {
     pub term: u64,
     /// The epoch of its placement.
     pub epoch: u64,
-    /// What the median clock of a majority shows now, ms since the epoch; 0 while the leader does not know that.
+    /// The median time of the clocks of a majority, ms since the epoch; 0 while the leader does not know that.
     pub median_unix_ms: u64,
 }
 
 impl HeartbeatResponse {
-    /// What the median clock shows, if that is known. Under an older protocol version the leader may run an older release, which responds
-    /// without a majority of the clocks, and uses measurements from before its own clock was set.
+    /// The median time, if known. Under an older protocol version the leader may run an older release, which responds without a majority of
+    /// the clocks, and uses measurements from before its own clock was set.
     pub(crate) fn median_time(self, protocol: u16) -> Option<UnixMs> {
         Some(self.median_unix_ms).filter(|shown| *shown > 0 && protocol >= PROTOCOL_WITH_CORRECTION)
     }
@@ -127,7 +127,7 @@ pub(crate) struct WaitingNode {
     pub join: Vec<String>,
 }
 
-/// A member, as a node needs to know it that does not have the placement yet.
+/// What a node without the placement needs to know about a member.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct MemberInfo {
     /// Its name.
@@ -147,7 +147,7 @@ pub(crate) struct JoinAccepted {
     pub cluster_id: String,
     /// How many partitions it has.
     pub partitions: u16,
-    /// Replicas wanted.
+    /// The replication factor.
     pub replication: u8,
     /// Its members, including the newcomer.
     pub members: Vec<MemberInfo>,
@@ -161,7 +161,7 @@ pub(crate) enum JoinRejection {
         /// The responding node's cluster.
         ours: String,
     },
-    /// Its settings have another number of partitions.
+    /// It is configured with a different number of partitions.
     Partitions {
         /// The cluster's number of partitions.
         ours: u16,
@@ -183,7 +183,7 @@ pub(crate) enum JoinRejection {
 const PROTOCOL_WITH_UNADVERTISED: u16 = 4;
 
 impl JoinRejection {
-    /// Says that `newcomer` and the node `name` at `peer` could not reach each other, in a form that the newcomer's version can read.
+    /// Reports that `newcomer` and the node `name` at `peer` could not reach each other, in a form that the newcomer's version can read.
     pub(crate) fn unadvertised(newcomer: &JoiningNode, name: NodeName, peer: String) -> Self {
         if newcomer.protocol_version < PROTOCOL_WITH_UNADVERTISED {
             let reason = format!("{peer}, which no other machine can reach: set peer.advertise on {name}");

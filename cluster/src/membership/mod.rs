@@ -1,8 +1,8 @@
-//! The cluster's control plane: its members, which of them are alive, which replicas each one keeps, and the steps that get there.
+//! The cluster's control plane: its members, which of them are alive, which replicas each one hosts, and the steps towards that state.
 //!
-//! It acts on committed state only: the placement says what should be, and a group's own membership says how far it is. So a
-//! crash at any step loses nothing. The number of timers does not grow with the number of partitions. It relies on [`ReplicaSet`]
-//! for replicas and on the links for peers.
+//! It acts on committed state only: the placement is the desired state, and a group's own membership is the observed state. So a crash at
+//! any step loses nothing. The number of timers does not grow with the number of partitions. It relies on [`ReplicaSet`] for replicas and
+//! on the links for peers.
 
 mod admin;
 mod bootstrap;
@@ -73,7 +73,7 @@ pub(crate) struct ControllerContext {
     pub(crate) cluster_id: String,
     /// How many partitions it has.
     pub(crate) partitions: u16,
-    /// Wanted replicas, if this node bootstraps the cluster.
+    /// The replication factor, if this node bootstraps the cluster.
     pub(crate) replication: u8,
     /// Whether this node bootstraps the cluster.
     pub(crate) bootstraps: bool,
@@ -99,7 +99,7 @@ pub(crate) struct Controller {
     /// Distinguishes this process from one that runs a copy of the same data directory.
     nonce: u64,
     leases: Mutex<LeaseTable>,
-    /// Wakes the placement leader: a node's heartbeats have resumed, or has started or stopped leading partitions.
+    /// Wakes the placement leader: a node has resumed its heartbeats, or has started or stopped leading partitions.
     lease_changed: Notify,
     /// Makes the next heartbeat go out at once.
     heartbeat_now: Notify,
@@ -148,7 +148,7 @@ impl Controller {
         control
     }
 
-    /// Ends the background tasks.
+    /// Stops the background tasks.
     pub(crate) fn stop(&self) {
         for task in std::mem::take(&mut *self.tasks.lock()) {
             task.abort();

@@ -1,8 +1,8 @@
 //! Computes the next step of a group towards the replicas that it should have, from its desired and its observed state.
 //!
-//! It keeps no memory: a step that was lost, done twice or interrupted by a crash is found again from the group's own membership. While the
-//! desired nodes live, the steps end there. New voters catch up before they vote, and a leader transfers leadership before it loses its
-//! vote.
+//! It is stateless: a step that was lost, done twice or interrupted by a crash is found again from the group's own membership. While the
+//! desired nodes are alive, the steps converge on the desired state. New voters catch up before they vote, and a leader transfers
+//! leadership before it loses its vote.
 
 use crate::limits::RAFT_LAG_ENTRIES;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,15 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct DesiredGroup {
     /// This node.
     pub me: u64,
-    /// The wanted voters.
+    /// The desired voters.
     pub voters: BTreeSet<u64>,
-    /// The wanted learners.
+    /// The desired learners.
     pub learners: BTreeSet<u64>,
-    /// The wanted replicas that existed before. They are not waited for.
+    /// The desired replicas that existed before. They are not waited for.
     pub existing: BTreeSet<u64>,
     /// Whether the replicas should change. If not, only the leader matters.
     pub changing: bool,
-    /// The voter that should lead, if it lives.
+    /// The voter that should lead, if it is alive.
     pub leader: Option<u64>,
 }
 

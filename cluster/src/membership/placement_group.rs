@@ -1,5 +1,4 @@
-//! The placement group: the one small Raft group that commits the members of the cluster and the replicas that each one
-//! keeps.
+//! The placement group: the one small Raft group that commits the members of the cluster and the replicas that each one hosts.
 //!
 //! It is a group like the others, in the same store, with a number that no partition has. The placement that it shows is
 //! committed, and as applied on this node: it may lag, but never goes back while the process lives.
@@ -20,7 +19,7 @@ use tokio::sync::Semaphore;
 /// The placement group as it runs here.
 pub(crate) struct PlacementGroup {
     replica: Arc<Replica>,
-    /// Shared by all values of this type, since each is made for a few calls only.
+    /// Shared by all values of this type, since each is created for a few calls only.
     admission: Arc<Semaphore>,
 }
 

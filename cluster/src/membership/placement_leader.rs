@@ -81,7 +81,7 @@ impl Controller {
         leases.verdicts(placement, now_ms, self.context.replace_after_ms)
     }
 
-    /// Does one round of the leader's work. Returns when the next round is due if nothing happens before.
+    /// Does one iteration of the leader's work. Returns the time at which the next one is due if nothing happens before.
     async fn lead_once(&self, term: u64, mut placement: Arc<Placement>) -> Duration {
         if !placement.is_bootstrapped() {
             return Duration::from_millis(SWEEP_MS);
@@ -100,13 +100,13 @@ impl Controller {
             let (live, trusted) = (leases.live(&placement, now_ms), leases.trusted(&placement, now_ms));
             let view = ObservedNodes { live: &live, trusted: &trusted, leading: &leases.leading(&placement) };
             let moves = plan_moves(&placement, view);
-            // Until the clocks are known, a living leader keeps its partitions: they might go to a node whose clock is wrong.
+            // Until the clocks are known, a live leader keeps its partitions: they might go to a node whose clock is wrong.
             (moves, if leases.has_clock_verdicts(&placement, now_ms) { BTreeSet::new() } else { live })
         };
         let mut is_held_back = false;
         for step in moves {
             let waits = match &step {
-                // A forgotten node ends its groups, and the placement group could not continue without its vote.
+                // A forgotten node stops its groups, and the placement group could not continue without its vote.
                 Move::Forget { name } => self.votes_on_placement(&placement, name),
                 Move::Lead { partition, .. } => {
                     let leader = placement.assignment(*partition).and_then(|at| at.leader.as_ref());
@@ -142,8 +142,8 @@ impl Controller {
         known.iter().any(|config| config.voter_ids().any(|voter| voter == member.raft_id))
     }
 
-    /// Commits `command`, unless a try on a copy shows that it would be rejected or change nothing. `false` when the leader should commit
-    /// nothing more for now.
+    /// Commits `command`, unless a dry run on a copy shows that it would be rejected or change nothing. `false` when the leader should
+    /// commit nothing more for now.
     async fn commit_if_it_changes(&self, placement: &mut Arc<Placement>, command: PlacementCommand) -> bool {
         let mut copy = Placement::clone(placement);
         match apply_placement(&mut copy, &command) {
@@ -161,7 +161,7 @@ impl Controller {
                 tracing::debug!(?command, epoch = placement.epoch, "placement changed");
                 true
             }
-            // Its successor does it. Until there is one, this comes repeatedly.
+            // The next leader commits it. Until there is one, this happens repeatedly.
             MembershipResponse::NotLeader { .. } => {
                 tracing::debug!(
                     ?command,

@@ -1,14 +1,14 @@
 //! The placement as applied on this node, for all tasks that follow it, and how often it declared this node instance dead.
 //!
-//! A node that was declared dead is declared up again as soon as its next heartbeat arrives, so a task that only looks now and then may
-//! never see it down. The count rises before the placement that records the death is shown.
+//! A node that was declared dead is declared up again as soon as its next heartbeat arrives, so a task that only polls occasionally may
+//! never see it down. The count rises before the placement that records the death is published.
 
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, Placement};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// The placement here. All clones share it.
+/// The local placement. All clones share it.
 #[derive(Clone)]
 pub(crate) struct PlacementWatch {
     sender: watch::Sender<Arc<Placement>>,
@@ -17,7 +17,7 @@ pub(crate) struct PlacementWatch {
 }
 
 impl PlacementWatch {
-    /// The board of the node `name` in its start `generation`, without a placement yet.
+    /// Creates the watch for the node `name` in the incarnation `generation`, without a placement yet.
     pub(crate) fn new(name: NodeName, generation: u64) -> Self {
         let sender = watch::Sender::new(Arc::new(Placement::default()));
         Self { sender, me: Arc::new((name, generation)), death_count: Arc::default() }
@@ -38,7 +38,7 @@ impl PlacementWatch {
         placement.members.get(name).is_some_and(|member| member.generation == *generation && member.is_down())
     }
 
-    /// Shows `placement`, unless a newer one is known. A replica that is rebuilt applies old entries again.
+    /// Publishes `placement`, unless a newer one is known. A replica that is rebuilt applies old entries again.
     pub(crate) fn publish(&self, placement: Arc<Placement>) {
         self.sender.send_if_modified(|known| {
             if placement.epoch <= known.epoch {

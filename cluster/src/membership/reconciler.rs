@@ -259,7 +259,7 @@ impl Controller {
             Ok(MembershipResponse::Done(Ok(_))) => {}
             response => tracing::debug!(partition = %id, ?response, "failed to report a completed membership change"),
         }
-        // Whether the report was taken or not, the placement as applied here will show it soon.
+        // Whether the report was accepted or not, the placement as applied here will show it soon.
         false
     }
 

@@ -19,7 +19,7 @@ fn offered_protocol(placement: &Placement, newest: u16) -> u16 {
     if placement.members.len() > 1 { newest.min(placement.protocol_version.saturating_add(1)) } else { newest }
 }
 
-/// What came of announcing this start.
+/// The outcome of announcing this incarnation.
 enum AnnounceOutcome {
     /// A member knows this node's address.
     Accepted,
@@ -30,7 +30,7 @@ enum AnnounceOutcome {
 }
 
 impl Controller {
-    /// Registers this start, and keeps it registered until the node is removed.
+    /// Registers this incarnation, and keeps it registered until the node is removed.
     pub(crate) async fn register(self: Arc<Self>) {
         let mut placement = self.placement();
         let mut pause_ms = JOIN_BACKOFF_MS.0;
@@ -52,7 +52,7 @@ impl Controller {
             } else {
                 pause_ms = JOIN_BACKOFF_MS.0;
                 self.register_zone(&now).await;
-                // The start is known. Check again when the placement changes, or when no placement leader responds for too long.
+                // The incarnation is registered. Check again when the placement changes, or when no placement leader responds for too long.
                 let _ = timeout(Duration::from_millis(REDISCOVER_AFTER_MS / 2), placement.changed()).await;
                 if self.quorum_contact.borrow().confirmed && !self.is_behind() {
                     last_contact = Instant::now();
@@ -64,7 +64,7 @@ impl Controller {
         }
     }
 
-    /// Has the placement record the zone of this node, if it has another one. Older nodes know of no zones.
+    /// Records this node's zone in the placement, if it differs. Older nodes do not support zones.
     async fn register_zone(&self, placement: &Placement) {
         let zone = self.context.zone.clone();
         if placement.protocol_version < PROTOCOL_WITH_ZONES || placement.zones.get(self.me()) == zone.as_ref() {
@@ -77,8 +77,8 @@ impl Controller {
         }
     }
 
-    /// Whether the placement here is older than the one by which this node was last confirmed. That lasts if the placement leader
-    /// joined while this node was cut off: the two do not link until a third node introduces them.
+    /// Whether the local placement is older than the one by which this node was last confirmed. That lasts if the placement leader joined
+    /// while this node was cut off: the two do not link until a third node introduces them.
     pub(crate) fn is_behind(&self) -> bool {
         let epoch = self.current_placement().epoch;
         self.confirmed.borrow().is_some_and(|confirmed| confirmed.epoch > epoch)
@@ -106,7 +106,7 @@ impl Controller {
         }
     }
 
-    /// Announces this start.
+    /// Announces this incarnation.
     async fn announce(&self, by_address: bool) -> AnnounceOutcome {
         let protocol = offered_protocol(&self.current_placement(), self.context.this_node.protocol_version);
         let request = MembershipRequest::Announce {
@@ -152,7 +152,7 @@ impl Controller {
     /// Sends the request to all known addresses in parallel. Any member passes the request on to the placement leader. If there is none, it
     /// records this node's new address.
     async fn request_by_address(&self, request: &MembershipRequest) -> Option<MembershipResponse> {
-        // Members that have moved count with their new addresses. The placement here learns of those only once this node is reached.
+        // Members that have moved count with their new addresses. The local placement learns of those only once this node is reached.
         let members = self.context.handler.members(&self.current_placement());
         let known = members.iter().filter(|member| member.name != *self.me()).map(|member| member.peer.as_str());
         let addresses: BTreeSet<&str> = known.chain(self.context.join.iter().map(String::as_str)).collect();

@@ -34,7 +34,7 @@ impl Controller {
         Some(self.handle_as_leader(Some(from), request).await.sealed())
     }
 
-    /// Passes a heartbeat on to the placement leader. A heartbeat that was passed on already goes no further.
+    /// Forwards a heartbeat to the placement leader. A heartbeat that was already forwarded is not forwarded again.
     async fn forward(&self, request: &MembershipRequest) -> MembershipResponse {
         let Some(leader) = self.placement_leader().filter(|leader| leader != self.me()) else {
             return MembershipResponse::NotLeader { leader: None };
@@ -180,7 +180,7 @@ impl Controller {
             placement.members.get(&newcomer.name).is_some_and(|member| member.raft_id == newcomer.raft_id)
         };
         if !is_known(&placement) {
-            // A node that gets this rejection ends permanently. So a leader that others may have replaced already must not give it.
+            // A node that gets this rejection stops permanently, so a leader that may have been deposed must not send it.
             if !self.is_confirmed().await {
                 return MembershipResponse::NotLeader { leader: None };
             }

@@ -1,8 +1,8 @@
 //! Finds out whether the new replicas of a group vote yet.
 //!
-//! A replica that begins with nothing is on [probation](crate::replicas::probation), and does not vote. If a group counted on its vote and
-//! lost its leader at that moment, it could be left without a leader permanently. The leader cannot tell from its log whether a probation
-//! is over, so it sends a probe: a replica on probation does not respond to vote requests.
+//! A replica that starts empty is on [probation](crate::replicas::probation), and does not vote. If a group counted on its vote and lost
+//! its leader at that moment, it could be left without a leader permanently. The leader cannot tell from its log whether a probation is
+//! over, so it sends a probe: a replica on probation does not respond to vote requests.
 
 use super::Controller;
 use crate::{limits::VOTE_PROBE_TIMEOUT_MS, raft::link::RaftRequest, replicas::proposer::Group};
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 impl Controller {
-    /// Whether all of `newcomers`, given by name and Raft id, vote in the group that this node leads. Changes nothing at them.
+    /// Whether all of `newcomers`, given by name and Raft id, vote in the group that this node leads. Does not change their state.
     pub(crate) async fn all_vote(&self, id: PartitionId, group: &Group, newcomers: &[(NodeName, u64)]) -> bool {
         let probes = newcomers.iter().map(|(name, raft_id)| async move {
             // The request repeats the vote that this node has already. It changes nothing; only whether a response comes matters.

@@ -1,7 +1,7 @@
 //! Decides when a log must be purged because a user was deleted in it, and up to which entry.
 //!
-//! It relies on learning of each deletion as it is applied, and of each purge. No deletion is forgotten before the log is purged
-//! past it. However many deletions there are, a log is erased at most once in each period. Time comes in from outside.
+//! It relies on learning of each deletion as it is applied, and of each purge. No deletion is forgotten before the log is purged past it.
+//! However many deletions there are, a log is erased at most once in each period. The caller supplies the time.
 
 use super::types::{Proposal, RaftEntry};
 use openraft::EntryPayload;
@@ -30,7 +30,7 @@ pub(crate) struct Erasure {
 }
 
 impl Erasure {
-    /// The work that a start found: the log holds a deletion at `newest`, of unknown age.
+    /// The state at startup: the log holds a deletion of unknown age at `newest`, if any.
     #[must_use]
     pub(crate) fn found(newest: Option<u64>) -> Self {
         Self { begun: None, waiting: newest.map(|index| (None, index)) }

@@ -1,6 +1,6 @@
-//! Receives a snapshot: writes its rows under a new prefix, which is not read yet, and checks their sum.
+//! Receives a snapshot: writes its rows under a new prefix, which is not read yet, and verifies their digest.
 //!
-//! This happens before openraft learns of the snapshot, because openraft treats an install that is interrupted as a broken store, and ends
+//! This happens before openraft learns of the snapshot, because openraft treats an install that is interrupted as a broken store, and stops
 //! the group. A staged snapshot is complete and durable, so installing it is only a switch.
 
 use crate::{

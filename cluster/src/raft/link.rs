@@ -28,7 +28,7 @@ use openraft::{
 use rollcall_presence::{NodeName, PartitionId};
 use std::{future::Future, sync::Arc, time::Duration};
 
-/// How many heartbeat intervals an append may take. That is at most the shortest election timeout, by a rule of the settings.
+/// How many heartbeat intervals an append may take. That is at most the shortest election timeout, as the settings are validated to ensure.
 /// openraft's own limit is three quarters of one interval, with which a follower on a slower link or disk could never catch up.
 const APPEND_HEARTBEATS: u32 = 3;
 
@@ -39,7 +39,7 @@ pub enum RaftRequest {
     Append(AppendEntriesRequest<TypeConfig>),
     /// Vote for the sender.
     Vote(VoteRequest<TypeConfig>),
-    /// Say whether you would vote for the sender.
+    /// A pre-vote: would the receiver vote for the sender?.
     PreVote(VoteRequest<TypeConfig>),
     /// Take over the leadership.
     TransferLeader(TransferLeaderRequest<TypeConfig>),
@@ -64,7 +64,7 @@ pub enum RaftResponse {
 /// The results of a stream of appends.
 type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-/// Makes a group's links to its members.
+/// Creates a group's links to its members.
 pub(crate) struct GroupNetwork {
     partition: PartitionId,
     link: Arc<dyn PeerLink>,
@@ -107,7 +107,7 @@ fn unreachable(text: impl std::fmt::Display) -> Unreachable<TypeConfig> {
 }
 
 impl MemberLink {
-    /// Makes sure that the peer is the member that is meant. A node that was wiped and came back under its name must not respond for its
+    /// Makes sure that the peer is the expected member. A node that was wiped and came back under its name must not respond for its
     /// predecessor.
     fn check(&self) -> Result<(), Unreachable<TypeConfig>> {
         match self.link.reaches(&self.peer, self.raft_id) {

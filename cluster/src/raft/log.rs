@@ -75,7 +75,7 @@ impl LogBounds {
     }
 }
 
-/// The ends of a log and its latest entries, shared by the tasks that write, read and apply.
+/// The first and last index of a log and its latest entries, shared by the tasks that write, read and apply.
 pub(crate) struct SharedLog {
     partition: PartitionId,
     disk: Arc<dyn Disk>,
@@ -86,7 +86,7 @@ pub(crate) struct SharedLog {
 }
 
 impl SharedLog {
-    /// The log of `partition` on `disk`. `ledger` describes it, and `extent` is what a start found in it.
+    /// The log of `partition` on `disk`. `ledger` describes it, and `extent` is what the startup check found in it.
     #[must_use]
     pub(crate) fn new(
         partition: PartitionId,

@@ -62,7 +62,7 @@ pub(crate) struct StateMachine {
 pub(crate) enum ApplyReceiver {
     /// For a partition: the layer above.
     Observer(Arc<dyn Observer>),
-    /// For the placement group: the board that shows the placement.
+    /// For the placement group: the watch that publishes the placement.
     Placement(PlacementWatch),
 }
 
@@ -77,8 +77,8 @@ impl ApplyReceiver {
 }
 
 impl StateMachine {
-    /// Makes the state machine that applies to `state` and reports to `receiver`. The placement board gets the placement
-    /// as applied so far at once.
+    /// Creates the state machine that applies to `state` and reports to `receiver`. The placement watch immediately gets the placement as
+    /// applied so far.
     ///
     /// # Errors
     /// When the placement cannot be read.

@@ -107,7 +107,7 @@ impl<T> Receiver<T> {
 
     async fn next_change(&mut self) -> Result<(), RecvError> {
         loop {
-            // In this order, no change is missed: neither one after the look, nor the last one before the end.
+            // In this order, no change is missed: neither one after the check, nor the last one before the end.
             let notified = self.channel.changed.notified();
             let has_ended = self.channel.senders.load(SeqCst) == 0;
             let version = self.channel.version.load(SeqCst);

@@ -52,13 +52,13 @@ pub enum RepairError {
     /// No member has this name.
     #[error("no member is named {0}; `rollcall status` lists the members")]
     Unknown(NodeName),
-    /// A node that is said to be lost is running.
+    /// A node that is listed as lost is running.
     #[error(
         "{lost} is still responding (seen by {witness}), so it is not lost; use `rollcall remove {lost}`, or stop \
          it permanently first"
     )]
     StillResponding {
-        /// The node that is said to be lost.
+        /// The node that is listed as lost.
         lost: NodeName,
         /// The survivor that reaches it.
         witness: NodeName,

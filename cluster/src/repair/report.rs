@@ -1,4 +1,4 @@
-//! What a survivor reports about its replicas during a repair. Making a report changes nothing.
+//! What a survivor reports about its replicas during a repair. Creating a report changes nothing.
 
 use crate::{raft::wire::StoredLogId, replicas::replica::Replica};
 use bincode::{Decode, Encode};

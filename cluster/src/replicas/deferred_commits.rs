@@ -25,7 +25,8 @@ struct LastCommit {
 }
 
 impl DeferredCommits {
-    /// Makes `append` repeat what its leader said a moment ago, if it brings entries. That is still true, and only less than is known.
+    /// If `append` has entries, replaces its commit index with the one that its leader sent a moment ago. That index is still committed, so
+    /// this is safe.
     pub(super) fn defer(&self, append: &mut AppendEntriesRequest<TypeConfig>) {
         let (mut last, now) = (self.0.lock(), Instant::now());
         match last.as_ref().filter(|previous| previous.by == append.vote) {

@@ -1,4 +1,4 @@
-//! Succeeds a leader whose node is gone, sooner than openraft would.
+//! Replaces a leader whose node is gone, sooner than openraft would.
 //!
 //! openraft lets the leader's lease run out, and then waits for a random time, so that replicas do not start an election together. Once the
 //! link to the leader's node was lost, replicas take turns instead of that second wait. A pre-vote comes first, which no voter grants while
@@ -23,7 +23,7 @@ pub(super) fn campaign_if_due(replica: &Replica, link: &dyn PeerLink, lease: Dur
     }
 }
 
-/// The place of `replica` among those that can succeed a leader whose node is gone, and their number.
+/// The rank of `replica` among those that can succeed a leader whose node is gone, and their number.
 fn rank(replica: &Replica, link: &dyn PeerLink) -> Option<(usize, usize)> {
     let metrics = replica.group().metrics();
     let metrics = metrics.borrow_watched();
@@ -41,7 +41,7 @@ fn rank(replica: &Replica, link: &dyn PeerLink) -> Option<(usize, usize)> {
 }
 
 /// Whether candidate number `rank` starts an election, `over` after the lease ran out. Only the first half of a turn counts, and a little
-/// more because looks come late: so the pre-votes of two candidates never meet.
+/// more because checks can run late. That way the pre-votes of two candidates never overlap.
 fn is_turn(over: Duration, turn: Duration, rank: usize, candidates: usize) -> bool {
     let (over, turn) = (over.as_millis(), turn.as_millis().max(1));
     over / turn % candidates.max(1) as u128 == rank as u128 && over % turn < (turn * 5).div_ceil(8)

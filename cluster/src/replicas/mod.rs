@@ -1,4 +1,4 @@
-//! The replicas that this node keeps: opening, leading, proposing, reading and dropping.
+//! The replicas that this node hosts: opening, leading, proposing, reading and dropping.
 
 pub(crate) mod clock_jumps;
 mod deferred_commits;

@@ -11,7 +11,7 @@ use crate::{
 use rollcall_presence::PartitionId;
 use std::collections::BTreeMap;
 
-/// What a start found on disk of each group.
+/// What the startup check found on disk for each group.
 #[derive(Default)]
 pub(crate) struct StoredGroups {
     pub(crate) states: BTreeMap<PartitionId, StateHeader>,
@@ -22,7 +22,7 @@ pub(crate) struct StoredGroups {
 }
 
 impl StoredGroups {
-    /// Takes what was found of one group. Of a group that is new here that is only the vote of an earlier replica.
+    /// Takes the stored data of one group. For a group that is new here, that is only the vote of an earlier replica.
     pub(crate) fn take(&mut self, id: PartitionId) -> OnDisk {
         let mut log = self.logs.remove(&id).unwrap_or_default();
         log.vote = log.vote.or(self.last_votes.get(&id).copied());

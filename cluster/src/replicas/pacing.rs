@@ -1,10 +1,11 @@
-//! Paces the groups of this node: sends the heartbeats of those that it leads, and lets the others tick only while they may need an election.
+//! Paces the groups of this node: sends the heartbeats of those that it leads, and lets the others tick only while they may need an
+//! election.
 //!
-//! openraft ticks every group 25 times a second, and nearly all of these ticks find nothing to do. Here one task looks at all groups ten
+//! openraft ticks every group 25 times a second, and nearly all of these ticks find nothing to do. Here one task checks all groups ten
 //! times a second. A follower that has heard from its leader recently does not tick. It ticks again long before its election timeout.
 //!
-//! Heartbeats are most of what an idle cluster costs, and a leader's lease lasts for six of them. So they come half as long again apart as
-//! `cluster.heartbeat_ms` says: two may still be lost, and after the loss of a node the lease ends sooner.
+//! Heartbeats are most of what an idle cluster costs, and a leader's lease lasts for six of them. So they are sent every 1.5 ×
+//! `cluster.heartbeat_ms`: two may still be lost, and after the loss of a node the lease ends sooner.
 
 use super::{fast_failover::campaign_if_due, replica::Replica, replica_set::ReplicaSet};
 use futures::FutureExt;
@@ -33,7 +34,7 @@ pub(crate) struct LastAppend {
 }
 
 impl LastAppend {
-    /// None was accepted yet.
+    /// Creates the record before any append was accepted.
     #[must_use]
     pub(crate) fn none() -> Self {
         Self {
@@ -48,24 +49,24 @@ impl LastAppend {
         u64::try_from(self.origin.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// One is accepted now.
+    /// Records that an append was accepted.
     pub(crate) fn accepted(&self) {
         self.at_ms.store(self.now_ms() + 1, Ordering::Relaxed);
     }
 
-    /// Whether one was accepted less than `time` ago.
+    /// Whether an append was accepted less than `time` ago.
     pub(crate) fn is_within(&self, time: Duration) -> bool {
         let at_ms = self.at_ms.load(Ordering::Relaxed);
         at_ms > 0 && u128::from((self.now_ms() + 1).saturating_sub(at_ms)) < time.as_millis()
     }
 
-    /// How long ago one was accepted.
+    /// How long ago the last append was accepted.
     pub(crate) fn elapsed(&self) -> Option<Duration> {
         let at_ms = self.at_ms.load(Ordering::Relaxed);
         (at_ms > 0).then(|| Duration::from_millis((self.now_ms() + 1).saturating_sub(at_ms)))
     }
 
-    /// Another replica's pre-vote is rejected now.
+    /// Records that another replica's pre-vote was rejected.
     pub(crate) fn record_rejection(&self) {
         self.rejected_after.store(self.at_ms.load(Ordering::Relaxed), Ordering::Relaxed);
     }
@@ -76,8 +77,8 @@ impl LastAppend {
         at_ms > 0 && self.rejected_after.swap(0, Ordering::Relaxed) == at_ms
     }
 
-    /// Whether the link to the leader's node was lost since the last one. `is_linked` says whether there is a link now: the node may have
-    /// been restarted meanwhile.
+    /// Whether the link to the leader's node was lost since the last append. `is_linked` says whether there is a link now: the node may
+    /// have been restarted meanwhile.
     pub(crate) fn has_lost_leader(&self, is_linked: bool) -> bool {
         let at_ms = self.at_ms.load(Ordering::Relaxed);
         if !is_linked {
@@ -87,16 +88,16 @@ impl LastAppend {
     }
 }
 
-/// How many looks there are to a heartbeat. Two would be as often as the setting says.
+/// Pacing ticks per heartbeat. With two, heartbeats would be sent every `cluster.heartbeat_ms`.
 const TICKS_PER_HEARTBEAT: u32 = 3;
 
-/// The time between two heartbeats, where `heartbeat` is what the setting says.
+/// The time between two heartbeats, where `heartbeat` is the configured interval.
 #[must_use]
 pub(crate) fn heartbeat_period(heartbeat: Duration) -> Duration {
     heartbeat / 2 * TICKS_PER_HEARTBEAT
 }
 
-/// Paces all groups for as long as the node runs. `heartbeat` is the time between heartbeats, `election` the shortest election timeout. The
+/// Paces all groups while the node runs. `heartbeat` is the configured heartbeat interval, `election` the shortest election timeout. The
 /// longest is twice that, and the lease of a leader.
 pub(crate) async fn pace_groups(replica_set: Arc<ReplicaSet>, heartbeat: Duration, election: Duration) {
     let mut ticks = interval(heartbeat / 2);

@@ -1,7 +1,7 @@
 //! One partition on this node: proposing, confirming, reading and reporting.
 //!
-//! It lives as long as the process, and wraps the replica that is kept here at the moment, if any. Nothing goes through a replica that
-//! is being dropped.
+//! It lives as long as the process, and wraps the replica that is hosted here at the moment, if any. Nothing goes through a replica that is
+//! being dropped.
 
 use super::{
     proposer::ProposeError,
@@ -39,7 +39,7 @@ pub struct NotLeader {
 /// One replica of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaReport {
-    /// The node that keeps it.
+    /// The node that hosts it.
     pub node: NodeName,
     /// Whether it votes.
     pub voter: bool,
@@ -110,12 +110,12 @@ impl Partition {
         replica
     }
 
-    /// The replica, if one is kept here.
+    /// The replica, if one is hosted here.
     pub(crate) fn replica(&self) -> Option<Arc<Replica>> {
         self.replica.read().clone()
     }
 
-    /// The permit to install a snapshot in the replica here; `None` if there is no replica, or another snapshot is being installed.
+    /// The permit to install a snapshot in the local replica; `None` if there is no replica, or another snapshot is being installed.
     pub(crate) fn begin_install(&self) -> Option<SnapshotInstall> {
         // Taken under the lock, so a caller that removes the replica also waits for this install.
         let slot = self.replica.read();
@@ -128,7 +128,7 @@ impl Partition {
         self.id
     }
 
-    /// Whether a replica is kept here.
+    /// Whether a replica is hosted here.
     #[must_use]
     pub fn is_hosted(&self) -> bool {
         self.replica.read().is_some()
@@ -207,12 +207,13 @@ impl Partition {
     /// while the leader's lease is valid. Without one it takes a round trip to a quorum.
     ///
     /// # Errors
-    /// [`NotLeader`] if it is not the home, or cannot tell.
+    /// [`NotLeader`] if it is not the home, or cannot confirm it.
     pub fn confirm(&self) -> BoxFuture<'_, Result<u64, NotLeader>> {
         Box::pin(self.confirm_term())
     }
 
-    /// Confirms at once that this node is still the home, and returns its term. `None` means that [`confirm`](Self::confirm) may know more.
+    /// Confirms without waiting that this node is still the home, and returns its term. `None` means that [`confirm`](Self::confirm) may
+    /// know more.
     #[must_use]
     pub fn confirmed(&self) -> Option<u64> {
         let term = self.home_term().ok()?;
@@ -241,23 +242,23 @@ impl Partition {
     /// Reads one consistent view. No entry is applied meanwhile, so `read` must be brief. It must not call this function again.
     ///
     /// # Errors
-    /// [`NotHosted`] when no replica is kept here.
+    /// [`NotHosted`] when no replica is hosted here.
     pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> Result<T, NotHosted> {
         // The lock is held while reading, because the rows of a dropped replica vanish one by one.
         let slot = self.replica.read();
         Ok(slot.as_ref().ok_or(NotHosted)?.state().read(read))
     }
 
-    /// Works on the state of the replica here. The replica cannot be dropped meanwhile, so `work` must be brief.
+    /// Works on the state of the local replica. The replica cannot be dropped meanwhile, so `work` must be brief.
     ///
     /// # Errors
-    /// [`NotHosted`] when no replica is kept here.
+    /// [`NotHosted`] when no replica is hosted here.
     pub(crate) fn with_state<T>(&self, work: impl FnOnce(&Arc<SharedState>) -> T) -> Result<T, NotHosted> {
         let slot = self.replica.read();
         Ok(work(slot.as_ref().ok_or(NotHosted)?.state()))
     }
 
-    /// The partition as the replica here sees it; `None` without a replica.
+    /// The partition as the local replica sees it; `None` without a replica.
     #[must_use]
     pub fn status(&self) -> Option<PartitionReport> {
         let replica = self.replica()?;

@@ -1,5 +1,5 @@
-//! The probation of a replica that began with nothing. It neither votes nor starts an election until it holds what its group had committed
-//! when a leader first contacted it.
+//! The probation of a replica that started empty. It neither votes nor starts an election until it holds what its group had committed when
+//! a leader first contacted it.
 //!
 //! A node may have had a replica of the same group before, under the same Raft id, and have dropped it with its log. The log that the new
 //! replica receives may begin with memberships of that time. By one of them the replica could elect itself, or another node that was left
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The stages of a probation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ProbationStage {
-    /// No leader has said yet what is committed.
+    /// No leader has reported yet what is committed.
     AwaitingLeader,
     /// Until the log holds this entry (the bar), or one that only a later leader can have written.
     Until(StoredLogId),

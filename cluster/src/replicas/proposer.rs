@@ -63,7 +63,7 @@ impl EntryContext {
     }
 }
 
-/// The way for commands into a group's log.
+/// Proposes commands to a group's log.
 pub(crate) struct Proposer {
     admission: Arc<Semaphore>,
     queue: mpsc::UnboundedSender<Pending>,
@@ -92,7 +92,7 @@ impl Proposer {
         !self.task.is_finished()
     }
 
-    /// Ends the task that proposes, as a panic would.
+    /// Stops the task that proposes, as a panic would.
     #[cfg(test)]
     pub(crate) fn kill(&self) {
         self.task.abort();
@@ -177,8 +177,8 @@ async fn propose_all(
 
 type OutcomeSender = (oneshot::Sender<Result<Arc<Outcome>, ProposeError>>, OwnedSemaphorePermit);
 
-/// The commands that an entry may hold under `protocol`, with their waiting callers. A command that some member could not decode is rejected
-/// as busy. Its caller tries again later, when all members may have been updated.
+/// The commands that an entry may hold under `protocol`, with their waiting callers. A command that some member could not decode is
+/// rejected as busy. Its caller tries again later, when all members may have been updated.
 fn filter_supported(protocol: u16, batch: Vec<Pending>) -> (Vec<Command>, Vec<OutcomeSender>) {
     let mut commands = Vec::with_capacity(batch.len());
     let mut replies = Vec::with_capacity(batch.len());
@@ -193,7 +193,7 @@ fn filter_supported(protocol: u16, batch: Vec<Pending>) -> (Vec<Command>, Vec<Ou
     (commands, replies)
 }
 
-/// Hands an entry to Raft in its turn, unless there is nothing to propose. A task of its own waits for the outcome.
+/// Submits an entry to Raft in order, unless there is nothing to propose. A task of its own waits for the outcome.
 async fn submit(
     group: &Group,
     context: &EntryContext,

@@ -1,6 +1,6 @@
 //! One replica of a group on this node: its Raft group, its state and its log.
 //!
-//! [`ReplicaSet`](crate::replicas::replica_set::ReplicaSet) makes and ends it. Callers must not hold a replica across its end.
+//! [`ReplicaSet`](crate::replicas::replica_set::ReplicaSet) creates and stops it. Callers must not hold a replica while it stops.
 
 use super::{
     deferred_commits::DeferredCommits,
@@ -317,7 +317,7 @@ impl Replica {
         &self.log
     }
 
-    /// The way for commands into the log.
+    /// The proposer for the group's log.
     pub(crate) fn proposer(&self) -> &Proposer {
         &self.proposer
     }
@@ -339,7 +339,7 @@ impl Replica {
         let _ = self.ending.subscribe().wait_for(|ending| *ending).await;
     }
 
-    /// Ends the group, and returns once no part of it can write anymore.
+    /// Stops the group, and returns once no part of it can write anymore.
     pub(crate) async fn shutdown(&self) {
         self.ending.send_replace(true);
         if let Err(error) = self.group.shutdown().await {

@@ -66,12 +66,12 @@ pub(crate) enum DropError {
     /// The group still uses its store. Nothing was removed.
     #[error("timed out waiting for the group to stop")]
     StillRunning,
-    /// The disk failed, which ends the process.
+    /// The disk failed, which terminates the process.
     #[error("the disk failed")]
     Disk,
 }
 
-/// A group's place on this node.
+/// A group's slot on this node.
 struct ReplicaSlot {
     partition: Arc<Partition>,
     /// Held while the replica is opened, bootstrapped or dropped.
@@ -113,7 +113,7 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
         // voter that loses its log would be dangerous, but there is none: only replicas that are no longer members are dropped, and a
         // store that lost data does not start.
         allow_log_reversion: Some(true),
-        // `upkeep` triggers the snapshots, one group at a time.
+        // `maintenance` triggers the snapshots, one group at a time.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: limits::LOG_KEEP_ENTRIES,
         purge_batch_size: 1,
@@ -132,7 +132,7 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
 }
 
 impl ReplicaSet {
-    /// Empty places for `partitions` partitions and the placement group. `stored` is what their replicas are opened with.
+    /// Creates empty slots for `partitions` partitions and the placement group. `stored` is what their replicas are opened with.
     #[must_use]
     pub(crate) fn new(context: ReplicaContext, partitions: u16, stored: StoredGroups) -> Arc<Self> {
         let slot = |id| {
@@ -242,7 +242,7 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Ends the group here, and removes its log and state from the disk permanently. Its last vote stays. Does nothing if there is no
+    /// Stops the group here, and removes its log and state from the disk permanently. Its last vote stays. Does nothing if there is no
     /// replica. After a crash on the way the next start finds the whole replica or none.
     ///
     /// # Errors
@@ -255,7 +255,7 @@ impl ReplicaSet {
         self.finish_drop(id, slot).await
     }
 
-    /// Ends a replica that is out of use, and removes its rows.
+    /// Stops a replica that is out of use, and removes its rows.
     async fn finish_drop(&self, id: PartitionId, slot: &ReplicaSlot) -> Result<(), DropError> {
         let Some(replica) = slot.dropping.lock().clone() else { return Ok(()) };
         let ending = Arc::clone(&replica);
@@ -403,8 +403,8 @@ impl ReplicaSet {
         self.placement.publish(Arc::new(placement));
     }
 
-    /// Installs a snapshot from a peer; `None` if the group does not run here, cannot take it or takes another one, or if the vote names
-    /// another node.
+    /// Installs a snapshot from a peer; `None` if the group does not run here, cannot install it or is installing another one, or if the
+    /// vote names another node.
     pub(crate) async fn snapshot(
         &self,
         from: &Peer,
@@ -442,7 +442,7 @@ impl ReplicaSet {
         installed.await.ok().flatten()
     }
 
-    /// Ends all groups permanently. The data on disk stays.
+    /// Stops all groups permanently. The data on disk stays.
     pub(crate) async fn stop(&self) {
         join_all(self.slots.iter().map(|(id, slot)| async move {
             let lock = slot.lock.acquire().await;

@@ -49,14 +49,14 @@ pub(crate) struct RoleWatch {
 struct KnownRole {
     /// Counts the replicas. The task that followed an earlier replica is ignored.
     replica: u64,
-    /// The role as the replica here reports it.
+    /// The role as the local replica reports it.
     own: Option<Role>,
     /// The leader that other nodes name.
     hint: Option<NodeName>,
 }
 
 impl RoleWatch {
-    /// The board of a partition of which nothing is known yet.
+    /// Creates the watch of a partition of which nothing is known yet.
     #[must_use]
     pub(crate) fn new() -> Self {
         let known = KnownRole { replica: 0, own: None, hint: None };
@@ -69,7 +69,7 @@ impl RoleWatch {
         self.role.subscribe()
     }
 
-    /// The role just now.
+    /// The current role.
     #[must_use]
     pub(crate) fn now(&self) -> Role {
         self.role.borrow().clone()
@@ -80,7 +80,7 @@ impl RoleWatch {
         self.change(|known| known.hint = leader);
     }
 
-    /// Starts a new replica's number and returns it. Reports about earlier replicas are ignored from now on.
+    /// Allocates and returns the number of a new replica. Reports about earlier replicas are ignored from now on.
     pub(crate) fn next_replica(&self) -> u64 {
         self.change(|known| {
             known.replica += 1;
@@ -109,8 +109,8 @@ impl RoleWatch {
     }
 }
 
-/// Reports a group's role on `role_watch` until the group ends. The reports are ignored once a later replica has the board. `applied_term` is
-/// the term of the last applied entry.
+/// Reports a group's role on `role_watch` until the group ends. The reports are ignored once a later replica has taken over the watch.
+/// `applied_term` is the term of the last applied entry.
 pub(crate) fn follow(
     group: &Group,
     mut applied_term: watch::Receiver<u64>,

@@ -68,7 +68,7 @@ pub(crate) async fn raise(disk: &dyn Disk, writer: &Writer, config: &Config) -> 
 
 /// Waits until a longer promise of an earlier start has expired, then stores the current one, so that later restarts wait less.
 pub(crate) async fn lower(disk: Arc<dyn Disk>, writer: Arc<Writer>, config: Arc<Config>) {
-    // A failed disk ends the process, and a promise that stays too long is safe.
+    // A failed disk terminates the process, and a promise that stays too long is safe.
     let Ok(earlier_ms) = stored_ms(&*disk) else { return };
     if earlier_ms > promised_ms(&config) {
         tracing::info!(

@@ -2,8 +2,8 @@
 //!
 //! A row from the database costs a search in three trees, a checksum and a decoding. A new connection needs two rows for each friend.
 //!
-//! Every change of a row passes [`UserCache::invalidate`] while readers wait. So the cache never has an outdated value, and no response depends
-//! on what it has.
+//! Every change of a row goes through [`UserCache::invalidate`] while readers wait. So the cache never has an outdated value, and no
+//! response depends on what it has.
 
 use super::{packed_ids::PackedIds, pieces::Pieces};
 use crate::{
@@ -15,7 +15,7 @@ use quick_cache::{Weighter, unsync::Cache};
 use rollcall_presence::{Session, UnixMs, UserId, UserRecord};
 use std::sync::Arc;
 
-/// A user's record, and its stored form. Unknown users are cached too: the time of a response must not tell them from known ones.
+/// A user's record, and its stored form. Unknown users are cached too: the time of a response must not distinguish them from known ones.
 #[derive(Debug, Clone)]
 pub(super) struct StoredRecord {
     pub(super) record: Option<Arc<UserRecord>>,
@@ -38,7 +38,7 @@ pub(super) trait Cached: Clone {
 impl Cached for StoredRecord {
     fn heap_bytes(&self) -> usize {
         let fixed = |record: &UserRecord| size_of::<UserRecord>() + record.sessions.capacity() * size_of::<Session>();
-        // Its texts are there twice: stored and decoded.
+        // Its strings are held twice: stored and decoded.
         self.record.as_deref().map_or(0, fixed) + 2 * self.pieces.0.iter().map(|piece| piece.len()).sum::<usize>()
     }
 }
@@ -63,7 +63,7 @@ impl<V: Cached> Weighter<UserId, V> for ByMemory {
     }
 }
 
-/// One value for each of some users. When it is full, values that are rarely read make room.
+/// A cache of one value per user. When it is full, rarely read values are evicted.
 pub(super) struct ByUser<V>(Mutex<Cache<UserId, V, ByMemory>>);
 
 impl<V: Cached> ByUser<V> {
@@ -84,7 +84,7 @@ impl<V: Cached> ByUser<V> {
         self.0.lock().get(user).cloned()
     }
 
-    /// Whether a value of this size fits without pushing out another one.
+    /// Whether a value of this size fits without evicting another one.
     pub(super) fn has_room(&self, bytes: usize) -> bool {
         let cache = self.0.lock();
         cache.weight() + (CACHE_ENTRY_BYTES + bytes) as u64 <= cache.capacity()

@@ -1,7 +1,7 @@
-//! A sorted list of user ids in one text. It takes half the memory of ids that are allocated one by one.
+//! A sorted list of user ids in one string. It takes half the memory of ids that are allocated one by one.
 //!
-//! A new connection searches one such list for each friend, and finds none of them in the CPU caches. A hash table reads three places of
-//! memory for that, and a binary search about ten.
+//! A new connection searches one such list for each friend, and finds none of them in the CPU caches. A hash table reads three memory
+//! locations for that, and a binary search about ten.
 
 use hashbrown::HashTable;
 use rollcall_presence::UserId;

@@ -5,7 +5,7 @@ use rollcall_presence::{PartitionId, codec};
 use std::io;
 use thiserror::Error;
 
-/// No replica of the partition is kept on this node.
+/// No replica of the partition is hosted on this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("this node holds no replica of the partition")]
 pub struct NotHosted;

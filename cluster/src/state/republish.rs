@@ -9,7 +9,7 @@ use rollcall_presence::{UserId, UserRecord};
 use std::io;
 
 /// Gives a new version to up to `most` users after `after`, in byte order. The partition's revision rises to `revision`, which becomes
-/// that version. Returns the last user that was looked at, or `None` when there are no more.
+/// that version. Returns the last user that was scanned, or `None` when there are no more.
 ///
 /// # Errors
 /// When rows cannot be read. The state must not be used anymore then.

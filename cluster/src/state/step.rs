@@ -54,8 +54,8 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
     Ok(outcomes)
 }
 
-/// Reads a user's lists and history for the rules. The rules cannot handle read errors, so the first one is kept here
-/// and checked afterwards.
+/// Reads a user's lists and history for `presence::apply`. That function cannot handle read errors, so the first one is stored here and
+/// checked afterwards.
 struct Lists<'a> {
     state: &'a State,
     user: &'a UserId,
@@ -162,7 +162,7 @@ fn record_deletion(state: &mut State, command: &Command, outcome: &Outcome) -> R
     Ok(())
 }
 
-/// Stores a webhook's delivery progress. It never falls: a home that was replaced may report late.
+/// Stores a webhook's delivery progress. It never decreases: a home that was replaced may report late.
 fn record_progress(state: &mut State, command: &Command) -> Result<(), ReadError> {
     let Intent::SaveWebhookProgress { webhook, revision } = &command.intent else { return Ok(()) };
     let key = key::progress(webhook);

@@ -19,7 +19,7 @@ pub struct Expired {
     pub users: Vec<UserId>,
     /// Whether any of them has a time that is ahead.
     pub is_ahead: bool,
-    /// The last user that was looked at.
+    /// The last user that was scanned.
     pub last: Option<UserId>,
     /// Whether there are no users after that one.
     pub is_end: bool,
@@ -30,7 +30,7 @@ pub struct Expired {
 pub struct ChangedUsers {
     /// Their presences, as they are now.
     pub presences: Vec<PublicPresence>,
-    /// The last user that was looked at.
+    /// The last user that was scanned.
     pub last: Option<UserId>,
     /// Whether there are no users after that one.
     pub is_end: bool,
@@ -86,7 +86,7 @@ impl<'a> View<'a> {
         is_cached
     }
 
-    /// Reads the `count` contacts of `user` into the cache, because more of them will look up the user. Does nothing if they might push out
+    /// Reads the `count` contacts of `user` into the cache, because more of them will look up the user. Does nothing if they might evict
     /// others: a list that is read for a single request costs more than it saves.
     ///
     /// # Errors
@@ -163,7 +163,7 @@ impl<'a> View<'a> {
         Ok(entries)
     }
 
-    /// The key up to which the user's history before `end` is older than `to`. Looks at few entries, however many are newer.
+    /// The key up to which the user's history before `end` is older than `to`. Reads few entries, however many are newer.
     fn history_before(&self, user: &UserId, to: UnixMs, end: Vec<u8>) -> Result<Vec<u8>, ReadError> {
         let rows = &self.state.rows;
         let prefix = key::cell(user, UserRowKind::History);
@@ -269,7 +269,7 @@ impl<'a> View<'a> {
         Ok(Expired { is_end: false, ..found })
     }
 
-    /// The users after `after`, in byte order, whose presence has a version above `since`. Looks at up to `scan_limit` users.
+    /// The users after `after`, in byte order, whose presence has a version above `since`. Scans up to `scan_limit` users.
     ///
     /// # Errors
     /// When rows cannot be read.
@@ -340,7 +340,7 @@ impl<'a> View<'a> {
         Ok(self.state.rows.get_long(&key::rejected_users(webhook))?.unwrap_or_default())
     }
 
-    /// A user that was deleted over a day before `now`, and that is still named.
+    /// A user that was deleted over a day before `now`, and whose deletion record still exists.
     fn expired_deletion(&self, now: UnixMs) -> Result<Option<UserId>, ReadError> {
         let (rows, prefix) = (&self.state.rows, key::deleted_rows());
         let Some(oldest) = rows.scan(&prefix, &key::after(&prefix)).next().transpose()? else { return Ok(None) };

@@ -268,8 +268,7 @@ impl BatchWriter {
         Ok(())
     }
 
-    /// Purges the entries up to `upto` from the log once the state is durable that far. Their rows are removed later,
-    /// bit by bit.
+    /// Purges the entries up to `upto` from the log once the state is durable that far. Their rows are removed later, incrementally.
     fn schedule_purge(&mut self, pending: &mut PendingBatch, partition: PartitionId, upto: StoredLogId) {
         let target = self.purges.entry(partition).or_insert(upto);
         *target = (*target).max(upto);
@@ -318,7 +317,7 @@ impl BatchWriter {
         }
     }
 
-    /// Removes as many rows as one batch may, and continues in the next batch.
+    /// Removes as many rows as one batch allows, and continues in the next batch.
     fn purge(&mut self, pending: &mut PendingBatch, partition: PartitionId, upto: StoredLogId) -> io::Result<()> {
         let log = self.position.logs.entry(partition).or_default();
         log.purged = log.purged.max(Some(upto));

@@ -103,10 +103,10 @@ pub(crate) struct LogSummary {
     pub on_probation: bool,
 }
 
-/// What was found of all groups.
+/// The result of reading all groups.
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
-    /// The logs' ledgers.
+    /// The metadata of the logs.
     pub logs: BTreeMap<PartitionId, LogMetadata>,
     /// The last votes of replicas that were dropped.
     pub last_votes: BTreeMap<PartitionId, StoredVote>,
@@ -189,7 +189,7 @@ fn rows_left(disk: &dyn Disk, partition: PartitionId) -> io::Result<Vec<(Vec<u8>
     Ok(left)
 }
 
-/// Reads a group's log. It must be complete, in order, and match its ledger. Adds the length of its rows to `row_bytes`.
+/// Reads a group's log. It must be complete, in order, and match its metadata. Adds the length of its rows to `row_bytes`.
 fn check_log(
     disk: &dyn Disk,
     partition: PartitionId,

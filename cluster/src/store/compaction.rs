@@ -1,9 +1,8 @@
 //! Compaction at startup: reclaims disk space by copying a mostly empty database into a smaller file.
 //!
-//! sled writes again into space that became free, but hardly ever makes its file shorter. The copy is made in a directory inside the
-//! store's directory. So it is on the same file system, even if the store's directory is a link or a mount. Only a copy that was read back
-//! whole replaces the database, by one rename. A kill or a power cut at any point leaves one whole database, which earlier versions can
-//! open as well.
+//! sled reuses freed space, but rarely shrinks its file. The copy is made in a directory inside the store's directory. So it is on the same
+//! file system, even if the store's directory is a link or a mount. Only a copy that was read back intact replaces the database, by one
+//! rename. A kill or a power cut at any point leaves one intact database, which earlier versions can open as well.
 
 use super::{
     data_dir::{self, OpenedDir, StartError},
@@ -33,7 +32,7 @@ const COPY_DIR: &str = "compacting";
 pub enum CompactionStep {
     /// All rows are in the copy, which is synced.
     Copied,
-    /// The copy was read from the disk, and is whole.
+    /// The copy was read from the disk, and is intact.
     Checked,
     /// The old database has no page index anymore. The index would not fit the copy.
     Unindexed,
@@ -155,7 +154,7 @@ impl Compaction {
         Ok(())
     }
 
-    /// Whether the disk takes `more` bytes and still has its spare room.
+    /// Checks that the disk has room for `more` bytes in addition to the reserve.
     fn check_space(&self, dir: &Path, more: u64) -> Result<(), CompactionError> {
         let (needed, free) = (more.saturating_add(self.spare_bytes), free_bytes(dir)?);
         if free < needed { Err(CompactionError::NoSpace { needed, free }) } else { Ok(()) }
@@ -196,7 +195,7 @@ impl Compaction {
         Ok(())
     }
 
-    /// Puts the copy in the place of the old database. Both must be closed.
+    /// Replaces the old database with the copy. Both must be closed.
     fn replace(&self, store: &Path) -> io::Result<()> {
         // sled would trust an index that belongs to the other file. Without one it reads all pages.
         data_dir::indexes(store)?.iter().try_for_each(fs::remove_file)?;

@@ -83,7 +83,7 @@ pub enum StartError {
         /// What was found.
         reason: String,
     },
-    /// The cluster was created with another number of partitions.
+    /// The cluster was created with a different number of partitions.
     #[error(
         "cluster.partitions is {asked}, but the cluster was created with {founded} and the count cannot be \
          changed; set it to {founded}"
@@ -94,7 +94,7 @@ pub enum StartError {
         /// The number in the settings.
         asked: u16,
     },
-    /// The directory belongs to a node of another name.
+    /// The directory belongs to a node with a different name.
     #[error(
         "node.name is {asked}, but this data directory belongs to {founded}; use that name, or a different --data-dir"
     )]
@@ -104,7 +104,7 @@ pub enum StartError {
         /// The name in the settings.
         asked: NodeName,
     },
-    /// The node that received the join request has another cluster key.
+    /// The node that received the join request has a different cluster key.
     #[error("the node at {address} uses a different cluster key; give this node the same key (cluster.key_file)")]
     WrongKey {
         /// The address of the node that was contacted.
@@ -178,7 +178,7 @@ pub enum StartError {
         /// Why.
         reason: String,
     },
-    /// A node gives others an address at which other machines cannot reach it.
+    /// A node advertises an address at which other machines cannot reach it.
     #[error(
         "the cluster at {address} rejected this node: other machines cannot reach {name} at {peer}; set \
          peer.advertise on {name} to a reachable address (and peer.listen too, if it is a loopback address), \
@@ -340,7 +340,7 @@ pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&ExpectedN
     })
 }
 
-/// Takes the directory for this process, unless its marks say that it is of no use. `starts` says that a node is to start from it.
+/// Locks the directory for this process, unless a marker file forbids its use. `starts` says that a node is about to start from it.
 fn lock_directory(path: &Path, starts: bool) -> Result<DirectoryLock, StartError> {
     let lock_path = path.join("lock");
     let lock = DirectoryLock::acquire(&lock_path).map_err(|source| StartError::Io { path: lock_path, source })?;
@@ -398,16 +398,16 @@ pub(super) fn check_copy(disk: &dyn Disk) -> Result<BatchRow, String> {
 /// Marks `path` as being recovered. No node starts from it until [`end_recovery`] is called.
 ///
 /// # Errors
-/// When the mark cannot be written.
+/// When the marker file cannot be written.
 pub(crate) fn begin_recovery(path: &Path) -> io::Result<()> {
     File::create(path.join(UNRECOVERED))?.sync_all()?;
     File::open(path)?.sync_all()
 }
 
-/// Removes the mark, so that a node may start from `path` again.
+/// Removes the marker file, so that a node may start from `path` again.
 ///
 /// # Errors
-/// When the mark cannot be removed.
+/// When the marker file cannot be removed.
 pub(crate) fn end_recovery(path: &Path) -> io::Result<()> {
     std::fs::remove_file(path.join(UNRECOVERED))?;
     File::open(path)?.sync_all()
@@ -416,7 +416,7 @@ pub(crate) fn end_recovery(path: &Path) -> io::Result<()> {
 /// Marks `path` as that of a node that is no longer a member: it would wait for its cluster forever, or bootstrap another one.
 ///
 /// # Errors
-/// When the mark cannot be written.
+/// When the marker file cannot be written.
 pub(crate) fn mark_removed(path: &Path) -> io::Result<()> {
     write_marker(path, REMOVED)
 }
@@ -498,7 +498,7 @@ fn recover(
     expected: Option<&ExpectedNode>,
 ) -> Result<Recovered, checks::StoreRejection> {
     let last_batch = match disk.get(key::LAST_BATCH).map_err(|e| checks::unreadable(&e))? {
-        Some(sealed) => BatchRow::opened(&sealed).map_err(|e| checks::metadata_error("the last round", &e))?,
+        Some(sealed) => BatchRow::opened(&sealed).map_err(|e| checks::metadata_error("the last batch", &e))?,
         None => BatchRow::default(),
     };
     if last_batch.number < watermark_batch {

@@ -98,13 +98,15 @@ pub type OpenDisk = Box<dyn FnOnce(&Path) -> io::Result<Arc<dyn Disk>> + Send>;
 /// handle is dropped. Without the wait, a node that stops and starts within one process would sometimes find its own
 /// database locked.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause between two tries.
+/// The pause between two attempts.
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 
-/// How often sled tidies up a database that is being filled, ms. Without that the file is nearly twice as long. sled also syncs each time.
+/// How often sled collects garbage in a database that is being filled, ms. Without that the file is nearly twice as long. sled also syncs
+/// each time.
 const GC_INTERVAL_MS: u64 = 20;
 
-/// How many bytes of rows are inserted before sled's thread gets one such time to tidy up. Otherwise a fast machine fills a longer file.
+/// How many bytes of rows are inserted before sled's thread gets one such interval to collect garbage. Otherwise a fast machine produces a
+/// larger file.
 const GC_BYTES: usize = 512 * 1_024;
 
 /// A sled 0.34 database.

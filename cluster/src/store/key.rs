@@ -20,7 +20,7 @@ pub(crate) const LAST_BATCH: &[u8] = &[TAG_META, b'r'];
 /// The longest promise of this node to withhold its vote that may still be in force.
 pub(crate) const VOTE_PROMISE: &[u8] = &[TAG_META, b'w'];
 
-/// The ledger of a group's log.
+/// The metadata of a group's log.
 #[must_use]
 pub(crate) fn log_ledger(partition: PartitionId) -> Vec<u8> {
     let [a, b] = partition.0.to_be_bytes();
@@ -161,7 +161,7 @@ pub(crate) fn ahead_until() -> Vec<u8> {
     vec![a, b, FAMILY_AHEAD]
 }
 
-/// The prefix of the rows that name deleted users, in the order of the deletions.
+/// The prefix of the rows that record deleted users, in the order of the deletions.
 #[must_use]
 pub(crate) fn deleted_rows() -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();
@@ -176,7 +176,7 @@ pub(crate) fn deleted(revision: u64) -> Vec<u8> {
     key
 }
 
-/// The revision of the last deletion that is not named anymore. Without one, this row does not exist.
+/// The revision of the last deletion whose record was pruned. Without one, this row does not exist.
 #[must_use]
 pub(crate) fn pruned_deletion() -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();

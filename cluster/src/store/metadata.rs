@@ -1,8 +1,8 @@
-//! The metadata rows: who the node is, which batch was written last, and where each group's log and state stand.
+//! The metadata rows: the node's identity, which batch was written last, and the position of each group's log and state.
 //!
-//! They make every loss visible at the next start. Each log row counts in the digest of its [`LogMetadata`], and each state row in the digest
-//! of its [`StateHeader`]. These rows count in the digest of the [`BatchRow`], and the watermark has the number of that batch. So no row
-//! can be missing, or be an older version of itself, unnoticed.
+//! They make every loss visible at the next start. Each log row counts in the digest of its [`LogMetadata`], and each state row in the
+//! digest of its [`StateHeader`]. These rows count in the digest of the [`BatchRow`], and the watermark has the number of that batch. So no
+//! row can be missing, or be an older version of itself, unnoticed.
 
 use super::envelope::{self, ContentKind, EnvelopeError};
 use crate::raft::wire::{StoredLogId, StoredMembers, StoredVote};
@@ -12,7 +12,7 @@ use siphasher::sip::SipHasher13;
 use std::{collections::BTreeMap, hash::Hasher, sync::Arc};
 use thiserror::Error;
 
-/// A sum over rows in any order. Rows can be added and taken away again.
+/// A sum over rows in any order. Rows can be added and removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
 pub(crate) struct Digest(pub u64);
 
@@ -22,7 +22,7 @@ impl Digest {
         self.0 = self.0.wrapping_add(row_hash(key, value));
     }
 
-    /// Takes a row away.
+    /// Removes a row.
     pub(crate) fn remove(&mut self, key: &[u8], value: &[u8]) {
         self.0 = self.0.wrapping_sub(row_hash(key, value));
     }
@@ -43,7 +43,7 @@ pub(crate) struct StoredIdentity {
     pub cluster_id: String,
     /// The node's name.
     pub node: NodeName,
-    /// The node's id in Raft. It is drawn when the directory is created, so a node whose data was wiped gets a new one.
+    /// The node's id in Raft. It is chosen at random when the directory is created, so a node whose data was wiped gets a new one.
     pub raft_id: u64,
     /// Counts the starts of the node.
     pub generation: u64,
@@ -77,7 +77,7 @@ pub(crate) struct BatchRow {
     pub digest: Digest,
 }
 
-/// Where a group's log stands. `purged` is never after `last`.
+/// The position of a group's log. `purged` is never after `last`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub(crate) struct LogMetadata {
     /// The vote.
@@ -94,7 +94,7 @@ pub(crate) struct LogMetadata {
     pub digest: Digest,
 }
 
-/// Where a group's state stands.
+/// The position of a group's state.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub(crate) struct StateHeader {
     /// The epoch of the rows. While a snapshot is installed, its rows are written under another epoch.

@@ -1,7 +1,7 @@
-//! Runs the writer as a task of the async runtime instead of a thread, with a pause before each part of a batch.
+//! Runs the writer as a task of the async runtime instead of a thread, with a pause before each phase of a batch.
 //!
-//! This is for simulated disks, which never block. A whole cluster then runs on one thread, and a crash can come between any two parts of a
-//! batch.
+//! This is for simulated disks, which never block. A whole cluster then runs on one thread, and a crash can come between any two phases of
+//! a batch.
 
 use super::{batch_clock::BatchClock, batch_writer::BatchWriter, work::WorkQueue};
 use crate::options::{BatchPhase, DiskPace};

@@ -1,8 +1,7 @@
 //! The write-ahead log (WAL): the changes of the latest batches, in two alternating files.
 //!
-//! Each batch adds one record, and one sync of a few bytes makes it durable. While the batches of one file get into the database, the other
-//! file takes new ones. Files are written again from their beginning, and never get shorter: so a sync has nothing to do but write the
-//! record.
+//! Each batch adds one record, and one sync of a few bytes makes it durable. While the batches of one file are checkpointed, the other file
+//! receives new ones. Files are overwritten from their beginning and never shrink, so a sync only has to write the record.
 
 use super::{
     disk::{Bytes, ChangedRow},
@@ -26,7 +25,7 @@ fn corrupt(reason: impl Into<String>) -> io::Error {
 /// The changes of a batch.
 pub(super) type Rows = Vec<ChangedRow>;
 
-/// How far a file grows at once, bytes. Each growth makes one sync slower, since the file system has to write down the new length, too.
+/// How far a file grows at once, bytes. Each growth makes one sync slower, since the file system has to record the new length, too.
 const GROWTH_BYTES: u64 = 256 * 1_024;
 /// A page of the system's cache, bytes. New space is written in such pieces: the cache keeps together what came with one write, and a sync
 /// writes all of it again for one changed byte.
@@ -96,11 +95,11 @@ impl<F: WalFile> Segment<F> {
 /// The WAL, open for writing.
 pub(super) struct Wal<F> {
     segments: [Segment<F>; 2],
-    /// Which file takes new records.
+    /// Which file receives new records.
     active: usize,
     /// Marks the records that were written since the WAL was opened. Older ones lie behind them in the files.
     instance_id: u64,
-    /// The digest of the last batch. Each record has that of the batch before it, so that it fits one history alone.
+    /// The digest of the last batch. Each record has that of the batch before it, so that it matches only one history.
     before: Digest,
     /// Records that are not written yet.
     unwritten: Vec<u8>,
@@ -187,7 +186,7 @@ fn records_after(contents: &[Vec<u8>; 2], after: u64) -> io::Result<Vec<WalRecor
     // Each record is written only after the one before it was synced. So only the last one may be missing.
     let gap = gap.or_else(|| {
         let (batch, instance_id) = last?;
-        // What the database has already is not missed.
+        // Batches that the database already has are not a gap.
         let batch = batch.max(after);
         let later = rests.iter().find_map(|rest| later_record(rest, instance_id, batch))?;
         Some((later, batch + 1))

@@ -2,7 +2,7 @@
 //!
 //! sled needs many small writes, threads and page copies to make a few rows durable, so it does that for thousands of batches at once. A
 //! batch is durable as soon as its record is synced. Its rows are read from memory until a checkpoint puts them into the database: in the
-//! background, while the WAL's other file takes new records.
+//! background, while the WAL's other file receives new records.
 //!
 //! After a crash, the next opening puts the WAL's batches into the database before any read. The row with the last batch's number goes into
 //! the database after all other rows of a checkpoint. So it never claims more than is there, and says which records are old.
@@ -46,7 +46,7 @@ struct Memtables {
     frozen: Arc<Changes>,
 }
 
-/// How much is done at once.
+/// The size limits of rotations and checkpoints.
 #[derive(Clone, Copy)]
 struct Thresholds {
     /// Length of the records after which the WAL rotates.
@@ -57,7 +57,7 @@ struct Thresholds {
 
 const THRESHOLDS: Thresholds = Thresholds { rotate: WAL_ROTATE_BYTES, batch: CHECKPOINT_BATCH_BYTES };
 
-/// How the checkpoints stand.
+/// The state of the checkpoints.
 #[derive(Default)]
 struct Checkpoints {
     /// Whether there are frozen changes.
@@ -65,7 +65,7 @@ struct Checkpoints {
     /// Whether a caller waits for the current one.
     is_awaited: bool,
     is_closing: bool,
-    /// Why the database can take nothing more.
+    /// Why the database accepts no more writes.
     failed: Option<(io::ErrorKind, String)>,
 }
 
@@ -84,7 +84,7 @@ struct Shared<F> {
 /// A database with a WAL.
 struct WalDisk<F: WalFile = File> {
     shared: Arc<Shared<F>>,
-    /// Makes the checkpoints. Without it, the writer makes them itself.
+    /// Runs the checkpoints. Without it, the writer runs them itself.
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -104,7 +104,7 @@ pub(crate) fn open(path: &Path, cache_bytes: u64) -> io::Result<Arc<dyn Disk>> {
         stored.flush()?;
         stored.sync()?;
     }
-    // So must the files. An earlier start may have made them and ended before it got here.
+    // So must the files. An earlier start may have created them and ended before it got here.
     File::open(path)?.sync_all()?;
     let disk = WalDisk::recover(stored, files, THRESHOLDS)?;
     disk.start()?;
@@ -135,7 +135,7 @@ impl<F: WalFile> WalDisk<F> {
         Ok(Self { shared: Arc::new(shared), thread: Mutex::new(None) })
     }
 
-    /// Lets a thread make the checkpoints from now on.
+    /// Starts the thread that runs the checkpoints.
     fn start(&self) -> io::Result<()> {
         self.shared.checkpoints.lock().is_awaited = false;
         let shared = Arc::clone(&self.shared);
@@ -167,7 +167,7 @@ impl<F: WalFile> Shared<F> {
         }
     }
 
-    /// Notes a failure. Nothing is written afterwards, because what is on the disk is then unknown.
+    /// Records a failure. Nothing is written afterwards, because what is on the disk is then unknown.
     fn record_failure<T>(&self, result: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &result {
             self.checkpoints.lock().failed.get_or_insert_with(|| (error.kind(), error.to_string()));
@@ -176,7 +176,7 @@ impl<F: WalFile> Shared<F> {
         result
     }
 
-    /// Makes checkpoints until the disk is closed or fails.
+    /// Runs checkpoints until the disk is closed or fails.
     fn run(&self) {
         let mut since = Instant::now();
         loop {
@@ -205,9 +205,9 @@ impl<F: WalFile> Shared<F> {
         }
     }
 
-    /// So that what is deleted leaves the database soon, also if nothing else is written.
+    /// Rotates an idle WAL, so that deleted data leaves the database soon even if nothing else is written.
     fn rotate_if_synced(&self) {
-        // The holder of the WAL lock may wait for a checkpoint, which this thread makes. So it must not wait for long.
+        // The holder of the WAL lock may wait for a checkpoint, which this thread runs. So this thread must not wait for long.
         let max_wait = Duration::from_millis(CHECKPOINT_PAUSE_MS);
         let Some(mut wal) = self.wal.try_lock_for(max_wait) else { return };
         // The writer may have rotated since this thread checked. What it froze is not in the database yet.
@@ -261,8 +261,8 @@ impl<F: WalFile> Shared<F> {
         self.store_batch(last)
     }
 
-    /// Makes one sled batch of a checkpoint durable. sled writes again over space whose pages it has moved, but not during a batch. So each
-    /// batch is synced before the next one: a power cut must not find a page overwritten whose new place is not on the disk yet.
+    /// Makes one sled batch of a checkpoint durable. sled overwrites space whose pages it has moved, but not during a batch. So each batch
+    /// is synced before the next one: a power cut must not find a page overwritten whose new place is not on the disk yet.
     fn store_batch(&self, batch: Batch) -> io::Result<()> {
         if batch.is_empty() {
             return Ok(());
@@ -272,8 +272,8 @@ impl<F: WalFile> Shared<F> {
         self.stored.sync()
     }
 
-    /// Rests when `done` of a checkpoint is done, if it is ahead of what comes into the WAL. There is no rest while a caller waits for the
-    /// checkpoint.
+    /// Pauses if the checkpoint, of which `done` is complete, is ahead of the writes to the WAL. There is no pause while a caller waits for
+    /// the checkpoint.
     fn rest(&self, done: f64) {
         let half = self.thresholds.rotate as f64 / 2.0;
         let is_ahead = || (self.wal_bytes.load(atomic::Ordering::Relaxed) as f64) < done * half;
@@ -333,7 +333,7 @@ impl<F: WalFile> Shared<F> {
     }
 }
 
-/// Each changed row as it was changed last. `first` is how a key compares to those after it.
+/// The latest value of each changed row. `first` is how a key compares to those after it.
 fn latest<'a>(
     new: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
     frozen: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
@@ -410,7 +410,7 @@ impl<F: WalFile> Disk for WalDisk<F> {
         self.shared.record_failure(self.shared.wal.lock().sync())
     }
 
-    /// Puts everything into the database first, so that earlier versions, which know no WAL, can open it.
+    /// Puts everything into the database first, so that earlier versions, which have no WAL, can open it.
     fn close(&self) {
         self.stop_thread();
         let shared = &self.shared;

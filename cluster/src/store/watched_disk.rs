@@ -1,4 +1,4 @@
-//! A disk that remembers the first read that failed. The node ends then: other nodes have replicas that can be read, and its next start
+//! A disk that remembers the first read that failed. The node then exits: other nodes have replicas that can be read, and its next start
 //! checks every row.
 
 use super::disk::{Batch, Bytes, Disk, Scan};

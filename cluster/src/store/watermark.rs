@@ -174,7 +174,7 @@ impl WatermarkWriter {
         if let Some(failed) = &known.failed {
             return Err(io::Error::other(failed.clone()));
         }
-        // A thread that has something to write already needs no call.
+        // A thread that has something to write already needs no wake-up.
         let is_idle = known.written == known.wanted;
         known.wanted = number;
         if is_idle {

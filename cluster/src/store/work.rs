@@ -186,7 +186,7 @@ impl WorkQueue {
         self.put(|w| w.log.push_back(work));
     }
 
-    /// Adds the end of a replica that is no longer used. Changes of its state that still wait are not written.
+    /// Queues the removal of a replica that is no longer used. Changes of its state that still wait are not written.
     pub(crate) fn drop_replica(&self, partition: PartitionId, vote: LastVote, done: Done) {
         self.put(|w| {
             w.committed.remove(&partition);
@@ -351,7 +351,7 @@ impl WaitingWork {
         let mut bytes = 0;
         let mut appended = BTreeSet::new();
         while bytes < BATCH_APPEND_MAX_BYTES {
-            // A truncation looks on the disk for the entries to remove. If this batch appends to the same log, the truncation waits for the
+            // A truncation searches the disk for the entries to remove. If this batch appends to the same log, the truncation waits for the
             // next batch.
             match self.log.front() {
                 Some(LogWork::Truncate(partition, ..)) if appended.contains(partition) => break,

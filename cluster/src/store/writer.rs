@@ -1,7 +1,7 @@
 //! The writer: the only thread that writes to the database.
 //!
 //! It writes the work of all groups as one numbered batch (group commit). It syncs the database, hands the number to the watermark, and
-//! then notifies the callers. A failed write is never tried again: it ends the process. With simulated disks, the writer is a task of the
+//! then notifies the callers. A failed write is never retried: it terminates the process. With simulated disks, the writer is a task of the
 //! async runtime instead of a thread.
 
 use super::{
@@ -29,7 +29,7 @@ use std::{
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-/// Called with the reason when the process must end.
+/// Called with the reason when the process must exit.
 pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 
 /// What the writer continues from.
@@ -39,7 +39,7 @@ pub(crate) struct WriterState {
     pub last_batch: BatchRow,
     /// The metadata rows by key, in their stored form.
     pub metadata: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The logs' ledgers, by partition.
+    /// The metadata of the logs, by partition.
     pub logs: BTreeMap<PartitionId, LogMetadata>,
     /// The last entry that is durable in each state.
     pub applied: BTreeMap<PartitionId, StoredLogId>,
