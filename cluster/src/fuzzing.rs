@@ -40,8 +40,8 @@ fn peer_message(body: &[u8]) {
     if let Ok(response) = wire::decode_response(body) {
         assert!(wire::decode_response(&wire::encode_response(response)).is_ok());
     }
-    if let Ok(answer) = wire::decode_snapshot_response(body) {
-        assert!(wire::decode_snapshot_response(&wire::encode_snapshot_response(&answer)).is_ok());
+    if let Ok(response) = wire::decode_snapshot_response(body) {
+        assert!(wire::decode_snapshot_response(&wire::encode_snapshot_response(&response)).is_ok());
     }
     control(body);
     assert_round_trip::<HandshakeMessage>(body);

@@ -120,9 +120,9 @@ impl GroupNode {
         let expected = ExpectedNode { node: name(n), partitions };
         let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
         let opened = data_dir::open(path, Box::new(sled), Some(&expected)).unwrap();
-        let OpenedDir { lock, disk, watermark, position, identity, log_extents, states, last_votes, dropped, .. } =
+        let OpenedDir { lock, disk, watermark, position, identity, log_summaries, states, last_votes, dropped, .. } =
             opened;
-        let found = StoredGroups { states, logs: position.logs.clone(), log_extents, last_votes };
+        let found = StoredGroups { states, logs: position.logs.clone(), log_summaries, last_votes };
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
         let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal).unwrap();
         let generation = identity.map_or(1, |identity| identity.generation + 1);

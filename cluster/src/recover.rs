@@ -226,9 +226,10 @@ async fn become_sole_voter(data_dir: &Path, opened: OpenedDir) -> Result<(), Sta
 
 /// Runs all groups once, bootstraps the missing ones, and updates the placement to what is left.
 async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &SurvivingData) -> Result<(), StartError> {
-    let OpenedDir { lock, disk, watermark, position, identity, log_extents, states, last_votes, dropped, .. } = opened;
+    let OpenedDir { lock, disk, watermark, position, identity, log_summaries, states, last_votes, dropped, .. } =
+        opened;
     let identity = identity.ok_or_else(|| corrupt(data_dir, "the node's identity is missing"))?;
-    let found = StoredGroups { states, logs: position.logs.clone(), log_extents, last_votes };
+    let found = StoredGroups { states, logs: position.logs.clone(), log_summaries, last_votes };
     let writer = Writer::start(Arc::clone(&disk), watermark, position, fatal())
         .map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     for (from, to) in dropped {
@@ -253,14 +254,14 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
         health,
     };
     let replica_set = ReplicaSet::new(context, identity.partitions, found);
-    let done = salvage(data_dir, &replica_set, &writer, identity, surviving).await;
+    let done = restart_groups(data_dir, &replica_set, &writer, identity, surviving).await;
     replica_set.stop().await;
     close(&writer, &disk).await;
     drop(lock);
     done
 }
 
-async fn salvage(
+async fn restart_groups(
     data_dir: &Path,
     replica_set: &ReplicaSet,
     writer: &Writer,

@@ -272,8 +272,8 @@ async fn record_bootstrap(
     options: &Options,
 ) -> Result<(), StartError> {
     let mut placement = control.placement();
-    let founded = placement.wait_for(|placement| placement.is_bootstrapped());
-    if timeout(Duration::from_millis(BOOTSTRAP_TIMEOUT_MS), founded).await.is_err() {
+    let bootstrapped = placement.wait_for(|placement| placement.is_bootstrapped());
+    if timeout(Duration::from_millis(BOOTSTRAP_TIMEOUT_MS), bootstrapped).await.is_err() {
         tracing::warn!("cluster bootstrap has not completed yet");
         return Ok(());
     }
@@ -292,14 +292,14 @@ async fn open_store(options: &Options, environment: &mut Environment, on_fatal: 
         watermark,
         position,
         identity,
-        log_extents,
+        log_summaries,
         states,
         last_votes,
         leftovers,
         dropped,
         row_bytes: _,
     } = opened;
-    let found = StoredGroups { states, logs: position.logs.clone(), log_extents, last_votes };
+    let found = StoredGroups { states, logs: position.logs.clone(), log_summaries, last_votes };
     let (disk, failed_read) = WatchedDisk::watch(disk);
     let (own_disk, on_fatal) = (Arc::clone(&disk), Arc::clone(on_fatal));
     let writer = match pace {
@@ -403,8 +403,8 @@ async fn join_or_bootstrap(
     }
     let joined = join(&*links.link, &params, Duration::from_millis(options.join_timeout_ms)).await?;
     links.handler.set_waiting(None);
-    let welcome = match joined {
-        JoinOutcome::Admitted(welcome) => welcome,
+    let accepted = match joined {
+        JoinOutcome::Admitted(accepted) => accepted,
         JoinOutcome::Bootstrap => {
             (store.identity.cluster_id, store.identity.bootstraps) = (random_cluster_id(), true);
             tracing::info!(
@@ -416,11 +416,11 @@ async fn join_or_bootstrap(
             return Ok(());
         }
     };
-    tracing::info!(cluster = welcome.cluster_id, members = welcome.members.len(), "joined the cluster");
-    store.identity.cluster_id = welcome.cluster_id;
+    tracing::info!(cluster = accepted.cluster_id, members = accepted.members.len(), "joined the cluster");
+    store.identity.cluster_id = accepted.cluster_id;
     write_identity(&store.writer, &store.identity, options).await?;
-    links.handler.introduce(&welcome.members);
-    let others = welcome.members.into_iter().filter(|member| member.name != this_node.name);
+    links.handler.introduce(&accepted.members);
+    let others = accepted.members.into_iter().filter(|member| member.name != this_node.name);
     let others = others.map(|member| PeerAddress { name: member.name, address: member.peer });
     links.link.set_members(&store.identity.cluster_id, others.collect());
     Ok(())
@@ -467,16 +467,16 @@ fn compaction(options: &Options, environment: &mut Environment) -> Compaction {
     compaction
 }
 
-/// Opens the data directory. With `here` it does so on this thread, which is right for a disk that never blocks.
+/// Opens the data directory. With `inline` it does so on this thread, which is right for a disk that never blocks.
 async fn open(
     options: &Options,
     open_disk: OpenDisk,
     compaction: Option<Compaction>,
-    here: bool,
+    inline: bool,
 ) -> Result<OpenedDir, StartError> {
     let path = options.data_dir.clone();
     let expected = ExpectedNode { node: options.node.clone(), partitions: options.partitions };
-    if here {
+    if inline {
         return data_dir::open(&path, open_disk, Some(&expected));
     }
     let opening = tokio::task::spawn_blocking(move || {

@@ -29,7 +29,7 @@ async fn who_is_not_let_in_is_told_why_and_what_to_do() {
     assert!(matches!(&error, StartError::WrongKey { address: a } if *a == address(1)), "{error}");
 
     let error = rejected(&several, 2, |options| options.partitions = 5, b"key").await;
-    assert!(matches!(error, StartError::Partitions { founded: 4, asked: 5 }), "{error}");
+    assert!(matches!(error, StartError::Partitions { stored: 4, configured: 5 }), "{error}");
 
     let error = rejected(&several, 2, |options| options.join = vec![address(7), address(8)], b"key").await;
     let text = error.to_string();
@@ -54,7 +54,7 @@ async fn a_new_node_is_not_bound_to_the_settings_that_were_rejected() {
     several.start(1).await;
     several.settled(1, 1, 0).await;
     let error = rejected(&several, 2, |options| options.partitions = 8, b"key").await;
-    assert!(matches!(error, StartError::Partitions { founded: 4, asked: 8 }), "{error}");
+    assert!(matches!(error, StartError::Partitions { stored: 4, configured: 8 }), "{error}");
     several.start(2).await;
     let error = rejected(&several, 3, |options| options.node = node(4), b"another").await;
     assert!(matches!(error, StartError::WrongKey { .. }), "{error}");

@@ -81,7 +81,7 @@ async fn a_directory_is_started_from_only_as_it_was_made() {
     let mut options = bench.options();
     options.partitions = 3;
     let rejected = bench.try_start(options).await.err();
-    assert!(matches!(rejected, Some(StartError::Partitions { founded: 2, asked: 3 })), "{rejected:?}");
+    assert!(matches!(rejected, Some(StartError::Partitions { stored: 2, configured: 3 })), "{rejected:?}");
     let mut options = bench.options();
     options.node = NodeName::new("n2").unwrap();
     let rejected = bench.try_start(options).await.err();

@@ -63,24 +63,24 @@ impl ItemBuilder {
         }
         let Some(open) = &mut self.open else { return Ok(()) };
         let prefix = key::users().len() + open.id.len() + 1;
-        let Some((cell, rest)) = row_key.get(prefix..).and_then(<[u8]>::split_first) else { return Ok(()) };
+        let Some((kind, rest)) = row_key.get(prefix..).and_then(<[u8]>::split_first) else { return Ok(()) };
         let len = rest.len() + value.len();
-        if *cell == UserRowKind::Record as u8 {
+        if *kind == UserRowKind::Record as u8 {
             if let Some(record) = open.push_piece::<UserRecord>(value)? {
                 (open.part.history_first, open.part.history_next) = (record.history_first, record.history_next);
                 open.record = Some(record);
             }
-        } else if *cell == UserRowKind::Profile as u8 {
+        } else if *kind == UserRowKind::Profile as u8 {
             if let Some(profile) = open.push_piece(value)? {
                 open.profile = Some(profile);
             }
-        } else if *cell == UserRowKind::Contact as u8 {
+        } else if *kind == UserRowKind::Contact as u8 {
             open.part.contacts.push((parse_user_id(rest)?, decode_row(value)?));
             open.part_bytes += len;
-        } else if *cell == UserRowKind::Block as u8 {
+        } else if *kind == UserRowKind::Block as u8 {
             open.part.blocks.push((parse_user_id(rest)?, decode_row(value)?));
             open.part_bytes += len;
-        } else if *cell == UserRowKind::History as u8 {
+        } else if *kind == UserRowKind::History as u8 {
             open.part.history.push(decode_row::<HistoryEntry>(value)?);
             open.part_bytes += len;
         }

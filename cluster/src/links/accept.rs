@@ -49,13 +49,13 @@ async fn accept(
     outbox: Arc<LaneOutbox>,
     permit: OwnedSemaphorePermit,
 ) {
-    let cut = AbortOnDrop(Arc::clone(&outbox));
+    let abort_guard = AbortOnDrop(Arc::clone(&outbox));
     let admitted = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), context.admit(&mut incoming, &outbox));
     let (lane, peer) = match admitted.await {
         Ok(Ok(admitted)) => admitted,
         Ok(Err(DialFailure::Rejected(reason))) => {
             outbox.push_handshake(HandshakeMessage::Rejected(reason).encoded());
-            return finish(incoming, cut).await;
+            return finish(incoming, abort_guard).await;
         }
         Ok(Err(_)) | Err(_) => return,
     };
@@ -72,12 +72,12 @@ async fn accept(
             tracing::debug!(peer = %peer.name, ?lane, "incoming lane closed: {reason}");
         }
     }
-    finish(incoming, cut).await;
+    finish(incoming, abort_guard).await;
 }
 
 /// Flushes the queued messages. The other side closes the stream once it has read them.
-async fn finish(mut incoming: Incoming, cut: AbortOnDrop) {
-    cut.0.finish();
+async fn finish(mut incoming: Incoming, abort_guard: AbortOnDrop) {
+    abort_guard.0.finish();
     let read = async { while let Ok(Some(_)) = incoming.message().await {} };
     let _ = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), read).await; // the other side may be gone, or too slow
 }

@@ -256,10 +256,12 @@ pub(crate) async fn maintain_lane(context: Arc<LinkContext>, member: Arc<DialedM
                 tracing::info!(peer = %member.at.name, ?lane, "disconnected from a peer: {ended}");
                 (wait_ms, last_rejection, unreachable_since) = (BACKOFF_MIN_MS, None, UnreachableSince::default());
             }
-            Err(DialFailure::Rejected(why)) if !why.is_transient() && last_rejection.as_ref() != Some(&why) => {
+            Err(DialFailure::Rejected(rejection))
+                if !rejection.is_transient() && last_rejection.as_ref() != Some(&rejection) =>
+            {
                 let (address, advice) = (&member.at.address, address_hint(context.address, &member.at.address));
-                tracing::warn!(peer = %member.at.name, %address, ?lane, "cannot connect to a peer: {why}{advice}");
-                last_rejection = Some(why);
+                tracing::warn!(peer = %member.at.name, %address, ?lane, "cannot connect to a peer: {rejection}{advice}");
+                last_rejection = Some(rejection);
             }
             Err(DialFailure::Tls(reason)) => {
                 if let Some(tls) = &context.transport.tls {

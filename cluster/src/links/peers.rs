@@ -152,14 +152,14 @@ impl ServedLinks {
         };
         let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
         let timed_out = |_| Err(DialFailure::NotAPeer("the handshake timed out".into()));
-        let (cut, mut incoming, peer) = match opened.unwrap_or_else(timed_out) {
+        let (abort_guard, mut incoming, peer) = match opened.unwrap_or_else(timed_out) {
             Ok(opened) => opened,
             Err(DialFailure::Rejected(HandshakeRejection::WrongKey)) => {
                 return Err(JoinFailure::WrongKey { address: address.to_owned() });
             }
             Err(failure) => return Err(failed(failure.to_string())),
         };
-        let requests = PendingRequests::new(Arc::clone(&cut.0));
+        let requests = PendingRequests::new(Arc::clone(&abort_guard.0));
         let within = Duration::from_millis(JOIN_MAX_MS);
         let read = async {
             while let Ok(Some(frame)) = incoming.message().await {
@@ -227,10 +227,10 @@ impl PeerLink for ServedLinks {
         request: RaftRequest,
     ) -> BoxFuture<'a, Result<RaftResponse, LinkError>> {
         Box::pin(async move {
-            let question = RaftLaneRequest::Group(partition, request).encoded();
+            let encoded_request = RaftLaneRequest::Group(partition, request).encoded();
             // The group has its own time limits for its requests.
             let response =
-                self.request_on(Lane::Raft, peer, question, Duration::from_millis(RAFT_RESPONSE_MAX_MS)).await?;
+                self.request_on(Lane::Raft, peer, encoded_request, Duration::from_millis(RAFT_RESPONSE_MAX_MS)).await?;
             decode_response(&response).map_err(|_| LinkError::NoResponse(peer.clone()))
         })
     }

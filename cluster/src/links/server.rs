@@ -126,8 +126,8 @@ impl<'a> LaneServer<'a> {
             RaftLaneRequest::Control(request) => {
                 Ok(with_timeout(id, within.min(RESPONSE_MAX_MS), context.handler.control(peer, request)))
             }
-            RaftLaneRequest::Group(partition, ask) => {
-                let pending = context.handler.raft(peer, partition, ask);
+            RaftLaneRequest::Group(partition, request) => {
+                let pending = context.handler.raft(peer, partition, request);
                 let pending = Box::pin(async move { pending.await.map(encode_response) });
                 Ok(with_timeout(id, within.min(RAFT_RESPONSE_MAX_MS), pending))
             }

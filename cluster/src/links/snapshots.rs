@@ -57,7 +57,7 @@ pub(crate) async fn send(
         dial::open(context, channel, Lane::Snapshot, Some(member), room).await
     };
     let opened = tokio::time::timeout(Duration::from_millis(HANDSHAKE_MAX_MS), opened).await;
-    let (cut, incoming, peer) = match opened {
+    let (abort_guard, incoming, peer) = match opened {
         Ok(Ok(opened)) => opened,
         Ok(Err(failure)) => {
             tracing::debug!(peer = %member.at.name, "cannot send a snapshot: {failure}");
@@ -68,11 +68,11 @@ pub(crate) async fn send(
     if peer != expected {
         return Err(unreachable());
     }
-    let sending = SnapshotSender { outbox: &cut.0, incoming, stream, sent: 0, acked: 0, ended: false };
+    let sending = SnapshotSender { outbox: &abort_guard.0, incoming, stream, sent: 0, acked: 0, ended: false };
     let sent = sending.run(&header).await.inspect_err(|error| {
         tracing::warn!(peer = %member.at.name, partition = %header.partition, "sending a snapshot failed: {error}");
     });
-    drop(cut);
+    drop(abort_guard);
     sent.map_err(|_| LinkError::NoResponse(member.at.name.clone()))
 }
 

@@ -73,7 +73,7 @@ impl RaftLaneRequest {
     pub(crate) fn encoded(self) -> Vec<u8> {
         codec::encode(&match self {
             Self::Control(request) => WireLaneRequest::Control(request),
-            Self::Group(partition, ask) => WireLaneRequest::Group(partition, ask.into()),
+            Self::Group(partition, request) => WireLaneRequest::Group(partition, request.into()),
         })
     }
 
@@ -90,8 +90,8 @@ impl RaftLaneRequest {
 }
 
 impl From<RaftRequest> for WireRequest {
-    fn from(ask: RaftRequest) -> Self {
-        match ask {
+    fn from(request: RaftRequest) -> Self {
+        match request {
             RaftRequest::Append(request) => Self::Append {
                 vote: request.vote.into(),
                 prev: request.prev_log_id.map(Into::into),
@@ -145,8 +145,8 @@ enum WireResponse {
 
 /// Encodes a response on the Raft lane.
 #[must_use]
-pub(crate) fn encode_response(told: RaftResponse) -> Vec<u8> {
-    codec::encode(&match told {
+pub(crate) fn encode_response(response: RaftResponse) -> Vec<u8> {
+    codec::encode(&match response {
         RaftResponse::Append(AppendEntriesResponse::Success) => WireResponse::Appended,
         RaftResponse::Append(AppendEntriesResponse::PartialSuccess(last)) => {
             WireResponse::AppendedUpTo(last.map(Into::into))

@@ -54,8 +54,8 @@ impl DuplicateSearch<'_> {
         let search = async {
             while let Some(response) = responses.next().await {
                 match response {
-                    Some((_, MembershipResponse::Accepted(welcome))) => {
-                        let known = welcome.members.into_iter().find(|member| member.raft_id == self.me.raft_id);
+                    Some((_, MembershipResponse::Accepted(accepted))) => {
+                        let known = accepted.members.into_iter().find(|member| member.raft_id == self.me.raft_id);
                         if let Some(known) = known.filter(|known| probed.insert(known.peer.clone())) {
                             responses.push(request(known.peer, &MembershipRequest::Identify));
                         }

@@ -75,11 +75,11 @@ pub(crate) async fn join(
     params: &JoinParams<'_>,
     max_wait: Duration,
 ) -> Result<JoinOutcome, StartError> {
-    let said = JoinResults::default();
+    let results = JoinResults::default();
     tokio::select! {
         biased;
-        joined = join_with_retry(link, params, max_wait, &said) => joined,
-        never = said.log_changes() => match never {},
+        joined = join_with_retry(link, params, max_wait, &results) => joined,
+        never = results.log_changes() => match never {},
     }
 }
 
@@ -87,7 +87,7 @@ async fn join_with_retry(
     link: &dyn PeerLink,
     params: &JoinParams<'_>,
     max_wait: Duration,
-    said: &JoinResults,
+    results: &JoinResults,
 ) -> Result<JoinOutcome, StartError> {
     let request = MembershipRequest::Join {
         cluster_id: params.cluster_id.clone(),
@@ -99,7 +99,7 @@ async fn join_with_retry(
     // Nodes that bootstrap the cluster together have to wait at the same time, and may be started minutes apart.
     let is_awaited =
         params.cluster_id.is_none() && params.addresses.len() > 1 && params.addresses.contains(&params.newcomer.peer);
-    params.addresses.iter().for_each(|address| said.record(address, "no response yet".into()));
+    params.addresses.iter().for_each(|address| results.record(address, "no response yet".into()));
     let mut pause_ms = JOIN_BACKOFF_MS.0;
     loop {
         for address in params.addresses {
@@ -108,7 +108,7 @@ async fn join_with_retry(
                 Ok(Err(JoinFailure::WrongKey { address })) => return Err(StartError::WrongKey { address }),
                 Ok(Err(JoinFailure::Unreachable { reason, .. })) => reason,
                 Ok(Ok(response)) => match MembershipResponse::opened(&response) {
-                    Some(MembershipResponse::Accepted(welcome)) => return Ok(JoinOutcome::Admitted(welcome)),
+                    Some(MembershipResponse::Accepted(accepted)) => return Ok(JoinOutcome::Admitted(accepted)),
                     Some(MembershipResponse::Rejected(rejection)) => {
                         return Err(start_error(params, address, rejection));
                     }
@@ -116,16 +116,16 @@ async fn join_with_retry(
                     None => "malformed response; check that both nodes run compatible versions".to_owned(),
                 },
             };
-            said.record(address, reason);
+            results.record(address, reason);
         }
-        if timeout_at(deadline, should_bootstrap_now(link, params, said)).await == Ok(true) {
+        if timeout_at(deadline, should_bootstrap_now(link, params, results)).await == Ok(true) {
             return Ok(JoinOutcome::Bootstrap);
         }
         let next = Instant::now() + Duration::from_millis(pause_ms);
         if next >= deadline && is_awaited {
             deadline = next + max_wait;
         } else if next >= deadline {
-            return Err(StartError::JoinTimedOut { patience: max_wait, said: said.text() });
+            return Err(StartError::JoinTimedOut { max_wait, results: results.text() });
         }
         sleep_until(next).await;
         pause_ms = (pause_ms * 2).min(JOIN_BACKOFF_MS.1);
@@ -133,7 +133,7 @@ async fn join_with_retry(
 }
 
 /// Whether no listed node has a cluster, and this one must bootstrap it.
-async fn should_bootstrap_now(link: &dyn PeerLink, params: &JoinParams<'_>, said: &JoinResults) -> bool {
+async fn should_bootstrap_now(link: &dyn PeerLink, params: &JoinParams<'_>, results: &JoinResults) -> bool {
     // A node that was admitted before has a cluster, although it does not know the members yet.
     if params.cluster_id.is_some() {
         return false;
@@ -142,7 +142,7 @@ async fn should_bootstrap_now(link: &dyn PeerLink, params: &JoinParams<'_>, said
     let waiting = find_waiting_nodes(link, &me).await;
     for (address, other) in params.addresses.iter().zip(&waiting) {
         if let Some(other) = other {
-            said.record(address, waiting_reason(&me, other));
+            results.record(address, waiting_reason(&me, other));
         }
     }
     should_bootstrap(&me, &params.newcomer.peer, &waiting)
@@ -191,7 +191,7 @@ fn start_error(params: &JoinParams<'_>, address: &str, rejection: JoinRejection)
         JoinRejection::WrongCluster { ours } => {
             StartError::WrongCluster { address, theirs: ours, ours: params.cluster_id.clone().unwrap_or_default() }
         }
-        JoinRejection::Partitions { ours } => StartError::Partitions { founded: ours, asked: params.partitions },
+        JoinRejection::Partitions { ours } => StartError::Partitions { stored: ours, configured: params.partitions },
         JoinRejection::Placement(PlacementRejection::NameInUse { name }) => StartError::NameInUse { address, name },
         JoinRejection::Placement(reason @ PlacementRejection::IncompatibleProtocol { .. }) => {
             StartError::Incompatible { address, reason: reason.to_string() }

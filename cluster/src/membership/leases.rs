@@ -202,13 +202,13 @@ impl LeaseTable {
     /// that is down does not count, unless its heartbeats have resumed.
     #[must_use]
     pub(crate) fn median_unix_ms(&self, placement: &Placement, now_ms: u64, unix_ms: u64) -> Option<u64> {
-        let there =
+        let not_down =
             placement.members.values().filter(|member| !member.is_down() || self.has_fresh_heartbeat(member, now_ms));
         let last_seen =
-            there.clone().filter(|member| self.has_fresh_heartbeat(member, now_ms)).filter_map(|m| self.lease_of(m));
+            not_down.clone().filter(|member| self.has_fresh_heartbeat(member, now_ms)).filter_map(|m| self.lease_of(m));
         clock::median(
             last_seen.map(|last_seen| last_seen.measured),
-            there.count(),
+            not_down.count(),
             clock::LocalClocks { unix_ms, now_ms },
         )
     }

@@ -128,8 +128,8 @@ impl Controller {
         let (leases, now_ms) = (self.leases.lock(), self.now_ms());
         let due = leases.next_due_ms(&placement, self.context.replace_after_ms).unwrap_or(u64::MAX);
         // If something was due and did not happen, there is no reason to hurry.
-        let rest_ms = if due <= now_ms { SWEEP_MS } else { due - now_ms };
-        Duration::from_millis(rest_ms.clamp(PLAN_EVERY_MS, 60 * SWEEP_MS))
+        let wait_ms = if due <= now_ms { SWEEP_MS } else { due - now_ms };
+        Duration::from_millis(wait_ms.clamp(PLAN_EVERY_MS, 60 * SWEEP_MS))
     }
 
     /// Whether the placement group counts on a member's vote, in its latest or its committed membership.

@@ -123,14 +123,14 @@ impl Controller {
             response = self.request_by_address(&request).await;
         }
         match response {
-            Some(MembershipResponse::Accepted(welcome)) => {
+            Some(MembershipResponse::Accepted(accepted)) => {
                 if protocol < self.context.this_node.protocol_version {
                     tracing::warn!(
                         "the cluster advances one protocol version at a time, so this node runs version {protocol} for now: once all \
                          nodes are upgraded, restart them again one by one"
                     );
                 }
-                self.apply_join_accepted(&welcome);
+                self.apply_join_accepted(&accepted);
                 return AnnounceOutcome::Accepted;
             }
             Some(MembershipResponse::Rejected(JoinRejection::Removed)) => {
@@ -176,12 +176,12 @@ impl Controller {
         None
     }
 
-    fn apply_join_accepted(&self, welcome: &JoinAccepted) {
+    fn apply_join_accepted(&self, accepted: &JoinAccepted) {
         let placement = self.current_placement();
-        for member in welcome.members.iter().filter(|member| member.name != *self.me()) {
+        for member in accepted.members.iter().filter(|member| member.name != *self.me()) {
             self.context.handler.has_moved(&placement, member);
         }
-        self.context.handler.introduce(&welcome.members);
+        self.context.handler.introduce(&accepted.members);
         self.update_peers();
     }
 }

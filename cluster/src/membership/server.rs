@@ -60,7 +60,7 @@ impl Controller {
         if let MembershipRequest::CheckCluster { cluster_id } = &request {
             let ours = self.context.cluster_id.clone();
             let response = if *cluster_id == ours {
-                self.welcome()
+                self.join_accepted()
             } else {
                 MembershipResponse::Rejected(JoinRejection::WrongCluster { ours })
             };
@@ -84,7 +84,8 @@ impl Controller {
         // one.
         let max_wait = if moved { LEADER_REQUEST_TIMEOUT_MS / 2 } else { LEADER_REQUEST_TIMEOUT_MS };
         let result = self.request_leader(&request, Duration::from_millis(max_wait)).await;
-        let without_leader = || if moved { self.welcome() } else { MembershipResponse::NotLeader { leader: None } };
+        let without_leader =
+            || if moved { self.join_accepted() } else { MembershipResponse::NotLeader { leader: None } };
         Some(result.unwrap_or_else(|_| without_leader()).sealed())
     }
 
@@ -208,7 +209,7 @@ impl Controller {
                     Applied::Changed => tracing::info!(node = %name, ?applied, "admitted a node"),
                     Applied::Unchanged => tracing::debug!(node = %name, ?applied, "admitted a node"),
                 }
-                self.welcome()
+                self.join_accepted()
             }
             MembershipResponse::Done(Err(rejection)) => {
                 tracing::warn!(node = %name, %rejection, "rejected a join request");
@@ -218,7 +219,7 @@ impl Controller {
         }
     }
 
-    fn welcome(&self) -> MembershipResponse {
+    fn join_accepted(&self) -> MembershipResponse {
         let (placement, me) = (self.current_placement(), &self.context.this_node);
         let mut members = self.context.handler.members(&placement);
         if let Some(mine) = members.iter_mut().find(|member| member.raft_id == me.raft_id) {

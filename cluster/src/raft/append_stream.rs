@@ -61,13 +61,13 @@ where
             let last = request.entries.last().map(|entry| entry.log_id).or(before);
             let (result, known) = match link.append_entries(request, option).await {
                 Ok(response) => {
-                    let is_whole = match &response {
+                    let is_complete = match &response {
                         AppendEntriesResponse::PartialSuccess(upto) => *upto == last,
                         _ => true,
                     };
                     let result = response.into_stream_result(before, last);
                     let known = match &result {
-                        Ok(matching) if is_whole => FollowerState::Matches(*matching),
+                        Ok(matching) if is_complete => FollowerState::Matches(*matching),
                         _ => FollowerState::Ended,
                     };
                     (Ok(result), known)

@@ -32,20 +32,20 @@ impl ChunkSource for StagedSnapshot {
     }
 }
 
-/// Writes the rows of `stream` to disk, for the state of `cell`. Only one snapshot can be staged at a time, because all use the same
+/// Writes the rows of `stream` to disk, for the state of `shared_state`. Only one snapshot can be staged at a time, because all use the same
 /// prefix.
 ///
 /// # Errors
 /// When the stream is interrupted or corrupt, or the writer has ended. The state is unchanged. The next staged snapshot or the next start
 /// removes the rows that arrived.
 pub(crate) async fn stage(
-    cell: &SharedState,
+    shared_state: &SharedState,
     writer: &Writer,
     mut stream: SnapshotStream,
 ) -> io::Result<SnapshotStream> {
     let corrupt = |reason: &str| io::Error::new(io::ErrorKind::InvalidData, reason.to_owned());
-    let epoch = cell.header().epoch.wrapping_add(1);
-    let prefix = key::state_prefix(cell.partition(), epoch);
+    let epoch = shared_state.header().epoch.wrapping_add(1);
+    let prefix = key::state_prefix(shared_state.partition(), epoch);
     // Rows left by an interrupted transfer would make the digest wrong at the next start.
     delete_range(writer, prefix.clone(), key::after(&prefix)).await?;
     let first = stream.next().await?.ok_or_else(|| corrupt("the snapshot is empty"))?;

@@ -130,8 +130,8 @@ impl AddAssign<Duration> for MachineInstant {
 impl Sub<Duration> for MachineInstant {
     type Output = Self;
 
-    fn sub(self, less: Duration) -> Self {
-        Self { at: self.at - less, ..self }
+    fn sub(self, duration: Duration) -> Self {
+        Self { at: self.at - duration, ..self }
     }
 }
 
@@ -144,8 +144,8 @@ impl Sub for MachineInstant {
 }
 
 impl SubAssign<Duration> for MachineInstant {
-    fn sub_assign(&mut self, less: Duration) {
-        self.at -= less;
+    fn sub_assign(&mut self, duration: Duration) {
+        self.at -= duration;
     }
 }
 

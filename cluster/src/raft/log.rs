@@ -86,28 +86,28 @@ pub(crate) struct SharedLog {
 }
 
 impl SharedLog {
-    /// The log of `partition` on `disk`. `ledger` describes it, and `extent` is what the startup check found in it.
+    /// The log of `partition` on `disk`. `metadata` describes it, and `summary` is what the startup check found in it.
     #[must_use]
     pub(crate) fn new(
         partition: PartitionId,
         disk: Arc<dyn Disk>,
-        ledger: &LogMetadata,
-        extent: LogSummary,
+        metadata: &LogMetadata,
+        summary: LogSummary,
     ) -> Arc<Self> {
         let ends = LogBounds {
-            vote: ledger.vote,
-            committed: ledger.committed,
-            purged: ledger.purged,
-            last: ledger.last,
-            durable: ledger.last.map_or(0, |id| id.index),
+            vote: metadata.vote,
+            committed: metadata.committed,
+            purged: metadata.purged,
+            last: metadata.last,
+            durable: metadata.last.map_or(0, |id| id.index),
             // The entries that a start has read are not read again.
-            applied: ledger.last.map_or(0, |id| id.index),
-            grown_bytes: extent.bytes,
-            grown_entries: ledger.last.map_or(0, |id| id.index) - ledger.purged.map_or(0, |id| id.index),
+            applied: metadata.last.map_or(0, |id| id.index),
+            grown_bytes: summary.bytes,
+            grown_entries: metadata.last.map_or(0, |id| id.index) - metadata.purged.map_or(0, |id| id.index),
             ..LogBounds::default()
         };
-        let erasure = Mutex::new(Erasure::found(extent.last_deletion));
-        let voted_in = AtomicU64::new(ledger.vote.map_or(0, |vote| vote.term));
+        let erasure = Mutex::new(Erasure::found(summary.last_deletion));
+        let voted_in = AtomicU64::new(metadata.vote.map_or(0, |vote| vote.term));
         Arc::new(Self { partition, disk, ends: Mutex::new(ends), erasure, voted_in })
     }
 
@@ -116,8 +116,8 @@ impl SharedLog {
         let last_deletion = self.erasure.lock().last_deletion();
         let ends = self.ends.lock();
         let (vote, committed, purged, last) = (ends.vote, ends.committed, ends.purged, ends.last);
-        let ledger = LogMetadata { vote, committed, purged, last, ..LogMetadata::default() };
-        (ledger, LogSummary { bytes: ends.grown_bytes, last_deletion, on_probation: false })
+        let metadata = LogMetadata { vote, committed, purged, last, ..LogMetadata::default() };
+        (metadata, LogSummary { bytes: ends.grown_bytes, last_deletion, on_probation: false })
     }
 
     /// The last entry of each term, from the index `first` on.
@@ -250,23 +250,23 @@ pub(crate) fn open_entry(sealed: &[u8]) -> Result<RaftEntry, String> {
 /// The part through which openraft writes a group's log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
-    pub(super) cell: Arc<SharedLog>,
+    pub(super) shared: Arc<SharedLog>,
     writer: Arc<Writer>,
     _guard: WriterGuard,
 }
 
 impl LogStore {
-    /// Writes the log of `cell` through `writer`.
+    /// Writes the log of `shared` through `writer`.
     #[must_use]
-    pub(crate) fn new(cell: Arc<SharedLog>, writer: Arc<Writer>, guard: WriterGuard) -> Self {
-        Self { cell, writer, _guard: guard }
+    pub(crate) fn new(shared: Arc<SharedLog>, writer: Arc<Writer>, guard: WriterGuard) -> Self {
+        Self { shared, writer, _guard: guard }
     }
 
     /// The last entry on disk.
     #[cfg(test)]
     #[must_use]
     pub(crate) fn durable(&self) -> u64 {
-        self.cell.ends.lock().durable
+        self.shared.ends.lock().durable
     }
 
     async fn write_durably(&self, work: impl FnOnce(Done) -> LogWork) -> io::Result<()> {
@@ -311,32 +311,32 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = LogReader;
 
     async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
-        let ends = self.cell.ends.lock();
+        let ends = self.shared.ends.lock();
         Ok(LogState { last_purged_log_id: ends.purged.map(Into::into), last_log_id: ends.last.map(Into::into) })
     }
 
     async fn get_log_reader(&mut self) -> LogReader {
-        LogReader(Arc::clone(&self.cell))
+        LogReader(Arc::clone(&self.shared))
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let vote = StoredVote::from(*vote);
-        self.cell.voted_in.fetch_max(vote.term, Ordering::SeqCst);
-        self.write_durably(|done| LogWork::Vote(self.cell.partition, vote, done)).await?;
-        self.cell.ends.lock().vote = Some(vote);
+        self.shared.voted_in.fetch_max(vote.term, Ordering::SeqCst);
+        self.write_durably(|done| LogWork::Vote(self.shared.partition, vote, done)).await?;
+        self.shared.ends.lock().vote = Some(vote);
         Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         if let Some(committed) = committed.map(StoredLogId::from) {
-            self.cell.ends.lock().committed = Some(committed);
-            self.writer.queue().committed(self.cell.partition, committed);
+            self.shared.ends.lock().committed = Some(committed);
+            self.writer.queue().committed(self.shared.partition, committed);
         }
         Ok(())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
-        Ok(self.cell.ends.lock().committed.map(Into::into))
+        Ok(self.shared.ends.lock().committed.map(Into::into))
     }
 
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
@@ -353,7 +353,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let permit = self.writer.append_room(bytes).await;
         let mut sealed = Vec::with_capacity(entries.len());
         {
-            let mut ends = self.cell.ends.lock();
+            let mut ends = self.shared.ends.lock();
             ends.grown_bytes += bytes as u64;
             ends.grown_entries += entries.len() as u64;
             for (stored, entry) in entries {
@@ -362,12 +362,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 sealed.push(stored);
             }
         }
-        let (cell, last) = (Arc::clone(&self.cell), sealed.last().map_or(0, |entry| entry.id.index));
+        let (shared, last) = (Arc::clone(&self.shared), sealed.last().map_or(0, |entry| entry.id.index));
         let done = Box::new(move || {
-            cell.durable(last);
+            shared.durable(last);
             callback.io_completed(Ok(()));
         });
-        let partition = self.cell.partition;
+        let partition = self.shared.partition;
         self.writer.queue().log(LogWork::Append { partition, entries: sealed, permit, done });
         Ok(())
     }
@@ -375,7 +375,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let after = last.map(StoredLogId::from);
         {
-            let mut ends = self.cell.ends.lock();
+            let mut ends = self.shared.ends.lock();
             let first = after.map_or(0, |id| id.index + 1);
             if ends.last.is_none_or(|end| end.index < first) {
                 return Ok(());
@@ -384,9 +384,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             ends.last = after.max(ends.purged);
             ends.durable = ends.durable.min(first.saturating_sub(1));
         }
-        self.write_durably(|done| LogWork::Truncate(self.cell.partition, after, done)).await?;
+        self.write_durably(|done| LogWork::Truncate(self.shared.partition, after, done)).await?;
         // Appends that ended meanwhile have raised this mark, but the entries that replace theirs are not durable yet.
-        let mut ends = self.cell.ends.lock();
+        let mut ends = self.shared.ends.lock();
         ends.durable = ends.durable.min(after.map_or(0, |id| id.index));
         Ok(())
     }
@@ -394,14 +394,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let upto = StoredLogId::from(upto);
         {
-            let mut ends = self.cell.ends.lock();
+            let mut ends = self.shared.ends.lock();
             ends.purged = ends.purged.max(Some(upto));
             ends.last = ends.last.max(ends.purged);
             let kept = ends.recent.split_off(&(upto.index + 1));
             ends.recent = kept;
         }
-        self.cell.erasure.lock().purged(upto.index);
-        self.writer.queue().log(LogWork::Purge(self.cell.partition, upto));
+        self.shared.erasure.lock().purged(upto.index);
+        self.writer.queue().log(LogWork::Purge(self.shared.partition, upto));
         Ok(())
     }
 }

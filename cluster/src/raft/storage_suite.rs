@@ -59,8 +59,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for Stores {
         let state = SharedState::new(partition, Arc::clone(&disk), StateHeader::default(), 0);
         let (guard, _) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&writer), guard.clone());
-        let audience = ApplyReceiver::Observer(Arc::new(NoObserver));
-        let machine = StateMachine::new(state, log, Arc::clone(&writer), audience, guard).unwrap();
+        let receiver = ApplyReceiver::Observer(Arc::new(NoObserver));
+        let machine = StateMachine::new(state, log, Arc::clone(&writer), receiver, guard).unwrap();
         Ok((Guard { writer, disk, _dir: dir }, store, machine))
     }
 }

@@ -53,7 +53,7 @@ fn opened(path: &Path) -> OpenedDir {
 
 impl TestReplica {
     async fn open(path: &Path) -> Self {
-        let OpenedDir { lock, disk, watermark, position, identity, log_extents, states, .. } = opened(path);
+        let OpenedDir { lock, disk, watermark, position, identity, log_summaries, states, .. } = opened(path);
         let ledger = position.logs.get(&PARTITION).cloned().unwrap_or_default();
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
         let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal).unwrap();
@@ -75,7 +75,7 @@ impl TestReplica {
             PARTITION,
             Arc::clone(&disk),
             &ledger,
-            log_extents.get(&PARTITION).copied().unwrap_or_default(),
+            log_summaries.get(&PARTITION).copied().unwrap_or_default(),
         );
         let state = SharedState::new(
             PARTITION,
@@ -378,11 +378,11 @@ async fn a_log_knows_after_a_restart_how_much_was_appended_since_the_last_snapsh
     replica.both(history()).await;
     replica.log.purge(id(40)).await.unwrap();
     replica.both(vec![status(61, 1)]).await;
-    let grown = replica.log.cell.growth();
+    let grown = replica.log.shared.growth();
     replica.close();
     drop(replica);
     let again = TestReplica::open(dir.path()).await;
-    let (bytes, entries) = again.log.cell.growth();
+    let (bytes, entries) = again.log.shared.growth();
     assert_eq!(entries, 21, "those behind the purge");
     assert!(bytes > 0 && bytes < grown.0, "{bytes} of {grown:?}");
     again.close();

@@ -55,9 +55,9 @@ async fn raise_partition(
     let state = SharedState::new(id, Arc::clone(disk), header, 0);
     let mut last = None;
     loop {
-        let lifted =
+        let stepped =
             state.step(applied, None, |state| republish(state, raised.revision, last.as_ref(), RECOVER_STEP_USERS));
-        let (next, StepChanges { seq, rows, header }) = lifted?;
+        let (next, StepChanges { seq, rows, header }) = stepped?;
         let (done, written) = completion();
         writer.queue().state(StateWork { partition: id, rows, header, bytes: 0, permit: None, done });
         writer.queue().flush_state();

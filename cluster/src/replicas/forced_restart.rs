@@ -46,7 +46,7 @@ impl ForcedRestart {
             () = replica.state().wait_all_synced() => {}
             () = queue.died() => return Err(DISK_FAILED.into()),
         }
-        let (state, (mut log, log_extent)) = (replica.state().header(), replica.log().on_disk());
+        let (state, (mut log, log_summary)) = (replica.state().header(), replica.log().on_disk());
         if let Some(applied) = state.applied.filter(|applied| log.last < Some(*applied)) {
             // The state came with a snapshot. The log continues where the state ends.
             queue.log(LogWork::Purge(partition, applied));
@@ -68,6 +68,6 @@ impl ForcedRestart {
         queue.log(LogWork::Probation(partition, false, Box::new(|| {})));
         queue.log(LogWork::Append { partition, entries, permit: None, done });
         written.await.map_err(|_| DISK_FAILED)?;
-        Ok(OnDisk { state, log, log_extent })
+        Ok(OnDisk { state, log, log_summary })
     }
 }

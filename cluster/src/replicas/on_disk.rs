@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 pub(crate) struct StoredGroups {
     pub(crate) states: BTreeMap<PartitionId, StateHeader>,
     pub(crate) logs: BTreeMap<PartitionId, LogMetadata>,
-    pub(crate) log_extents: BTreeMap<PartitionId, LogSummary>,
+    pub(crate) log_summaries: BTreeMap<PartitionId, LogSummary>,
     /// The last votes of dropped replicas, from before this start or since.
     pub(crate) last_votes: BTreeMap<PartitionId, StoredVote>,
 }
@@ -29,7 +29,7 @@ impl StoredGroups {
         OnDisk {
             state: self.states.remove(&id).unwrap_or_default(),
             log,
-            log_extent: self.log_extents.remove(&id).unwrap_or_default(),
+            log_summary: self.log_summaries.remove(&id).unwrap_or_default(),
         }
     }
 

@@ -58,7 +58,7 @@ use tokio::{
 pub(crate) struct OnDisk {
     pub(crate) state: StateHeader,
     pub(crate) log: LogMetadata,
-    pub(crate) log_extent: LogSummary,
+    pub(crate) log_summary: LogSummary,
 }
 
 /// One replica.
@@ -101,15 +101,15 @@ impl Replica {
         placement: watch::Receiver<Arc<Placement>>,
         context: &ReplicaContext,
     ) -> Result<Self, String> {
-        let OnDisk { state, log, log_extent } = on_disk;
-        let probation = Probation::new(log_extent.on_probation || (log.last.is_none() && log.purged.is_none()));
+        let OnDisk { state, log, log_summary } = on_disk;
+        let probation = Probation::new(log_summary.on_probation || (log.last.is_none() && log.purged.is_none()));
         let probation = Arc::new(probation);
         // Before the restart this node may have confirmed a leader, which reads under its lease without another round trip. Until that
         // lease has run out, this replica must not vote for another leader.
         let withheld = vote_promise::withheld_at_start(&*context.disk, &context.config).map_err(|e| e.to_string())?;
         let mut withhold_vote_until = log.vote.map(|_| Instant::now() + withheld);
         let state = SharedState::new(id, Arc::clone(&context.disk), state, context.cache_bytes);
-        let log = SharedLog::new(id, Arc::clone(&context.disk), &log, log_extent);
+        let log = SharedLog::new(id, Arc::clone(&context.disk), &log, log_summary);
         let (guard, writers) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&context.writer), guard.clone());
         let machine =
@@ -168,7 +168,7 @@ impl Replica {
             last_append: LastAppend::none(),
             lease,
         };
-        if log_extent.on_probation {
+        if log_summary.on_probation {
             replica.record_probation();
         }
         Ok(replica)

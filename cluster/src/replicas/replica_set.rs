@@ -378,11 +378,11 @@ impl ReplicaSet {
             _ if !replica.may_vote() => None,
             RaftRequest::Vote(rpc) => group.vote(rpc).await.ok().map(RaftResponse::Vote),
             RaftRequest::PreVote(rpc) => {
-                let answer = group.pre_vote(rpc).await.ok()?;
-                if !answer.vote_granted {
+                let response = group.pre_vote(rpc).await.ok()?;
+                if !response.vote_granted {
                     replica.last_append().record_rejection();
                 }
-                Some(RaftResponse::Vote(answer))
+                Some(RaftResponse::Vote(response))
             }
         }
     }

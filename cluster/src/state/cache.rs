@@ -113,12 +113,12 @@ impl UserCache {
 
     /// Drops what depends on the row at `key`, which changes. `is_new` says that there was no such row.
     pub(super) fn invalidate(&mut self, key: &[u8], is_new: bool) {
-        let Some((user, cell)) = key::cell_of(key) else { return };
-        if cell == UserRowKind::Record as u8 {
+        let Some((user, kind)) = key::user_and_kind_of(key) else { return };
+        if kind == UserRowKind::Record as u8 {
             self.records.remove(user);
-        } else if cell == UserRowKind::Contact as u8 {
+        } else if kind == UserRowKind::Contact as u8 {
             self.contacts.remove(user);
-        } else if cell == UserRowKind::History as u8 && !is_new {
+        } else if kind == UserRowKind::History as u8 && !is_new {
             self.history_times.remove(user);
         }
     }

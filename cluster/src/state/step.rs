@@ -94,7 +94,7 @@ impl Relations for Lists<'_> {
     }
 
     fn restoring(&self) -> Option<RestoreProgress> {
-        self.unless_failed(self.state.rows.get(&key::cell(self.user, UserRowKind::Restoring)))
+        self.unless_failed(self.state.rows.get(&key::user_row(self.user, UserRowKind::Restoring)))
     }
 
     fn part(&self, part: u32) -> Option<RestorePart> {
@@ -104,7 +104,7 @@ impl Relations for Lists<'_> {
 
 fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Command) -> Result<Outcome, ReadError> {
     let user = &command.user;
-    let keys_key = key::cell(user, UserRowKind::Keys);
+    let keys_key = key::user_row(user, UserRowKind::Keys);
     let StoredRecord { record: before, pieces: record_pieces } = state.rows.record(user)?;
     let (keys, keys_pieces) = match command.key.is_some() || command.intent == Intent::DropExpired {
         true => state.rows.load_long::<KeyTable>(&keys_key)?,
@@ -189,10 +189,12 @@ fn store_row(state: &mut State, user: &UserId, row: &ChangedRow) -> Result<(), R
         ChangedRow::HistoryDropped { from, first } => {
             (*from..*first).try_for_each(|seq| state.rows.remove(&key::history(user, seq)))
         }
-        ChangedRow::Restoring(Some(mark)) => state.rows.set(&key::cell(user, UserRowKind::Restoring), mark),
-        ChangedRow::Restoring(None) => state.rows.remove(&key::cell(user, UserRowKind::Restoring)),
+        ChangedRow::Restoring(Some(mark)) => state.rows.set(&key::user_row(user, UserRowKind::Restoring), mark),
+        ChangedRow::Restoring(None) => state.rows.remove(&key::user_row(user, UserRowKind::Restoring)),
         ChangedRow::Part { part, kept } => state.rows.set_long(&key::part(user, *part), kept.as_deref()),
-        ChangedRow::Profile(profile) => state.rows.set_long(&key::cell(user, UserRowKind::Profile), profile.as_ref()),
+        ChangedRow::Profile(profile) => {
+            state.rows.set_long(&key::user_row(user, UserRowKind::Profile), profile.as_ref())
+        }
     }
 }
 

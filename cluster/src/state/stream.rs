@@ -41,9 +41,9 @@ impl Chunk {
     /// # Errors
     /// When it is corrupt or not of this kind.
     pub(crate) fn opened(sealed: &[u8]) -> io::Result<Self> {
-        let damaged = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
-        let payload = envelope::open(ContentKind::SnapshotChunk, sealed).map_err(|e| damaged(e.to_string()))?;
-        codec::decode(payload).map_err(|e| damaged(e.to_string()))
+        let corrupt = |reason: String| io::Error::new(io::ErrorKind::InvalidData, reason);
+        let payload = envelope::open(ContentKind::SnapshotChunk, sealed).map_err(|e| corrupt(e.to_string()))?;
+        codec::decode(payload).map_err(|e| corrupt(e.to_string()))
     }
 }
 
@@ -99,16 +99,16 @@ impl OldRows {
 
 /// Streams this node's state.
 pub(crate) struct StateStream {
-    cell: Arc<SharedState>,
+    shared_state: Arc<SharedState>,
     header: Option<StateHeader>,
     kept: Arc<OldRows>,
 }
 
 impl StateStream {
-    /// Streams the state of `cell`, which has this `header`. `kept` must have been registered at the same moment.
+    /// Streams the state of `shared_state`, which has this `header`. `kept` must have been registered at the same moment.
     #[must_use]
-    pub(crate) fn new(cell: Arc<SharedState>, header: StateHeader, kept: Arc<OldRows>) -> Self {
-        Self { cell, header: Some(header), kept }
+    pub(crate) fn new(shared_state: Arc<SharedState>, header: StateHeader, kept: Arc<OldRows>) -> Self {
+        Self { shared_state, header: Some(header), kept }
     }
 
     fn step(&mut self) -> io::Result<Option<Vec<u8>>> {
@@ -118,9 +118,9 @@ impl StateStream {
         Ok(self.next_rows()?.map(|rows| Chunk::Rows(rows).sealed()))
     }
 
-    /// Whether it streams the state of `cell`.
-    pub(crate) fn is_for(&self, cell: &Arc<SharedState>) -> bool {
-        Arc::ptr_eq(&self.cell, cell)
+    /// Whether it streams the state of `shared_state`.
+    pub(crate) fn is_for(&self, shared_state: &Arc<SharedState>) -> bool {
+        Arc::ptr_eq(&self.shared_state, shared_state)
     }
 
     /// The next rows, in order, as they were when the stream began; `None` at the end.
@@ -129,7 +129,7 @@ impl StateStream {
     /// When they cannot be read, or too many have changed meanwhile.
     pub(crate) fn next_rows(&self) -> io::Result<Option<Vec<SealedRow>>> {
         // No entry is applied while this chunk is read, so no row changes before the stream has passed it.
-        self.cell.with_rows(|rows| {
+        self.shared_state.with_rows(|rows| {
             let mut kept = self.kept.0.lock();
             if kept.broken {
                 return Err(io::Error::other(

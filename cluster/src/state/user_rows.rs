@@ -17,7 +17,7 @@ use std::sync::Arc;
 impl Rows {
     /// Sets or removes the user's record. `old` has the pieces of the current one.
     pub(super) fn store_record(&mut self, user: &UserId, old: &Pieces, record: Option<UserRecord>) {
-        let pieces = self.store_long(&key::cell(user, UserRowKind::Record), old, record.as_ref());
+        let pieces = self.store_long(&key::user_row(user, UserRowKind::Record), old, record.as_ref());
         if let Some(mut record) = record {
             record.sessions.shrink_to_fit();
             self.cache.records.insert(user, StoredRecord { record: Some(Arc::new(record)), pieces });
@@ -26,7 +26,7 @@ impl Rows {
 
     /// The user's record.
     pub(super) fn record(&self, user: &UserId) -> Result<StoredRecord, ReadError> {
-        let load = || self.load_long::<UserRecord>(&key::cell(user, UserRowKind::Record));
+        let load = || self.load_long::<UserRecord>(&key::user_row(user, UserRowKind::Record));
         if let Some(cached) = self.cache.records.get(user) {
             if cfg!(debug_assertions) {
                 let (record, pieces) = load()?;
@@ -59,8 +59,8 @@ impl Rows {
             return cached.iter().take(limit).map(|id| parse_user_id(id.as_bytes())).collect();
         }
         let contacts = self.listed(user, ListKind::Contacts, limit)?;
-        let is_whole = contacts.len() < limit;
-        if is_whole && let Some(packed) = PackedIds::new(&contacts) {
+        let is_complete = contacts.len() < limit;
+        if is_complete && let Some(packed) = PackedIds::new(&contacts) {
             self.cache.contacts.insert(user, Arc::new(packed));
         }
         Ok(contacts)
@@ -129,7 +129,7 @@ mod tests {
     fn changed_and_deleted_rows_are_not_read_from_the_cache() {
         let dir = tempfile::tempdir().unwrap();
         let (mut rows, alice) = (cached(&dir), id("alice"));
-        rows.set_long(&key::cell(&alice, UserRowKind::Record), Some(&UserRecord::unknown())).unwrap();
+        rows.set_long(&key::user_row(&alice, UserRowKind::Record), Some(&UserRecord::unknown())).unwrap();
         rows.remove(&contact("bob")).unwrap();
         rows.set(&key::history(&alice, 0), &entry(4)).unwrap();
         assert_eq!(read(&rows), (Some(0), vec![], Some(4)));

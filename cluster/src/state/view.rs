@@ -59,7 +59,7 @@ impl<'a> View<'a> {
     /// # Errors
     /// When it cannot be read.
     pub fn record(&self, user: &UserId) -> Result<Option<UserRecord>, ReadError> {
-        self.state.rows.get_long(&key::cell(user, UserRowKind::Record))
+        self.state.rows.get_long(&key::user_row(user, UserRowKind::Record))
     }
 
     /// The record of a user who is likely to be read again, if there is one.
@@ -145,7 +145,7 @@ impl<'a> View<'a> {
         before_seq: Option<u64>,
         limit: usize,
     ) -> Result<Vec<HistoryEntry>, ReadError> {
-        let prefix = key::cell(user, UserRowKind::History);
+        let prefix = key::user_row(user, UserRowKind::History);
         let end = before_seq.map_or_else(|| key::after(&prefix), |seq| key::history(user, seq));
         let end = self.history_before(user, to, end)?;
         let rows = &self.state.rows;
@@ -166,7 +166,7 @@ impl<'a> View<'a> {
     /// The key up to which the user's history before `end` is older than `to`. Reads few entries, however many are newer.
     fn history_before(&self, user: &UserId, to: UnixMs, end: Vec<u8>) -> Result<Vec<u8>, ReadError> {
         let rows = &self.state.rows;
-        let prefix = key::cell(user, UserRowKind::History);
+        let prefix = key::user_row(user, UserRowKind::History);
         let decoded = |row: Option<ScannedRow>| -> Result<Option<HistoryEntry>, ReadError> {
             row.map(|row| rows.decode(&row?.1)).transpose()
         };
@@ -200,12 +200,12 @@ impl<'a> View<'a> {
         if self.record(user)?.is_some_and(is_ahead) {
             return Ok(true);
         }
-        let history = key::cell(user, UserRowKind::History);
+        let history = key::user_row(user, UserRowKind::History);
         let newest = self.state.rows.scan_back(&history, &key::after(&history)).next().transpose()?;
         if newest.map(|row| self.state.rows.decode::<HistoryEntry>(&row.1)).transpose()?.is_some_and(|e| e.at > now) {
             return Ok(true);
         }
-        let keys: Option<KeyTable> = self.state.rows.get_long(&key::cell(user, UserRowKind::Keys))?;
+        let keys: Option<KeyTable> = self.state.rows.get_long(&key::user_row(user, UserRowKind::Keys))?;
         if keys.is_some_and(|keys| keys.is_ahead(now)) {
             return Ok(true);
         }
@@ -246,14 +246,14 @@ impl<'a> View<'a> {
             let from = found.last.as_ref().map_or_else(key::users, |user| key::after(&key::user(user)));
             let Some(row) = rows.scan(&from, &end).next().transpose()? else { return Ok(found) };
             let user = parse_user_id(key::user_of(&row.0).unwrap_or_default())?;
-            let history = key::cell(&user, UserRowKind::History);
+            let history = key::user_row(&user, UserRowKind::History);
             let oldest = rows.scan(&history, &key::after(&history)).next().transpose()?;
             let oldest = oldest.map(|row| rows.decode::<HistoryEntry>(&row.1)).transpose()?;
             // The record is a user's first row. A user without one was deleted with an idempotency key, which has to be dropped. Other
             // users' keys are dropped when they use a new key or their history expires.
-            let keys: Option<KeyTable> = match row.0.starts_with(&key::cell(&user, UserRowKind::Record)) {
+            let keys: Option<KeyTable> = match row.0.starts_with(&key::user_row(&user, UserRowKind::Record)) {
                 true => None,
-                false => rows.get_long(&key::cell(&user, UserRowKind::Keys))?,
+                false => rows.get_long(&key::user_row(&user, UserRowKind::Keys))?,
             };
             let is_ahead = may_be_ahead && self.is_ahead(&user, time, &mut listed)?;
             found.is_ahead |= is_ahead;
@@ -353,7 +353,7 @@ impl<'a> View<'a> {
     /// # Errors
     /// When it cannot be read.
     pub fn profile(&self, user: &UserId) -> Result<Option<Profile>, ReadError> {
-        self.state.rows.get_long(&key::cell(user, UserRowKind::Profile))
+        self.state.rows.get_long(&key::user_row(user, UserRowKind::Profile))
     }
 
     /// At most `limit` users after `after`, in byte order, that have a live session or a manual status that expires. A new home has to

@@ -105,7 +105,7 @@ impl BatchWriter {
         self.states(&mut pending, taken.state);
         for partition in std::mem::take(&mut pending.touched) {
             let sealed = self.position.logs.entry(partition).or_default().sealed();
-            self.put_metadata(&mut pending.batch, key::log_ledger(partition), sealed);
+            self.put_metadata(&mut pending.batch, key::log_metadata(partition), sealed);
         }
         if !pending.batch.is_empty() {
             self.position.last_batch.number += 1;
@@ -221,7 +221,7 @@ impl BatchWriter {
         self.position.applied.remove(&partition);
         self.purges.remove(&partition);
         pending.touched.remove(&partition);
-        for key in [key::log_ledger(partition), key::state_header(partition), key::probation(partition)] {
+        for key in [key::log_metadata(partition), key::state_header(partition), key::probation(partition)] {
             self.remove_metadata(&mut pending.batch, key);
         }
         match (last_vote, vote) {

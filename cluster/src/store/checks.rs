@@ -66,13 +66,13 @@ pub(crate) fn identity(found: &StoredIdentity, expected: &ExpectedNode) -> Resul
     }
     if found.node != expected.node {
         return Err(StoreRejection::Other(StartError::Name {
-            founded: found.node.clone(),
-            asked: expected.node.clone(),
+            stored: found.node.clone(),
+            configured: expected.node.clone(),
         }));
     }
     if found.partitions != expected.partitions {
-        let (founded, asked) = (found.partitions, expected.partitions);
-        return Err(StoreRejection::Other(StartError::Partitions { founded, asked }));
+        let (stored, configured) = (found.partitions, expected.partitions);
+        return Err(StoreRejection::Other(StartError::Partitions { stored, configured }));
     }
     Ok(())
 }
@@ -111,7 +111,7 @@ pub(crate) struct Groups {
     /// The last votes of replicas that were dropped.
     pub last_votes: BTreeMap<PartitionId, StoredVote>,
     /// What reading the logs showed.
-    pub log_extents: BTreeMap<PartitionId, LogSummary>,
+    pub log_summaries: BTreeMap<PartitionId, LogSummary>,
     /// The states' headers.
     pub states: BTreeMap<PartitionId, StateHeader>,
     /// Ranges of rows that belong to no current state: an install did not finish, or replaced the state.
@@ -142,7 +142,7 @@ pub(crate) fn read_groups(
             groups.dropped.extend(rows_left(disk, partition)?);
             continue;
         }
-        let log = match rows.get(&key::log_ledger(partition)) {
+        let log = match rows.get(&key::log_metadata(partition)) {
             Some(sealed) => LogMetadata::opened(sealed).map_err(|e| metadata_error(&what("log"), &e))?,
             None => LogMetadata::default(),
         };
@@ -159,12 +159,12 @@ pub(crate) fn read_groups(
         if state.applied.map(|id| id.index) < log.purged.map(|id| id.index) {
             return Err(StoreRejection::Corrupt(format!("{} ends before the log begins", what("state"))));
         }
-        let mut extent = check_log(disk, partition, &log, &mut groups.row_bytes)
+        let mut summary = check_log(disk, partition, &log, &mut groups.row_bytes)
             .map_err(|reason| StoreRejection::Corrupt(format!("{}: {reason}", what("log"))))?;
         let probation = rows.get(&key::probation(partition)).map(|sealed| ProbationRow::opened(sealed)).transpose();
         let probation = probation.map_err(|e| metadata_error(&what("probation"), &e))?;
-        extent.on_probation = probation.is_some_and(|row| row.generation == generation(rows));
-        groups.log_extents.insert(partition, extent);
+        summary.on_probation = probation.is_some_and(|row| row.generation == generation(rows));
+        groups.log_summaries.insert(partition, summary);
         check_state(disk, partition, &state, &mut groups)
             .map_err(|reason| StoreRejection::Corrupt(format!("{}: {reason}", what("state"))))?;
         groups.logs.insert(partition, log);
@@ -175,7 +175,7 @@ pub(crate) fn read_groups(
 
 /// Whether this node has a replica of the partition.
 fn is_held(rows: &BTreeMap<Vec<u8>, Vec<u8>>, partition: PartitionId) -> bool {
-    rows.contains_key(&key::log_ledger(partition)) || rows.contains_key(&key::state_header(partition))
+    rows.contains_key(&key::log_metadata(partition)) || rows.contains_key(&key::state_header(partition))
 }
 
 /// The ranges of a partition that still contain rows.
@@ -193,13 +193,13 @@ fn rows_left(disk: &dyn Disk, partition: PartitionId) -> io::Result<Vec<(Vec<u8>
 fn check_log(
     disk: &dyn Disk,
     partition: PartitionId,
-    ledger: &LogMetadata,
+    metadata: &LogMetadata,
     row_bytes: &mut u64,
 ) -> Result<LogSummary, String> {
-    let mut extent = LogSummary::default();
+    let mut summary = LogSummary::default();
     let mut digest = Digest::default();
-    let mut next = ledger.purged.map_or(0, |id| id.index + 1);
-    let mut last = ledger.purged;
+    let mut next = metadata.purged.map_or(0, |id| id.index + 1);
+    let mut last = metadata.purged;
     let mut sealed: Vec<u8> = Vec::new();
     for row in disk.scan(&key::log(partition, 0, 0), &key::log(partition, u64::MAX, u16::MAX)) {
         let (key, value) = row.map_err(|e| e.to_string())?;
@@ -213,7 +213,7 @@ fn check_log(
             return Err(format!("entry {next} is missing"));
         }
         sealed.extend_from_slice(&value);
-        extent.bytes += value.len() as u64;
+        summary.bytes += value.len() as u64;
         if envelope::sealed_len(&sealed).map_err(|e| format!("entry {index}: {e}"))? > sealed.len() {
             continue;
         }
@@ -223,7 +223,7 @@ fn check_log(
             return Err(format!("entry {index} is out of order"));
         }
         if deletes(&entry) {
-            extent.last_deletion = Some(index);
+            summary.last_deletion = Some(index);
         }
         last = Some(id);
         next += 1;
@@ -232,10 +232,10 @@ fn check_log(
     if !sealed.is_empty() {
         return Err(format!("entry {next} is truncated"));
     }
-    if last != ledger.last {
-        return Err(format!("its last entry is {last:?}, but should be {:?}", ledger.last));
+    if last != metadata.last {
+        return Err(format!("its last entry is {last:?}, but should be {:?}", metadata.last));
     }
-    if digest != ledger.digest { Err("digest mismatch".into()) } else { Ok(extent) }
+    if digest != metadata.digest { Err("digest mismatch".into()) } else { Ok(summary) }
 }
 
 /// Reads a group's state, which must match its header. Ranges of rows of other epochs go to the leftovers.

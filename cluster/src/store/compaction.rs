@@ -46,7 +46,7 @@ pub type AfterStep = Arc<dyn Fn(CompactionStep) + Send + Sync>;
 /// The limits of compaction at startup.
 pub(crate) struct Compaction {
     /// How long making the copy may take.
-    pub patience: Duration,
+    pub time_limit: Duration,
     /// Databases below this size are left alone, bytes.
     pub min_bytes: u64,
     /// Free disk space that must remain beside the compacted copy, bytes.
@@ -63,8 +63,8 @@ enum CompactionError {
     #[error("compaction needs {} MB of free disk space, but only {} MB are available; free up space, then restart this node", mb(*needed), mb(*free))]
     NoSpace { needed: u64, free: u64 },
     #[error("compaction would take about {} s, above the limit of {} s (the smaller of limits.compaction_s and half of \
-     cluster.replace_after_ms)", .expected.as_secs(), .patience.as_secs())]
-    TooSlow { expected: Duration, patience: Duration },
+     cluster.replace_after_ms)", .expected.as_secs(), .time_limit.as_secs())]
+    TooSlow { expected: Duration, time_limit: Duration },
     #[error("the compacted copy is not smaller; set limits.compaction_s = 0 to skip the attempt")]
     NotSmaller,
     #[error("the compacted copy failed verification: {0}")]
@@ -84,9 +84,9 @@ fn size_of_copy(row_bytes: u64) -> u64 {
 
 impl Compaction {
     /// The default limits, with this time limit.
-    pub(crate) fn new(patience: Duration, cache_bytes: u64) -> Self {
+    pub(crate) fn new(time_limit: Duration, cache_bytes: u64) -> Self {
         let (min_bytes, spare_bytes) = (COMPACTION_MIN_BYTES, COMPACTION_SPARE_BYTES);
-        Self { patience, min_bytes, spare_bytes, cache_bytes, after: None }
+        Self { time_limit, min_bytes, spare_bytes, cache_bytes, after: None }
     }
 
     /// Copies the database of the directory `path` if less than half of its file would be left. If that fails, logs the reason and
@@ -98,7 +98,7 @@ impl Compaction {
         let (store, since) = (path.join("store"), Instant::now());
         let before = size_of(&store);
         let after = size_of_copy(opened.row_bytes);
-        if self.patience.is_zero() || before < self.min_bytes || after > before / 2 {
+        if self.time_limit.is_zero() || before < self.min_bytes || after > before / 2 {
             return Ok(opened);
         }
         tracing::info!(
@@ -189,8 +189,8 @@ impl Compaction {
     fn check_duration(&self, elapsed: Duration, copied: u64, whole: u64) -> Result<(), CompactionError> {
         let expected = elapsed.as_millis() * u128::from(whole.max(copied)) / u128::from(copied.max(1));
         let expected = Duration::from_millis(u64::try_from(expected).unwrap_or(u64::MAX));
-        if elapsed >= Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS) && expected > self.patience {
-            return Err(CompactionError::TooSlow { expected, patience: self.patience });
+        if elapsed >= Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS) && expected > self.time_limit {
+            return Err(CompactionError::TooSlow { expected, time_limit: self.time_limit });
         }
         Ok(())
     }
@@ -242,8 +242,8 @@ fn free_bytes(path: &Path) -> io::Result<u64> {
 /// Gives the copy the owner and the permissions of the old database.
 fn copy_permissions(store: &Path, dir: &Path) -> io::Result<()> {
     let (old, new) = (fs::metadata(store.join("db"))?, dir.join("db"));
-    let made = fs::metadata(&new)?;
-    if (made.uid(), made.gid()) != (old.uid(), old.gid()) {
+    let created = fs::metadata(&new)?;
+    if (created.uid(), created.gid()) != (old.uid(), old.gid()) {
         chown(&new, Some(old.uid()), Some(old.gid()))?;
     }
     fs::set_permissions(&new, old.permissions())

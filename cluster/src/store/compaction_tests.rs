@@ -63,7 +63,7 @@ async fn a_node_that_cannot_copy_its_database_says_why_and_goes_on() {
     let said = run(dir.path(), &Compaction { spare_bytes: u64::MAX, ..eager() });
     assert!(said.contains("free up space, then restart this node"), "{said}");
     assert_eq!(run(dir.path(), &Compaction::new(Duration::from_secs(60), 1 << 22)), "", "it is small");
-    assert_eq!(run(dir.path(), &Compaction { patience: Duration::ZERO, ..eager() }), "", "it is turned off");
+    assert_eq!(run(dir.path(), &Compaction { time_limit: Duration::ZERO, ..eager() }), "", "it is turned off");
     let said = run(dir.path(), &eager());
     assert!(said.contains("compaction finished in"), "{said}");
 }

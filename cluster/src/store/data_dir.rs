@@ -29,13 +29,13 @@ use std::{
 use thiserror::Error;
 
 /// This file exists while a recovery is unfinished.
-const UNRECOVERED: &str = "unrecovered";
+const RECOVERY_MARKER: &str = "unrecovered";
 const REMOVED: &str = "removed";
 /// This file exists after the node exited because another process had its identity.
 const DUPLICATE: &str = "duplicate";
 
 /// What to do with a directory that is corrupt.
-const WAY_OUT: &str = "restore this directory from a backup, or move it away and start the node as a new member, which replicates all \
+const CORRUPTION_ADVICE: &str = "restore this directory from a backup, or move it away and start the node as a new member, which replicates all \
  data from its peers";
 
 /// Why a node does not start from a data directory. Unless the error says otherwise, nothing in the directory was
@@ -57,7 +57,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// The database or its watermark is missing, corrupt, or lacks data that was acknowledged.
-    #[error("the store in {} is corrupt or incomplete: {reason}. The node was not started. To continue, {WAY_OUT}", path.display())]
+    #[error("the store in {} is corrupt or incomplete: {reason}. The node was not started. To continue, {CORRUPTION_ADVICE}", path.display())]
     Corrupt {
         /// The directory.
         path: PathBuf,
@@ -85,24 +85,24 @@ pub enum StartError {
     },
     /// The cluster was created with a different number of partitions.
     #[error(
-        "cluster.partitions is {asked}, but the cluster was created with {founded} and the count cannot be \
-         changed; set it to {founded}"
+        "cluster.partitions is {configured}, but the cluster was created with {stored} and the count cannot be \
+         changed; set it to {stored}"
     )]
     Partitions {
         /// The cluster's number.
-        founded: u16,
+        stored: u16,
         /// The number in the settings.
-        asked: u16,
+        configured: u16,
     },
     /// The directory belongs to a node with a different name.
     #[error(
-        "node.name is {asked}, but this data directory belongs to {founded}; use that name, or a different --data-dir"
+        "node.name is {configured}, but this data directory belongs to {stored}; use that name, or a different --data-dir"
     )]
     Name {
         /// The name of the directory's node.
-        founded: NodeName,
+        stored: NodeName,
         /// The name in the settings.
-        asked: NodeName,
+        configured: NodeName,
     },
     /// The node that received the join request has a different cluster key.
     #[error("the node at {address} uses a different cluster key; give this node the same key (cluster.key_file)")]
@@ -194,15 +194,15 @@ pub enum StartError {
     },
     /// No node admitted this one in time.
     #[error(
-        "could not join a cluster within {} s ({said}); check the addresses in cluster.join, and that a node is \
+        "could not join a cluster within {} s ({results}); check the addresses in cluster.join, and that a node is \
          running there and its cluster has a leader",
-        patience.as_secs()
+        max_wait.as_secs()
     )]
     JoinTimedOut {
         /// How long the node tried.
-        patience: std::time::Duration,
+        max_wait: std::time::Duration,
         /// The last response from each address.
-        said: String,
+        results: String,
     },
     /// The links to other nodes did not start.
     #[error("{0}; see peer.listen, peer.certificate, peer.private_key and peer.authorities")]
@@ -253,7 +253,7 @@ pub(crate) struct OpenedDir {
     /// The identity of the node; `None` in a new directory.
     pub identity: Option<StoredIdentity>,
     /// What reading the logs showed.
-    pub log_extents: BTreeMap<PartitionId, checks::LogSummary>,
+    pub log_summaries: BTreeMap<PartitionId, checks::LogSummary>,
     /// The states' headers, by partition.
     pub states: BTreeMap<PartitionId, StateHeader>,
     /// The last votes of replicas that were dropped.
@@ -324,14 +324,14 @@ pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&ExpectedN
             return Err(error);
         }
     };
-    let checks::Groups { log_extents, states, last_votes, leftovers, dropped, row_bytes, .. } = groups;
+    let checks::Groups { log_summaries, states, last_votes, leftovers, dropped, row_bytes, .. } = groups;
     Ok(OpenedDir {
         lock,
         disk,
         watermark,
         position,
         identity,
-        log_extents,
+        log_summaries,
         states,
         last_votes,
         leftovers,
@@ -345,7 +345,7 @@ fn lock_directory(path: &Path, starts: bool) -> Result<DirectoryLock, StartError
     let lock_path = path.join("lock");
     let lock = DirectoryLock::acquire(&lock_path).map_err(|source| StartError::Io { path: lock_path, source })?;
     let lock = lock.ok_or_else(|| StartError::InUse(path.to_owned()))?;
-    if starts && path.join(UNRECOVERED).exists() {
+    if starts && path.join(RECOVERY_MARKER).exists() {
         return Err(StartError::Unrecovered(path.to_owned()));
     }
     if path.join(REMOVED).exists() {
@@ -400,7 +400,7 @@ pub(super) fn check_copy(disk: &dyn Disk) -> Result<BatchRow, String> {
 /// # Errors
 /// When the marker file cannot be written.
 pub(crate) fn begin_recovery(path: &Path) -> io::Result<()> {
-    File::create(path.join(UNRECOVERED))?.sync_all()?;
+    File::create(path.join(RECOVERY_MARKER))?.sync_all()?;
     File::open(path)?.sync_all()
 }
 
@@ -409,7 +409,7 @@ pub(crate) fn begin_recovery(path: &Path) -> io::Result<()> {
 /// # Errors
 /// When the marker file cannot be removed.
 pub(crate) fn end_recovery(path: &Path) -> io::Result<()> {
-    std::fs::remove_file(path.join(UNRECOVERED))?;
+    std::fs::remove_file(path.join(RECOVERY_MARKER))?;
     File::open(path)?.sync_all()
 }
 

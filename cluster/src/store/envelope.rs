@@ -25,7 +25,7 @@ pub(crate) enum ContentKind {
     /// The last batch, with the digest of the metadata rows.
     Batch = 2,
     /// A group's vote and where its log begins and ends.
-    LogLedger = 3,
+    LogMetadata = 3,
     /// A state's last applied entry, counts and digest.
     StateHeader = 4,
     /// A log entry.

@@ -22,7 +22,7 @@ pub(crate) const VOTE_PROMISE: &[u8] = &[TAG_META, b'w'];
 
 /// The metadata of a group's log.
 #[must_use]
-pub(crate) fn log_ledger(partition: PartitionId) -> Vec<u8> {
+pub(crate) fn log_metadata(partition: PartitionId) -> Vec<u8> {
     let [a, b] = partition.0.to_be_bytes();
     vec![TAG_META, b'l', a, b]
 }
@@ -226,7 +226,7 @@ pub(crate) fn user_of(key: &[u8]) -> Option<&[u8]> {
 
 /// The user id in the key of a user's row, and the number of its [`UserRowKind`].
 #[must_use]
-pub(crate) fn cell_of(key: &[u8]) -> Option<(&str, u8)> {
+pub(crate) fn user_and_kind_of(key: &[u8]) -> Option<(&str, u8)> {
     let user = user_of(key)?;
     Some((str::from_utf8(user).ok()?, *key.get(USERS.len() + user.len() + 1)?))
 }
@@ -244,9 +244,9 @@ pub(crate) fn user(user: &UserId) -> Vec<u8> {
 
 /// The prefix of one kind of rows of `user`.
 #[must_use]
-pub(crate) fn cell(user_id: &UserId, cell: UserRowKind) -> Vec<u8> {
+pub(crate) fn user_row(user_id: &UserId, kind: UserRowKind) -> Vec<u8> {
     let mut key = user(user_id);
-    key.push(cell as u8);
+    key.push(kind as u8);
     key
 }
 
@@ -261,7 +261,7 @@ pub(crate) fn listed(user: &UserId, list: ListKind, other: &UserId) -> Vec<u8> {
 /// The prefix of the rows of a list of `user`.
 #[must_use]
 pub(crate) fn list_rows(user: &UserId, list: ListKind) -> Vec<u8> {
-    cell(
+    user_row(
         user,
         match list {
             ListKind::Contacts => UserRowKind::Contact,
@@ -273,7 +273,7 @@ pub(crate) fn list_rows(user: &UserId, list: ListKind) -> Vec<u8> {
 /// The prefix of a part of a restore of `user`. The number of the piece follows.
 #[must_use]
 pub(crate) fn part(user: &UserId, part: u32) -> Vec<u8> {
-    let mut key = cell(user, UserRowKind::Part);
+    let mut key = user_row(user, UserRowKind::Part);
     key.extend_from_slice(&part.to_be_bytes());
     key
 }
@@ -281,7 +281,7 @@ pub(crate) fn part(user: &UserId, part: u32) -> Vec<u8> {
 /// The row of a history entry of `user`.
 #[must_use]
 pub(crate) fn history(user: &UserId, seq: u64) -> Vec<u8> {
-    let mut key = cell(user, UserRowKind::History);
+    let mut key = user_row(user, UserRowKind::History);
     key.extend_from_slice(&seq.to_be_bytes());
     key
 }
@@ -323,7 +323,7 @@ mod tests {
         assert_eq!(webhook_state("w"), [0, 0, 8, b'w']);
         assert_eq!(rejected_users("w"), [0, 0, 9, b'w', 0]);
         assert_eq!(log_range(PartitionId(255)), (vec![1, 0, 255], vec![1, 1]));
-        assert_eq!(log_ledger(PartitionId(1)), [0, b'l', 0, 1]);
+        assert_eq!(log_metadata(PartitionId(1)), [0, b'l', 0, 1]);
         assert_eq!(state_header(PartitionId(1)), [0, b's', 0, 1]);
         assert_eq!(probation(PartitionId(1)), [0, b'p', 0, 1]);
         assert_eq!(last_vote(PartitionId(1)), [0, b'v', 0, 1]);
@@ -335,8 +335,8 @@ mod tests {
         let short = UserId::new("al").unwrap();
         let long = UserId::new("al+").unwrap();
         let prefix = user(&short);
-        assert!(!cell(&long, UserRowKind::Record).starts_with(&prefix));
-        assert!(cell(&long, UserRowKind::Record) > after(&prefix));
+        assert!(!user_row(&long, UserRowKind::Record).starts_with(&prefix));
+        assert!(user_row(&long, UserRowKind::Record) > after(&prefix));
         assert_eq!(after(&[1, 255, 255]), [2]);
     }
 }

@@ -152,7 +152,7 @@ impl MetadataRow for BatchRow {
     const KIND: ContentKind = ContentKind::Batch;
 }
 impl MetadataRow for LogMetadata {
-    const KIND: ContentKind = ContentKind::LogLedger;
+    const KIND: ContentKind = ContentKind::LogMetadata;
 }
 impl MetadataRow for StateHeader {
     const KIND: ContentKind = ContentKind::StateHeader;

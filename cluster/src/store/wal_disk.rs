@@ -250,7 +250,7 @@ impl<F: WalFile> Shared<F> {
             if batched >= self.thresholds.batch {
                 self.store_batch(std::mem::take(&mut batch))?;
                 batched = 0;
-                self.rest(n as f64 / changes.len() as f64);
+                self.throttle(n as f64 / changes.len() as f64);
             }
         }
         self.store_batch(batch)?;
@@ -274,12 +274,14 @@ impl<F: WalFile> Shared<F> {
 
     /// Pauses if the checkpoint, of which `done` is complete, is ahead of the writes to the WAL. There is no pause while a caller waits for
     /// the checkpoint.
-    fn rest(&self, done: f64) {
+    fn throttle(&self, done: f64) {
         let half = self.thresholds.rotate as f64 / 2.0;
         let is_ahead = || (self.wal_bytes.load(atomic::Ordering::Relaxed) as f64) < done * half;
-        let rested = Instant::now() + Duration::from_millis(CHECKPOINT_PAUSE_MS);
+        let pause_end = Instant::now() + Duration::from_millis(CHECKPOINT_PAUSE_MS);
         let mut checkpoints = self.checkpoints.lock();
-        while !checkpoints.is_awaited && is_ahead() && !self.changed.wait_until(&mut checkpoints, rested).timed_out() {}
+        while !checkpoints.is_awaited && is_ahead() && !self.changed.wait_until(&mut checkpoints, pause_end).timed_out()
+        {
+        }
     }
 
     /// Waits until the last checkpoint is done, and rotates.

@@ -22,7 +22,7 @@ impl WatchedDisk {
     }
 }
 
-fn note(failed: &OnceLock<String>, error: &io::Error) {
+fn record_failure(failed: &OnceLock<String>, error: &io::Error) {
     // A closed disk is not a failure: the node is stopping.
     if error.kind() != io::ErrorKind::NotConnected {
         failed.get_or_init(|| error.to_string());
@@ -31,14 +31,14 @@ fn note(failed: &OnceLock<String>, error: &io::Error) {
 
 impl Disk for WatchedDisk {
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.disk.get(key).inspect_err(|error| note(&self.failed, error))
+        self.disk.get(key).inspect_err(|error| record_failure(&self.failed, error))
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
         let failed = Arc::clone(&self.failed);
         Box::new(self.disk.scan(from, to).inspect(move |row| {
             if let Err(error) = row {
-                note(&failed, error);
+                record_failure(&failed, error);
             }
         }))
     }

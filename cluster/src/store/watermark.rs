@@ -141,8 +141,8 @@ impl WatermarkWriter {
                     Err(error) => known.failed = Some(error.to_string()),
                 }
                 changed.notify_all();
-                let rested = Instant::now() + lag;
-                while !known.closing && !changed.wait_until(&mut known, rested).timed_out() {}
+                let pause_end = Instant::now() + lag;
+                while !known.closing && !changed.wait_until(&mut known, pause_end).timed_out() {}
             }
         })?;
         Ok(Self { watermark, shared, thread: Some(thread), lag })

@@ -175,7 +175,7 @@ impl Writer {
 }
 
 /// A request for more than the whole room takes the whole room. Otherwise it would wait forever.
-async fn reserve(semaphore: &Arc<Semaphore>, bytes: usize, most: usize) -> Option<OwnedSemaphorePermit> {
-    let permits = u32::try_from(bytes.min(most)).unwrap_or(u32::MAX);
+async fn reserve(semaphore: &Arc<Semaphore>, bytes: usize, limit: usize) -> Option<OwnedSemaphorePermit> {
+    let permits = u32::try_from(bytes.min(limit)).unwrap_or(u32::MAX);
     Arc::clone(semaphore).acquire_many_owned(permits).await.ok()
 }
