@@ -59,7 +59,7 @@ fn member_schemas() -> Vec<(&'static str, Shape)> {
             "MemberState",
             response(
                 "The new state of a member.",
-                [("member", named("MemberId")), ("state", named_as("The complete new state.", "The whole new state."))],
+                [("member", named("MemberId")), ("state", named_as("Meta", "The complete new state."))],
             ),
         ),
     ]
