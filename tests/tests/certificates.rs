@@ -174,8 +174,8 @@ async fn an_expired_certificate_only_warns_at_startup_but_never_replaces_a_valid
     assert!(node.is_trusted_by(&ca).await);
 
     issue(expired());
-    until_logged(&node.process.output, &["the new certificate cannot be used", "http.pem expired at"]).await;
-    until_logged(&node.process.output, &["the new peer certificate cannot be used", "peer.pem expired at"]).await;
+    until_logged(&node.process.output, &["cannot reload the certificate", "http.pem expired at"]).await;
+    until_logged(&node.process.output, &["cannot reload the peer certificate", "peer.pem expired at"]).await;
     assert!(node.is_trusted_by(&ca).await);
     node.until_expiry("http", until_s).await;
     node.until_expiry("peer", until_s).await;
@@ -223,7 +223,7 @@ async fn a_peer_certificate_from_an_unknown_ca_only_warns_at_startup_but_is_reje
     for (from, to) in [("renewed.pem", "peer.pem"), ("renewed.key", "peer.key")] {
         fs::rename(folder.path().join(from), folder.path().join(to)).expect("a file");
     }
-    until_logged(&node.process.output, &["the new peer certificate cannot be used", "is not trusted"]).await;
+    until_logged(&node.process.output, &["cannot reload the peer certificate", "is not trusted"]).await;
     node.until_expiry("peer", period_s.end).await;
     trust(&format!("{}{}", ours.root, other.root));
     node.until_expiry("peer", until_s).await;

@@ -41,7 +41,7 @@ async fn configured_capacities_of_lists_and_sessions_are_kept() {
     alice.open("web", "active").await;
     alice.open("web", "active").await;
     let detail = alice.post("/v1/users/me/sessions", json!({})).await.problem(422, "limit_exceeded");
-    assert_eq!(detail, "a user can have at most 2 sessions");
+    assert_eq!(detail, "limit exceeded: at most 2 sessions");
 }
 
 #[tokio::test]

@@ -50,7 +50,7 @@ async fn asked(stream: &mut TcpStream) -> String {
 /// Whether the answer is a single problem with this status that closes the connection.
 fn refused(answer: &str, status: u16) -> bool {
     answer.starts_with(&format!("HTTP/1.1 {status} "))
-        && answer.matches("HTTP/1.1").count() == 1
+        && answer.replace("HTTP/1.1 request", "").matches("HTTP/1.1").count() == 1
         && answer.contains("connection: close")
         && answer.contains("\"code\":\"invalid_request\"")
 }

@@ -101,7 +101,7 @@ async fn half_a_head_is_told_that_it_is_late() {
     let mut stream = connected().await;
     stream.write_all(HEAD.as_bytes()).await.expect("half a request");
     let answer = answer_up_to_the_end(stream).await;
-    assert!(is_late(&answer) && answer.contains("must be complete within 400 ms"), "{answer}");
+    assert!(is_late(&answer) && answer.contains("not received within 400 ms"), "{answer}");
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ async fn half_a_body_is_told_that_it_is_late() {
     let mut stream = connected().await;
     stream.write_all(put(50).as_bytes()).await.expect("half a request");
     let answer = answer_up_to_the_end(stream).await;
-    assert!(is_late(&answer) && answer.contains("must be complete within 400 ms"), "{answer}");
+    assert!(is_late(&answer) && answer.contains("not received within 400 ms"), "{answer}");
 }
 
 #[tokio::test]

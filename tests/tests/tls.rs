@@ -65,8 +65,7 @@ async fn a_replaced_certificate_is_shown_without_a_restart() {
     assert!(!answers(&believing(&first), &url).await, "nobody new is shown the old one");
 
     fs::write(folder.path().join(CERTIFICATE), "not a certificate").expect("a file");
-    eventually("a complaint", async || node.output.err().contains("the new certificate cannot be used").then_some(()))
-        .await;
+    eventually("a complaint", async || node.output.err().contains("cannot reload the certificate").then_some(())).await;
     assert!(answers(&believing(&renewed), &url).await, "the last good one is shown");
 }
 

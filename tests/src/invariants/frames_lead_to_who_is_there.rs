@@ -64,9 +64,9 @@ mod tests {
     #[test]
     fn every_difference_from_the_home_is_seen() {
         let faults: [(Plant, &str); 4] = [
-            (|held| drop(held.members.insert("m-carol".into(), json!({"user": "carol"}))), "still holds"),
-            (|held| drop(held.members.remove("m-bob")), "does not hold"),
-            (|held| drop(held.members.insert("m-bob".into(), json!({"user": "bob", "state": {}}))), "and the home"),
+            (|held| drop(held.members.insert("m-carol".into(), json!({"user": "carol"}))), "still lists"),
+            (|held| drop(held.members.remove("m-bob")), "does not list"),
+            (|held| drop(held.members.insert("m-bob".into(), json!({"user": "bob", "state": {}}))), "but the home"),
             (|held| held.total = 3, "the total 3"),
         ];
         for (plant, said) in faults {

@@ -61,7 +61,10 @@ mod tests {
         let told = broken_by(what_is_seen_is_not_undone, |h| {
             h.pages[0].entries.retain(|entry| entry.text.as_deref() != Some("s-a-3"));
         });
-        assert!(told.contains(r#"shown "s-a-3" of alice as version 4, but the history has Some("s-a-2")"#), "{told}");
+        assert!(
+            told.contains(r#"received "s-a-3" of alice as version 4, but the history has Some("s-a-2")"#),
+            "{told}"
+        );
     }
 
     #[test]

@@ -180,7 +180,7 @@ async fn malformed_json_and_unknown_or_repeated_fields_are_invalid() {
         let detail = refused(body).await;
         assert!(detail.starts_with("body:"), "{body}: {detail}");
     }
-    assert!(refused(r#"{"status":"dnd","status":"away"}"#).await.contains("twice"));
+    assert!(refused(r#"{"status":"dnd","status":"away"}"#).await.contains("duplicate field"));
     assert!(refused(r#"{"status":"dnd","unknown":1}"#).await.starts_with("unknown:"));
     refused("").await;
     for (open, close) in [("[", "]"), (r#"{"a":"#, "}")] {

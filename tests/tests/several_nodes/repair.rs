@@ -38,11 +38,11 @@ async fn a_repair_after_three_of_five_are_lost_keeps_what_survived_and_fences_th
     })
     .await;
     let feed_id = cluster.service(0).events("watch=all", None).await.next().await.id;
-    assert_fails(&cluster, &["repair", "--lost", "n5", "--yes"], &["n5 still answers"]);
+    assert_fails(&cluster, &["repair", "--lost", "n5", "--yes"], &["n5 is still responding"]);
 
     (2..5).for_each(|at| cluster.kill9(at));
     assert_fails(&cluster, &["repair", "--lost", "n3,n4,n9", "--yes"], &["no member is named n9"]);
-    assert_fails(&cluster, &["repair", "--lost", "n3,n4", "--yes"], &["n5 does not answer"]);
+    assert_fails(&cluster, &["repair", "--lost", "n3,n4", "--yes"], &["n5 is not responding"]);
     assert_fails(&cluster, &["remove", "n5"], &["rollcall repair --lost n3,n4,n5"]);
     assert_fails(
         &cluster,
