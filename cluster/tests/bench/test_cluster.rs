@@ -36,8 +36,9 @@ pub struct TestCluster {
     pub clock: AtomicU64,
     /// How far the wall clocks of all nodes have jumped forward, ms.
     pub clock_jump_ms: Arc<AtomicU64>,
-    /// The ports that the nodes listen on, if they are linked by sockets.
-    ports: Option<Vec<u16>>,
+    /// The ports that the nodes listen on, if they are linked by sockets. Each stays bound without listening: a node can still
+    /// listen there, but the kernel gives the port to no other test while the node is stopped.
+    ports: Option<Vec<tokio::net::TcpSocket>>,
 }
 
 impl TestCluster {
@@ -61,17 +62,19 @@ impl TestCluster {
 
     /// Like [`TestCluster::new`], but the nodes are linked by sockets on this machine.
     pub fn over_sockets(partitions: u16) -> Self {
-        let free = |_| std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        // All stay bound until all are chosen, so that no port is chosen twice.
-        let held: Vec<_> = (0..8).map(free).collect();
-        let ports = held.iter().map(|listener| listener.local_addr().unwrap().port()).collect();
-        Self { ports: Some(ports), ..Self::new(partitions) }
+        let reserve = |_| {
+            let socket = tokio::net::TcpSocket::new_v4().unwrap();
+            socket.set_reuseaddr(true).unwrap();
+            socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            socket
+        };
+        Self { ports: Some((0..8).map(reserve).collect()), ..Self::new(partitions) }
     }
 
     fn address_of(&self, n: u64) -> String {
         self.ports
             .as_ref()
-            .map_or_else(|| address(n), |ports| format!("127.0.0.1:{}", ports[usize::try_from(n).unwrap()]))
+            .map_or_else(|| address(n), |ports| ports[usize::try_from(n).unwrap()].local_addr().unwrap().to_string())
     }
 
     pub fn options(&self, n: u64, join: &[u64]) -> Options {
