@@ -179,7 +179,7 @@ fn metered((mut response, meter): (Response, Meter)) -> Response {
 }
 
 async fn no_route() -> Problem {
-    Problem::new(Code::NotFound, "no such path; see /docs for the API")
+    Problem::new(Code::NotFound, "no such path; see /docs for the API. A base URL must not include /v1")
 }
 
 async fn no_method() -> Problem {

@@ -131,7 +131,7 @@ pub enum ServiceError {
         after_ms: u64,
     },
     /// No such node.
-    #[error("no such node")]
+    #[error("no such node; `rollcall status` lists the members")]
     UnknownNode,
     /// The cluster's current state does not allow it.
     #[error("{0}")]

@@ -130,6 +130,10 @@ impl WithHint for ClientError {
             Self::Unreachable { .. } => {
                 ": is the server running? Start one with `rollcall`, or set --url or ROLLCALL_URL"
             }
+            // This is how rustls reports a response that is not TLS.
+            Self::Unbelieved { why, .. } if why.contains("corrupt message") => {
+                "; the server does not seem to use TLS, so try an http:// URL"
+            }
             Self::Unbelieved { .. } => {
                 "; if it was issued by a private CA, pass the CA certificate with --ca-file FILE"
             }
@@ -138,6 +142,7 @@ impl WithHint for ClientError {
                  not expired; if the server sets auth.keys, auth.issuer or auth.audience, pass its configuration \
                  with --config FILE"
             }
+            Self::CutOff { .. } => "; check that the URL names the client port, with https:// if it uses TLS",
             _ => "",
         };
         format!("{self}{hint}")

@@ -99,7 +99,7 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
     };
     if wait(options, &client, gone, left).await? {
         note(&format!(
-            "{node} has left the cluster: stop it. Its disk still contains the auth key and the cluster key"
+            "{node} has left the cluster: stop it if it is running. Its disk still contains both keys (auth and cluster)"
         ));
     }
     Ok(())

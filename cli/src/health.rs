@@ -168,7 +168,10 @@ impl ClusterHealth {
             let or = match self.nodes_up {
                 _ if self.needs_repair() => format!("; if they are permanently lost, run `{}`", self.repair_command()),
                 Some(_) if missing.len() * 2 < self.nodes.len() => {
-                    format!("; if a node is permanently lost, remove it with `rollcall remove {}`", missing[0])
+                    format!(
+                        "; if a node is permanently lost, add a replacement, then run `rollcall remove {}`",
+                        missing[0]
+                    )
                 }
                 _ => String::new(),
             };

@@ -8,7 +8,7 @@ use rollcall_presence::NodeName;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AdminRejection {
     /// No member has this name.
-    #[error("no such node")]
+    #[error("no such node; `rollcall status` lists the members")]
     UnknownNode,
     /// The node has the last replica of a partition.
     #[error("the node holds the last replica of a partition")]

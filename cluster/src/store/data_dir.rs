@@ -125,9 +125,9 @@ pub enum StartError {
     },
     /// Another node has the name. It may be this machine before its data was wiped.
     #[error(
-        "the name {name} is already used by a member of the cluster at {address} (a node whose data directory was \
-         wiped counts as a different node); remove the old member first (`rollcall remove {name}`), or choose a \
-         different node.name"
+        "the name {name} is already used by a member of the cluster, according to the node at {address} (a node \
+         whose data directory was wiped counts as a different node); remove the old member first \
+         (`rollcall remove {name}`), or choose a different node.name"
     )]
     NameInUse {
         /// The address of the node that was contacted.
