@@ -187,6 +187,9 @@ pub(crate) const STARTUP_PROBE_MS: u64 = 1_500;
 /// How often a node that is out of contact with its cluster searches for a duplicate of itself, ms: several heartbeats, so that a healthy
 /// node never searches, and soon enough that a duplicate exits within seconds.
 pub(crate) const DUPLICATE_CHECK_MS: u64 = 2_000;
+/// How long a node that has moved waits for a response at its previous address, ms: enough for a handshake within a region. It delays
+/// each registration attempt if that address is silent.
+pub(crate) const PREVIOUS_ADDRESS_PROBE_MS: u64 = 300;
 /// First and longest pause between rounds of join requests, ms.
 pub(crate) const JOIN_BACKOFF_MS: (u64, u64) = (100, 2_000);
 /// How often a node that is not admitted logs the reason if it has changed, ms: soon enough for an operator who watches the start.

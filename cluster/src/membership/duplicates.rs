@@ -11,11 +11,11 @@ use super::{
 };
 use crate::{
     group_ids::PLACEMENT,
-    limits::{DUPLICATE_CHECK_MS, STARTUP_PROBE_MS},
+    limits::{DUPLICATE_CHECK_MS, PREVIOUS_ADDRESS_PROBE_MS, STARTUP_PROBE_MS},
     links::interface::PeerLink,
     store::data_dir::{StartError, mark_duplicate},
 };
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use rollcall_presence::{JoiningNode, Member, Placement};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -74,6 +74,30 @@ impl DuplicateSearch<'_> {
         };
         timeout(Duration::from_millis(STARTUP_PROBE_MS), search).await.ok().flatten()
     }
+
+    /// Whether a process with this node's identity, other than the one with `nonce`, responds at `address`.
+    async fn is_duplicate_at(&self, address: &str, nonce: u64) -> bool {
+        let response = self.request(address, &MembershipRequest::Identify, PREVIOUS_ADDRESS_PROBE_MS).await;
+        matches!(response, Some(MembershipResponse::Identity(other))
+            if other.cluster_id == self.cluster_id && other.raft_id == self.me.raft_id && other.nonce != nonce)
+    }
+
+    /// Whether another member has the address and generation of this process.
+    async fn is_known_to_a_member(&self) -> bool {
+        let (me, request) = (self.me, MembershipRequest::CheckCluster { cluster_id: self.cluster_id.to_owned() });
+        let others = self.placement.members.values().filter(|member| member.raft_id != me.raft_id);
+        let responses = join_all(others.map(|member| self.request(&member.peer, &request, STARTUP_PROBE_MS))).await;
+        responses.into_iter().any(|response| {
+            let Some(MembershipResponse::Accepted(accepted)) = response else { return false };
+            let mut members = accepted.members.iter();
+            members.any(|known| (known.raft_id, known.generation, &known.peer) == (me.raft_id, me.generation, &me.peer))
+        })
+    }
+
+    async fn request(&self, address: &str, request: &MembershipRequest, timeout_ms: u64) -> Option<MembershipResponse> {
+        let response = timeout(Duration::from_millis(timeout_ms), self.link.join(address, request.sealed())).await;
+        MembershipResponse::opened(&response.ok()?.ok()?)
+    }
 }
 
 /// Whether the running process `me` must exit in favor of `other`, which it reached at an address that it or a member has for this node.
@@ -114,8 +138,8 @@ impl Controller {
                 let other = ProcessIdentity { is_admitted: other.is_admitted || is_recorded, ..other.clone() };
                 must_yield(&self.process_identity(), &other)
             };
-            if self.exit_if_duplicate(&placement, wins).await {
-                return;
+            if let Some(address) = self.duplicate_search(&placement).find(wins).await {
+                return self.exit_as_duplicate(address);
             }
         }
     }
@@ -125,24 +149,31 @@ impl Controller {
     pub(super) async fn exit_if_previous_address_is_in_use(&self, placement: &Placement) -> bool {
         let previous = placement.members.get(self.me()).map(|member| member.peer.as_str());
         let Some(previous) = previous.filter(|previous| *previous != self.context.this_node.peer) else { return false };
-        self.exit_if_duplicate(placement, |address, other| address == previous && other.nonce != self.nonce).await
+        let search = self.duplicate_search(placement);
+        // Once a member knows of the move, the cluster may have admitted this process, and the other one would exit too.
+        if !search.is_duplicate_at(previous, self.nonce).await || search.is_known_to_a_member().await {
+            return false;
+        }
+        self.exit_as_duplicate(previous.to_owned());
+        true
     }
 
-    /// Terminates the process, and returns true, if there is a duplicate for which `wins` holds.
-    async fn exit_if_duplicate(&self, placement: &Placement, wins: impl Fn(&str, &ProcessIdentity) -> bool) -> bool {
-        let base = &self.context;
-        let search = DuplicateSearch {
-            link: &*base.link,
-            cluster_id: &base.cluster_id,
-            me: &base.this_node,
+    fn duplicate_search<'a>(&'a self, placement: &'a Placement) -> DuplicateSearch<'a> {
+        let context = &self.context;
+        DuplicateSearch {
+            link: &*context.link,
+            cluster_id: &context.cluster_id,
+            me: &context.this_node,
             placement,
-            join: &base.join,
-        };
-        let Some(address) = search.find(wins).await else { return false };
-        mark_duplicate(&base.data_dir);
-        let error = StartError::Duplicate { name: self.me().clone(), address, path: base.data_dir.clone() };
-        (base.on_fatal)(&error.to_string());
-        true
+            join: &context.join,
+        }
+    }
+
+    /// Marks the data directory and terminates the process in favor of the one at `address`.
+    fn exit_as_duplicate(&self, address: String) {
+        let path = self.context.data_dir.clone();
+        mark_duplicate(&path);
+        (self.context.on_fatal)(&StartError::Duplicate { name: self.me().clone(), address, path }.to_string());
     }
 
     /// Whether this node leads the placement group with a quorum, or has heard from its leader within `recently`.
