@@ -13,8 +13,8 @@ const until = (condition: () => unknown) => expect.poll(condition, { timeout: 40
 
 const app = `
   import { connect } from './src/index.ts';
-  const [url, token] = decodeURIComponent(location.hash.slice(1)).split(' ');
-  const report = (event) => fetch('/event/' + event);
+  const [url, token, user] = decodeURIComponent(location.hash.slice(1)).split(' ');
+  const report = (event) => fetch('/event/' + user + '/' + event);
   connect({ url, getToken: () => token }).on('connection', (state) => state === 'connected' && report(state));
   addEventListener('pageshow', ({ persisted }) => persisted && report('restored'));
 `;
@@ -25,9 +25,10 @@ describe.runIf(executablePath)('the lifecycle of a page', () => {
   let server: Server;
   let browser: Chromium;
   let watcher: Rollcall;
-  /** What the pages have reported. */
-  let events: string[] = [];
-  const count = (event: string) => events.filter((other) => other === event).length;
+  /** What the pages have reported, as `user/event`. A report can arrive after its test has ended. */
+  const events: string[] = [];
+  let currentUser = '';
+  const count = (event: string) => events.filter((other) => other === `${currentUser}/${event}`).length;
 
   beforeAll(async () => {
     const bundle = await build({ stdin: { contents: app, resolveDir: '.' }, bundle: true, write: false });
@@ -56,8 +57,8 @@ describe.runIf(executablePath)('the lifecycle of a page', () => {
   /** Opens the app as a new user. `seen` collects that user's statuses from then on. */
   async function enter() {
     const user = someone('alice');
-    const hash = encodeURIComponent(`${server.url} ${server.token(user)}`);
-    events = [];
+    const hash = encodeURIComponent(`${server.url} ${server.token(user)} ${user}`);
+    currentUser = user;
     const seen: string[] = [];
     watcher.watch(user, ({ status }) => seen.push(status));
     const tab = await browser.open(`http://127.0.0.1:${port}/app#${hash}`);
