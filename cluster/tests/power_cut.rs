@@ -255,12 +255,16 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
     };
     let bench = TestNode::new(2);
     let mut options = bench.options();
-    options.data_dir = volume.point.join("data");
     let everything = mostly_deleted(&bench, options.clone()).await;
-    let before = size(&options.data_dir);
+    let original = std::mem::replace(&mut options.data_dir, volume.point.join("data"));
+    let before = size(&original);
     options.compaction_ms = 0; // only the child compacts
     use CompactionStep::{Checked, Copied, Replaced, Unindexed};
     for step in [Copied, Checked, Unindexed, Replaced] {
+        // Each step begins with the same store. sled may shrink its file at a restart, and then there is nothing to compact.
+        let _ = std::fs::remove_dir_all(&options.data_dir);
+        assert!(Command::new("cp").arg("-a").args([&original, &options.data_dir]).status().unwrap().success());
+        volume.remount().unwrap();
         let mut command = command("power_cut::the_child_compacts_until_the_power_goes", &options.data_dir);
         let mut child = command.env(LAST_STEP, format!("{step:?}")).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
@@ -268,14 +272,14 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
         volume.cut_power();
         let _ = child.kill();
         child.wait().unwrap();
-        assert!(stands, "{step:?} was not reached");
+        assert!(stands, "{step:?} was not reached with a store of {before} bytes");
         volume.remount().unwrap();
         let cluster = bench.try_start(options.clone()).await.unwrap();
         bench.wait_for_all_homes(&cluster).await;
         assert_eq!(bench.dump(&cluster, USERS), everything, "{step:?}");
         cluster.stop().await;
     }
-    // sled has added to the file at each start since.
+    // sled has added to the file at the start since.
     assert!(size(&options.data_dir) < before, "{} after {before}", size(&options.data_dir));
 }
 
