@@ -1,0 +1,12 @@
+//! Every limit of the store, the Raft groups, the placement and its leases, each with its reason.
+//!
+//! The limits of the presence state machine are in `presence`. Where a comment says that something "waits", its caller is held back;
+//! nothing is dropped.
+
+mod membership;
+mod raft;
+mod startup;
+mod state;
+mod store;
+
+pub(crate) use self::{membership::*, raft::*, startup::*, state::*, store::*};

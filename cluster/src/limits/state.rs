@@ -1,0 +1,15 @@
+//! Limits of a partition's rows and their cache.
+
+/// Contacts and blocks after which one search for times ahead of the current time stops. The lists of its last user are read to the end.
+/// Nothing is applied during a search, so it may take only a few milliseconds.
+pub(crate) const LIST_ENTRIES_PER_SCAN: usize = 4_096;
+/// Contacts that one read may put into the cache although it does not need them. Nothing is applied meanwhile: less than a millisecond.
+pub(crate) const CONTACTS_READ_AHEAD_MAX: usize = 400;
+/// Memory of an entry in the cache of users, without its id and what its value points to, bytes.
+pub(crate) const CACHE_ENTRY_BYTES: usize = 128;
+/// Rows of a user after which a part of a backup is full, bytes. With one more row and the small fields it stays below the limit of a part.
+pub(crate) const BACKUP_PART_FILL_BYTES: usize = 96 * 1_024;
+/// How long the id of a deleted user is kept for consumers of the change feed, ms.
+pub(crate) const DELETION_RETENTION_MS: u64 = 86_400_000;
+/// Maximum number of those ids that one command drops: more than are added with one, so that none stays for long.
+pub(crate) const DELETIONS_DROPPED_MAX: usize = 16;

@@ -1,0 +1,53 @@
+//! Limits of the writer, the WAL and the database.
+
+/// Longest stored value, bytes; longer ones are cut into pieces. sled splits leaves by the number of values, and moves a leaf of 128 KiB
+/// into a file that it never syncs. A leaf of 17 values of this size stays far below that.
+pub(crate) const VALUE_MAX_BYTES: usize = 4_096;
+/// Maximum bytes of log entries in one write batch. Such a batch takes about 10 ms, and each of its callers waits for the whole batch.
+pub(crate) const BATCH_APPEND_MAX_BYTES: usize = 1_024 * 1_024;
+/// Maximum bytes of applied rows in one batch, for the same reason.
+pub(crate) const BATCH_STATE_MAX_BYTES: usize = 1_024 * 1_024;
+/// Maximum bytes of bulk work (snapshots, purges) in one batch. It must not delay writes noticeably.
+pub(crate) const BATCH_BULK_MAX_BYTES: usize = 256 * 1_024;
+/// Maximum bytes of log entries that wait for the writer, over all groups. Further appends wait for room.
+pub(crate) const APPEND_QUEUE_MAX_BYTES: usize = 32 * 1_024 * 1_024;
+/// Maximum bytes of applied rows that are not synced yet, over all groups. Beyond that, groups wait before they apply more. The rows are
+/// held in memory, in the overlay.
+pub(crate) const OVERLAY_MAX_BYTES: usize = 16 * 1_024 * 1_024;
+/// How long applied rows may wait for a batch, ms. Their entries are in the log already, so no caller waits for them: they go with an
+/// append, or in a batch of their own after this time.
+pub(crate) const LAZY_MAX_MS: u64 = 100;
+/// How long applied rows gather before they go with an append, ms. A row that changes again meanwhile is written once, and so is the header
+/// of each state. The other half of [`LAZY_MAX_MS`] is left for an append to come.
+pub(crate) const LAZY_GATHER_MS: u64 = LAZY_MAX_MS / 2;
+/// Applied rows that go with the next append in any case, bytes. More would make its callers wait for over a millisecond.
+pub(crate) const LAZY_GATHER_BYTES: usize = 64 * 1_024;
+/// Applied rows that trigger a batch immediately, bytes: half of what may wait, so that applying does not stop.
+pub(crate) const LAZY_MAX_BYTES: usize = OVERLAY_MAX_BYTES / 2;
+/// Size at which the WAL rotates to its other file and a checkpoint writes its records to the database, bytes: a few thousand changes. The
+/// rows are held in memory until then, and a start after a crash reads them again.
+pub(crate) const WAL_ROTATE_BYTES: u64 = 2 * 1_024 * 1_024;
+/// Longest time that changes wait for a checkpoint, ms. Deleted data can stay in the database for this long.
+pub(crate) const WAL_ROTATE_MS: u64 = 60_000;
+/// Maximum bytes of rows that a checkpoint passes to sled at once. Each such write is synced, and readers wait while it is applied, some
+/// milliseconds.
+pub(crate) const CHECKPOINT_BATCH_BYTES: usize = 32 * 1_024;
+/// Longest pause of a checkpoint after a batch, ms. A checkpoint writes rows at twice the rate at which new ones arrive, which spreads its
+/// cost evenly. Without new rows it finishes within a few seconds.
+pub(crate) const CHECKPOINT_PAUSE_MS: u64 = 20;
+/// Changed rows that are looked up at once while a range is read. Many readers want only the next row.
+pub(crate) const SCAN_WINDOW_ROWS: usize = 64;
+/// How long a watermark waits for its sync on a disk with a WAL, ms. Only files that a power cut leaves too short, and that were written
+/// within this time, go unnoticed.
+pub(crate) const WATERMARK_LAG_MS: u64 = 100;
+/// Minimum interval between the starts of two batches (group commit), ms. A single change is written immediately. Under load more changes
+/// share a batch, and all the messages that follow from it.
+pub(crate) const BATCH_SPACING_MS: u64 = 2;
+/// A batch that takes longer than this, ms, makes the node give up its leaderships. Clients wait longer than this.
+pub(crate) const STALL_YIELD_MS: u64 = 2_000;
+/// A batch that takes longer than this, ms, terminates the process. The disk counts as lost, and the other nodes take over.
+pub(crate) const STALL_FATAL_MS: u64 = 30_000;
+/// How often the writer is checked for a stall, ms: a quarter of the shortest stall that must be noticed.
+pub(crate) const STALL_CHECK_MS: u64 = STALL_YIELD_MS / 4;
+/// Delay before a non-critical task restarts after a panic, ms. If it panics each time, it must not fill the log.
+pub(crate) const RESTART_PAUSE_MS: u64 = 5_000;
