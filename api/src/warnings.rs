@@ -33,6 +33,8 @@ pub enum WarningCode {
     WebhookRejectsReset,
     /// The disk of the data directory is nearly full.
     DiskNearlyFull,
+    /// The database file is over twice the size that `rollcall compact` would leave.
+    CompactionRecommended,
 }
 
 impl WarningCode {
@@ -48,6 +50,7 @@ impl WarningCode {
         Self::WebhookRejectsUsers,
         Self::WebhookRejectsReset,
         Self::DiskNearlyFull,
+        Self::CompactionRecommended,
     ];
 
     /// The code as the API and the metrics spell it.
@@ -64,6 +67,7 @@ impl WarningCode {
             Self::WebhookRejectsUsers => "webhook_rejects_users",
             Self::WebhookRejectsReset => "webhook_rejects_reset",
             Self::DiskNearlyFull => "disk_nearly_full",
+            Self::CompactionRecommended => "compaction_recommended",
         }
     }
 }
