@@ -89,6 +89,11 @@ pub trait Disk: Send + Sync + 'static {
     fn detects_loss(&self) -> bool {
         false
     }
+
+    /// How often a write had to wait for a checkpoint, and for how long in total.
+    fn checkpoint_waits(&self) -> (u64, Duration) {
+        (0, Duration::ZERO)
+    }
 }
 
 /// Opens the disk at a path.

@@ -65,6 +65,8 @@ struct Checkpoints {
     /// Whether a caller waits for the current one.
     is_awaited: bool,
     is_closing: bool,
+    /// How often a write had to wait for one, and for how long in total.
+    waits: (u64, Duration),
     /// Why the database accepts no more writes.
     failed: Option<(io::ErrorKind, String)>,
 }
@@ -289,12 +291,15 @@ impl<F: WalFile> Shared<F> {
         if has_thread {
             let mut checkpoints = self.checkpoints.lock();
             checkpoints.is_awaited |= checkpoints.is_due;
+            checkpoints.waits.0 += u64::from(checkpoints.is_due);
             self.changed.notify_all();
             while checkpoints.is_due && checkpoints.failed.is_none() {
                 if checkpoints.is_closing {
                     return Err(io::ErrorKind::NotConnected.into());
                 }
+                let since = Instant::now();
                 self.changed.wait(&mut checkpoints);
+                checkpoints.waits.1 += since.elapsed();
             }
         }
         self.check()?;
@@ -435,6 +440,10 @@ impl<F: WalFile> Disk for WalDisk<F> {
 
     fn detects_loss(&self) -> bool {
         true
+    }
+
+    fn checkpoint_waits(&self) -> (u64, Duration) {
+        self.shared.checkpoints.lock().waits
     }
 }
 

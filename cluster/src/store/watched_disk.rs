@@ -5,6 +5,7 @@ use super::disk::{Batch, Bytes, Disk, Scan};
 use std::{
     io,
     sync::{Arc, OnceLock},
+    time::Duration,
 };
 
 /// Why a read failed, once one has.
@@ -61,5 +62,9 @@ impl Disk for WatchedDisk {
 
     fn detects_loss(&self) -> bool {
         self.disk.detects_loss()
+    }
+
+    fn checkpoint_waits(&self) -> (u64, Duration) {
+        self.disk.checkpoint_waits()
     }
 }
