@@ -304,7 +304,7 @@ pub(crate) struct ReplayOptions {
     /// Maximum time for watchers to converge after a fault, such as 30s or 2m
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration, requires = "through_faults")]
     pub(crate) convergence_max: Duration,
-    /// Prefix for user IDs [default: unique per run]
+    /// Prefix for user IDs [default: IDs are unique per run, except with --keep or --reuse]
     #[arg(long)]
     pub(crate) prefix: Option<String>,
     /// Comma-separated node URLs to spread connections over, instead of --url
@@ -321,25 +321,41 @@ pub(crate) enum BenchLoad {
     Friends,
     /// Users only connect
     Connects,
-    /// Each HTTP connection updates one user's status, one request at a time
+    /// Opens one HTTP session for each user
+    Sessions,
+    /// Each HTTP connection updates a user's status, one request at a time
     Writes,
-    /// Each HTTP connection reads one user's presence, one request at a time
+    /// Each HTTP connection reads a user's presence, one request at a time
     Reads,
 }
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The simulated users are deleted at the end. A node on the same machine competes with the load generator for \
-     CPU.\n\nExamples:\n  rollcall bench --users 5000 --changes-per-s 500\n  rollcall bench --load writes \
-     --connections 256"
+    after_help = "The simulated users are deleted at the end, except with --keep or --reuse. A node on the same machine competes \
+     with the load generator for CPU.\n\nExamples:\n  rollcall bench --users 5000 --changes-per-s 500\n  rollcall bench --load writes \
+     --connections 256\n  rollcall bench --load sessions --users 1000000 --contacts 44 --keep\n  rollcall bench --load writes \
+     --users 1000000 --reuse"
 )]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct BenchOptions {
     /// Workload to run
     #[arg(long, value_enum, default_value = "friends")]
     pub(crate) load: BenchLoad,
-    /// Number of users, each with one WebSocket connection
-    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(3..=1_000_000))]
-    pub(crate) users: u32,
+    /// Number of users; writes and reads pick one at random for each request [default: 1000, or one per connection for writes and reads]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(3..=100_000_000))]
+    pub(crate) users: Option<u32>,
+    /// Contacts to give each user of sessions, writes and reads; must be less than --users
+    #[arg(long, value_name = "N", requires = "users", value_parser = clap::value_parser!(u32).range(0..=1_000))]
+    pub(crate) contacts: Option<u32>,
+    /// History entries to give each user of sessions, writes and reads, including the one for the session
+    #[arg(long, value_name = "N", requires = "users", value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
+    pub(crate) history: Option<u32>,
+    /// Keep the users of sessions, writes and reads for later runs with --reuse
+    #[arg(long, requires = "users")]
+    pub(crate) keep: bool,
+    /// Use the first --users users that a run with --keep and the same --prefix left: opens no sessions and deletes nothing
+    #[arg(long, requires = "users")]
+    pub(crate) reuse: bool,
     /// Friends per user, half on each side in a ring; must be even and less than --users
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(2..=5_000))]
     pub(crate) friends: u32,
@@ -355,16 +371,16 @@ pub(crate) struct BenchOptions {
     /// Maximum number of changes in flight
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) in_flight: u32,
-    /// Number of HTTP connections for writes and reads, each with its own user and one request in flight
+    /// Number of HTTP connections for sessions, writes and reads, each with one request in flight
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) connections: u32,
     /// Duration of the test, such as 10s or 2m
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = duration)]
     pub(crate) duration: Duration,
-    /// Prefix for user IDs [default: unique per run]
+    /// Prefix for user IDs [default: IDs are unique per run, except with --keep or --reuse]
     #[arg(long)]
     pub(crate) prefix: Option<String>,
-    /// Comma-separated node URLs to spread connections over; setup and cleanup requests go to --url
+    /// Comma-separated node URLs to spread connections over; other requests go to --url
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     pub(crate) nodes: Vec<String>,
     /// Print the results as one JSON object

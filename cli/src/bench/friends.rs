@@ -10,8 +10,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Maximum number of users in a file, the same as for `--users`.
-const USERS_MAX: usize = 1_000_000;
+/// Maximum number of users in a graph, which is held in memory.
+pub(super) const USERS_MAX: usize = 1_000_000;
 
 /// Why a graph file cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -12,7 +12,7 @@ use std::{
 #[derive(Debug, Serialize)]
 pub(super) struct OperationStats {
     count: u64,
-    per_s: f64,
+    pub(super) per_s: f64,
     p50_ms: f64,
     p99_ms: f64,
     worst_ms: f64,
@@ -101,6 +101,43 @@ impl fmt::Display for RequestsReport {
         let Self { connections, answered, refused } = self;
         writeln!(f, "connections    {connections}, one request in flight on each")?;
         writeln!(f, "requests       {} succeeded, {refused} failed; {answered}", answered.count)
+    }
+}
+
+/// The results of one step in the setup of a population.
+#[derive(Debug, Serialize)]
+pub(super) struct StepReport {
+    pub(super) seconds: f64,
+    /// Sessions, contacts or history entries per second.
+    pub(super) items_per_s: f64,
+    pub(super) answered: OperationStats,
+    /// Attempts that failed and were retried.
+    pub(super) refused: u64,
+}
+
+/// The results of an HTTP workload with a population. A step that was skipped is left out.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct PopulationReport {
+    pub(super) users: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) sessions: Option<StepReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) contacts: Option<StepReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) history: Option<StepReport>,
+    #[serde(flatten)]
+    pub(super) requests: Option<RequestsReport>,
+}
+
+impl fmt::Display for PopulationReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "users          {}", self.users)?;
+        for (name, step) in [("sessions", &self.sessions), ("contacts", &self.contacts), ("history", &self.history)] {
+            let Some(StepReport { seconds, items_per_s, answered, refused }) = step else { continue };
+            write!(f, "{name:<15}{items_per_s:.0}/s for {seconds:.1} s; ")?;
+            writeln!(f, "{} requests, {refused} retries; {answered}", answered.count)?;
+        }
+        self.requests.as_ref().map_or(Ok(()), |requests| write!(f, "{requests}"))
     }
 }
 
