@@ -5,6 +5,7 @@
 //! rename. A kill or a power cut at any point leaves one intact database, which earlier versions can open as well.
 
 use super::{
+    bulk_load,
     data_dir::{self, OpenedDir, StartError},
     disk::{Disk, SledDisk},
     page_cache::sync_and_evict,
@@ -178,7 +179,7 @@ impl Compaction {
             }
             Ok((key, value))
         });
-        let created = SledDisk::create(dir, self.cache_bytes, rows);
+        let created = bulk_load::create(dir, self.cache_bytes, rows);
         match abandoned {
             Some(reason) => Err(reason),
             None => Ok(created?),

@@ -106,14 +106,6 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two attempts.
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 
-/// How often sled collects garbage in a database that is being filled, ms. Without that the file is nearly twice as long. sled also syncs
-/// each time.
-const GC_INTERVAL_MS: u64 = 20;
-
-/// How many bytes of rows are inserted before sled's thread gets one such interval to collect garbage. Otherwise a fast machine produces a
-/// larger file.
-const GC_BYTES: usize = 512 * 1_024;
-
 /// A sled 0.34 database.
 pub struct SledDisk {
     open: parking_lot::RwLock<Option<OpenStore>>,
@@ -125,14 +117,14 @@ struct OpenStore {
 }
 
 /// Runs `work`, and turns a panic in sled into an error.
-fn catch_panic<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+pub(super) fn catch_panic<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let text = format!("the database panicked: {}", panic_text(&*panic));
         Err(io::Error::new(io::ErrorKind::InvalidData, text))
     })
 }
 
-fn io_error(error: sled::Error) -> io::Error {
+pub(super) fn io_error(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(error) => error,
         other => io::Error::new(io::ErrorKind::InvalidData, other.to_string()),
@@ -165,41 +157,9 @@ impl SledDisk {
     /// [`io::ErrorKind::WouldBlock`] when another process has it open; others when it cannot be read. There is no error when sled cuts off
     /// a corrupt tail: the caller must compare what is there with what was acknowledged.
     pub fn open(path: &Path, cache_bytes: u64) -> io::Result<Self> {
-        Self::open_with_gc(path, cache_bytes, None)
-    }
-
-    /// Creates a database of these rows under `path`, and closes it. It is not synced.
-    ///
-    /// # Errors
-    /// When a row is an error, or the disk fails.
-    pub(crate) fn create(
-        path: &Path,
-        cache_bytes: u64,
-        rows: impl Iterator<Item = io::Result<(Bytes, Bytes)>>,
-    ) -> io::Result<()> {
-        let disk = Self::open_with_gc(path, cache_bytes, Some(GC_INTERVAL_MS))?;
-        let filled = disk.with(|open| {
-            let mut bytes_since_gc = 0;
-            for row in rows {
-                let (key, value) = row?;
-                bytes_since_gc += key.len() + value.len();
-                open.db.insert(key, value).map_err(io_error)?;
-                if bytes_since_gc >= GC_BYTES {
-                    bytes_since_gc = 0;
-                    std::thread::sleep(Duration::from_millis(GC_INTERVAL_MS));
-                }
-            }
-            open.db.flush().map(drop).map_err(io_error)
-        });
-        disk.close();
-        filled
-    }
-
-    /// Opens a database. With `gc_interval_ms`, a thread of sled's moves pages out of space that is mostly free.
-    fn open_with_gc(path: &Path, cache_bytes: u64, gc_interval_ms: Option<u64>) -> io::Result<Self> {
         let path: PathBuf = path.to_owned();
         catch_panic(move || {
-            let config = sled::Config::new().path(&path).cache_capacity(cache_bytes).flush_every_ms(gc_interval_ms);
+            let config = sled::Config::new().path(&path).cache_capacity(cache_bytes).flush_every_ms(None);
             let deadline = Instant::now() + LOCK_TIMEOUT;
             let db = loop {
                 match config.open().map_err(open_error) {

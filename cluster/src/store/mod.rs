@@ -5,6 +5,7 @@
 
 mod batch_clock;
 mod batch_writer;
+mod bulk_load;
 pub(crate) mod checks;
 pub(crate) mod compaction;
 pub(crate) mod data_dir;
