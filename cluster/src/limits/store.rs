@@ -9,6 +9,8 @@ pub(crate) const BATCH_APPEND_MAX_BYTES: usize = 1_024 * 1_024;
 pub(crate) const BATCH_STATE_MAX_BYTES: usize = 1_024 * 1_024;
 /// Maximum bytes of bulk work (snapshots, purges) in one batch. It must not delay writes noticeably.
 pub(crate) const BATCH_BULK_MAX_BYTES: usize = 256 * 1_024;
+/// How often deferred bulk work is retried while nothing else is written, ms: about the time of one sled batch of a checkpoint.
+pub(crate) const BULK_RETRY_MS: u64 = 5;
 /// Maximum bytes of log entries that wait for the writer, over all groups. Further appends wait for room.
 pub(crate) const APPEND_QUEUE_MAX_BYTES: usize = 32 * 1_024 * 1_024;
 /// Maximum bytes of applied rows that are not synced yet, over all groups. Beyond that, groups wait before they apply more. The rows are
@@ -25,7 +27,8 @@ pub(crate) const LAZY_GATHER_BYTES: usize = 64 * 1_024;
 /// Applied rows that trigger a batch immediately, bytes: half of what may wait, so that applying does not stop.
 pub(crate) const LAZY_MAX_BYTES: usize = OVERLAY_MAX_BYTES / 2;
 /// Size at which the WAL rotates to its other file and a checkpoint writes its records to the database, bytes: a few thousand changes. The
-/// rows are held in memory until then, and a start after a crash reads them again.
+/// rows are held in memory until then, and a start after a crash reads them again. While a checkpoint is slow, a file grows to twice
+/// this size.
 pub(crate) const WAL_ROTATE_BYTES: u64 = 2 * 1_024 * 1_024;
 /// Longest time that changes wait for a checkpoint, ms. Deleted data can stay in the database for this long.
 pub(crate) const WAL_ROTATE_MS: u64 = 60_000;

@@ -8,7 +8,7 @@ use super::{
     key,
     metadata::{LastVoteRow, MetadataRow, ProbationRow, generation},
     watermark::WatermarkWriter,
-    work::{BatchWork, BulkWork, Done, LastVote, LogWork, SealedEntry, StateWork, WorkQueue},
+    work::{BatchWork, BulkTurn, BulkWork, Done, LastVote, LogWork, SealedEntry, StateWork, WorkQueue},
     writer::WriterState,
 };
 use crate::{
@@ -67,7 +67,10 @@ impl BatchWriter {
 
     pub(super) fn run(&mut self, queue: &WorkQueue, clock: &BatchClock) -> io::Result<()> {
         let mut next = Instant::now();
-        while let Some(taken) = queue.take(self.has_bulk(), next) {
+        while let Some(taken) = queue.take(self.bulk_turn(), next) {
+            if taken.is_deferral() {
+                continue;
+            }
             next = Instant::now() + Duration::from_millis(BATCH_SPACING_MS);
             clock.begin();
             let mut pending = self.collect(taken)?;
@@ -78,8 +81,15 @@ impl BatchWriter {
         Ok(())
     }
 
-    pub(super) fn has_bulk(&self) -> bool {
-        !self.range_deletes.is_empty() || self.purges.iter().any(|(p, upto)| self.may_purge(*p, *upto))
+    /// Whether the next batch may include bulk work, and whether some is unfinished.
+    pub(super) fn bulk_turn(&self) -> BulkTurn {
+        if !self.disk.admits_bulk() {
+            BulkTurn::Deferred
+        } else if !self.range_deletes.is_empty() || self.purges.iter().any(|(p, upto)| self.may_purge(*p, *upto)) {
+            BulkTurn::Unfinished
+        } else {
+            BulkTurn::Admitted
+        }
     }
 
     fn may_purge(&self, partition: PartitionId, upto: StoredLogId) -> bool {
@@ -101,7 +111,9 @@ impl BatchWriter {
             }
         }
         // Bulk work comes before state work: a purge may only rely on state that earlier batches made durable.
-        self.bulk(&mut pending, taken.bulk)?;
+        if !taken.defers_bulk {
+            self.bulk(&mut pending, taken.bulk)?;
+        }
         self.states(&mut pending, taken.state);
         for partition in std::mem::take(&mut pending.touched) {
             let sealed = self.position.logs.entry(partition).or_default().sealed();

@@ -90,6 +90,11 @@ pub trait Disk: Send + Sync + 'static {
         false
     }
 
+    /// Whether the disk can take bulk work without delaying other writes.
+    fn admits_bulk(&self) -> bool {
+        true
+    }
+
     /// How often a write had to wait for a checkpoint, and for how long in total.
     fn checkpoint_waits(&self) -> (u64, Duration) {
         (0, Duration::ZERO)

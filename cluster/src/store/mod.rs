@@ -18,6 +18,7 @@ pub(crate) mod metadata;
 mod paced;
 mod page_cache;
 mod wal;
+mod wal_budget;
 pub(crate) mod wal_disk;
 pub(crate) mod watched_disk;
 pub(crate) mod watermark;

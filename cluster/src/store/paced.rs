@@ -14,7 +14,7 @@ impl BatchWriter {
     /// # Errors
     /// When the disk fails, or `pace` simulates a failure.
     pub(super) async fn run_paced(&mut self, queue: &WorkQueue, clock: &BatchClock, pace: &DiskPace) -> io::Result<()> {
-        while let Some(work) = queue.next(self.has_bulk()).await {
+        while let Some(work) = queue.next(self.bulk_turn()).await {
             clock.begin();
             let mut batch = self.collect(work)?;
             if !batch.is_empty() {

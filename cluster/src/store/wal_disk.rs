@@ -13,6 +13,7 @@ use super::{
     merged_scan::{MergedScan, RangeEnd, WindowedScan},
     metadata::{BatchRow, MetadataRow},
     wal::{Wal, WalFile, batch_row_of},
+    wal_budget::WalBudget,
 };
 use crate::limits::{CHECKPOINT_BATCH_BYTES, CHECKPOINT_PAUSE_MS, SCAN_WINDOW_ROWS, WAL_ROTATE_BYTES, WAL_ROTATE_MS};
 use parking_lot::{Condvar, Mutex, RwLock};
@@ -62,7 +63,9 @@ const THRESHOLDS: Thresholds = Thresholds { rotate: WAL_ROTATE_BYTES, batch: CHE
 struct Checkpoints {
     /// Whether there are frozen changes.
     is_due: bool,
-    /// Whether a caller waits for the current one.
+    /// The share of the current one that is complete.
+    done: f64,
+    /// Whether the disk is being opened or closed, which waits for the current one.
     is_awaited: bool,
     is_closing: bool,
     /// How often a write had to wait for one, and for how long in total.
@@ -196,10 +199,7 @@ impl<F: WalFile> Shared<F> {
             drop(checkpoints);
             if is_due {
                 // The next caller gets an error.
-                if self.checkpoint().is_ok() {
-                    let mut checkpoints = self.checkpoints.lock();
-                    checkpoints.is_awaited = checkpoints.is_closing;
-                }
+                let _ = self.checkpoint();
             } else {
                 self.rotate_if_synced();
             }
@@ -226,7 +226,8 @@ impl<F: WalFile> Shared<F> {
         }
         wal.rotate();
         self.wal_bytes.store(0, atomic::Ordering::Relaxed);
-        self.checkpoints.lock().is_due = true;
+        let mut checkpoints = self.checkpoints.lock();
+        (checkpoints.is_due, checkpoints.done) = (true, 0.0);
         self.changed.notify_all();
     }
 
@@ -252,7 +253,7 @@ impl<F: WalFile> Shared<F> {
             if batched >= self.thresholds.batch {
                 self.store_batch(std::mem::take(&mut batch))?;
                 batched = 0;
-                self.throttle(n as f64 / changes.len() as f64);
+                self.advance(n as f64 / changes.len() as f64);
             }
         }
         self.store_batch(batch)?;
@@ -274,37 +275,50 @@ impl<F: WalFile> Shared<F> {
         self.stored.sync()
     }
 
-    /// Pauses if the checkpoint, of which `done` is complete, is ahead of the writes to the WAL. There is no pause while a caller waits for
-    /// the checkpoint.
-    fn throttle(&self, done: f64) {
-        let half = self.thresholds.rotate as f64 / 2.0;
-        let is_ahead = || (self.wal_bytes.load(atomic::Ordering::Relaxed) as f64) < done * half;
-        let pause_end = Instant::now() + Duration::from_millis(CHECKPOINT_PAUSE_MS);
-        let mut checkpoints = self.checkpoints.lock();
-        while !checkpoints.is_awaited && is_ahead() && !self.changed.wait_until(&mut checkpoints, pause_end).timed_out()
-        {
-        }
+    fn budget(&self, checkpoints: &Checkpoints) -> WalBudget {
+        let fill = self.wal_bytes.load(atomic::Ordering::Relaxed) as f64 / self.thresholds.rotate as f64;
+        WalBudget { fill, done: checkpoints.done }
     }
 
-    /// Waits until the last checkpoint is done, and rotates.
-    fn checkpoint_and_rotate(&self, wal: &mut Wal<F>, has_thread: bool) -> io::Result<()> {
-        if has_thread {
-            let mut checkpoints = self.checkpoints.lock();
-            checkpoints.is_awaited |= checkpoints.is_due;
-            checkpoints.waits.0 += u64::from(checkpoints.is_due);
-            self.changed.notify_all();
-            while checkpoints.is_due && checkpoints.failed.is_none() {
-                if checkpoints.is_closing {
-                    return Err(io::ErrorKind::NotConnected.into());
-                }
-                let since = Instant::now();
-                self.changed.wait(&mut checkpoints);
-                checkpoints.waits.1 += since.elapsed();
+    /// Reports that the share `done` of the checkpoint is complete. Pauses if it is ahead of the writes to the WAL, unless the disk is
+    /// being opened or closed.
+    fn advance(&self, done: f64) {
+        let pause_end = Instant::now() + Duration::from_millis(CHECKPOINT_PAUSE_MS);
+        let mut checkpoints = self.checkpoints.lock();
+        checkpoints.done = done;
+        self.changed.notify_all();
+        while !checkpoints.is_awaited
+            && self.budget(&checkpoints).allows_pause()
+            && !self.changed.wait_until(&mut checkpoints, pause_end).timed_out()
+        {}
+    }
+
+    /// Waits until the running checkpoint admits another batch, or is done. Returns whether it is done.
+    fn await_budget(&self) -> io::Result<bool> {
+        let mut checkpoints = self.checkpoints.lock();
+        let must_wait = |checkpoints: &Checkpoints| {
+            checkpoints.is_due && checkpoints.failed.is_none() && !self.budget(checkpoints).admits_writes()
+        };
+        checkpoints.waits.0 += u64::from(must_wait(&checkpoints));
+        while must_wait(&checkpoints) {
+            if checkpoints.is_closing {
+                return Err(io::ErrorKind::NotConnected.into());
             }
+            let since = Instant::now();
+            self.changed.wait(&mut checkpoints);
+            checkpoints.waits.1 += since.elapsed();
         }
+        Ok(!checkpoints.is_due)
+    }
+
+    /// Rotates a full WAL if the last checkpoint is done. Otherwise waits until the active file may grow.
+    fn make_room(&self, wal: &mut Wal<F>, has_thread: bool) -> io::Result<()> {
+        let is_done = !has_thread || self.await_budget()?;
         self.check()?;
-        sync(wal)?;
-        self.rotate(wal);
+        if is_done {
+            sync(wal)?;
+            self.rotate(wal);
+        }
         if has_thread { Ok(()) } else { self.checkpoint() }
     }
 
@@ -399,7 +413,7 @@ impl<F: WalFile> Disk for WalDisk<F> {
         shared.record_failure(sync(&mut wal))?;
         if wal.len() >= shared.thresholds.rotate {
             let has_thread = self.thread.lock().is_some();
-            shared.record_failure(shared.checkpoint_and_rotate(&mut wal, has_thread))?;
+            shared.record_failure(shared.make_room(&mut wal, has_thread))?;
         }
         wal.add(batch_row, &rows);
         shared.wal_bytes.store(wal.len(), atomic::Ordering::Relaxed);
@@ -427,7 +441,7 @@ impl<F: WalFile> Disk for WalDisk<F> {
             if wal.len() == 0 {
                 return Ok(());
             }
-            shared.checkpoint_and_rotate(&mut wal, false)
+            shared.make_room(&mut wal, false)
         });
         if let Err(error) = stored {
             tracing::warn!(
@@ -440,6 +454,12 @@ impl<F: WalFile> Disk for WalDisk<F> {
 
     fn detects_loss(&self) -> bool {
         true
+    }
+
+    fn admits_bulk(&self) -> bool {
+        let checkpoints = self.shared.checkpoints.lock();
+        // After a failure, the next write must be attempted, because it reports the error.
+        !checkpoints.is_due || checkpoints.failed.is_some() || self.shared.budget(&checkpoints).admits_bulk()
     }
 
     fn checkpoint_waits(&self) -> (u64, Duration) {

@@ -316,3 +316,30 @@ fn however_many_rows_have_changed_a_range_is_read_once_from_either_end() {
         assert!(found == wanted, "{from_back} from the back: {} of {}", found.len(), wanted.len());
     }
 }
+
+#[test]
+fn writes_continue_at_the_pace_of_a_slow_checkpoint() {
+    let disk = Arc::new(open_with(&new_machine(), Thresholds { rotate: 10_000, ..SMALL }).unwrap());
+    let write = |disk: &WalDisk<SimFile>, n: u64| write_numbered(disk, n, vec![(vec![1, n as u8], Some(vec![7; 950]))]);
+    write(&disk, 1);
+    disk.shared.rotate_if_synced();
+    // The test plays the checkpoint thread.
+    *disk.thread.lock() = Some(std::thread::spawn(|| {}));
+    assert!(disk.admits_bulk());
+    (2..=6).for_each(|n| write(&disk, n));
+    assert!(!disk.admits_bulk(), "the file is half full, and the checkpoint has not advanced");
+    disk.shared.advance(0.5);
+    assert!(disk.admits_bulk());
+    let own = Arc::clone(&disk);
+    let writer = std::thread::spawn(move || (7..=25).for_each(|n| write(&own, n)));
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while disk.checkpoint_waits().0 == 0 {
+        assert!(Instant::now() < deadline, "no write has waited");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    let len = disk.shared.wal_bytes.load(atomic::Ordering::Relaxed);
+    assert!((15_000..16_100).contains(&len), "the first wait came at {len} bytes");
+    disk.shared.checkpoint().unwrap();
+    writer.join().unwrap();
+    assert_eq!(content(&*disk).len(), 26);
+}

@@ -64,6 +64,10 @@ impl Disk for WatchedDisk {
         self.disk.detects_loss()
     }
 
+    fn admits_bulk(&self) -> bool {
+        self.disk.admits_bulk()
+    }
+
     fn checkpoint_waits(&self) -> (u64, Duration) {
         self.disk.checkpoint_waits()
     }

@@ -5,7 +5,8 @@
 
 use crate::{
     limits::{
-        BATCH_APPEND_MAX_BYTES, BATCH_STATE_MAX_BYTES, LAZY_GATHER_BYTES, LAZY_GATHER_MS, LAZY_MAX_BYTES, LAZY_MAX_MS,
+        BATCH_APPEND_MAX_BYTES, BATCH_STATE_MAX_BYTES, BULK_RETRY_MS, LAZY_GATHER_BYTES, LAZY_GATHER_MS,
+        LAZY_MAX_BYTES, LAZY_MAX_MS,
     },
     raft::wire::{StoredLogId, StoredVote},
     store::{disk::ChangedRow, metadata::StateHeader},
@@ -131,6 +132,17 @@ pub(crate) enum BulkWork {
     DeleteRange(Vec<u8>, Vec<u8>, Done),
 }
 
+/// What the next batch does about bulk work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum BulkTurn {
+    /// It takes queued bulk work, if there is any.
+    Admitted,
+    /// The writer has bulk work to continue, so the batch is due even if the queue is empty.
+    Unfinished,
+    /// It takes none, because the disk is behind. The batch is due after [`BULK_RETRY_MS`] at the latest, so that the writer checks again.
+    Deferred,
+}
+
 /// The work that one batch takes.
 #[derive(Default)]
 pub(crate) struct BatchWork {
@@ -142,6 +154,15 @@ pub(crate) struct BatchWork {
     pub state: Vec<StateWork>,
     /// One piece of bulk work.
     pub bulk: Option<BulkWork>,
+    /// Whether the writer's unfinished bulk work must wait too.
+    pub defers_bulk: bool,
+}
+
+impl BatchWork {
+    /// Whether there is nothing to do but to check again whether bulk work is admitted.
+    pub(crate) fn is_deferral(&self) -> bool {
+        self.defers_bulk && self.log.is_empty() && self.committed.is_empty() && self.state.is_empty()
+    }
 }
 
 #[derive(Default)]
@@ -173,7 +194,7 @@ impl WorkQueue {
             let had_state = waiting.state_since.is_some();
             put(&mut waiting);
             // Further applied rows do not change when the next batch is due. A wake-up for each would cost a context switch.
-            if waiting.is_urgent() || !had_state {
+            if waiting.is_urgent() || !waiting.bulk.is_empty() || !had_state {
                 drop(waiting);
                 self.wake.notify_one();
                 self.wake_task.notify_one();
@@ -247,11 +268,10 @@ impl WorkQueue {
         let _ = self.died.subscribe().wait_for(|died| *died).await;
     }
 
-    /// Waits until a batch is due and `not_before` has passed, and takes its work; `None` once the queue is closed and empty. With
-    /// `immediately`, a batch is due even if it is empty. Blocks.
-    pub(crate) fn take(&self, immediately: bool, not_before: std::time::Instant) -> Option<BatchWork> {
-        let mut waiting = self.waiting.lock();
-        while let Some(wait_time) = waiting.wait_time(immediately) {
+    /// Waits until a batch is due and `not_before` has passed, and takes its work; `None` once the queue is closed and empty. Blocks.
+    pub(crate) fn take(&self, bulk: BulkTurn, not_before: std::time::Instant) -> Option<BatchWork> {
+        let (mut waiting, since) = (self.waiting.lock(), Instant::now());
+        while let Some(wait_time) = waiting.wait_time(bulk, since) {
             match wait_time {
                 Wait::For(left) => drop(self.wake.wait_for(&mut waiting, left)),
                 Wait::Forever => self.wake.wait(&mut waiting),
@@ -262,16 +282,17 @@ impl WorkQueue {
             // Without the lock, because more work comes meanwhile.
             MutexGuard::unlocked(&mut waiting, || std::thread::sleep(early));
         }
-        waiting.next()
+        waiting.next(bulk)
     }
 
     /// Like [`take`](Self::take), for a writer that is a task of the async runtime.
-    pub(crate) async fn next(&self, immediately: bool) -> Option<BatchWork> {
+    pub(crate) async fn next(&self, bulk: BulkTurn) -> Option<BatchWork> {
+        let since = Instant::now();
         loop {
             let wait_time = {
                 let mut waiting = self.waiting.lock();
-                match waiting.wait_time(immediately) {
-                    None => return waiting.next(),
+                match waiting.wait_time(bulk, since) {
+                    None => return waiting.next(bulk),
                     Some(wait_time) => wait_time,
                 }
             };
@@ -290,13 +311,9 @@ enum Wait {
 }
 
 impl WaitingWork {
-    /// Whether some work must not wait.
+    /// Whether some work other than bulk work must not wait.
     fn is_urgent(&self) -> bool {
-        self.closing
-            || self.state_wanted
-            || !self.log.is_empty()
-            || !self.bulk.is_empty()
-            || self.state_bytes >= LAZY_MAX_BYTES
+        self.closing || self.state_wanted || !self.log.is_empty() || self.state_bytes >= LAZY_MAX_BYTES
     }
 
     /// Whether the next batch leaves the applied rows for a later one. Only a batch of appends does.
@@ -310,20 +327,27 @@ impl WaitingWork {
             && self.state_since.is_some_and(is_young)
     }
 
-    /// How long the next batch can wait; `None` when it is due.
-    fn wait_time(&self, immediately: bool) -> Option<Wait> {
-        let lazy = self.state_since.map(|since| Duration::from_millis(LAZY_MAX_MS).saturating_sub(since.elapsed()));
-        let now = immediately || self.is_urgent() || lazy.is_some_and(|left| left.is_zero());
-        (!now).then(|| lazy.map_or(Wait::Forever, Wait::For))
+    /// How long the next batch can wait; `None` when it is due. The writer has waited `since` then.
+    fn wait_time(&self, bulk: BulkTurn, since: Instant) -> Option<Wait> {
+        let left = |ms, since: Instant| Duration::from_millis(ms).saturating_sub(since.elapsed());
+        let for_bulk = match bulk {
+            BulkTurn::Admitted if self.bulk.is_empty() => None,
+            BulkTurn::Admitted | BulkTurn::Unfinished => Some(Duration::ZERO),
+            BulkTurn::Deferred => Some(left(BULK_RETRY_MS, since)),
+        };
+        let wait = self.state_since.map(|since| left(LAZY_MAX_MS, since)).into_iter().chain(for_bulk).min();
+        let now = self.is_urgent() || wait.is_some_and(|left| left.is_zero());
+        (!now).then(|| wait.map_or(Wait::Forever, Wait::For))
     }
 
-    fn next(&mut self) -> Option<BatchWork> {
+    fn next(&mut self, bulk: BulkTurn) -> Option<BatchWork> {
         let empty = self.log.is_empty() && self.state.is_empty() && self.bulk.is_empty();
-        (!(self.closing && empty)).then(|| self.take_batch())
+        (!(self.closing && empty)).then(|| self.take_batch(bulk == BulkTurn::Deferred && !self.closing))
     }
 
-    fn take_batch(&mut self) -> BatchWork {
-        let mut taken = BatchWork { bulk: self.bulk.pop_front(), ..BatchWork::default() };
+    fn take_batch(&mut self, defers_bulk: bool) -> BatchWork {
+        let bulk = if defers_bulk { None } else { self.bulk.pop_front() };
+        let mut taken = BatchWork { bulk, defers_bulk, ..BatchWork::default() };
         if !self.is_gathering() {
             taken.committed = std::mem::take(&mut self.committed);
             self.take_state(&mut taken.state);

@@ -36,8 +36,8 @@ fn votes_overtake_other_groups_but_not_their_own() {
     queue.log(append(2, 1, 10));
     queue.log(vote(2));
     queue.log(vote(3));
-    assert_eq!(shape(&queue.take(true, std::time::Instant::now()).unwrap()), [('a', 1), ('v', 3)]);
-    assert_eq!(shape(&queue.take(true, std::time::Instant::now()).unwrap()), [('a', 2), ('v', 2)]);
+    assert_eq!(shape(&queue.take(BulkTurn::Unfinished, std::time::Instant::now()).unwrap()), [('a', 1), ('v', 3)]);
+    assert_eq!(shape(&queue.take(BulkTurn::Unfinished, std::time::Instant::now()).unwrap()), [('a', 2), ('v', 2)]);
 }
 
 #[test]
@@ -46,8 +46,8 @@ fn a_truncation_waits_until_what_it_removes_is_written() {
     queue.log(append(1, 5, 10));
     queue.log(LogWork::Truncate(PartitionId(1), None, Box::new(|| {})));
     queue.log(append(1, 1, 10));
-    assert_eq!(shape(&queue.take(true, std::time::Instant::now()).unwrap()), [('a', 1)]);
-    assert_eq!(shape(&queue.take(true, std::time::Instant::now()).unwrap()), [('t', 1), ('a', 1)]);
+    assert_eq!(shape(&queue.take(BulkTurn::Unfinished, std::time::Instant::now()).unwrap()), [('a', 1)]);
+    assert_eq!(shape(&queue.take(BulkTurn::Unfinished, std::time::Instant::now()).unwrap()), [('t', 1), ('a', 1)]);
 }
 
 fn state(partition: u16, bytes: usize) -> StateWork {
@@ -71,7 +71,7 @@ fn what_a_replica_still_had_to_write_of_its_state_goes_with_it() {
     queue.committed(PartitionId(1), StoredLogId { term: 1, index: 5 });
     queue.drop_replica(PartitionId(1), LastVote::Keep, Box::new(|| {}));
     queue.log(append(1, 1, 10));
-    let taken = queue.take(true, std::time::Instant::now()).unwrap();
+    let taken = queue.take(BulkTurn::Unfinished, std::time::Instant::now()).unwrap();
     assert_eq!(shape(&taken), [('a', 1), ('f', 1), ('a', 1)], "in this order");
     assert!(taken.committed.is_empty());
     assert_eq!(taken.state.iter().map(|work| work.partition.0).collect::<Vec<_>>(), [2]);
@@ -83,8 +83,8 @@ fn a_closed_queue_gives_out_what_waits_and_then_ends() {
     let queue = WorkQueue::default();
     queue.log(append(1, 1, 10));
     queue.close();
-    assert!(queue.take(false, std::time::Instant::now()).is_some());
-    assert!(queue.take(false, std::time::Instant::now()).is_none());
+    assert!(queue.take(BulkTurn::Admitted, std::time::Instant::now()).is_some());
+    assert!(queue.take(BulkTurn::Admitted, std::time::Instant::now()).is_none());
 }
 
 #[tokio::test(start_paused = true)]
@@ -93,7 +93,7 @@ async fn applied_rows_gather_until_they_are_old_or_many_or_wanted() {
     let taken_after = async |bytes| {
         queue.state(state(1, bytes));
         queue.log(append(1, 1, 10));
-        queue.next(false).await.unwrap().state.len()
+        queue.next(BulkTurn::Admitted).await.unwrap().state.len()
     };
     assert_eq!(taken_after(10).await, 0);
     tokio::time::advance(Duration::from_millis(LAZY_GATHER_MS)).await;
@@ -108,9 +108,23 @@ async fn applied_rows_gather_until_they_are_old_or_many_or_wanted() {
 async fn a_waiting_writer_takes_applied_rows_although_no_append_comes() {
     let queue = std::sync::Arc::new(WorkQueue::default());
     let own = queue.clone();
-    let writer = tokio::spawn(async move { own.next(false).await.unwrap().state.len() });
+    let writer = tokio::spawn(async move { own.next(BulkTurn::Admitted).await.unwrap().state.len() });
     tokio::task::yield_now().await;
     queue.state(state(1, 10));
     queue.state(state(2, 10));
     assert_eq!(tokio::time::timeout(Duration::from_secs(1), writer).await.unwrap().unwrap(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deferred_bulk_work_stays_queued_while_appends_are_taken() {
+    let queue = WorkQueue::default();
+    queue.bulk(BulkWork::Rows(Vec::new(), Box::new(|| {})));
+    queue.log(append(1, 1, 10));
+    let taken = queue.next(BulkTurn::Deferred).await.unwrap();
+    assert!(taken.bulk.is_none() && taken.log.len() == 1 && !taken.is_deferral());
+    assert!(queue.next(BulkTurn::Deferred).await.unwrap().is_deferral(), "the writer gets to check again");
+    assert!(queue.next(BulkTurn::Admitted).await.unwrap().bulk.is_some());
+    queue.bulk(BulkWork::Rows(Vec::new(), Box::new(|| {})));
+    queue.close();
+    assert!(queue.next(BulkTurn::Deferred).await.unwrap().bulk.is_some(), "a closing queue is drained");
 }
