@@ -3,6 +3,7 @@
 //! [`SledDisk`] uses sled and adds two things: a sync that survives a power cut (`sync_data` on a file handle of its
 //! own), and errors instead of panics. Tests that simulate power cuts use another [`Disk`].
 
+use super::read_sync::{ReadSync, written};
 use crate::{limits::BATCH_BULK_MAX_BYTES, panics::panic_text};
 use std::{
     fs::File,
@@ -113,12 +114,21 @@ const LOCK_RETRY: Duration = Duration::from_millis(10);
 
 /// A sled 0.34 database.
 pub struct SledDisk {
-    open: parking_lot::RwLock<Option<OpenStore>>,
+    open: parking_lot::RwLock<Option<Arc<OpenStore>>>,
 }
 
 struct OpenStore {
     db: sled::Db,
     file: File,
+    read_sync: ReadSync,
+}
+
+impl OpenStore {
+    /// Finishes a read, which may have written pages.
+    fn read<T>(&self, result: sled::Result<T>) -> io::Result<T> {
+        self.read_sync.after_read(&self.db)?;
+        result.map_err(io_error)
+    }
 }
 
 /// Runs `work`, and turns a panic in sled into an error.
@@ -176,7 +186,8 @@ impl SledDisk {
             };
             // Small pages are all in this file. Large ones would go to `blobs/`, but no stored value is large enough.
             let file = File::options().read(true).write(true).open(path.join("db"))?;
-            Ok(Self { open: parking_lot::RwLock::new(Some(OpenStore { db, file })) })
+            let read_sync = ReadSync::new(&db, &path.join("db"))?;
+            Ok(Self { open: parking_lot::RwLock::new(Some(Arc::new(OpenStore { db, file, read_sync }))) })
         })
     }
 
@@ -200,13 +211,15 @@ impl SledDisk {
 
 impl Disk for SledDisk {
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.with(|open| open.db.get(key).map_err(io_error))
+        self.with(|open| open.read(open.db.get(key)))
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
         let open = self.open.read();
         match open.as_ref() {
-            Some(open) => Box::new(GuardedScan { rows: Some(open.db.range(from.to_vec()..to.to_vec())) }),
+            Some(open) => {
+                Box::new(GuardedScan { rows: Some(open.db.range(from.to_vec()..to.to_vec())), open: Arc::clone(open) })
+            }
             None => Box::new(std::iter::once(Err(closed()))),
         }
     }
@@ -220,6 +233,7 @@ impl Disk for SledDisk {
                     None => changes.remove(key),
                 }
             }
+            open.read_sync.begin_batch();
             open.db.apply_batch(changes).map_err(io_error)
         })
     }
@@ -231,7 +245,12 @@ impl Disk for SledDisk {
     /// sled's flush alone does not survive a power cut: it uses `sync_file_range`, which syncs neither metadata nor the
     /// drive's cache.
     fn sync(&self) -> io::Result<()> {
-        self.with(|open| open.file.sync_data())
+        self.with(|open| {
+            let offset = written(&open.db);
+            open.file.sync_data()?;
+            open.read_sync.end_batch(offset);
+            Ok(())
+        })
     }
 
     fn close(&self) {
@@ -247,6 +266,7 @@ impl Disk for SledDisk {
 /// Ends after the first error or panic, because rows after it cannot be trusted.
 struct GuardedScan {
     rows: Option<sled::Iter>,
+    open: Arc<OpenStore>,
 }
 
 impl GuardedScan {
@@ -255,7 +275,7 @@ impl GuardedScan {
         step: impl FnOnce(&mut sled::Iter) -> Option<sled::Result<(Bytes, Bytes)>>,
     ) -> Option<io::Result<(Bytes, Bytes)>> {
         let rows = self.rows.as_mut()?;
-        match catch_panic(|| step(rows).transpose().map_err(io_error)) {
+        match catch_panic(|| self.open.read(step(rows).transpose())) {
             Ok(row) => row.map(Ok),
             Err(error) => {
                 self.rows = None;
@@ -299,4 +319,29 @@ pub(crate) fn remove(
         batch.set(key.to_vec(), None);
     }
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_that_a_scan_splits_are_synced() {
+        let dir = tempfile::tempdir().unwrap();
+        let disk = SledDisk::open(dir.path(), 64 << 20).unwrap();
+        let mut batch = Batch::default();
+        // A batch is applied in random order, which leaves about every tenth leaf due for a split.
+        (0..20_000).for_each(|n| batch.set(format!("{n:08}").into(), Some(vec![7; 1_000])));
+        disk.apply(batch).and_then(|()| disk.flush()).and_then(|()| disk.sync()).unwrap();
+        let offsets = || disk.with(|open| Ok((written(&open.db), open.read_sync.synced()))).unwrap();
+        let (before, _) = offsets();
+        let mut scan = disk.scan(&[], &[u8::MAX]);
+        assert_eq!(scan.by_ref().take(19_999).map(Result::unwrap).count(), 19_999);
+        // sled writes full segments in the background.
+        disk.flush().unwrap();
+        scan.next().unwrap().unwrap();
+        let (after, synced) = offsets();
+        assert!(after - before > 1 << 20, "the scan wrote only {} bytes", after - before);
+        assert!(after - synced < 256 << 10, "{} bytes are not synced", after - synced);
+    }
 }

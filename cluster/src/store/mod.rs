@@ -17,6 +17,7 @@ mod merged_scan;
 pub(crate) mod metadata;
 mod paced;
 mod page_cache;
+mod read_sync;
 mod wal;
 mod wal_budget;
 pub(crate) mod wal_disk;
