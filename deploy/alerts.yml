@@ -41,6 +41,15 @@ groups:
           summary: "Prometheus has no Rollcall targets"
           action: "Check the scrape job named rollcall. Without it no other alert can fire."
 
+      - alert: RollcallReplicaLagging
+        expr: max by (job, node) (rollcall_replica_lag_seconds{job="rollcall"}) > 30
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replicas on {{ $labels.node }} are behind by {{ $value | humanizeDuration }}"
+          action: "`rollcall status` shows their progress. If there is none, check the node's disk and network. Do not stop another node."
+
       # Fires only if a load balancer or Kubernetes probes /readyz.
       - alert: RollcallNodeNotReady
         expr: >-
@@ -114,7 +123,7 @@ groups:
       # All warnings without an alert of their own. The delay leaves time for a rolling change of a setting or key.
       - alert: RollcallWarning
         expr: >-
-          max by (job, code) (rollcall_warnings{job="rollcall", code!~"disk_nearly_full|certificate_expiring"}) > 0
+          max by (job, code) (rollcall_warnings{job="rollcall", code!~"disk_nearly_full|certificate_expiring|replica_lagging"}) > 0
         for: 10m
         labels:
           severity: warning

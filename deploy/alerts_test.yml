@@ -28,6 +28,8 @@ tests:
         values: "0x199 32 _ _ 32 0x196"
       - series: 'rollcall_warnings{job="rollcall", instance="n1", code="settings_differ"}'
         values: "0x199 1x20 0x179"
+      - series: 'rollcall_replica_lag_seconds{job="rollcall", instance="n1", node="n2"}'
+        values: "0x200 _ _ 45 20 0x196"
       - series: 'rollcall_certificate_expiry_timestamp_seconds{job="rollcall", instance="n1", certificate="http"}'
         values: "2592000x400"
       # The load balancer gets 503 while the node stops and starts.
@@ -275,4 +277,22 @@ tests:
           - labels: '{alertname="RollcallDiskNearlyFull"}'
             value: 1
           - labels: '{alertname="RollcallWarning"}'
+            value: 1
+
+  - name: a replica that does not catch up
+    interval: 1m
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_replica_lag_seconds{job="rollcall", instance="n1", node="n2"}'
+        values: "0+60x20"
+      - series: 'rollcall_replica_lag_seconds{job="rollcall", instance="n1", node="n3"}'
+        values: "0x20"
+      - series: 'rollcall_warnings{job="rollcall", instance="n1", code="replica_lagging"}'
+        values: "1x20"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="RollcallReplicaLagging"}'
             value: 1

@@ -4,7 +4,7 @@
 
 use crate::warnings::Warning;
 use rollcall_presence::NodeName;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 /// Delivery statistics of a webhook.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -35,6 +35,26 @@ pub struct DiskSpace {
     pub available_bytes: u64,
     /// The used and the available space together.
     pub size_bytes: u64,
+}
+
+/// The snapshots that a node has sent, or received.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SnapshotStats {
+    /// Transfers that were completed.
+    pub completed: u64,
+    /// Transfers that began and failed.
+    pub failed: u64,
+    /// The bytes of all of them.
+    pub bytes: u64,
+}
+
+/// How far the replicas on another node are behind, in the partitions that this node leads.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct LagStats {
+    /// The age of the oldest committed entry that one of them lacks.
+    pub behind: Duration,
+    /// The committed entries that they lack.
+    pub entries: u64,
 }
 
 /// The statistics of one node. Counters start at zero when the process starts.
@@ -70,6 +90,22 @@ pub struct NodeStats {
     pub open_files_max: Option<u64>,
     /// The size of the data directory on disk, bytes; `None` if unknown.
     pub store_bytes: Option<u64>,
+    /// The length of the database file, bytes; `None` if unknown.
+    pub database_bytes: Option<u64>,
+    /// How often writes have waited for a checkpoint.
+    pub checkpoint_waits: u64,
+    /// How long they have waited in total.
+    pub checkpoint_wait_time: Duration,
+    /// The snapshots that this node has sent.
+    pub snapshots_sent: SnapshotStats,
+    /// The snapshots that it has received.
+    pub snapshots_received: SnapshotStats,
+    /// The lag of the replicas on each other node that is up.
+    pub replica_lag: BTreeMap<NodeName, LagStats>,
+    /// The size of the log entries that this node retains for other replicas.
+    pub retained_log_bytes: u64,
+    /// How often this node has announced all its connections and watches of a partition to the home.
+    pub resyncs: u64,
     /// The file system of the store; `None` if that is not known.
     pub disk: Option<DiskSpace>,
     /// The node's current warnings.

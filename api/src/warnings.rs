@@ -35,6 +35,8 @@ pub enum WarningCode {
     DiskNearlyFull,
     /// The database file is over twice the size that `rollcall compact` would leave.
     CompactionRecommended,
+    /// A node's replicas are several seconds behind their leaders.
+    ReplicaLagging,
 }
 
 impl WarningCode {
@@ -51,6 +53,7 @@ impl WarningCode {
         Self::WebhookRejectsReset,
         Self::DiskNearlyFull,
         Self::CompactionRecommended,
+        Self::ReplicaLagging,
     ];
 
     /// The code as the API and the metrics spell it.
@@ -68,6 +71,7 @@ impl WarningCode {
             Self::WebhookRejectsReset => "webhook_rejects_reset",
             Self::DiskNearlyFull => "disk_nearly_full",
             Self::CompactionRecommended => "compaction_recommended",
+            Self::ReplicaLagging => "replica_lagging",
         }
     }
 }

@@ -11,6 +11,9 @@ use std::{
 /// How many entries a replica may lag. Nodes report at different moments, and apply thousands of entries per second.
 const LAG_MAX_ENTRIES: u64 = 10_000;
 
+/// Commit indexes, by partition.
+pub(crate) type CommitIndexes = BTreeMap<u32, u64>;
+
 /// The response of `GET /v1/cluster/status`.
 #[derive(Deserialize)]
 pub(crate) struct ClusterHealth {
@@ -125,6 +128,25 @@ impl ClusterHealth {
         let is_healthy =
             self.healthy && is_settled && self.under_replicated_partitions() == 0 && self.lagging_partitions() == 0;
         if is_healthy { Health::Healthy } else { Health::Degraded }
+    }
+
+    /// Whether the server warns of a replica that is behind.
+    pub(crate) fn has_lagging_replica(&self) -> bool {
+        self.warnings.iter().any(|warning| warning.code == "replica_lagging")
+    }
+
+    /// The commit index of each partition.
+    pub(crate) fn commit_indexes(&self) -> CommitIndexes {
+        self.partitions.iter().filter_map(|partition| Some((partition.id, partition.committed?))).collect()
+    }
+
+    /// Whether every replica has applied the entries up to `goal`, the commit indexes of this or an earlier status.
+    pub(crate) fn has_applied(&self, goal: &CommitIndexes) -> bool {
+        self.partitions.iter().all(|partition| {
+            // A repair can lower the commit index.
+            let goal = goal.get(&partition.id).copied().min(partition.committed);
+            partition.applied.values().all(|applied| *applied >= goal)
+        })
     }
 
     /// Whether the loss of one node could cause an outage: there are too few replicas, or only one node accepts clients.

@@ -8,7 +8,7 @@ use super::{
     connect::note,
     decommission::is_transient_error,
     failure::{FAILED, Failure},
-    health::{ClusterHealth, Health, PartitionHealth, Warning},
+    health::{ClusterHealth, CommitIndexes, Health, PartitionHealth, Warning},
     stop,
 };
 use anstyle::{AnsiColor, Style};
@@ -28,17 +28,21 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const FAILOVER_WAIT: Duration = Duration::from_secs(2);
 /// How often the status is read meanwhile.
 const FAILOVER_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How soon `--wait` reads the status again to see whether the replicas of a busy cluster keep up: longer than a heartbeat.
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Clears a terminal and moves to its first line.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
-/// Prints the status: once, with `--watch` until interrupted, and with `--wait` once the cluster is healthy or the time is up.
+/// Prints the status: once, with `--watch` until interrupted, and with `--wait` once the cluster is healthy and its replicas have caught
+/// up, or the time is up.
 pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
     let credentials = Credentials::of(&options.client)?;
     let client = Client::new(server, credentials.admin_tokens())?;
     let deadline = options.wait.map(|wait_max| Instant::now() + wait_max);
-    let mut leaderless_since = None;
+    let (mut leaderless_since, mut catch_up) = (None, CatchUp::default());
     loop {
+        let mut pause = POLL_INTERVAL;
         let ends = deadline.is_none_or(|deadline| Instant::now() >= deadline);
         let response = tokio::select! {
             response = timeout(REQUEST_TIMEOUT, client.get("/v1/cluster/status")) => response,
@@ -65,11 +69,14 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
                     sleep(FAILOVER_POLL_INTERVAL).await;
                     continue;
                 }
-                if ends || cluster.health() == Health::Healthy {
+                let progress = catch_up.observe(&cluster);
+                if ends || progress == Progress::Done {
                     print(options, &text, &cluster)?;
                     if !options.watch {
-                        return options.verdict(cluster.health());
+                        return options.verdict(cluster.health(), progress);
                     }
+                } else if progress == Progress::Unknown {
+                    pause = CATCH_UP_POLL_INTERVAL;
                 }
             }
             Err(error @ ClientError::Token(_)) => return Err(error.into()),
@@ -80,7 +87,38 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
         }
         tokio::select! {
             () = stop::signaled() => return options.stopped(),
-            () = sleep(POLL_INTERVAL) => {}
+            () = sleep(pause) => {}
+        }
+    }
+}
+
+/// How far a cluster is on the way to what `--wait` waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    /// The cluster is not healthy, or a replica is behind.
+    Pending,
+    /// The cluster is healthy, and the next status shows whether its replicas keep up with the writes.
+    Unknown,
+    /// The cluster is healthy, and its replicas have caught up.
+    Done,
+}
+
+/// Decides when the replicas have caught up. A leader warns of a replica only after seconds, so each must also have applied what was
+/// committed when the cluster was first seen healthy.
+#[derive(Default)]
+struct CatchUp(Option<CommitIndexes>);
+
+impl CatchUp {
+    fn observe(&mut self, cluster: &ClusterHealth) -> Progress {
+        if cluster.health() != Health::Healthy || cluster.has_lagging_replica() {
+            self.0 = None;
+            return Progress::Pending;
+        }
+        let is_first = self.0.is_none();
+        match cluster.has_applied(self.0.get_or_insert_with(|| cluster.commit_indexes())) {
+            true => Progress::Done,
+            false if is_first => Progress::Unknown,
+            false => Progress::Pending,
         }
     }
 }
@@ -99,8 +137,12 @@ impl StatusOptions {
         }
     }
 
-    /// With `--check` or `--wait`, the exit code reports the cluster's health.
-    fn verdict(&self, health: Health) -> Result<(), Failure> {
+    /// With `--check` or `--wait`, the exit code reports the cluster's health. For `--wait`, a replica that is behind counts as degraded.
+    fn verdict(&self, health: Health, progress: Progress) -> Result<(), Failure> {
+        if self.wait.is_some() && health == Health::Healthy && progress == Progress::Pending {
+            note("the cluster is healthy, but a replica is still catching up");
+            return Err(Failure { code: Health::Degraded.code(), message: None });
+        }
         let reports_health = self.check || self.wait.is_some();
         if reports_health && health != Health::Healthy {
             Err(Failure { code: health.code(), message: None })
@@ -279,6 +321,24 @@ fn columns<const N: usize>(text: &mut String, rows: &[(Style, [String; N])]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn waiting_ends_when_the_replicas_have_what_was_committed_and_none_is_reported() {
+        let mut catch_up = CatchUp::default();
+        let mut observe = |committed: u64, applied: u64, warnings: &[&str]| {
+            catch_up.observe(&crate::health::tests::cluster(|status| {
+                let warning = |code| serde_json::json!({"code": code, "detail": "", "nodes": ["n2"]});
+                status["warnings"] = warnings.iter().map(warning).collect();
+                status["partitions"][0]["committed"] = committed.into();
+                status["partitions"][0]["applied"] = serde_json::json!({"n1": committed, "n2": applied});
+            }))
+        };
+        assert_eq!(observe(900, 100, &[]), Progress::Unknown, "there is no warning yet");
+        assert_eq!(observe(1_000, 500, &[]), Progress::Pending);
+        assert_eq!(observe(1_100, 950, &["disk_nearly_full"]), Progress::Done);
+        assert_eq!(observe(9_000, 2_000, &["replica_lagging"]), Progress::Pending);
+        assert_eq!(observe(9_000, 9_000, &[]), Progress::Done, "an idle cluster needs one status");
+    }
 
     #[test]
     fn the_answer_in_json_also_says_how_the_cluster_is() {

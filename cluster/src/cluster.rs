@@ -9,6 +9,7 @@ use crate::{
     repair::{RepairError, RepairPlan},
     replicas::{partition::Partition, replica_set::ReplicaSet},
     startup::{self, Started},
+    stats::ReplicationStats,
     store::{data_dir::StartError, disk::Disk, lock::DirectoryLock, writer::Writer},
 };
 use futures::future::BoxFuture;
@@ -242,6 +243,12 @@ impl Cluster {
     #[must_use]
     pub fn batches_written(&self) -> u64 {
         self.writer.batches()
+    }
+
+    /// The statistics of this node's replicas and store. The lags are at most half a second old.
+    #[must_use]
+    pub fn replication_stats(&self) -> ReplicationStats {
+        self.replica_set.stats()
     }
 
     /// Stops all groups, makes waiting writes durable, closes the store and releases the directory. A second call does nothing.

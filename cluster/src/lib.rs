@@ -41,6 +41,7 @@ pub mod repair;
 mod replicas;
 mod startup;
 mod state;
+mod stats;
 mod store;
 
 pub use cluster::{Cluster, NodeIdentity};
@@ -60,7 +61,9 @@ pub use panics::panic_text;
 pub use raft::{
     instant::MachineClock,
     link::{RaftRequest, RaftResponse},
+    snapshot_transfers::SnapshotCounts,
 };
+pub use replicas::lag::ReplicaLag;
 pub use replicas::partition::{NotLeader, Partition, PartitionReport, ReplicaReport};
 pub use replicas::proposer::ProposeError;
 pub use replicas::role::Role;
@@ -70,6 +73,7 @@ pub use state::{
     read_error::ReadError,
     view::{ChangedUsers, Expired, View},
 };
+pub use stats::ReplicationStats;
 pub use store::compaction::{AfterStep, CompactionStep};
 pub use store::disk;
 pub use store::{data_dir::StartError, writer::OnFatal};

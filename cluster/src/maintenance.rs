@@ -1,18 +1,19 @@
 //! Background work next to the writes: watching the writer and the groups, taking snapshots of one group after the other, and purging logs
-//! that hold data of a deleted user.
+//! behind them and where they hold data of a deleted user.
 
 use crate::{
     group_ids::name_of,
     limits::{
-        ERASE_STEP_MS, RESTART_PAUSE_MS, SNAPSHOT_CHECK_MS, SNAPSHOT_LOG_MAX_BYTES, SNAPSHOT_LOG_MAX_ENTRIES,
-        STALL_CHECK_MS, STALL_FATAL_MS, STALL_YIELD_MS,
+        ERASE_STEP_MS, LOG_RETAINED_MAX_BYTES, RESTART_PAUSE_MS, SNAPSHOT_CHECK_MS, SNAPSHOT_LOG_MAX_BYTES,
+        SNAPSHOT_LOG_MAX_ENTRIES, STALL_CHECK_MS, STALL_FATAL_MS, STALL_YIELD_MS,
     },
+    options::Environment,
     panics::panic_text,
     raft::{
         transfer::{is_responsive, matched},
         types::{LogId, TypeConfig},
     },
-    replicas::{proposer::Group, replica::Replica, replica_set::ReplicaSet},
+    replicas::{lag::LagTracker, proposer::Group, replica::Replica, replica_set::ReplicaSet, retention::LogRetention},
     store::{
         watched_disk::FailedRead,
         writer::{OnFatal, Writer},
@@ -173,19 +174,40 @@ where
     })
 }
 
-/// Records the state of a group as its snapshot once its log has grown enough, one group at a time. `max_entries` replaces the default
-/// limit of entries.
-pub(crate) async fn take_snapshots(replica_set: Arc<ReplicaSet>, max_entries: Option<u64>) {
-    let max_entries = max_entries.unwrap_or(SNAPSHOT_LOG_MAX_ENTRIES);
+/// The limits of a node's logs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LogLimits {
+    /// The growth of a log after which a snapshot is taken.
+    snapshot_entries: u64,
+    /// What the node retains for replicas that are behind.
+    retained_bytes: u64,
+}
+
+impl LogLimits {
+    /// The defaults, except for those that `environment` replaces.
+    pub(crate) fn of(environment: &Environment) -> Self {
+        Self {
+            snapshot_entries: environment.snapshot_entries.unwrap_or(SNAPSHOT_LOG_MAX_ENTRIES),
+            retained_bytes: environment.retained_log_bytes.unwrap_or(LOG_RETAINED_MAX_BYTES),
+        }
+    }
+}
+
+/// Keeps the logs short. It records the state of a group as its snapshot once its log has grown enough, one group at a time, and purges
+/// what no other replica needs. It also measures how far those are behind.
+pub(crate) async fn maintain_logs(replica_set: Arc<ReplicaSet>, limits: LogLimits) {
+    let mut retention = LogRetention::new(limits.retained_bytes);
+    let mut lags = LagTracker::default();
     let mut ticks = interval(Duration::from_millis(SNAPSHOT_CHECK_MS));
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut turn = None;
     loop {
         ticks.tick().await;
+        replica_set.record_followers(lags.measure(&replica_set), retention.purge(&replica_set));
         let mut grown = replica_set.replicas();
         grown.retain(|(_, replica)| {
             let (bytes, entries) = replica.log().growth();
-            bytes >= SNAPSHOT_LOG_MAX_BYTES || entries >= max_entries
+            bytes >= SNAPSHOT_LOG_MAX_BYTES || entries >= limits.snapshot_entries
         });
         // The groups take turns, however fast one of them grows.
         let next = grown.iter().find(|(id, _)| Some(*id) > turn).or(grown.first());

@@ -167,6 +167,9 @@ pub struct Environment {
     /// How many entries a log grows by before a snapshot is taken. The default is in `limits`. A small number makes snapshots
     /// and purges common in short runs.
     pub snapshot_entries: Option<u64>,
+    /// How much of the logs is retained for replicas that are behind, bytes. The default is in `limits`. A small number makes them
+    /// need snapshots.
+    pub retained_log_bytes: Option<u64>,
     /// The smallest database that is compacted at startup, bytes. The default is in `limits`.
     pub compaction_min_bytes: Option<u64>,
     /// Called after each step of a compaction.

@@ -12,7 +12,7 @@ use crate::{
         Peers, PeersOptions,
         interface::{Peer, PeerAddress, PeerHandler, PeerLink, PresenceLane},
     },
-    maintenance::{self, spawn_critical},
+    maintenance::{self, LogLimits, spawn_critical},
     membership::{
         Controller, ControllerContext, DuplicateSearch, JoinOutcome, JoinParams, WaitingNode, fenced_nodes::is_fenced,
         join, verify_cluster,
@@ -106,6 +106,7 @@ pub(crate) async fn start(
     let lowering = store_vote_promise(&store, &config, &options).await?;
     let Store { writer, disk, failed_read, lock, found, identity } = store;
     let (health_sender, healthy) = watch::channel(true);
+    let logs = LogLimits::of(&environment);
     let (wall_clock, clocks) = clocks(environment.wall_clock);
     let cluster_time = Arc::new(ClusterTime::new(Arc::clone(&wall_clock)));
     let context = ReplicaContext {
@@ -128,8 +129,7 @@ pub(crate) async fn start(
     links.handler.set_replicas(&replica_set);
     open_groups(&replica_set, identity.bootstraps).await?;
     let watched = (Arc::clone(&writer), failed_read);
-    let mut tasks =
-        start_background_tasks(watched, &replica_set, health_sender, &on_fatal, &options, environment.snapshot_entries);
+    let mut tasks = start_background_tasks(watched, &replica_set, health_sender, &on_fatal, &options, logs);
     tasks.push(spawn_critical("the read lease task", &on_fatal, lowering));
     let control = Controller::start(ControllerContext {
         this_node,
@@ -241,7 +241,7 @@ fn start_background_tasks(
     health_sender: watch::Sender<bool>,
     on_fatal: &OnFatal,
     options: &Options,
-    snapshot_entries: Option<u64>,
+    logs: LogLimits,
 ) -> Vec<JoinHandle<()>> {
     let watching = maintenance::watch_store(store, Arc::clone(replica_set), health_sender, Arc::clone(on_fatal));
     let erasing = maintenance::erase(Arc::clone(replica_set), Duration::from_secs(options.erase_within_s));
@@ -250,11 +250,7 @@ fn start_background_tasks(
     vec![
         spawn_critical("the Raft ticker", on_fatal, pacing),
         spawn_critical("the disk monitor", on_fatal, watching),
-        spawn_critical(
-            "the snapshot task",
-            on_fatal,
-            maintenance::take_snapshots(Arc::clone(replica_set), snapshot_entries),
-        ),
+        spawn_critical("the snapshot task", on_fatal, maintenance::maintain_logs(Arc::clone(replica_set), logs)),
         spawn_critical("the log erasure task", on_fatal, erasing),
     ]
 }

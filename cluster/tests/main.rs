@@ -5,6 +5,7 @@
 #[allow(unreachable_pub, reason = "also a module of the crate's own tests and of an example")]
 mod bench;
 
+mod catching_up;
 mod compaction;
 mod damage;
 mod disk_failure;

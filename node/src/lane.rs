@@ -6,7 +6,7 @@ use crate::{
     messages::peer::{self, PeerMessage, PeerReply, PeerRequest},
     node::Node,
     peers::PeerNodes,
-    report,
+    replica_lag, report,
     routing::homes::Homes,
 };
 use futures::future::BoxFuture;
@@ -86,6 +86,7 @@ impl PresenceLane for LaneServer {
                 PeerRequest::Report => PeerReply::Report(report::of(&parts.node, parts.started).await),
                 PeerRequest::Recent => PeerReply::Recent(parts.node.recent.all()),
                 PeerRequest::Warnings => PeerReply::Warnings(report::warnings(&parts.node)),
+                PeerRequest::LaggingReplicas => PeerReply::LaggingReplicas(replica_lag::lagging(parts.homes.peers())),
                 PeerRequest::Settings(exchange) => {
                     PeerReply::Settings(self.1.get()?.upgrade()?.respond(exchange).await)
                 }

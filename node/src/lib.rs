@@ -17,6 +17,7 @@ pub mod messages;
 mod node;
 pub mod peers;
 mod recent_stats;
+mod replica_lag;
 mod report;
 mod routing;
 pub mod service;

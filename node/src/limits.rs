@@ -123,7 +123,7 @@ pub const CONFIRM_MS: u64 = 500;
 pub const BACKUP_CONCURRENCY: usize = 1;
 /// Pages of a backup kept in memory for the client: one is sent while the next is read, each up to 0.3 MiB.
 pub const BACKUP_PAGES_AHEAD: usize = 2;
-/// Sections that a node reads at once for the backups of all nodes. Each may keep up to 16 MiB of changed rows in memory.
+/// Sections that a node reads at once for the backups of all nodes. Each may keep up to 64 MiB of changed rows in memory.
 pub const BACKUP_READERS_MAX: usize = 4;
 /// How long a section stays open when nothing is read from it, ms: longer than a client may stall before its connection is closed.
 pub const BACKUP_IDLE_MS: u64 = 60_000;

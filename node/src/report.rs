@@ -8,10 +8,14 @@ use crate::{
     lifecycle::open_files,
     messages::peer::{LeaderReport, NodeReport, ReportedWarning},
     node::Node,
+    replica_lag,
 };
 use futures::future::join_all;
-use rollcall_api::{stats::NodeStats, warnings::Warning};
-use rollcall_cluster::Role;
+use rollcall_api::{
+    stats::{NodeStats, SnapshotStats},
+    warnings::Warning,
+};
+use rollcall_cluster::{Role, SnapshotCounts};
 use rollcall_presence::{NodeName, PartitionId, Placement};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -60,13 +64,16 @@ pub(crate) fn warnings(node: &Node) -> Vec<ReportedWarning> {
     warnings.map(|Warning { code, detail, nodes }| ReportedWarning { code, detail, nodes }).collect()
 }
 
-/// The metrics of `node`. Leaders are counted from `reports`, as in the cluster status. Some metrics visit every connection.
+/// The metrics of `node`. Leaders are counted from `reports`, as in the cluster status. The cost does not depend on the number
+/// of connections.
 pub(crate) fn all_stats(node: &Node, started: Instant, reports: &Reports) -> NodeStats {
     let peers = node.homes.peers();
     let placement = peers.placement();
     let others = || placement.members.keys().filter(|name| **name != peers.this().node);
     let led_here = reports.get(&peers.this().node).map_or(&[][..], |report| &report.led);
     let led: BTreeSet<PartitionId> = reports.values().flat_map(|report| &report.led).map(|led| led.id).collect();
+    let replication = peers.links().replication_stats();
+    let snapshots = |SnapshotCounts { completed, failed, bytes }| SnapshotStats { completed, failed, bytes };
     NodeStats {
         partitions_led: led_here.len() as u64,
         partitions_under_replicated: led_here.iter().filter(|led| is_under_replicated(&placement, led.id)).count()
@@ -75,10 +82,16 @@ pub(crate) fn all_stats(node: &Node, started: Instant, reports: &Reports) -> Nod
         warnings: node.warnings.list(&peers.this().node),
         peers: others().count() as u64,
         peers_up: others().filter(|name| peers.links().reaches(name)).count() as u64,
-        open_files: std::fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as u64),
         open_files_max: Some(open_files::current_limit()),
         commit_durations: group::COMMIT_LATENCY.all(),
-        watches: node.registry.outboxes().iter().map(|outbox| outbox.watches() as u64).sum(),
+        watches: node.registry.subjects().watcher_count(),
+        resyncs: node.nodes.resyncs(),
+        snapshots_sent: snapshots(replication.sent),
+        snapshots_received: snapshots(replication.received),
+        replica_lag: replica_lag::stats(peers),
+        retained_log_bytes: replication.retained_log_bytes,
+        checkpoint_waits: replication.checkpoint_waits,
+        checkpoint_wait_time: replication.checkpoint_wait_time,
         ..stats(node, started)
     }
 }

@@ -5,19 +5,23 @@
 
 use crate::{
     disk_space,
+    lifecycle::open_files,
     limits::REPORT_DEADLINE_MS,
     messages::peer::{LeaderReport, PROTOCOL_WITH_WARNINGS, PeerReply, PeerRequest, RecentPoint, ReportedWarning},
     node::Node,
-    recent_stats,
+    recent_stats, replica_lag,
     report::{self, Reports},
     routing::homes::Homes,
 };
-use futures::future::{join, join_all};
+use futures::future::{join, join_all, join3};
 use rollcall_api::wire::{
     ClusterFigures, ClusterStatus, FigurePoint, Located, MoveStatus, NodeFigures, NodeState, NodeStatus,
     PartitionStatus, RingStatus,
 };
-use rollcall_api::{stats::NodeStats, warnings::Warning};
+use rollcall_api::{
+    stats::NodeStats,
+    warnings::{Warning, WarningCode},
+};
 use rollcall_cluster::Role;
 use rollcall_presence::{IncomingReplica, Member, MemberState, NodeName, PartitionId, Placement, UserId};
 use sha2::{Digest as _, Sha256};
@@ -29,6 +33,9 @@ use tokio::{sync::Mutex, task::spawn_blocking, time::timeout};
 
 /// How long the size of the data directory is waited for. It takes a millisecond.
 const DISK_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// sled's file within the data directory.
+const DATABASE_FILE: &str = "store/db";
 
 /// Builds the responses for an operator.
 pub struct ClusterView {
@@ -82,12 +89,15 @@ impl ClusterView {
     pub(crate) async fn stats(&self, node: &Node) -> NodeStats {
         // In a thread that may wait: the disk may hang, and metrics are needed most then.
         let measure = |directory: PathBuf| {
-            spawn_blocking(move || (disk_space::used_bytes(&directory).ok(), disk_space::of_store(&directory).ok()))
+            spawn_blocking(move || {
+                let database_bytes = std::fs::metadata(directory.join(DATABASE_FILE)).ok().map(|file| file.len());
+                (disk_space::used_bytes(&directory).ok(), database_bytes, disk_space::of_store(&directory).ok())
+            })
         };
         let measured = async { timeout(DISK_CHECK_TIMEOUT, self.data_dir.clone().map(measure)?).await.ok()?.ok() };
-        let (measured, reports) = join(measured, self.shared_reports(node)).await;
-        let (store_bytes, disk) = measured.unwrap_or_default();
-        NodeStats { store_bytes, disk, ..report::all_stats(node, self.started, &reports) }
+        let (measured, open_files, reports) = join3(measured, open_files::count(), self.shared_reports(node)).await;
+        let (store_bytes, database_bytes, disk) = measured.unwrap_or_default();
+        NodeStats { store_bytes, database_bytes, disk, open_files, ..report::all_stats(node, self.started, &reports) }
     }
 
     /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one set of requests to the peers.
@@ -218,15 +228,27 @@ async fn warnings(node: &Node, placement: &Placement) -> Vec<Warning> {
     let this = &peers.this().node;
     let reports_them = |member: &Member| !member.is_down() && member.protocol_version >= PROTOCOL_WITH_WARNINGS;
     let others = placement.members.iter().filter(|(name, member)| *name != this && reports_them(member));
-    let requests = others.map(|(name, _)| async move {
-        match peers.request(name, &PeerRequest::Warnings, Duration::from_millis(REPORT_DEADLINE_MS)).await {
-            Ok(PeerReply::Warnings(warnings)) => warnings,
-            _ => Vec::new(),
-        }
+    let deadline = Duration::from_millis(REPORT_DEADLINE_MS);
+    let requests = others.flat_map(|(name, _)| {
+        [PeerRequest::Warnings, PeerRequest::LaggingReplicas]
+            .map(|request| async move { peers.request(name, &request, deadline).await })
     });
-    let reported = join_all(requests).await.into_iter().flatten();
-    let reported = reported.map(|ReportedWarning { code, detail, nodes }| Warning { code, detail, nodes });
-    Warning::merge(reported.chain(node.warnings.list(this)))
+    let (mut warnings, mut lagging) = (node.warnings.list(this), replica_lag::lagging(peers));
+    for response in join_all(requests).await {
+        match response {
+            Ok(PeerReply::Warnings(reported)) => {
+                warnings.extend(reported.into_iter().map(|ReportedWarning { code, detail, nodes }| Warning {
+                    code,
+                    detail,
+                    nodes,
+                }))
+            }
+            Ok(PeerReply::LaggingReplicas(reported)) => lagging.extend(reported),
+            _ => {}
+        }
+    }
+    warnings.retain(|warning| warning.code != WarningCode::ReplicaLagging.name());
+    Warning::merge(warnings.into_iter().chain(replica_lag::warnings(lagging)))
 }
 
 fn stats_of(name: &NodeName, points: Vec<RecentPoint>) -> NodeFigures {

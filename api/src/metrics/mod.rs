@@ -3,6 +3,7 @@
 //! Counting only increments a counter that was looked up before. The node's statistics are read on each scrape.
 
 pub(crate) mod meter;
+mod replication;
 
 use crate::{
     api::Api,
@@ -213,6 +214,7 @@ impl Collector for StatsCollector {
             count(*sent).encode(frames.encode_family(&[("node", node.as_str())])?)?;
         }
         warnings(&stats, &mut encoder)?;
+        replication::encode(&stats, &mut encoder)?;
         commit_durations(&stats, &mut encoder)?;
         webhooks(&stats, &mut encoder)?;
         certificates(&stats, &mut encoder)?;

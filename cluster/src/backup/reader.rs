@@ -2,8 +2,12 @@
 
 use super::{BackupTotals, Item, item_builder::ItemBuilder};
 use crate::{
+    limits::SNAPSHOT_CHUNK_BYTES,
     replicas::partition::Partition,
-    state::{read_error::NotHosted, stream::StateStream},
+    state::{
+        read_error::NotHosted,
+        stream::{StateStream, bytes_of},
+    },
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{PartitionId, UnixMs};
@@ -40,11 +44,15 @@ pub struct BackupReader {
 
 impl BackupReader {
     fn page(&mut self) -> io::Result<BackupPage> {
-        let rows = self.stream.next_rows()?;
-        for (key, value) in rows.iter().flatten() {
-            self.builder.row(key, value)?;
+        let (mut bytes, mut is_end) = (0, false);
+        while bytes < SNAPSHOT_CHUNK_BYTES && !is_end {
+            let rows = self.stream.next_rows()?;
+            for (key, value) in rows.iter().flatten() {
+                self.builder.row(key, value)?;
+            }
+            bytes += rows.as_deref().map_or(0, bytes_of);
+            is_end = rows.is_none();
         }
-        let is_end = rows.is_none();
         if is_end {
             self.builder.end_user();
         }

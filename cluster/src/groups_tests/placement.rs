@@ -66,6 +66,8 @@ async fn the_placement_comes_with_a_snapshot() {
         first.propose(PlacementCommand::Admit(JoiningNode { generation, ..newcomer(1) })).await.unwrap().unwrap();
     }
     first.group().trigger().snapshot().await.unwrap();
+    until("a snapshot", || metrics(first.group()).snapshot.is_some()).await;
+    first.group().trigger().purge_log(50).await.unwrap();
     until("the log was cut", || metrics(first.group()).purged.is_some()).await;
     three.nodes[&2].replica_set.open(PLACEMENT).await.unwrap();
     three.nodes[&1].learner(PLACEMENT, 2).await;

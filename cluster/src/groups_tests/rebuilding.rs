@@ -78,6 +78,7 @@ async fn an_empty_replica_and_one_that_fell_behind_the_log_get_a_snapshot() {
     let group = three.nodes[&1].group();
     group.trigger().snapshot().await.unwrap();
     until("a snapshot", || metrics(&group).snapshot.is_some_and(|id| id.index > 150)).await;
+    group.trigger().purge_log(150).await.unwrap();
     until("the log was cut", || metrics(&group).purged.is_some_and(|id| id.index > 100)).await;
 
     three.start_node(3).await;

@@ -23,8 +23,9 @@ pub(crate) const REPLICA_STOP_TIMEOUT_MS: u64 = 10_000;
 pub(crate) const COMMIT_DEFER_MS: u64 = LAZY_GATHER_MS;
 /// Log entries of a group that stay in memory until they are applied, although they are on disk. Followers apply them soon after.
 pub(crate) const RECENT_MAX_ENTRIES: usize = 256;
-/// Maximum bytes of the log that one read returns, and so the most that is sent to a peer at once.
-pub(crate) const LOG_READ_MAX_BYTES: usize = 1_024 * 1_024;
+/// Bytes of the log after which a read ends, and so about the most that is sent to a peer at once. Heartbeats of other groups wait behind
+/// such an append, and a follower that catches up applies one at a time.
+pub(crate) const LOG_READ_MAX_BYTES: usize = 256 * 1_024;
 /// Growth of a group's log after which its state is recorded as a snapshot, bytes. This limits the disk space, and what a restart reads.
 pub(crate) const SNAPSHOT_LOG_MAX_BYTES: u64 = 4 * 1_024 * 1_024;
 /// Growth of a group's log after which its state is recorded as a snapshot, entries.
@@ -32,15 +33,32 @@ pub(crate) const SNAPSHOT_LOG_MAX_ENTRIES: u64 = 2_000;
 /// Entries that are kept behind a snapshot, for followers that lag a little. Each holds up to 64 commands and 1 MiB, so keeping more would
 /// defeat [`SNAPSHOT_LOG_MAX_BYTES`].
 pub(crate) const LOG_KEEP_ENTRIES: u64 = 32;
+/// Maximum bytes of log entries that a node retains for replicas that are behind, over all groups. At 200 bytes for a small write,
+/// this lasts ten minutes at 530 writes/s, one partition's share of ten million users. A start reads all of it.
+pub(crate) const LOG_RETAINED_MAX_BYTES: u64 = 64 * 1_024 * 1_024;
+/// How long a follower keeps retaining its log for a member that is reachable again, ms: longer than catching up from the log takes.
+pub(crate) const RETURNED_MEMBER_MS: u64 = 15_000;
 /// How often groups are checked for a due snapshot, ms. Each check starts one snapshot at most, so that the groups take turns.
 pub(crate) const SNAPSHOT_CHECK_MS: u64 = 500;
 /// How long an erasure waits for the snapshot that it needs, ms, before it is the next group's turn: a few batches of the writer.
 pub(crate) const ERASE_STEP_MS: u64 = 2_000;
 /// Size of one chunk of a streamed snapshot, bytes: half of the bulk work of a batch.
 pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = BATCH_BULK_MAX_BYTES / 2;
-/// Maximum bytes of old rows that are kept for a stream that is slower than the writes. Beyond that the stream is interrupted and starts
-/// again.
-pub(crate) const STREAM_RETAINED_MAX_BYTES: usize = 16 * 1_024 * 1_024;
+/// Bytes of rows that a stream reads at once: about a hundred rows. The partition applies nothing meanwhile, and the thread is blocked.
+pub(crate) const STREAM_SLICE_BYTES: usize = 8 * 1_024;
+/// Maximum memory for rows that change ahead of a stream, bytes. Beyond that the stream fails. A snapshot keeps only their keys, so it
+/// lasts about as long as the log that is retained for it.
+pub(crate) const STREAM_RETAINED_MAX_BYTES: usize = 64 * 1_024 * 1_024;
+/// Snapshots of partitions that a node sends at once. With two, one slow receiver does not block the others.
+pub(crate) const SNAPSHOTS_SENDING_MAX: usize = 2;
+/// Snapshots of partitions that a node receives at once. They share one writer, so more would only make each take longer.
+pub(crate) const SNAPSHOTS_RECEIVING_MAX: usize = 2;
+/// How long a snapshot waits for its turn to be sent before a newer one replaces it, ms. Log entries and old rows are kept meanwhile.
+pub(crate) const SNAPSHOT_TURN_WAIT_MS: u64 = 2_000;
+/// A sender pauses for this many times as long as reading a chunk took. All of a node's transfers together use at most half a core.
+pub(crate) const SNAPSHOT_PAUSE_FACTOR: u32 = 3;
+/// Longest pause after a chunk, ms. One stalled read must not make the receiver time out.
+pub(crate) const SNAPSHOT_PAUSE_MAX_MS: u64 = 250;
 
 /// Requests, and commands to the state machine, that can wait in a Raft group. Further senders wait for room.
 pub(crate) const RAFT_CHANNEL_SIZE: u64 = 256;
@@ -48,8 +66,11 @@ pub(crate) const RAFT_CHANNEL_SIZE: u64 = 256;
 /// up to 5,000 requests before it reads a notification, and each request produces at most two. While the disk hangs (`STALL_FATAL_MS` at
 /// most), ticks and responses of other members are added. Only queued notifications use memory.
 pub(crate) const RAFT_NOTIFICATION_CHANNEL_SIZE: u64 = 65_536;
-/// Entries in one append to a peer. An entry can have 1 MiB, so the limit is low.
-pub(crate) const RAFT_PAYLOAD_ENTRIES: u64 = 64;
+/// Entries in one append to a peer; [`LOG_READ_MAX_BYTES`] limits their size. A follower that is 50,000 small entries behind needs a
+/// hundred round trips and syncs.
+pub(crate) const RAFT_PAYLOAD_ENTRIES: u64 = 512;
+/// Proposed entries that a group passes to its log at once. An entry can have 1 MiB, so the limit is low.
+pub(crate) const RAFT_BATCH_ENTRIES: u64 = 64;
 /// A learner that lacks at most this many entries counts as caught up. Entries hold up to 64 commands.
 pub(crate) const RAFT_LAG_ENTRIES: u64 = 64;
 /// The timers of all groups are rounded up to multiples of this, ms, so that one wake-up serves them all. It is half of openraft's tick of

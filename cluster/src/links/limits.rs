@@ -58,9 +58,9 @@ pub(crate) const GOODBYE_MAX_MS: u64 = 500;
 /// Chunks of a snapshot that are sent before the receiver has confirmed them, 128 KiB each. That is enough for a fast
 /// link, and needs little memory.
 pub(crate) const SNAPSHOT_WINDOW: usize = 4;
-/// Snapshots that are sent to one peer at once. They share its disk, which throttles bulk work.
-pub(crate) const SNAPSHOTS_PER_PEER_MAX: usize = 2;
-/// Snapshots received at once, from all peers.
+/// Snapshot connections to one peer: those of the partitions, and one for the placement.
+pub(crate) const SNAPSHOTS_PER_PEER_MAX: usize = crate::limits::SNAPSHOTS_SENDING_MAX + 1;
+/// Snapshot connections from all peers, including those that wait for their turn.
 pub(crate) const SNAPSHOTS_INCOMING_MAX: usize = 16;
 /// How often each side of a snapshot sends a keep-alive message, ms.
 pub(crate) const SNAPSHOT_KEEPALIVE_MS: u64 = 2_000;

@@ -135,9 +135,9 @@ fn next_voters(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
     }
     let mut successors = desired.voters.iter().copied().filter(|node| observed.votes(*node)).peekable();
     if successors.peek().is_some() {
-        let alive = successors.filter(|node| observed.responsive.contains(node));
-        // While no successor responds, a leadership transfer would only stop writes.
-        return alive
+        let ready = successors.filter(|node| observed.responsive.contains(node) && observed.is_near(*node));
+        // While no successor responds and has the log, a leadership transfer would only stop writes.
+        return ready
             .max_by_key(|node| observed.matched.get(node).copied())
             .map_or(Step::AwaitCommit, Step::TransferLeader);
     }
@@ -248,6 +248,8 @@ mod tests {
             Step::TransferLeader(2),
             "the other one has more, and is silent"
         );
+        at.matched.insert(2, 0);
+        assert_eq!(next_step(&desired(1, &[2, 3], &[]), &at), Step::AwaitCommit, "the responsive one is far behind");
         at.responsive.clear();
         assert_eq!(next_step(&desired(1, &[2, 3], &[]), &at), Step::AwaitCommit);
     }

@@ -51,6 +51,12 @@ where
             if known == FollowerState::Ended {
                 return None;
             }
+            // Taking a request reads its entries. For an absent member, every retry would read them from the disk in vain.
+            if known == FollowerState::Nothing
+                && let Err(error) = link.await_link(option.hard_ttl()).await
+            {
+                return Some((Err(RPCError::Unreachable(error)), (link, requests, FollowerState::Ended)));
+            }
             let request = loop {
                 let request = requests.next().await?;
                 if sends_commits || !known.is_commit_only(&request) {

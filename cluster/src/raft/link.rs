@@ -6,17 +6,18 @@
 use super::{
     append_stream::append_stream,
     read_lease::{ReadLease, VotePromise},
+    snapshot_transfers::SnapshotTransfers,
     types::{GroupMember, TypeConfig, Vote},
 };
 use crate::{
     group_ids::PLACEMENT,
     injected::{self, InjectedClusterBug},
-    links::interface::PeerLink,
+    links::interface::{LinkError, PeerLink},
     state::stream::SnapshotStream,
 };
 use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
-    AnyError, OptionalSend, RaftNetworkFactory,
+    AnyError, LogIdOptionExt, OptionalSend, RaftNetworkFactory,
     errors::{RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, RaftNetworkV2},
     raft::{
@@ -31,6 +32,9 @@ use std::{future::Future, sync::Arc, time::Duration};
 /// How many heartbeat intervals an append may take. That is at most the shortest election timeout, as the settings are validated to ensure.
 /// openraft's own limit is three quarters of one interval, with which a follower on a slower link or disk could never catch up.
 const APPEND_HEARTBEATS: u32 = 3;
+
+/// How often per heartbeat interval a group checks whether the link to an absent member is back.
+const LINK_CHECKS: u32 = 2;
 
 /// A request of a group to a peer.
 #[derive(Debug)]
@@ -69,13 +73,19 @@ pub(crate) struct GroupNetwork {
     partition: PartitionId,
     link: Arc<dyn PeerLink>,
     lease: Arc<ReadLease>,
+    transfers: Arc<SnapshotTransfers>,
 }
 
 impl GroupNetwork {
     /// The links of the group of `partition`, over `link`. Promises and leadership transfers are recorded in `lease`.
     #[must_use]
-    pub(crate) fn new(partition: PartitionId, link: Arc<dyn PeerLink>, lease: Arc<ReadLease>) -> Self {
-        Self { partition, link, lease }
+    pub(crate) fn new(
+        partition: PartitionId,
+        link: Arc<dyn PeerLink>,
+        lease: Arc<ReadLease>,
+        transfers: Arc<SnapshotTransfers>,
+    ) -> Self {
+        Self { partition, link, lease, transfers }
     }
 }
 
@@ -89,6 +99,7 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
             raft_id: target,
             link: Arc::clone(&self.link),
             lease: Arc::clone(&self.lease),
+            transfers: Arc::clone(&self.transfers),
         }
     }
 }
@@ -100,6 +111,7 @@ pub(crate) struct MemberLink {
     raft_id: u64,
     link: Arc<dyn PeerLink>,
     lease: Arc<ReadLease>,
+    transfers: Arc<SnapshotTransfers>,
 }
 
 fn unreachable(text: impl std::fmt::Display) -> Unreachable<TypeConfig> {
@@ -124,6 +136,36 @@ impl MemberLink {
             Ok(Err(error)) => Err(RPCError::Unreachable(unreachable(error))),
             Err(_) => Err(RPCError::Unreachable(unreachable(format_args!("request to {} timed out", self.peer)))),
         }
+    }
+
+    /// Waits about `max_wait` for a link to the member, if there is none.
+    pub(super) async fn await_link(&self, max_wait: Duration) -> Result<(), Unreachable<TypeConfig>> {
+        for _ in 0..LINK_CHECKS {
+            if self.link.reaches(&self.peer, self.raft_id) {
+                return Ok(());
+            }
+            tokio::time::sleep(max_wait / LINK_CHECKS).await;
+        }
+        self.check()
+    }
+
+    /// Sends a snapshot when it is its turn. There is no time limit: the link is interrupted when the peer falls silent.
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        mut snapshot: SnapshotOf<TypeConfig, SnapshotStream>,
+    ) -> Result<SnapshotResponse<TypeConfig>, Unreachable<TypeConfig>> {
+        self.check()?;
+        let outgoing = self.transfers.register(self.partition, self.raft_id, snapshot.meta.last_log_id.next_index());
+        let turn = self.transfers.turn_to_send(self.partition).await;
+        let turn = turn.ok_or_else(|| unreachable("other snapshots are being sent"))?;
+        self.check()?;
+        snapshot.snapshot = turn.counted(outgoing.paced(snapshot.snapshot));
+        let sent = self.link.send_snapshot(&self.peer, self.partition, vote, snapshot).await;
+        if !matches!(sent, Err(LinkError::Unreachable(_))) {
+            turn.finish(sent.is_ok());
+        }
+        sent.map_err(unreachable)
     }
 
     fn unexpected_response(&self) -> RPCError<TypeConfig> {
@@ -196,12 +238,8 @@ impl RaftNetworkV2<TypeConfig> for MemberLink {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        self.check().map_err(StreamingError::Unreachable)?;
-        // A snapshot has no time limit. The link is interrupted when the peer falls silent.
         tokio::select! {
-            sent = self.link.send_snapshot(&self.peer, self.partition, vote, snapshot) => {
-                sent.map_err(|error| StreamingError::Unreachable(unreachable(error)))
-            }
+            sent = self.send_snapshot(vote, snapshot) => sent.map_err(StreamingError::Unreachable),
             closed = cancel => Err(StreamingError::Closed(closed)),
         }
     }

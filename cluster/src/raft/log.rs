@@ -5,6 +5,7 @@
 
 use super::{
     erasure::{Erasure, deletes},
+    log_sizes::LogSizes,
     types::{LogId, RaftEntry, TypeConfig, Vote},
     wire::{self, StoredLogId, StoredVote},
     writer_guard::WriterGuard,
@@ -57,6 +58,7 @@ struct LogBounds {
     /// The last applied entry.
     applied: u64,
     recent: BTreeMap<u64, CachedEntry>,
+    sizes: LogSizes,
     /// What was appended since the last snapshot was requested.
     grown_bytes: u64,
     grown_entries: u64,
@@ -94,7 +96,11 @@ impl SharedLog {
         metadata: &LogMetadata,
         summary: LogSummary,
     ) -> Arc<Self> {
+        let next_index = |id: Option<StoredLogId>| id.map_or(0, |id| id.index + 1);
+        let mut sizes = LogSizes::default();
+        sizes.append(next_index(metadata.purged), next_index(metadata.last), summary.bytes);
         let ends = LogBounds {
+            sizes,
             vote: metadata.vote,
             committed: metadata.committed,
             purged: metadata.purged,
@@ -117,7 +123,7 @@ impl SharedLog {
         let ends = self.ends.lock();
         let (vote, committed, purged, last) = (ends.vote, ends.committed, ends.purged, ends.last);
         let metadata = LogMetadata { vote, committed, purged, last, ..LogMetadata::default() };
-        (metadata, LogSummary { bytes: ends.grown_bytes, last_deletion, on_probation: false })
+        (metadata, LogSummary { bytes: ends.sizes.bytes_in(0, u64::MAX), last_deletion, on_probation: false })
     }
 
     /// The last entry of each term, from the index `first` on.
@@ -182,6 +188,16 @@ impl SharedLog {
     pub(crate) fn growth(&self) -> (u64, u64) {
         let ends = self.ends.lock();
         (ends.grown_bytes, ends.grown_entries)
+    }
+
+    /// The approximate size of the entries within `first..end`.
+    pub(crate) fn bytes_in(&self, first: u64, end: u64) -> u64 {
+        self.ends.lock().sizes.bytes_in(first, end)
+    }
+
+    /// The last entry that the group has passed on to be applied.
+    pub(crate) fn committed(&self) -> Option<u64> {
+        self.ends.lock().committed.map(|id| id.index)
     }
 
     /// Starts counting again.
@@ -358,6 +374,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             ends.grown_entries += entries.len() as u64;
             for (stored, entry) in entries {
                 ends.last = Some(stored.id);
+                ends.sizes.append(stored.id.index, stored.id.index + 1, stored.sealed.len() as u64);
                 ends.recent.insert(stored.id.index, CachedEntry { entry, bytes: stored.sealed.len() });
                 sealed.push(stored);
             }
@@ -381,6 +398,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 return Ok(());
             }
             ends.recent.split_off(&first);
+            ends.sizes.retain(0, first);
             ends.last = after.max(ends.purged);
             ends.durable = ends.durable.min(first.saturating_sub(1));
         }
@@ -399,6 +417,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             ends.last = ends.last.max(ends.purged);
             let kept = ends.recent.split_off(&(upto.index + 1));
             ends.recent = kept;
+            ends.sizes.retain(upto.index + 1, u64::MAX);
         }
         self.shared.erasure.lock().purged(upto.index);
         self.writer.queue().log(LogWork::Purge(self.shared.partition, upto));

@@ -238,6 +238,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let reply = self.apply_one(entry).await?;
             if let Some(responder) = responder {
                 responder.send(reply);
+            } else {
+                // A follower that catches up applies hundreds of entries in a row.
+                tokio::task::coop::consume_budget().await;
             }
         }
         Ok(())

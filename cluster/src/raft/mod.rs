@@ -6,9 +6,11 @@ pub(crate) mod incoming_snapshot;
 pub(crate) mod instant;
 pub(crate) mod link;
 pub(crate) mod log;
+mod log_sizes;
 pub(crate) mod machine;
 pub(crate) mod read_lease;
 pub(crate) mod runtime;
+pub(crate) mod snapshot_transfers;
 #[cfg(test)]
 pub(crate) mod storage_suite;
 #[cfg(test)]

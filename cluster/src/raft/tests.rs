@@ -199,6 +199,25 @@ async fn a_snapshot_is_of_one_moment_and_installs_elsewhere() {
     target.close();
 }
 
+/// Old values that waited for their turn would fill the memory during a slow transfer.
+#[tokio::test]
+async fn a_snapshot_sends_the_old_values_of_changed_rows_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut source = TestReplica::open(dir.path()).await;
+    source.both(history()).await;
+    let mut snapshot = source.machine.build_snapshot().await.unwrap().snapshot;
+    snapshot.next().await.unwrap();
+    source.both(vec![entry(61, 2, Intent::DeleteUser)]).await;
+    let Chunk::Rows(rows) = Chunk::opened(&snapshot.next().await.unwrap().unwrap()).unwrap() else {
+        panic!("a header")
+    };
+    let mut users = rows.iter().filter_map(|(row, _)| crate::store::key::user_of(row));
+    assert!(users.next().unwrap().ends_with(b"2"));
+    while snapshot.next().await.unwrap().is_some() {}
+    assert!(snapshot.percent() > 50);
+    source.close();
+}
+
 /// A snapshot whose first chunk was already taken.
 struct Rejoined {
     first: Option<Vec<u8>>,

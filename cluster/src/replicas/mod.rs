@@ -1,9 +1,11 @@
 //! The replicas that this node hosts: opening, leading, proposing, reading and dropping.
 
+mod catch_up;
 pub(crate) mod clock_jumps;
 mod deferred_commits;
 mod fast_failover;
 pub(crate) mod forced_restart;
+pub(crate) mod lag;
 pub(crate) mod on_disk;
 pub(crate) mod pacing;
 pub(crate) mod partition;
@@ -12,5 +14,6 @@ pub(crate) mod probation;
 pub(crate) mod proposer;
 pub(crate) mod replica;
 pub(crate) mod replica_set;
+pub(crate) mod retention;
 pub(crate) mod role;
 pub(crate) mod vote_promise;

@@ -3,6 +3,7 @@
 //! [`ReplicaSet`](crate::replicas::replica_set::ReplicaSet) creates and stops it. Callers must not hold a replica while it stops.
 
 use super::{
+    catch_up,
     deferred_commits::DeferredCommits,
     pacing::LastAppend,
     partition_time::PartitionTime,
@@ -19,6 +20,7 @@ use crate::{
         log::{LogStore, SharedLog},
         machine::{ApplyReceiver, StateMachine},
         read_lease::ReadLease,
+        snapshot_transfers::SnapshotTransfers,
         types::{GroupMember, TypeConfig},
         wire::StoredLogId,
         writer_guard::{WriterGuard, WriterTracker, track_writers},
@@ -99,6 +101,7 @@ impl Replica {
         on_disk: OnDisk,
         receiver: ApplyReceiver,
         placement: watch::Receiver<Arc<Placement>>,
+        transfers: Arc<SnapshotTransfers>,
         context: &ReplicaContext,
     ) -> Result<Self, String> {
         let OnDisk { state, log, log_summary } = on_disk;
@@ -117,7 +120,7 @@ impl Replica {
                 .map_err(|e| e.to_string())?;
         let promised_ms = vote_promise::promised_ms(&context.config);
         let lease = Arc::new(ReadLease::new(context.raft_id, promised_ms, Arc::clone(&context.clock_jumps)));
-        let links = GroupNetwork::new(id, Arc::clone(&context.link), Arc::clone(&lease));
+        let links = GroupNetwork::new(id, Arc::clone(&context.link), Arc::clone(&lease), transfers);
         // Set before the group starts, so that it holds from the first tick on.
         let enable_elect = probation.is_over() && withhold_vote_until.is_none();
         let config = Config { enable_elect, ..Config::clone(&context.config) };
@@ -201,11 +204,13 @@ impl Replica {
     }
 
     /// Handles an append from a leader. It may end the probation. The leader gets its response once that is on disk, so that no group
-    /// counts on a replica that a restart would put on probation again. `None` when the group or the writer has ended.
+    /// counts on a replica that a restart would put on probation again. `None` when the group or the writer has ended, or when
+    /// the replica must first apply what it has.
     pub(crate) async fn append(
         &self,
         mut append: AppendEntriesRequest<TypeConfig>,
     ) -> Option<AppendEntriesResponse<TypeConfig>> {
+        catch_up::admit(self, &append).await.then_some(())?;
         if self.is_participating() {
             // Every node waits for each step of the placement.
             if self.id != PLACEMENT {

@@ -5,8 +5,8 @@
 //! goes through a replica that is being dropped.
 
 use super::{
-    clock_jumps::ClockJumps, forced_restart::ForcedRestart, on_disk::StoredGroups, partition::Partition,
-    proposer::Group, replica::OnDisk, replica::Replica, role::Role, vote_promise,
+    clock_jumps::ClockJumps, forced_restart::ForcedRestart, lag::ReplicaLag, on_disk::StoredGroups,
+    partition::Partition, proposer::Group, replica::OnDisk, replica::Replica, role::Role, vote_promise,
 };
 use crate::{
     cluster_time::ClusterTime,
@@ -20,8 +20,10 @@ use crate::{
         incoming_snapshot::{delete_range, stage},
         link::{RaftRequest, RaftResponse},
         machine::ApplyReceiver,
+        snapshot_transfers::SnapshotTransfers,
         types::{GroupMember, TypeConfig},
     },
+    stats::ReplicationStats,
     store::{
         data_dir::StartError,
         disk::Disk,
@@ -90,6 +92,9 @@ pub(crate) struct ReplicaSet {
     placement_writes: Arc<Semaphore>,
     /// Held for reading by each forced restart.
     restarts: tokio::sync::RwLock<()>,
+    transfers: Arc<SnapshotTransfers>,
+    /// The lag of other replicas and the bytes retained for them, as of the last check.
+    followers: Mutex<(Vec<ReplicaLag>, u64)>,
 }
 
 /// The settings that every group runs with.
@@ -115,13 +120,13 @@ pub(crate) fn config(options: &Options) -> Result<Arc<Config>, StartError> {
         allow_log_reversion: Some(true),
         // `maintenance` triggers the snapshots, one group at a time.
         snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: limits::LOG_KEEP_ENTRIES,
-        purge_batch_size: 1,
+        // `retention` triggers the purges. openraft would purge entries that a follower still needs.
+        max_in_snapshot_log_to_keep: u64::MAX,
         max_payload_entries: limits::RAFT_PAYLOAD_ENTRIES,
-        max_append_entries: Some(limits::RAFT_PAYLOAD_ENTRIES),
+        max_append_entries: Some(limits::RAFT_BATCH_ENTRIES),
         replication_lag_threshold: limits::RAFT_LAG_ENTRIES,
         api_channel_size: Some(limits::RAFT_CHANNEL_SIZE),
-        api_batch_capacity: limits::RAFT_PAYLOAD_ENTRIES,
+        api_batch_capacity: limits::RAFT_BATCH_ENTRIES,
         // openraft remembers when each of its last entries reached each stage. This crate does not use that.
         log_stage_capacity: Some(1),
         notification_channel_size: Some(limits::RAFT_NOTIFICATION_CHANNEL_SIZE),
@@ -151,12 +156,32 @@ impl ReplicaSet {
             placement,
             placement_writes,
             restarts: tokio::sync::RwLock::default(),
+            transfers: Arc::default(),
+            followers: Mutex::default(),
         })
     }
 
     /// The links to other nodes.
     pub(crate) fn link(&self) -> &dyn PeerLink {
         &*self.context.link
+    }
+
+    /// The snapshots that are being sent and received.
+    pub(crate) fn transfers(&self) -> &SnapshotTransfers {
+        &self.transfers
+    }
+
+    /// Records the lag of other replicas, and the bytes that are retained for them.
+    pub(crate) fn record_followers(&self, lags: Vec<ReplicaLag>, retained_log_bytes: u64) {
+        *self.followers.lock() = (lags, retained_log_bytes);
+    }
+
+    /// The statistics of the replicas and their store.
+    pub(crate) fn stats(&self) -> ReplicationStats {
+        let (lags, retained_log_bytes) = self.followers.lock().clone();
+        let (checkpoint_waits, checkpoint_wait_time) = self.context.disk.checkpoint_waits();
+        let (sent, received) = (self.transfers.sent(), self.transfers.received());
+        ReplicationStats { sent, received, lags, retained_log_bytes, checkpoint_waits, checkpoint_wait_time }
     }
 
     /// Starts every replica that is on disk, all at once.
@@ -224,7 +249,8 @@ impl ReplicaSet {
             PLACEMENT => ApplyReceiver::Placement(self.placement.clone()),
             _ => ApplyReceiver::Observer(Arc::clone(&self.context.observer)),
         };
-        let replica = Replica::start(id, on_disk, receiver, self.placement(), &self.context).await;
+        let transfers = Arc::clone(&self.transfers);
+        let replica = Replica::start(id, on_disk, receiver, self.placement(), transfers, &self.context).await;
         let replica = replica.map_err(|reason| failed(id, &reason))?;
         slot.partition.attach(Arc::new(replica), self.context.health.clone());
         Ok(())
@@ -403,8 +429,8 @@ impl ReplicaSet {
         self.placement.publish(Arc::new(placement));
     }
 
-    /// Installs a snapshot from a peer; `None` if the group does not run here, cannot install it or is installing another one, or if the
-    /// vote names another node.
+    /// Installs a snapshot from a peer when it is its turn; `None` if the group does not run here, cannot install it or is installing
+    /// another one, or if the vote names another node.
     pub(crate) async fn snapshot(
         &self,
         from: &Peer,
@@ -415,6 +441,9 @@ impl ReplicaSet {
         if vote.leader_id.voted_for != from.raft_id || self.open_replica(id).is_none() {
             return None;
         }
+        let turn = self.transfers.turn_to_receive(id).await;
+        // The replica may have been closed meanwhile.
+        self.open_replica(id)?;
         let install = self.slots.get(&id)?.partition.begin_install()?;
         install.replica.record_probation();
         let writer = Arc::clone(&self.context.writer);
@@ -425,10 +454,10 @@ impl ReplicaSet {
             let install = install;
             let GroupSnapshot { meta, snapshot } = snapshot;
             let staged = tokio::select! {
-                staged = stage(install.replica.state(), &writer, snapshot) => staged,
+                staged = stage(install.replica.state(), &writer, turn.counted(snapshot)) => staged,
                 () = install.replica.ending() => return None,
             };
-            match staged {
+            let response = match staged {
                 Ok(snapshot) => {
                     let snapshot = GroupSnapshot { meta, snapshot };
                     install.replica.group().install_full_snapshot(vote, snapshot).await.ok()
@@ -437,7 +466,9 @@ impl ReplicaSet {
                     tracing::warn!(group = name_of(id), %error, "receiving a snapshot failed");
                     None
                 }
-            }
+            };
+            turn.finish(response.is_some());
+            response
         });
         installed.await.ok().flatten()
     }

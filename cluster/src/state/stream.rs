@@ -1,13 +1,18 @@
 //! Streams a partition's state in chunks, as it was at one moment, while more entries are applied.
 //!
-//! This is copy on write: if a row changes before the stream has reached it, its old value is kept. If too many old
-//! values have to be kept, the stream fails, and the receiver has to start again.
+//! This is copy on write: if a row changes before the stream has reached it, its old value is kept. A backup needs
+//! the rows in order, so it keeps the value until it gets there. A snapshot sends it with the next chunk, and then keeps
+//! only the key. If too much has to be kept, the stream fails, and the receiver has to start again.
 
-use super::shared_state::SharedState;
+use super::{
+    rows::{Rows, ScannedRow},
+    shared_state::SharedState,
+};
 use crate::{
-    limits::{SNAPSHOT_CHUNK_BYTES, STREAM_RETAINED_MAX_BYTES},
+    limits::{SNAPSHOT_CHUNK_BYTES, STREAM_RETAINED_MAX_BYTES, STREAM_SLICE_BYTES},
     store::{
         envelope::{self, ContentKind},
+        key,
         metadata::{Digest, StateHeader},
     },
 };
@@ -57,10 +62,22 @@ pub trait ChunkSource: Send {
     fn staged(&self) -> Option<&StateHeader> {
         None
     }
+
+    /// An estimate of how much was streamed; 0 if that is not known.
+    fn percent(&self) -> u8 {
+        0
+    }
 }
 
 /// A snapshot that is being sent or received.
 pub(crate) type SnapshotStream = Box<dyn ChunkSource>;
+
+/// The memory that a kept row takes besides its key and value: two vectors, their allocations, and room in the map.
+const ROW_OVERHEAD_BYTES: usize = 96;
+
+fn memory_of(key: &[u8], value: Option<&[u8]>) -> usize {
+    ROW_OVERHEAD_BYTES + key.len() + value.map_or(0, <[u8]>::len)
+}
 
 #[derive(Debug, Default)]
 struct RetainedRows {
@@ -68,8 +85,58 @@ struct RetainedRows {
     next: Vec<u8>,
     ended: bool,
     broken: bool,
+    /// The changed rows from `next` on. Those without a value are skipped: they are new, or go out through `early`.
     rows: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// Old rows that are streamed next, out of order; `None` if the order matters.
+    early: Option<Vec<SealedRow>>,
+    /// The memory of `rows` and `early`.
     bytes: usize,
+}
+
+impl RetainedRows {
+    /// Takes about [`STREAM_SLICE_BYTES`] of the rows that go out early.
+    fn take_early(&mut self) -> Vec<SealedRow> {
+        let (mut slice, mut bytes) = (Vec::new(), 0);
+        while bytes < STREAM_SLICE_BYTES
+            && let Some((key, value)) = self.early.as_mut().and_then(Vec::pop)
+        {
+            bytes += key.len() + value.len();
+            self.bytes -= memory_of(&key, Some(&value));
+            slice.push((key, value));
+        }
+        slice
+    }
+
+    /// Takes about [`STREAM_SLICE_BYTES`] of the next rows in order. Where a row has changed, its old value counts.
+    fn take_in_order(&mut self, rows: &Rows) -> io::Result<Vec<SealedRow>> {
+        let (mut slice, mut bytes, from) = (Vec::new(), 0, self.next.clone());
+        let mut current = rows.scan(&from, &[u8::MAX]).peekable();
+        while bytes < STREAM_SLICE_BYTES {
+            let is_next = |old: &Vec<u8>, row: Option<&ScannedRow>| {
+                row.is_none_or(|row| row.as_ref().is_ok_and(|(key, _)| old <= key))
+            };
+            let (key, value) = match self.rows.first_entry().filter(|old| is_next(old.key(), current.peek())) {
+                Some(old) => {
+                    let (key, value) = old.remove_entry();
+                    self.bytes -= memory_of(&key, value.as_deref());
+                    current.next_if(|row| row.as_ref().is_ok_and(|(changed, _)| *changed == key));
+                    (key, value)
+                }
+                None => match current.next().transpose()? {
+                    Some((key, value)) => (key, Some(value)),
+                    None => {
+                        self.ended = true;
+                        break;
+                    }
+                },
+            };
+            bytes += key.len() + value.as_ref().map_or(0, Vec::len);
+            self.next.clone_from(&key);
+            self.next.push(0); // the smallest key after this one
+            slice.extend(value.map(|value| (key, value)));
+        }
+        Ok(slice)
+    }
 }
 
 /// The old values of rows that changed after the stream began.
@@ -78,16 +145,21 @@ pub(crate) struct OldRows(Mutex<RetainedRows>);
 
 impl OldRows {
     /// Keeps the old value of `key`, if the stream has not passed it yet and this is the row's first change.
-    pub(crate) fn keep(&self, key: &[u8], old: Option<&[u8]>) {
-        let mut kept = self.0.lock();
+    pub(crate) fn keep(&self, key: &[u8], mut old: Option<&[u8]>) {
+        let kept = &mut *self.0.lock();
         if kept.ended || kept.broken || key < kept.next.as_slice() || kept.rows.contains_key(key) {
             return;
         }
-        kept.bytes += key.len() + old.map_or(0, <[u8]>::len);
+        if let Some(early) = &mut kept.early
+            && let Some(old) = old.take()
+        {
+            kept.bytes += memory_of(key, Some(old));
+            early.push((key.to_vec(), old.to_vec()));
+        }
+        kept.bytes += memory_of(key, old);
         kept.rows.insert(key.to_vec(), old.map(<[u8]>::to_vec));
         if kept.bytes > STREAM_RETAINED_MAX_BYTES {
-            kept.rows.clear();
-            kept.broken = true;
+            *kept = RetainedRows { broken: true, ..RetainedRows::default() };
         }
     }
 
@@ -102,20 +174,16 @@ pub(crate) struct StateStream {
     shared_state: Arc<SharedState>,
     header: Option<StateHeader>,
     kept: Arc<OldRows>,
+    users: u64,
+    /// The users that the stream has reached, and the last of them.
+    reached: (u64, Vec<u8>),
 }
 
 impl StateStream {
     /// Streams the state of `shared_state`, which has this `header`. `kept` must have been registered at the same moment.
     #[must_use]
     pub(crate) fn new(shared_state: Arc<SharedState>, header: StateHeader, kept: Arc<OldRows>) -> Self {
-        Self { shared_state, header: Some(header), kept }
-    }
-
-    fn step(&mut self) -> io::Result<Option<Vec<u8>>> {
-        if let Some(header) = self.header.take() {
-            return Ok(Some(Chunk::Header(header).sealed()));
-        }
-        Ok(self.next_rows()?.map(|rows| Chunk::Rows(rows).sealed()))
+        Self { shared_state, users: header.ledger.users, header: Some(header), kept, reached: (0, Vec::new()) }
     }
 
     /// Whether it streams the state of `shared_state`.
@@ -123,12 +191,13 @@ impl StateStream {
         Arc::ptr_eq(&self.shared_state, shared_state)
     }
 
-    /// The next rows, in order, as they were when the stream began; `None` at the end.
+    /// The next few rows as they were when the stream began; `None` at the end. They come in order unless the stream is
+    /// read as a [`ChunkSource`].
     ///
     /// # Errors
     /// When they cannot be read, or too many have changed meanwhile.
-    pub(crate) fn next_rows(&self) -> io::Result<Option<Vec<SealedRow>>> {
-        // No entry is applied while this chunk is read, so no row changes before the stream has passed it.
+    pub(crate) fn next_rows(&mut self) -> io::Result<Option<Vec<SealedRow>>> {
+        // No entry is applied while the rows are read, so none of them changes before the stream has passed it.
         self.shared_state.with_rows(|rows| {
             let mut kept = self.kept.0.lock();
             if kept.broken {
@@ -139,51 +208,50 @@ impl StateStream {
             if kept.ended {
                 return Ok(None);
             }
-            let mut chunk = Vec::new();
-            let mut bytes = 0;
-            let mut last = None;
-            let mut now = rows.scan(&kept.next, &[u8::MAX]).peekable();
-            let mut then = kept.rows.iter().peekable();
-            while bytes < SNAPSHOT_CHUNK_BYTES {
-                // If a row has an old value, that one is streamed. Both sources are in order.
-                let old_first = match (now.peek(), then.peek()) {
-                    (Some(Ok((key, _))), Some((old, _))) => *old <= key,
-                    (None, Some(_)) => true,
-                    _ => false,
-                };
-                let (key, value) = if old_first {
-                    let Some((key, value)) = then.next() else { break };
-                    now.next_if(|row| row.as_ref().is_ok_and(|(k, _)| k == key));
-                    (key.clone(), value.clone())
-                } else {
-                    let Some(row) = now.next() else { break };
-                    let (key, value) = row?;
-                    (key, Some(value))
-                };
-                bytes += key.len() + value.as_ref().map_or(0, Vec::len);
-                last = Some(key.clone());
-                chunk.extend(value.map(|value| (key, value)));
+            let early = kept.take_early();
+            if !early.is_empty() {
+                return Ok(Some(early));
             }
-            drop((now, then));
-            match last {
-                Some(mut key) => {
-                    key.push(0); // the smallest key after this one
-                    kept.rows = kept.rows.split_off(&key);
-                    kept.bytes = kept.rows.iter().map(|(k, v)| k.len() + v.as_ref().map_or(0, Vec::len)).sum();
-                    kept.next = key;
+            let slice = kept.take_in_order(rows)?;
+            for user in slice.iter().filter_map(|(key, _)| key::user_of(key)) {
+                if user != self.reached.1 {
+                    self.reached = (self.reached.0 + 1, user.to_vec());
                 }
-                None => kept.ended = true,
             }
-            Ok((!kept.ended).then_some(chunk))
+            Ok(Some(slice))
         })
     }
 }
 
 impl ChunkSource for StateStream {
     fn next(&mut self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>> {
-        let step = self.step();
-        Box::pin(std::future::ready(step))
+        Box::pin(async move {
+            if let Some(header) = self.header.take() {
+                // The receiver of a snapshot accepts rows in any order.
+                self.kept.0.lock().early = Some(Vec::new());
+                return Ok(Some(Chunk::Header(header).sealed()));
+            }
+            let (mut chunk, mut bytes) = (Vec::new(), 0);
+            while bytes < SNAPSHOT_CHUNK_BYTES
+                && let Some(rows) = self.next_rows()?
+            {
+                bytes += bytes_of(&rows);
+                chunk.extend(rows);
+                tokio::task::yield_now().await;
+            }
+            Ok((!chunk.is_empty()).then(|| Chunk::Rows(chunk).sealed()))
+        })
     }
+
+    /// The share of the users that the stream has reached. The size of a state is not known.
+    fn percent(&self) -> u8 {
+        u8::try_from(self.reached.0 * 100 / self.users.max(1)).unwrap_or(u8::MAX).min(99)
+    }
+}
+
+/// The size of the keys and values of `rows`.
+pub(crate) fn bytes_of(rows: &[SealedRow]) -> usize {
+    rows.iter().map(|(key, value)| key.len() + value.len()).sum()
 }
 
 /// Adds up received rows, to compare them with the digest in their header.

@@ -36,6 +36,8 @@ struct NetworkState {
     linked: BTreeSet<(NodeName, NodeName)>,
     /// How long a request to a Raft group takes to arrive.
     delay: Duration,
+    /// Locked while snapshots do not arrive.
+    snapshots: Arc<tokio::sync::Mutex<()>>,
 }
 
 fn pair(a: &NodeName, b: &NodeName) -> (NodeName, NodeName) {
@@ -110,6 +112,12 @@ impl InMemoryNetwork {
     #[allow(dead_code, reason = "not every test binary slows links")]
     pub fn delay(&self, delay: Duration) {
         self.0.lock().delay = delay;
+    }
+
+    /// Holds back every snapshot that is sent until the result is dropped.
+    pub async fn hold_snapshots(&self) -> tokio::sync::OwnedMutexGuard<()> {
+        let snapshots = Arc::clone(&self.0.lock().snapshots);
+        snapshots.lock_owned().await
     }
 
     /// Lets messages pass from `from` to `to` again.
@@ -249,7 +257,9 @@ impl PeerLink for Link {
         snapshot: GroupSnapshot,
     ) -> BoxFuture<'a, Result<GroupSnapshotResponse, LinkError>> {
         let other = self.network.remote_endpoint(&self.endpoint, peer);
+        let held = Arc::clone(&self.network.0.lock().snapshots);
         Box::pin(self.send_request(peer, other, RESPONSE_DEADLINE, move |other, from| async move {
+            drop(held.lock().await);
             other.handler.snapshot(&from, partition, vote, snapshot).await
         }))
     }

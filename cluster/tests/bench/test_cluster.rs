@@ -33,6 +33,8 @@ pub struct TestCluster {
     pub nodes: Mutex<BTreeMap<u64, Arc<Cluster>>>,
     pub replace_after_ms: u64,
     pub erase_within_s: u64,
+    pub snapshot_entries: Option<u64>,
+    pub retained_log_bytes: Option<u64>,
     pub clock: AtomicU64,
     /// How far the wall clocks of all nodes have jumped forward, ms.
     pub clock_jump_ms: Arc<AtomicU64>,
@@ -54,6 +56,8 @@ impl TestCluster {
             nodes: Mutex::default(),
             replace_after_ms: 300_000,
             erase_within_s: 3_600,
+            snapshot_entries: None,
+            retained_log_bytes: None,
             clock: AtomicU64::new(1_700_000_000_000),
             clock_jump_ms: Arc::default(),
             ports: None,
@@ -104,7 +108,13 @@ impl TestCluster {
         let link = self.ports.is_none().then(|| self.network.make_link(&address(n), key));
         let clock_jump_ms = Arc::clone(&self.clock_jump_ms);
         let wall_clock: WallClock = Arc::new(move || unix_ms() + clock_jump_ms.load(Ordering::SeqCst));
-        let environment = Environment { link, wall_clock: Some(wall_clock), ..Environment::default() };
+        let environment = Environment {
+            link,
+            wall_clock: Some(wall_clock),
+            snapshot_entries: self.snapshot_entries,
+            retained_log_bytes: self.retained_log_bytes,
+            ..Environment::default()
+        };
         let options = Options { cluster_keys: vec![key.to_vec()], ..options };
         let cluster = Cluster::start_with(options, Arc::new(NoObserver), Arc::new(NoPresence), environment).await?;
         self.nodes.lock().unwrap().insert(n, Arc::clone(&cluster));

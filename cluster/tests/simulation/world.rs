@@ -28,6 +28,9 @@ use tokio::time::{Instant, sleep};
 const EPOCH_MS: u64 = 1_700_000_000_000;
 /// How many log entries lead to a snapshot. There are few, so that every run takes and installs snapshots and purges logs.
 const SNAPSHOT_ENTRIES: std::ops::Range<u64> = 20..400;
+/// The bytes of log that a node retains for replicas that are behind. The seed selects one. With the first two, a replica that was away
+/// usually needs a snapshot.
+const RETAINED_LOG_BYTES: [u64; 3] = [0, 8 * 1_024, 1_024 * 1_024];
 /// How long each part of a writer's batch takes, in microseconds.
 const PART_US: std::ops::Range<u64> = 20..2_500;
 
@@ -54,6 +57,7 @@ pub(crate) struct World {
     /// The election timeouts, if they differ between nodes and starts.
     pub(crate) timeouts: Option<Timeouts>,
     snapshot_entries: u64,
+    retained_log_bytes: u64,
     began: Instant,
     root: PathBuf,
     hosts: Mutex<BTreeMap<u64, Host>>,
@@ -97,6 +101,7 @@ impl World {
             suspends: seed.is_multiple_of(8),
             timeouts: Timeouts::of(seed),
             snapshot_entries,
+            retained_log_bytes: RETAINED_LOG_BYTES[(seed % 3) as usize],
             began: Instant::now(),
             root: root.to_owned(),
             hosts: Mutex::default(),
@@ -305,6 +310,7 @@ impl World {
             wall_clock: Some(Arc::new(move || clock.clock(n))),
             machine: Some(incarnation.clock),
             snapshot_entries: Some(self.snapshot_entries),
+            retained_log_bytes: Some(self.retained_log_bytes),
             on_fatal: Some(Arc::new(on_fatal)),
             ..Environment::default()
         }

@@ -15,10 +15,17 @@ use rollcall_cluster::{
 };
 use rollcall_presence::{NodeName, PartitionId};
 use std::{sync::Arc, time::Duration};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::{
+    sync::{Semaphore, mpsc},
+    time::Instant,
+};
 
 /// How many nodes are tried in a row to find a home: the known leader, and the one that it redirects to.
 const HOPS_MAX: u32 = 2;
+
+/// After each page a backup pauses for as long as reading it took, so that it occupies the home at most half of the time. This is the
+/// longest pause: any more of that time was spent on the network.
+const PAGE_PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// Limits the backups that a node creates concurrently.
 pub(crate) struct BackupCreator(Arc<Semaphore>);
@@ -134,10 +141,12 @@ async fn try_section(
             return Ok(totals);
         }
         let request = PeerRequest::Section { partition, backup, ticket: Some(ticket) };
+        let started = Instant::now();
         next = match send_request(homes, at.as_ref(), request).await {
             Some(PeerReply::Section(Ok(page))) => page,
             _ => return Err(BackupStop::Unreadable { begun: true }),
         };
+        tokio::time::sleep(started.elapsed().min(PAGE_PAUSE_MAX)).await;
     }
 }
 

@@ -43,6 +43,12 @@ impl AllNodes {
         self.sent.lock().clone()
     }
 
+    /// How often this node has announced everything about a partition to its home.
+    #[must_use]
+    pub fn resyncs(&self) -> u64 {
+        self.home_sync().map_or(0, |home_sync| home_sync.resyncs())
+    }
+
     fn home_sync(&self) -> Option<Arc<HomeSync>> {
         self.home_sync.get().and_then(Weak::upgrade)
     }

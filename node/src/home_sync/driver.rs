@@ -60,6 +60,8 @@ pub struct HomeSync {
     resumed_at: AtomicU64,
     /// How often this node had been declared dead at the last check.
     deaths: AtomicU64,
+    /// The announcements that were completed.
+    resyncs: AtomicU64,
 }
 
 /// The home changed or was lost before the announcement was complete.
@@ -93,6 +95,7 @@ impl HomeSync {
             ticked_at: [AtomicU64::new(now), AtomicU64::new(unix_ms)],
             resumed_at: AtomicU64::new(0),
             deaths: AtomicU64::new(0),
+            resyncs: AtomicU64::new(0),
         })
     }
 
@@ -177,6 +180,12 @@ impl HomeSync {
         self.partitions.lock().iter().all(PartitionSync::is_settled)
     }
 
+    /// How often everything about a partition was announced to its home.
+    #[must_use]
+    pub fn resyncs(&self) -> u64 {
+        self.resyncs.load(Ordering::Relaxed)
+    }
+
     /// Advances the time. Call it every [`TICK_MS`](crate::limits::TICK_MS).
     pub fn tick(self: &Arc<Self>) {
         let now = self.clock.monotonic_ms();
@@ -257,8 +266,9 @@ impl HomeSync {
                 let this = self.clone();
                 tokio::spawn(async move {
                     let Ok(_permit) = this.announce_permits.clone().acquire_owned().await else { return };
-                    let announced = catch_panic(partition, this.announce(partition)).await;
-                    this.on(partition, announced.and_then(Result::ok).unwrap_or(SyncEvent::NotAnnounced));
+                    let announced = catch_panic(partition, this.announce(partition)).await.and_then(Result::ok);
+                    this.resyncs.fetch_add(u64::from(announced.is_some()), Ordering::Relaxed);
+                    this.on(partition, announced.unwrap_or(SyncEvent::NotAnnounced));
                 });
             }
             SyncEffect::Compare => {

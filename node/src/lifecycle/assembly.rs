@@ -19,6 +19,7 @@ use crate::{
     node::Node,
     peers::{PeerLinks, PeerNodes},
     recent_stats::{self, RecentPoints},
+    replica_lag,
     routing::homes::Homes,
     subscriptions::{
         admission::Admission,
@@ -143,13 +144,14 @@ impl AssembledNode {
         };
         let of_rooms = node.clone();
         let maintenance = move || maintain_rooms(of_rooms.clone());
-        let (for_grace, for_losses) = (node.clone(), node.clone());
+        let (for_grace, for_losses, for_lag) = (node.clone(), node.clone(), node.clone());
         let tasks = vec![
             spawn_critical("supervising partitions", &on_fatal, supervising),
             spawn_critical("advancing timers", &on_fatal, tick(node.clone(), home_sync.clone())),
             spawn_supervised("maintaining rooms", maintenance),
             spawn_supervised("polling members in their grace period", move || for_grace.clone().poll_grace_members()),
             spawn_supervised("tracking lost nodes", move || for_losses.clone().track_node_losses()),
+            spawn_supervised("monitoring replica lag", move || replica_lag::monitor(for_lag.clone())),
             spawn_critical("sampling statistics", &on_fatal, recent_stats::run(node.clone())),
             spawn_critical("checking leader leases", &on_fatal, check_quorums(node.clone())),
             spawn_critical("watching the placement", &on_fatal, follow_placement(node.clone(), peers.clone())),

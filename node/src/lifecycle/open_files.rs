@@ -2,11 +2,35 @@
 //!
 //! Raises the soft limit to the hard limit, and leaves some files for the node itself. If the system rejects, the soft limit applies.
 
+use parking_lot::Mutex;
 use rollcall_config::Limits;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::time::{Duration, Instant};
 
 /// Files that are kept for the node itself if there are enough: for the store, links to other nodes, and the operators' address.
 const RESERVED_FILES: u64 = 1_024;
+
+/// The directory with an entry for each open file.
+const DESCRIPTORS: &str = "/proc/self/fd";
+/// How long a listing of that directory is reused. Its cost grows with the number of connections, and anyone may request the metrics.
+const LISTING_MAX_AGE: Duration = Duration::from_secs(60);
+
+/// How many files this process has open; `None` if the system does not report that.
+pub(crate) async fn count() -> Option<u64> {
+    static LISTED: Mutex<Option<(Instant, u64)>> = Mutex::new(None);
+    let list = || {
+        let mut listed = LISTED.lock();
+        if listed.is_none_or(|(at, _)| at.elapsed() >= LISTING_MAX_AGE) {
+            *listed = Some((Instant::now(), std::fs::read_dir(DESCRIPTORS).ok()?.count() as u64));
+        }
+        listed.map(|(_, count)| count)
+    };
+    // Since Linux 6.2, the size of the directory is the number of its entries.
+    match std::fs::metadata(DESCRIPTORS).ok()?.len() {
+        0 => tokio::task::spawn_blocking(list).await.ok()?,
+        count => Some(count),
+    }
+}
 
 /// Raises the limit as far as the system allows. Returns the new limit.
 pub fn raise() -> u64 {

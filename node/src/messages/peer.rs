@@ -103,6 +103,8 @@ pub enum PeerRequest {
     Warnings,
     /// Exchanges reports of settings. Available since [`PROTOCOL_WITH_SETTINGS_REPORTS`](super::settings::PROTOCOL_WITH_SETTINGS_REPORTS).
     Settings(SettingsExchange),
+    /// The replicas that are too far behind the node. Available since [`PROTOCOL_WITH_WARNINGS`].
+    LaggingReplicas,
 }
 
 /// The first protocol version whose nodes report warnings.
@@ -208,6 +210,8 @@ pub enum PeerReply {
     Warnings(Vec<ReportedWarning>),
     /// To `Settings`.
     Settings(SettingsExchange),
+    /// To `LaggingReplicas`.
+    LaggingReplicas(Vec<rollcall_cluster::ReplicaLag>),
 }
 
 /// What a node did and used in the time since the point before.

@@ -232,6 +232,14 @@ fn messages_between_nodes_have_the_bytes_that_they_had() {
 }
 
 #[test]
+fn lagging_replicas_have_the_bytes_that_they_had() {
+    assert_eq!(hex(&encode_request(&PeerRequest::LaggingReplicas)), "0d0101");
+    let node = leader_term().instance.node;
+    let lag = rollcall_cluster::ReplicaLag { node, behind_ms: 6, entries: 7, snapshot_percent: Some(8) };
+    assert_eq!(hex(&encode_reply(&PeerReply::LaggingReplicas(vec![lag]))), "0b01026e31060701080201");
+}
+
+#[test]
 fn warnings_have_the_bytes_that_they_had() {
     assert_eq!(hex(&encode_request(&PeerRequest::Warnings)), "0b0101");
     let warning = ReportedWarning { code: "c".into(), detail: "d".into(), nodes: vec![leader_term().instance.node] };

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use rollcall_api::repair::{RepairPartition, RepairState, RepairStatus};
 use rollcall_cluster::{
-    AdminError, Cluster, LinkError,
+    AdminError, Cluster, LinkError, ReplicationStats,
     repair::{PlannedPartition, RepairError, RepairPlan, RepairStage},
 };
 use rollcall_presence::{NodeName, Placement};
@@ -74,6 +74,10 @@ impl PeerLinks for ClusterLinks {
 
     fn deaths(&self) -> u64 {
         self.cluster.death_count()
+    }
+
+    fn replication_stats(&self) -> ReplicationStats {
+        self.cluster.replication_stats()
     }
 
     fn catch_up(&self) -> BoxFuture<'_, bool> {

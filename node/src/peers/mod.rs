@@ -10,7 +10,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use rollcall_cluster::LinkError;
+use rollcall_cluster::{LinkError, ReplicationStats};
 use rollcall_presence::{NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::{Semaphore, watch};
@@ -53,6 +53,11 @@ pub trait PeerLinks: Send + Sync + 'static {
     /// How often this incarnation of the node was declared dead, or may have been.
     fn deaths(&self) -> u64 {
         0
+    }
+
+    /// The statistics of this node's replicas, and of their replication to other nodes.
+    fn replication_stats(&self) -> ReplicationStats {
+        ReplicationStats::default()
     }
 
     /// Waits until this node knows everything that was committed about the members before this call, including its own death. Returns

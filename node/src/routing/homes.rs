@@ -388,6 +388,7 @@ impl Homes {
             PeerRequest::Report
             | PeerRequest::Recent
             | PeerRequest::Warnings
+            | PeerRequest::LaggingReplicas
             | PeerRequest::Settings(_)
             | PeerRequest::RemoveFromRoom { .. }
             | PeerRequest::RefreshRoomDevices(_) => PeerReply::Done,

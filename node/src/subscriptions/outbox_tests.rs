@@ -178,6 +178,7 @@ fn nothing_comes_of_a_user_who_is_not_watched_any_more_and_its_home_is_told() {
     );
     assert_eq!(unsubscribed, Some(user("alice")));
     assert!(watch.subjects.get(&user("alice")).is_none());
+    assert_eq!(watch.subjects.watcher_count(), 1);
     assert_eq!(watch.versions(), []);
 }
 

@@ -15,7 +15,10 @@ use rollcall_presence::{PartitionId, PublicPresence, UserId, partition_of};
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 /// The least number of shards of the table: enough that two threads rarely need the same one.
@@ -185,6 +188,7 @@ pub struct Subjects {
     /// Each partition has a few shards in a row, so that its users are found quickly.
     shards: Vec<Mutex<HashMap<UserId, Arc<Subject>>>>,
     hasher: RandomState,
+    watcher_count: AtomicU64,
 }
 
 impl Default for Subjects {
@@ -199,7 +203,8 @@ impl Subjects {
     pub fn new(partitions: u16) -> Self {
         let partitions = partitions.max(1);
         let count = SHARDS_MIN.div_ceil(usize::from(partitions)) * usize::from(partitions);
-        Self { partitions, shards: (0..count).map(|_| Mutex::default()).collect(), hasher: RandomState::new() }
+        let shards = (0..count).map(|_| Mutex::default()).collect();
+        Self { partitions, shards, hasher: RandomState::new(), watcher_count: AtomicU64::new(0) }
     }
 
     fn shard(&self, user: &UserId) -> &Mutex<HashMap<UserId, Arc<Subject>>> {
@@ -250,6 +255,7 @@ impl Subjects {
         let position = u32::try_from(watchers.len()).unwrap_or(u32::MAX);
         let slot = slot(subject.clone(), position);
         watchers.push(Watcher { outbox: outbox.clone(), slot });
+        self.watcher_count.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Removes the watcher that `outbox` has in `slot`. If it was the last one, calls `forgotten`, before any new watch of the same user
@@ -263,6 +269,7 @@ impl Subjects {
             return;
         }
         watchers.swap_remove(position);
+        self.watcher_count.fetch_sub(1, Ordering::Relaxed);
         if let Some(moved) = watchers.get(position) {
             moved.outbox.moved(moved.slot, u32::try_from(position).unwrap_or(u32::MAX));
         }
@@ -270,6 +277,12 @@ impl Subjects {
             shard.remove(&subject.user);
             forgotten(&subject.user);
         }
+    }
+
+    /// How many watchers all subjects have: one for each pair of connection and watched user.
+    #[must_use]
+    pub fn watcher_count(&self) -> u64 {
+        self.watcher_count.load(Ordering::Relaxed)
     }
 
     /// How many users are watched.

@@ -1,0 +1,46 @@
+//! The metrics of replication and storage.
+
+use crate::stats::NodeStats;
+use prometheus_client::{
+    encoding::{DescriptorEncoder, EncodeMetric},
+    metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
+};
+use std::fmt;
+
+/// Encodes these metrics.
+pub(super) fn encode(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let mut put = |name: &str, help: &str, metric: &dyn EncodeMetric| {
+        metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
+    };
+    let (sent, received) = (stats.snapshots_sent, stats.snapshots_received);
+    for (name, help, count) in [
+        ("rollcall_snapshots_sent", "Snapshots sent to other nodes", sent.completed),
+        ("rollcall_snapshots_received", "Snapshots received and installed", received.completed),
+        ("rollcall_snapshot_sent_bytes", "Bytes of snapshots sent", sent.bytes),
+        ("rollcall_snapshot_received_bytes", "Bytes of snapshots received", received.bytes),
+        ("rollcall_snapshot_send_failures", "Outgoing snapshot transfers that failed", sent.failed),
+        ("rollcall_snapshot_receive_failures", "Incoming snapshot transfers that failed", received.failed),
+        ("rollcall_resyncs", "Full announcements of a partition's connections and watches to its home", stats.resyncs),
+        ("rollcall_checkpoint_waits", "Write batches that waited for a checkpoint", stats.checkpoint_waits),
+    ] {
+        put(name, help, &ConstCounter::new(count))?;
+    }
+    let waited = ConstCounter::new(stats.checkpoint_wait_time.as_secs_f64());
+    put("rollcall_checkpoint_wait_seconds", "Time that write batches waited for checkpoints", &waited)?;
+    let retained = ConstGauge::new(stats.retained_log_bytes);
+    put("rollcall_log_retained_bytes", "Raft log retained for replicas that are behind", &retained)?;
+    if let Some(bytes) = stats.database_bytes {
+        put("rollcall_database_bytes", "Size of the database file", &ConstGauge::new(bytes))?;
+    }
+    let help = "Age of the oldest committed entry that a node lacks, in the partitions led by this node";
+    let mut seconds = encoder.encode_descriptor("rollcall_replica_lag_seconds", help, None, MetricType::Gauge)?;
+    for (node, lag) in &stats.replica_lag {
+        ConstGauge::new(lag.behind.as_secs_f64()).encode(seconds.encode_family(&[("node", node.as_str())])?)?;
+    }
+    let help = "Committed entries that a node lacks, in the partitions led by this node";
+    let mut entries = encoder.encode_descriptor("rollcall_replica_lag_entries", help, None, MetricType::Gauge)?;
+    for (node, lag) in &stats.replica_lag {
+        ConstGauge::new(lag.entries).encode(entries.encode_family(&[("node", node.as_str())])?)?;
+    }
+    Ok(())
+}
