@@ -304,7 +304,7 @@ pub(crate) struct ReplayOptions {
     /// Maximum time for watchers to converge after a fault, such as 30s or 2m
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = duration, requires = "through_faults")]
     pub(crate) convergence_max: Duration,
-    /// Prefix for user IDs [default: IDs are unique per run, except with --keep or --reuse]
+    /// Prefix for user IDs [default: unique per run]
     #[arg(long)]
     pub(crate) prefix: Option<String>,
     /// Comma-separated node URLs to spread connections over, instead of --url
@@ -365,6 +365,9 @@ pub(crate) struct BenchOptions {
     /// Fan-out test instead of a ring: one user changes status and N friends watch
     #[arg(long, value_name = "N", conflicts_with_all = ["users", "friends", "graph"], value_parser = clap::value_parser!(u32).range(2..=5_000))]
     pub(crate) watchers: Option<u32>,
+    /// Watch friends with `watch` frames instead of as contacts; the server needs presence.visibility = "everyone"
+    #[arg(long)]
+    pub(crate) explicit_watches: bool,
     /// Total changes or reads per second; 0 means unlimited [default: 200, or 0 for writes and reads]
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     pub(crate) changes_per_s: Option<u32>,

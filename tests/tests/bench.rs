@@ -94,6 +94,49 @@ async fn requests_are_answered_and_leave_nobody_behind() {
     assert!(found["connected_per_s"].as_f64() > Some(0.0) && found.get("acknowledged").is_none(), "{found}");
 }
 
+#[tokio::test]
+async fn a_population_is_kept_reused_and_deleted() {
+    let server = Server::launch().start();
+    let (url, key) = (format!("http://{}", server.address), server.data.join("auth.key").display().to_string());
+    let run = |options: &str| -> Value {
+        let common = ["bench", "--url", &url, "--auth-key", &key, "--json", "--users", "20", "--connections", "3"];
+        let mut run =
+            Piped::start(&server.directory, &[&common[..], &options.split(' ').collect::<Vec<_>>()].concat(), &[]);
+        assert_eq!(run.finish().code(), Some(0), "{}", run.output);
+        serde_json::from_str(&run.output.out()[0]).expect("JSON")
+    };
+    let online = async || -> u64 {
+        let status = server.admin().get("/v1/cluster/status").await.must(200);
+        status["partitions"].as_array().expect("rows").iter().filter_map(|row| row["online"].as_u64()).sum()
+    };
+    let created = run("--load sessions --contacts 5 --history 7 --keep");
+    let requests = ["sessions", "contacts", "history"].map(|step| created[step]["answered"]["count"].clone());
+    assert_eq!(requests, [20, 20, 20 * 6], "{created}");
+    // The id of the first user, which must not change between builds.
+    let (service, user) = (server.service(), "/v1/users/fkzjh6x5xp1eafx912xbghagk");
+    let count = async |list: &str, field: &str| {
+        service.get(&format!("{user}/{list}")).await.must(200)[field].as_array().expect("a list").len()
+    };
+    assert_eq!((count("contacts", "contacts").await, count("history", "entries").await), (5, 7));
+    let written = run("--load writes --reuse --duration 1s");
+    assert!(written["answered"]["count"].as_u64() > Some(0) && written.get("sessions").is_none(), "{written}");
+    run("--load sessions");
+    eventually("only the kept users are online", async || (online().await == 20).then_some(())).await;
+    assert_eq!(count("sessions", "sessions").await, 1);
+}
+
+#[test]
+fn explicit_watches_need_no_contacts() {
+    let server = Server::launch().set("presence.visibility", "everyone").start();
+    let (url, key) = (format!("http://{}", server.address), server.data.join("auth.key").display().to_string());
+    let args =
+        ["bench", "--url", &url, "--auth-key", &key, "--watchers", "3", "--explicit-watches", "--duration", "1s"];
+    let mut run = Piped::start(&server.directory, &args, &[]);
+    assert_eq!(run.finish().code(), Some(0), "{}", run.output);
+    let printed = run.output.to_string();
+    assert!(figure(&printed, "notifications", "received") > 0 && !printed.contains("adding contacts"), "{printed}");
+}
+
 #[test]
 fn a_bench_that_cannot_be_is_refused_before_anything_is_made() {
     for args in [["--users", "30", "--friends", "3"], ["--users", "4", "--friends", "4"]] {

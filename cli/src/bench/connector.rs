@@ -1,6 +1,7 @@
 //! Connects a simulated user, and fails over to the next node when the connection is lost.
 
-use rollcall_client::{Server, Socket, SocketError, SocketOptions};
+use rollcall_client::{Server, Socket, SocketError, SocketOptions, command};
+use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
 
@@ -15,6 +16,8 @@ pub(super) struct Connector {
     /// The index of the node to try next.
     pub(super) next: usize,
     pub(super) token: String,
+    /// The users to watch explicitly. With `None`, the connection watches the user's contacts.
+    pub(super) watched: Option<Vec<String>>,
 }
 
 impl Connector {
@@ -22,9 +25,18 @@ impl Connector {
     pub(super) async fn open(&mut self) -> Result<Socket, SocketError> {
         let server = &self.nodes[self.next % self.nodes.len()];
         self.next += 1;
-        let options =
-            SocketOptions { server, token: &self.token, device: None, contacts: true, session: true, resume: None };
-        Ok(Socket::open(&options).await?.0)
+        let contacts = self.watched.is_none();
+        let options = SocketOptions { server, token: &self.token, device: None, contacts, session: true, resume: None };
+        let mut socket = Socket::open(&options).await?.0;
+        for users in self.watched.iter().flat_map(|watched| watched.chunks(WATCH_FRAME_MAX_IDS)) {
+            socket.send(command::watch(0, &users)).await?;
+        }
+        Ok(socket)
+    }
+
+    /// How many snapshots a new socket receives.
+    pub(super) fn snapshots(&self) -> usize {
+        self.watched.as_ref().map_or(1, |watched| watched.len().div_ceil(WATCH_FRAME_MAX_IDS))
     }
 
     /// Retries until a node accepts the connection.

@@ -37,8 +37,10 @@ const QUIET_TRIES: usize = 40;
 
 impl Bench<'_> {
     pub(super) async fn measure_friends(&self) -> Result<FriendsReport, BenchError> {
-        note("adding contacts");
-        self.add_contacts().await?;
+        if !self.options.explicit_watches {
+            note("adding contacts");
+            self.add_contacts().await?;
+        }
         let memory_before = self.memory().await?;
         note("connecting");
         let stats = Arc::new(BenchStats::new(self.names.len()));
@@ -112,19 +114,23 @@ impl Bench<'_> {
         Ok(commands.into_iter().flatten().collect())
     }
 
-    /// Opens a user's socket, and reads the snapshot of the contacts.
+    /// Opens a user's socket, and reads the snapshot of the friends.
     async fn open(&self, index: usize, nodes: Arc<[Server]>) -> Result<(Connector, Socket), BenchError> {
         let token =
             self.credentials.token(&self.names[index], "user", self.options.duration + Duration::from_secs(3_600));
-        let mut connector = Connector { nodes, next: index, token: token.map_err(ClientError::from)? };
+        let friends = || self.friends.of(index).iter().map(|friend| self.names[*friend].clone()).collect();
+        let watched = self.options.explicit_watches.then(friends);
+        let mut connector = Connector { nodes, next: index, token: token.map_err(ClientError::from)?, watched };
         let mut socket = connector.open().await?;
-        loop {
+        let mut missing = connector.snapshots();
+        while missing > 0 {
             match socket.recv().await {
                 SocketEvent::Text(text) => {
                     let read = Frame::read(&text).map_err(SocketError::from)?;
-                    if read.kind == "snapshot" && !read.more {
-                        return Ok((connector, socket));
+                    if read.kind == "error" {
+                        return Err(socket.broken(&format!("the watch was rejected: {}", &*text)).into());
                     }
+                    missing -= usize::from(read.kind == "snapshot" && !read.more);
                 }
                 SocketEvent::Ping => {}
                 SocketEvent::Over(code) => {
@@ -132,6 +138,7 @@ impl Bench<'_> {
                 }
             }
         }
+        Ok((connector, socket))
     }
 
     /// Schedules changes until the time is up. The stride is a prime number, so that neighbors do not change consecutively.
