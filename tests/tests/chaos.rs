@@ -54,6 +54,7 @@ async fn nine_kinds_of_faults_on_three_processes_break_no_promise() {
         kinds: FaultKind::list(KINDS).expect("kinds"),
         passes: Some(1),
         seed: 2_026,
+        preload: 100,
         writers: 12,
         heartbeats: 4,
         pace: Duration::from_millis(150),

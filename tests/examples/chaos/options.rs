@@ -37,6 +37,9 @@ pub(crate) struct Options {
     /// The number of users who stay online by heartbeats.
     #[arg(long, default_value_t = 8)]
     heartbeats: usize,
+    /// The number of users who are created before the first fault, and must be intact at the end.
+    #[arg(long, value_name = "USERS", default_value_t = 0)]
+    preload: usize,
     /// The multiplier for all time limits: 1 suits an optimized build on an idle machine.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=10))]
     slack: u64,
@@ -87,6 +90,7 @@ impl Options {
             overlap: self.overlap,
             writers: self.writers,
             heartbeats: self.heartbeats,
+            preload: self.preload,
             slack: self.slack,
             ..ChaosPlan::default()
         }

@@ -84,15 +84,15 @@ pub(super) struct FaultEquipment {
 pub type NotRun = (FaultKind, String);
 
 impl FaultEquipment {
-    /// Sets up what `kinds` need for `nodes` nodes. Also returns the kinds that can run, and those that cannot.
-    pub(super) fn make(kinds: &[FaultKind], nodes: usize) -> (Self, Vec<FaultKind>, Vec<NotRun>) {
+    /// Sets up what `kinds` need for `nodes` nodes and `users` preloaded users. Also returns the kinds that can run, and those that cannot.
+    pub(super) fn make(kinds: &[FaultKind], nodes: usize, users: usize) -> (Self, Vec<FaultKind>, Vec<NotRun>) {
         let mut equipment = Self { nodes, ..Self::default() };
         let needs: BTreeSet<MachineNeed> = kinds.iter().filter_map(|kind| kind.need()).collect();
         let mut missing: Vec<(MachineNeed, String)> = Vec::new();
         for need in needs {
             let made = match need {
                 MachineNeed::Network => FaultyNetwork::new(nodes).map(|network| equipment.network = Some(network)),
-                MachineNeed::Volume => Volumes::new(nodes).map(|volumes| equipment.volumes = Some(volumes)),
+                MachineNeed::Volume => Volumes::new(nodes, users).map(|volumes| equipment.volumes = Some(volumes)),
                 MachineNeed::Clock => Clocks::new(nodes).map(|clocks| equipment.clocks = Some(clocks)),
             };
             if let Err(why) = made {

@@ -11,6 +11,7 @@ mod inject;
 mod kind;
 mod members;
 mod network;
+mod preload;
 mod programs;
 mod report;
 mod run;
@@ -52,6 +53,8 @@ pub struct ChaosPlan {
     pub writers: usize,
     /// The number of users who stay online by heartbeats.
     pub heartbeats: usize,
+    /// The number of users who are created before the first fault, and verified after the last.
+    pub preload: usize,
     /// How long a writer waits between an answer and its next request.
     pub pace: Duration,
     /// The factor that extends all promised times. 1 suits an optimised build on an idle machine.
@@ -70,6 +73,7 @@ impl Default for ChaosPlan {
             overlap: false,
             writers: 24,
             heartbeats: 8,
+            preload: 0,
             pace: Duration::from_millis(100),
             slack: 2,
         }

@@ -6,6 +6,7 @@ use super::{
     heartbeats::Heartbeats,
     inject::{self, Active},
     members::ClusterMembers,
+    preload,
     schedule::FaultRound,
 };
 use crate::{
@@ -63,7 +64,8 @@ const PLACES_MAX: usize = 250;
 pub async fn run(plan: &ChaosPlan) -> Report {
     let more = usize::try_from(plan.lasting.as_secs() / SECONDS_A_PLACE).unwrap_or(PLACES_MAX);
     let spare = if plan.kinds.iter().any(|kind| kind.takes_a_place()) { SPARE_PLACES + more } else { 0 };
-    let (equipment, kinds, not_run) = FaultEquipment::make(&plan.kinds, (plan.nodes + spare).min(PLACES_MAX));
+    let (equipment, kinds, not_run) =
+        FaultEquipment::make(&plan.kinds, (plan.nodes + spare).min(PLACES_MAX), plan.preload);
     let mut cluster = ProcessCluster::plan(plan.nodes)
         .on(equipment.places())
         .set("presence.grace_ms", GRACE_MS)
@@ -87,6 +89,9 @@ pub async fn run(plan: &ChaosPlan) -> Report {
     let roll = Roll::of(&cluster);
     let mut members = ClusterMembers::new(cluster, recorder, roll, programs);
     if let Err(why) = members.whole("the start").await {
+        members.fail(why);
+    }
+    if let Err(why) = preload::create(&members, plan.preload).await {
         members.fail(why);
     }
     Running { plan, equipment, members, injected: Vec::new() }.run(&kinds, not_run).await
@@ -153,7 +158,19 @@ impl Running<'_> {
         self.members.findings.extend(ended.into_iter().filter_map(Result::err));
         self.members.look_for_ended("the end");
         self.members.replicas_are_equal().await;
+        self.verify_preloaded().await;
         self.report(not_run, history)
+    }
+
+    async fn verify_preloaded(&mut self) {
+        // After a failure, some may never have been created.
+        if self.plan.preload == 0 || !self.members.failures.is_empty() {
+            return;
+        }
+        match preload::verify(&self.members, self.plan.preload).await {
+            Ok(()) => eprintln!("all {} preloaded users are intact", self.plan.preload),
+            Err(why) => self.members.find(why),
+        }
     }
 
     fn report(self, not_run: Vec<NotRun>, mut history: History) -> Report {

@@ -19,6 +19,8 @@ use std::{
 const PREFIX: &str = "rollcall-chaos-";
 /// The size of a disk. A run's store takes some 20 MB, and the file is sparse.
 const DISK_BYTES: u64 = 256 << 20;
+/// Further space for each preloaded user: its rows, log entries and garbage, and a compacted copy.
+const BYTES_PER_USER: u64 = 16 << 10;
 /// The file that fills a disk. It is outside the data directory.
 const FILLER: &str = "filler";
 
@@ -52,18 +54,19 @@ pub(super) struct Volumes {
 }
 
 impl Volumes {
-    /// Creates and mounts disks for this many nodes.
+    /// Creates and mounts disks for this many nodes and preloaded users.
     ///
     /// # Errors
     /// Why the host cannot have them.
-    pub(super) fn new(nodes: usize) -> Result<Self, String> {
+    pub(super) fn new(nodes: usize, users: usize) -> Result<Self, String> {
         as_root()?;
         sweep();
+        let bytes = DISK_BYTES + BYTES_PER_USER * users as u64;
         let volumes = Self { root: env::temp_dir().join(own_name(PREFIX)) };
         for at in 0..nodes {
             fs::create_dir_all(volumes.point(at)).map_err(|e| e.to_string())?;
             let image = volumes.image(at);
-            File::create(&image).and_then(|file| file.set_len(DISK_BYTES)).map_err(|e| e.to_string())?;
+            File::create(&image).and_then(|file| file.set_len(bytes)).map_err(|e| e.to_string())?;
             // `-m 0` reserves no blocks for root, so that the disk can become full for root, too.
             run("mkfs.ext4", &["-q", "-F", "-m", "0", &image.to_string_lossy()])?;
             volumes.mount(at)?;
