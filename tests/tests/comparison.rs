@@ -6,8 +6,8 @@
 #[path = "../examples/compare/comparison/mod.rs"]
 mod measured;
 
-use clap::ValueEnum as _;
-use measured::{Crowd, Plan, Scenario, Sizes, compare};
+use clap::{Parser as _, ValueEnum as _};
+use measured::{Crowd, Plan, ScalePlan, Scenario, Sizes, compare};
 use std::time::Duration;
 
 #[tokio::test]
@@ -19,6 +19,7 @@ async fn the_comparison_measures_every_row() {
         time: Duration::from_secs(1),
         alone: true,
         connections: vec![4],
+        stored_users: 50,
         people: 30,
         changes_per_s: 50,
         settling: Duration::ZERO,
@@ -27,7 +28,8 @@ async fn the_comparison_measures_every_row() {
     };
     let scenarios = Scenario::value_variants().iter().copied();
     // These have figures only after many seconds, and other tests look at what they measure.
-    let scenarios = scenarios.filter(|one| !matches!(one, Scenario::Idle | Scenario::Kills | Scenario::Disk));
+    let scenarios =
+        scenarios.filter(|one| !matches!(one, Scenario::Idle | Scenario::Kills | Scenario::Disk | Scenario::Scale));
     let scenarios: Vec<Scenario> = scenarios.collect();
     let table = compare(&plan, &scenarios).await;
     let printed = table.to_string();
@@ -46,4 +48,42 @@ async fn the_comparison_measures_every_row() {
     for size in ["12 users with 4 friends", "1 nodes"] {
         assert!(printed.contains(size), "growth is measured for {size}: {printed}");
     }
+}
+
+/// Runs parts of the scale scenario with few users. Checks that every result is reached, whatever its target.
+async fn scale(options: &str) -> Vec<(String, f64)> {
+    let scale = ScalePlan::parse_from(
+        format!("scale --partitions 4 --connections 8 --deadline-seconds 60 {options}").split(' '),
+    );
+    let table = compare(&Plan { rounds: 1, scale, ..Plan::of(Crowd::ring(3, 2)) }, &[Scenario::Scale]).await;
+    let reached = table.scale.rows.iter().map(|row| Some((row.what.clone(), row.value?)));
+    reached.collect::<Option<_>>().unwrap_or_else(|| panic!("a result is missing:\n{table}"))
+}
+
+fn assert_positive(results: &[(String, f64)], wanted: &[&str]) {
+    for wanted in wanted {
+        assert!(results.iter().any(|(what, value)| what.contains(wanted) && *value > 0.0), "{wanted}: {results:?}");
+    }
+}
+
+#[tokio::test]
+async fn the_scale_scenario_measures_writes_restarts_and_a_join() {
+    let results = scale("--parts writes,restart,join --users 300 --contacts 4 --rate-seconds 1").await;
+    let wanted = [
+        "opening 300 sessions",
+        "against the faster rate",
+        "ready after its restart",
+        "all nodes killed: writes resume",
+        "adding a fourth node: longest wait",
+        // Fails if the log message changes by which transfers are counted.
+        "adding a fourth node: new terms from planned transfers",
+    ];
+    assert_positive(&results, &wanted);
+}
+
+#[tokio::test]
+async fn the_scale_scenario_measures_disk_space_and_a_catch_up() {
+    let sizes = "--partition-users 100 --away-seconds 1 --away-rates 50 --history-users 20 --history 10";
+    let results = scale(&format!("--parts contacts,catch-up,history {sizes}")).await;
+    assert_positive(&results, &["contacts imported", "rollcall compact", "in sync after", "history entries: disk"]);
 }

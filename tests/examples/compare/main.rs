@@ -9,7 +9,7 @@
 mod comparison;
 
 use clap::Parser;
-use comparison::{Crowd, Plan, Scenario, compare};
+use comparison::{Crowd, Plan, ScalePlan, Scenario, compare};
 use rollcall_node::lifecycle::open_files;
 use rollcall_tests::use_program;
 use std::{fs, path::PathBuf, time::Duration};
@@ -17,7 +17,7 @@ use std::{fs, path::PathBuf, time::Duration};
 /// Measure Rollcall beside Redis and etcd, and print a table of what each costs
 #[derive(Parser)]
 struct Options {
-    /// What to measure; all unless named
+    /// What to measure; all but `scale` unless named
     #[arg(value_enum)]
     scenarios: Vec<Scenario>,
     /// The `rollcall` binary to measure
@@ -41,16 +41,18 @@ struct Options {
     /// Only Rollcall, without its references
     #[arg(long)]
     alone: bool,
+    #[command(flatten)]
+    scale: ScalePlan,
 }
 
 #[tokio::main]
 async fn main() {
-    let Options { scenarios, program, load, graph, rounds, seconds, kills, alone } = Options::parse();
+    let Options { scenarios, program, load, graph, rounds, seconds, kills, alone, scale } = Options::parse();
     use_program(&program);
     // Everybody has a connection, and with Redis two.
     open_files::raise();
     let crowd = graph.map_or_else(|| Crowd::ring(4_000, 44), |file| Crowd::read(&file));
-    let mut plan = Plan { rounds, time: Duration::from_secs(seconds), kills, alone, ..Plan::of(crowd) };
+    let mut plan = Plan { rounds, time: Duration::from_secs(seconds), kills, alone, scale, ..Plan::of(crowd) };
     plan.load = load.map_or(plan.load, |file| fs::canonicalize(file).expect("the program that makes the load"));
     let table = compare(&plan, &scenarios).await;
     println!("{table}");

@@ -10,6 +10,27 @@ use super::{
     table::{Figure, Table},
 };
 
+/// The highest rate of changes before memory is measured again. Two cores deliver it on the friend graph.
+const CHANGES_PER_S_MAX: usize = 2_000;
+
+/// Memory as an application sees it: the growth of the node from before the first connection until changes have flowed for a while.
+async fn memory_in_use(plan: &Plan, table: &mut Table) {
+    let (graph, people) = (plan.crowd.file.path().display().to_string(), plan.crowd.people());
+    let (rate, duration) = ((people / 2).min(CHANGES_PER_S_MAX).to_string(), format!("{}s", plan.time.as_secs()));
+    let args = ["--graph", &graph, "--changes-per-s", &rate, "--duration", &duration];
+    for (watches, visibility, flags) in
+        [("contacts", "contacts", &[][..]), ("explicit watches", "everyone", &["--explicit-watches"])]
+    {
+        let node = Nodes::start_with(1, plan, &[("presence.visibility", visibility)]).await;
+        let done = node.bench(&[&args, flags].concat()).await;
+        for (when, phase) in [("before changes", "changing statuses"), ("after changes", "disconnecting")] {
+            let what = format!("memory per connected user, {watches}, {when} at {rate}/s");
+            let taken = done.memory_kib(phase).saturating_sub(done.memory_kib("connecting"));
+            table.ours(&Figure { what, unit: "KiB", beside: "" }, taken as f64 / people as f64);
+        }
+    }
+}
+
 pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     let rate = Figure { what: "connection rate, each watching all friends".into(), unit: "/s", beside: "Redis" };
     let cost = Figure { what: "CPU time per connection".into(), unit: "µs", beside: "Redis" };
@@ -23,6 +44,7 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     table.ours(&cost, done.phase("connecting").used.as_secs_f64() * 1e6 / people);
     let taken = done.memory_kib("disconnecting").saturating_sub(done.memory_kib("connecting"));
     table.ours(&memory, taken as f64 / people);
+    memory_in_use(plan, table).await;
     if plan.alone {
         return;
     }

@@ -33,7 +33,7 @@ pub(super) fn syncs_per_s(time: Duration) -> f64 {
 }
 
 /// What the files below a folder take on the disk.
-fn taken_kib(folder: &Path) -> u64 {
+pub(super) fn taken_kib(folder: &Path) -> u64 {
     let Ok(entries) = fs::read_dir(folder) else { return 0 };
     let of = |entry: fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => taken_kib(&entry.path()),

@@ -4,7 +4,7 @@ use super::{
     Plan,
     disk::syncs_per_s,
     etcd::Etcd,
-    nodes::Nodes,
+    nodes::{LONG_SESSION_TTL_MS, Nodes},
     pace::drive,
     table::{Figure, Table},
 };
@@ -21,13 +21,16 @@ fn latency(percentile: &str, connections: usize) -> Figure {
     Figure { what, unit: "ms", beside: "etcd" }
 }
 
-/// Changes as fast as they are answered.
+/// Changes as fast as they are answered, each to a random one of the stored users.
 pub(super) async fn writes(plan: &Plan, table: &mut Table) {
     let duration = format!("{}s", plan.time.as_secs());
-    let nodes = Nodes::start(3, plan).await;
+    let nodes = Nodes::start_with(3, plan, &[("presence.session_ttl_ms", LONG_SESSION_TTL_MS)]).await;
+    let (users, preloading) = (plan.stored_users.to_string(), *plan.connections.last().expect("a number"));
+    nodes.bench(&["--load", "sessions", "--users", &users, "--keep", "--connections", &preloading.to_string()]).await;
     for connections in &plan.connections {
         let count = connections.to_string();
-        let done = nodes.bench(&["--load", "writes", "--connections", &count, "--duration", &duration]).await;
+        let args = ["--load", "writes", "--users", &users, "--reuse", "--connections", &count, "--duration", &duration];
+        let done = nodes.bench(&args).await;
         table.ours(&per_s(*connections), done.figure("/answered/per_s"));
         table.ours(&latency("p50", *connections), done.figure("/answered/p50_ms"));
         table.ours(&latency("p99", *connections), done.figure("/answered/p99_ms"));
@@ -40,8 +43,9 @@ pub(super) async fn writes(plan: &Plan, table: &mut Table) {
         return;
     }
     let Some(etcd) = Etcd::start().await else { return };
+    etcd.preload(preloading, plan.stored_users).await;
     for connections in &plan.connections {
-        let putters = etcd.connect(*connections).await;
+        let putters = etcd.connect(*connections, plan.stored_users).await;
         let begun = Instant::now();
         let times = drive(putters, 0, plan.time).await;
         table.theirs(&per_s(*connections), times.count() / begun.elapsed().as_secs_f64());
@@ -73,7 +77,7 @@ pub(super) async fn changes(plan: &Plan, table: &mut Table) {
         return;
     }
     let Some(etcd) = Etcd::start().await else { return };
-    let putters = etcd.connect(plan.connections[0]).await;
+    let putters = etcd.connect(plan.connections[0], plan.people).await;
     let before = etcd.used();
     let times = drive(putters, changes_per_s, plan.time).await;
     table.theirs(&cost, (etcd.used() - before).as_secs_f64() * 1_000.0 / times.count());

@@ -4,8 +4,13 @@ use super::{
     pace::Changer,
     reference::{Reference, directory},
 };
+use futures::future::try_join_all;
 use rollcall_tests::{eventually, free_address};
-use std::{io, time::Duration};
+use std::{
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, RandomState},
+    io,
+    time::Duration,
+};
 use tokio::time::Instant;
 use tonic::{
     Request,
@@ -58,7 +63,7 @@ impl Etcd {
         let etcd = Self { servers, urls: members.into_iter().map(|m| m.client).collect() };
         for url in &etcd.urls {
             eventually("etcd takes writes", async || {
-                let mut putter = Putter::connect(url, 0).await.ok()?;
+                let mut putter = Putter::connect(url, 1).await.ok()?;
                 putter.change(Instant::now()).await.ok()
             })
             .await;
@@ -66,13 +71,25 @@ impl Etcd {
         Some(etcd)
     }
 
-    /// Connections that are spread over the members.
-    pub(super) async fn connect(&self, count: usize) -> Vec<Putter> {
+    /// Connections that are spread over the members, and that put to random ones of `keys` keys.
+    pub(super) async fn connect(&self, count: usize, keys: usize) -> Vec<Putter> {
         let mut putters = Vec::new();
         for n in 0..count {
-            putters.push(Putter::connect(&self.urls[n % self.urls.len()], n).await.expect("a connection"));
+            putters.push(Putter::connect(&self.urls[n % self.urls.len()], keys).await.expect("a connection"));
         }
         putters
+    }
+
+    /// Puts each of `keys` keys once.
+    pub(super) async fn preload(&self, connections: usize, keys: usize) {
+        let share = |(first, mut putter): (usize, Putter)| {
+            tokio::spawn(async move {
+                for key in (first..keys).step_by(connections) {
+                    putter.put(key as u64).await.expect("an answer");
+                }
+            })
+        };
+        try_join_all(self.connect(connections, keys).await.into_iter().enumerate().map(share)).await.expect("no panic");
     }
 
     /// The CPU time of all members.
@@ -94,30 +111,37 @@ struct Put {
 #[derive(Clone, PartialEq, prost::Message)]
 struct Written {}
 
-/// A connection that puts values under a key of its own.
+/// A connection that puts values under random keys.
 pub(super) struct Putter {
     grpc: Grpc<Channel>,
-    key: String,
+    keys: u64,
+    random: RandomState,
     number: u64,
 }
 
 impl Putter {
-    async fn connect(url: &str, n: usize) -> io::Result<Self> {
+    async fn connect(url: &str, keys: usize) -> io::Result<Self> {
         let endpoint = Endpoint::from_shared(url.to_owned()).map_err(io::Error::other)?;
         let channel = endpoint.tcp_nodelay(true).connect().await.map_err(io::Error::other)?;
-        Ok(Self { grpc: Grpc::new(channel), key: format!("presence/bench-{n:06}"), number: 0 })
+        Ok(Self { grpc: Grpc::new(channel), keys: keys as u64, random: RandomState::new(), number: 0 })
+    }
+
+    async fn put(&mut self, index: u64) -> io::Result<()> {
+        self.number += 1;
+        // Opaque and 25 bytes long, like the ids of `rollcall bench`.
+        let key = format!("{:016x}{index:09}", BuildHasherDefault::<DefaultHasher>::default().hash_one(index));
+        // What `rollcall bench` sends for a change of status.
+        let value = format!(r#"{{"status":"away","text":"{}:{key}"}}"#, self.number).into_bytes();
+        let put = Put { key: key.into_bytes(), value };
+        self.grpc.ready().await.map_err(io::Error::other)?;
+        let path = PathAndQuery::from_static("/etcdserverpb.KV/Put");
+        let codec = ProstCodec::<Put, Written>::default();
+        self.grpc.unary(Request::new(put), path, codec).await.map(drop).map_err(io::Error::other)
     }
 }
 
 impl Changer for Putter {
     async fn change(&mut self, _due: Instant) -> io::Result<()> {
-        self.number += 1;
-        // What `rollcall bench` sends for a change of status.
-        let value = format!(r#"{{"status":"away","text":"{}:{}"}}"#, self.number, self.key).into_bytes();
-        let put = Put { key: self.key.clone().into_bytes(), value };
-        self.grpc.ready().await.map_err(io::Error::other)?;
-        let path = PathAndQuery::from_static("/etcdserverpb.KV/Put");
-        let codec = ProstCodec::<Put, Written>::default();
-        self.grpc.unary(Request::new(put), path, codec).await.map(drop).map_err(io::Error::other)
+        self.put(self.random.hash_one(self.number) % self.keys).await
     }
 }

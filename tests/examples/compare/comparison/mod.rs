@@ -18,6 +18,7 @@ mod pace;
 mod reads;
 mod redis;
 mod reference;
+mod scale;
 mod table;
 
 use clap::ValueEnum;
@@ -26,6 +27,7 @@ use std::{path::PathBuf, time::Duration};
 
 pub(crate) use crowd::Crowd;
 pub(crate) use growth::Sizes;
+pub(crate) use scale::ScalePlan;
 pub(crate) use table::Table;
 
 /// What can be measured by itself.
@@ -49,6 +51,8 @@ pub(crate) enum Scenario {
     Disk,
     /// Scaling with users, friends and nodes
     Growth,
+    /// A million users: throughput, recovery and disk space beside their targets; runs only if named
+    Scale,
 }
 
 /// How much is measured.
@@ -65,6 +69,8 @@ pub(crate) struct Plan {
     pub(crate) crowd: Crowd,
     /// The connections that write at once, one measurement for each number.
     pub(crate) connections: Vec<usize>,
+    /// The users that those connections write to at random, and the keys of etcd.
+    pub(crate) stored_users: usize,
     /// How many people change in turn where the cost of a change is measured.
     pub(crate) people: usize,
     /// Changes a second there.
@@ -75,6 +81,8 @@ pub(crate) struct Plan {
     pub(crate) settling: Duration,
     /// How many users, friends and nodes there are where growth is measured.
     pub(crate) sizes: Sizes,
+    /// The parts and sizes of the scale scenario.
+    pub(crate) scale: ScalePlan,
 }
 
 impl Plan {
@@ -87,20 +95,23 @@ impl Plan {
             alone: false,
             crowd,
             connections: vec![64, 256, 1_024],
+            stored_users: 200_000,
             people: 1_000,
             changes_per_s: 300,
             kills: 20,
             settling: Duration::from_secs(10),
             sizes: Sizes::default(),
+            scale: ScalePlan::default(),
         }
     }
 }
 
-/// Runs these scenarios, or all if none is named.
+/// Runs these scenarios, or all but the scale scenario if none is named.
 pub(crate) async fn compare(plan: &Plan, scenarios: &[Scenario]) -> Table {
     let mut table = Table::default();
-    let chosen = if scenarios.is_empty() { Scenario::value_variants() } else { scenarios };
-    for scenario in chosen {
+    let usual: Vec<Scenario> =
+        Scenario::value_variants().iter().copied().filter(|one| *one != Scenario::Scale).collect();
+    for scenario in if scenarios.is_empty() { &usual } else { scenarios } {
         for round in 1..=plan.rounds {
             eprintln!("{scenario:?}, round {round} of {}", plan.rounds);
             match scenario {
@@ -115,7 +126,9 @@ pub(crate) async fn compare(plan: &Plan, scenarios: &[Scenario]) -> Table {
                 Scenario::Growth if round == 1 => growth::measure(plan, &mut table).await,
                 // Its kills are its rounds.
                 Scenario::Kills if round == 1 => kills::measure(plan, &mut table).await,
-                Scenario::Growth | Scenario::Kills => {}
+                // Only its write rates are repeated, on the same cluster.
+                Scenario::Scale if round == 1 => scale::measure(plan, &mut table.scale).await,
+                Scenario::Growth | Scenario::Kills | Scenario::Scale => {}
             }
         }
     }

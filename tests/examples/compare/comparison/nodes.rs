@@ -17,6 +17,8 @@ use tokio::{
 
 /// The default of a new cluster.
 const PARTITIONS: usize = 32;
+/// The largest `presence.session_ttl_ms`, for populations that send no heartbeats.
+pub(super) const LONG_SESSION_TTL_MS: &str = "86400000";
 
 /// Running nodes with default settings.
 pub(super) struct Nodes {
@@ -51,7 +53,13 @@ pub(super) struct Benched {
 impl Nodes {
     /// Starts a cluster and lets it come to rest.
     pub(super) async fn start(count: usize, plan: &Plan) -> Self {
-        let cluster = ProcessCluster::plan(count).set("cluster.partitions", PARTITIONS).start().await;
+        Self::start_with(count, plan, &[]).await
+    }
+
+    /// Like [`start`](Self::start), with these settings changed.
+    pub(super) async fn start_with(count: usize, plan: &Plan, settings: &[(&str, &str)]) -> Self {
+        let usual = ProcessCluster::plan(count).set("cluster.partitions", PARTITIONS);
+        let cluster = settings.iter().fold(usual, |cluster, (name, value)| cluster.set(name, value)).start().await;
         sleep(plan.settling).await;
         Self { cluster, load: plan.load.clone() }
     }
@@ -86,6 +94,11 @@ impl Nodes {
         let mut begun: Vec<(String, Reading)> = Vec::new();
         let mut memory_kib = BTreeMap::new();
         while let Some(line) = lines.next_line().await.expect("a readable pipe") {
+            // Progress lines are indented.
+            if line.starts_with(' ') {
+                eprintln!("  {line}");
+                continue;
+            }
             at_phase(&line);
             memory_kib.insert(line.clone(), self.memory_kib());
             begun.push((line, Reading { at: Instant::now(), used: self.used() }));

@@ -1,5 +1,6 @@
 //! The results table: Rollcall beside a reference from the same run.
 
+use super::scale::Results;
 use std::fmt;
 
 /// One row's heading.
@@ -23,6 +24,8 @@ pub(crate) struct Row {
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     pub(crate) rows: Vec<Row>,
+    /// The results that have a target instead of a reference.
+    pub(crate) scale: Results,
 }
 
 impl Table {
@@ -61,6 +64,12 @@ impl Row {
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.scale.rows.is_empty() {
+            writeln!(f, "{}", self.scale)?;
+        }
+        if self.rows.is_empty() {
+            return Ok(());
+        }
         writeln!(f, "| measurement | Rollcall | reference | ratio |\n|---|---|---|---|")?;
         for row in &self.rows {
             let (unit, beside) = (row.figure.unit, row.figure.beside);
@@ -79,7 +88,7 @@ impl fmt::Display for Table {
     }
 }
 
-fn median(values: &[f64]) -> Option<f64> {
+pub(super) fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     let middle = sorted.len() / 2;
@@ -90,7 +99,7 @@ fn median(values: &[f64]) -> Option<f64> {
 }
 
 /// A number with as many places as matter, and commas between thousands.
-fn rounded(value: f64) -> String {
+pub(super) fn rounded(value: f64) -> String {
     if value < 100.0 {
         return if value < 10.0 { format!("{value:.2}") } else { format!("{value:.1}") };
     }

@@ -1,0 +1,269 @@
+//! A cluster of the scale scenario, with its probe. Unlike in tests, a wait that times out returns `None` instead of panicking.
+
+use super::{
+    super::{
+        Plan,
+        disk::taken_kib,
+        nodes::{LONG_SESSION_TTL_MS, bench_command, figures},
+    },
+    probe::Probe,
+    results::{Results, Target},
+};
+use rollcall_tests::{Place, ProcessCluster, Roll, StatusAnswer, program, resident_kib};
+use serde_json::Value;
+use std::{
+    fs::{self, OpenOptions},
+    io::Write as _,
+    path::PathBuf,
+    process::Stdio,
+    time::Duration,
+};
+use tokio::{
+    process::{Child, Command},
+    time::{Instant, sleep, timeout},
+};
+
+pub(super) const NODES: usize = 3;
+/// The pause between two checks of a condition, and so the resolution of measured times.
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The default filter, and the module that logs planned leadership transfers. Neither the status nor a metric counts them.
+const LOG_FILTER: &str = "warn,openraft=error,rollcall=info,rollcall_cluster::membership::reconciler=debug";
+/// The log message of a planned transfer.
+const TRANSFER_MESSAGE: &str = "transferred leadership";
+/// A setup that is slower than this many requests per second is abandoned.
+const SETUP_RATE_MIN: u64 = 200;
+
+pub(super) struct ScaleCluster<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) probe: Probe,
+    pub(super) nodes: ProcessCluster,
+    /// The nodes that the probe uses.
+    probed: Roll,
+    /// Where data and logs are kept.
+    kept: Option<PathBuf>,
+}
+
+/// The counters at the start of a phase.
+pub(super) struct PhaseStart {
+    terms: Option<u64>,
+    transfers: u64,
+}
+
+/// Checks `condition` until it holds. Returns the time from `since`, or `None` once `deadline` has passed.
+pub(super) async fn time_until(
+    since: Instant,
+    deadline: Duration,
+    mut condition: impl AsyncFnMut() -> bool,
+) -> Option<Duration> {
+    let waiting = async {
+        while !condition().await {
+            sleep(POLL_INTERVAL).await;
+        }
+        since.elapsed()
+    };
+    timeout(deadline.saturating_sub(since.elapsed()), waiting).await.ok()
+}
+
+/// A number in the output of `rollcall bench`, by its path.
+pub(super) fn number(output: &Value, path: &str) -> Option<f64> {
+    output.pointer(path)?.as_f64()
+}
+
+impl<'a> ScaleCluster<'a> {
+    /// Starts three nodes with default settings, except that sessions need no heartbeats.
+    pub(super) async fn start(plan: &'a Plan, name: &str, partitions: u16) -> Self {
+        eprintln!("starting the cluster for {name}");
+        let kept = plan.scale.keep.as_ref().map(|all| {
+            let kept = std::path::absolute(all.join(name)).expect("a path");
+            let created = fs::create_dir_all(all).and_then(|()| fs::create_dir(&kept));
+            created.unwrap_or_else(|error| panic!("{}: {error}", kept.display()));
+            kept
+        });
+        let place = |n| Place { data: kept.as_ref().map(|kept| kept.join(format!("n{n}"))), ..Place::here() };
+        let nodes = ProcessCluster::plan(NODES)
+            .on((1..=NODES + 1).map(place).collect())
+            .set("cluster.partitions", partitions)
+            .set("presence.session_ttl_ms", LONG_SESSION_TTL_MS)
+            .set("log.filter", LOG_FILTER)
+            .start()
+            .await;
+        if let Some(kept) = &kept {
+            for key in ["auth.key", "cluster.key"] {
+                fs::copy(nodes.keys.join(key), kept.join(key)).expect("a copy of the key");
+            }
+        }
+        let probed = Roll::of(&nodes);
+        Self { plan, probe: Probe::start(&probed, partitions), nodes, probed, kept }
+    }
+
+    pub(super) fn deadline(&self) -> Duration {
+        self.plan.scale.deadline()
+    }
+
+    /// Starts `rollcall bench` on the running nodes. Its progress goes to standard error.
+    pub(super) fn spawn_bench(&self, options: &str) -> Child {
+        let urls: Vec<String> = self.nodes.addresses().iter().map(|address| format!("http://{address}")).collect();
+        let options = format!("{options} --connections {}", self.plan.scale.connections);
+        let mut command = bench_command(&self.plan.load, &urls, &options.split(' ').collect::<Vec<_>>());
+        command.arg("--auth-key").arg(self.nodes.keys.join("auth.key")).stderr(Stdio::inherit());
+        command.spawn().expect("the program starts")
+    }
+
+    /// The output of a benchmark that should take at most `seconds`, or `null`.
+    pub(super) async fn bench(&self, options: &str, seconds: u64) -> Value {
+        let deadline = Duration::from_secs(seconds) + self.deadline();
+        timeout(deadline, figures(&mut self.spawn_bench(options))).await.unwrap_or_default()
+    }
+
+    /// Creates users with a session each, and returns the output of the benchmark.
+    pub(super) async fn populate(&self, users: usize, contacts: usize, history: usize) -> Value {
+        let options = format!("--load sessions --keep --users {users} --contacts {contacts} --history {history}");
+        self.bench(&options, (users * (1 + contacts + history)) as u64 / SETUP_RATE_MIN).await
+    }
+
+    /// A client command, such as `status`, directed at a node.
+    pub(super) fn client_command(&self, name: &str, at: usize) -> Command {
+        let mut command = command(name);
+        command.arg("--url").arg(format!("http://{}", self.nodes.node(at).address));
+        command.arg("--auth-key").arg(self.nodes.keys.join("auth.key"));
+        command
+    }
+
+    /// Kills nodes with `kill -9`. The probe goes on with the others, if there are any.
+    pub(super) fn kill(&mut self, victims: &[usize]) {
+        for at in victims {
+            self.save_log(*at);
+            self.nodes.kill9(*at);
+        }
+        if !self.nodes.running().is_empty() {
+            self.probed.set(self.nodes.addresses());
+        }
+    }
+
+    /// The time from `since` until these started nodes are ready. The probe then uses all nodes again.
+    pub(super) async fn until_ready(&self, since: Instant, started: &[usize]) -> Option<Duration> {
+        for at in started {
+            let client = self.nodes.admin(*at);
+            let is_ready = async || client.try_send("GET", "/readyz", &[], None).await.is_ok_and(|r| r.status == 200);
+            time_until(since, self.deadline(), is_ready).await?;
+        }
+        self.probed.set(self.nodes.addresses());
+        Some(since.elapsed())
+    }
+
+    /// The time from `since` until every partition has acknowledged a write.
+    pub(super) async fn until_writable(&self, since: Instant) -> Option<Duration> {
+        time_until(since, self.deadline(), async || self.probe.has_written_since(since)).await
+    }
+
+    /// The time from `since` until no replica moves, leaders are balanced, and every replica is in sync.
+    ///
+    /// Writes never stop, so a replica is in sync if it has applied what was committed at the previous check.
+    pub(super) async fn until_settled(&self, since: Instant, deadline: Duration) -> Option<Duration> {
+        let members: Vec<&str> = (0..self.nodes.len()).map(|at| self.nodes.name(at)).collect();
+        let admin = self.nodes.admin(0);
+        let mut previous: Option<StatusAnswer> = None;
+        let is_settled = async || {
+            let status = StatusAnswer::ask(&admin).await;
+            let settled = status
+                .as_ref()
+                .zip(previous.as_ref())
+                .is_some_and(|(status, previous)| status.formed(&members).is_ok() && has_applied(status, previous));
+            previous = status;
+            settled
+        };
+        time_until(since, deadline, is_settled).await
+    }
+
+    /// The sum of the terms of all partitions, once each has a leader.
+    async fn terms(&self) -> Option<u64> {
+        let (admin, mut terms) = (self.nodes.admin(0), None);
+        let are_known = async || {
+            let status = StatusAnswer::ask(&admin).await;
+            terms = status.and_then(|status| status.partitions().iter().map(|row| row["term"].as_u64()).sum());
+            terms.is_some()
+        };
+        time_until(Instant::now(), self.deadline(), are_known).await;
+        terms
+    }
+
+    /// The planned transfers of partitions that the running processes have logged.
+    fn transfers(&self) -> u64 {
+        let is_transfer = |line: &&str| line.contains(TRANSFER_MESSAGE) && !line.contains("placement");
+        let of = |at| self.nodes.node(at).output().to_string().lines().filter(is_transfer).count() as u64;
+        self.nodes.running().into_iter().map(of).sum()
+    }
+
+    /// Starts a phase in which no node restarts.
+    pub(super) async fn start_phase(&self) -> PhaseStart {
+        let start = PhaseStart { terms: self.terms().await, transfers: self.transfers() };
+        self.probe.take_longest();
+        start
+    }
+
+    /// Reports the probe's longest wait, and the new terms. A planned transfer takes one term, so the others are unplanned.
+    pub(super) async fn end_phase(&self, start: PhaseStart, name: &str, targets: [Target; 2], results: &mut Results) {
+        let [wait, unplanned] = targets;
+        results.add_time(format!("{name}: longest wait for a write"), Some(self.probe.take_longest()), wait);
+        let terms = self.terms().await.zip(start.terms).map(|(after, before)| after.saturating_sub(before));
+        let transfers = self.transfers().saturating_sub(start.transfers);
+        if transfers > 0 {
+            results.add(format!("{name}: new terms from planned transfers"), Some(transfers as f64), "", Target::None);
+        }
+        let others = terms.map(|terms| terms.saturating_sub(transfers) as f64);
+        results.add(format!("{name}: new terms from unplanned elections"), others, "", unplanned);
+    }
+
+    /// The size of a node's data directory in KB.
+    pub(super) fn disk_kb(&self, at: usize) -> f64 {
+        taken_kib(&self.nodes.node(at).data) as f64 * 1.024
+    }
+
+    /// The mean size of the data directories in KB.
+    pub(super) fn mean_disk_kb(&self) -> f64 {
+        (0..self.nodes.len()).map(|at| self.disk_kb(at)).sum::<f64>() / self.nodes.len() as f64
+    }
+
+    /// The resident memory of the largest node in MiB, or `None` if a node has exited.
+    pub(super) fn memory_mib(&self) -> Option<f64> {
+        let of = |at| {
+            Some(self.nodes.node(at)).filter(|node| !node.output().is_closed()).map(|node| resident_kib(node.process()))
+        };
+        let all: Option<Vec<u64>> = self.nodes.running().into_iter().map(of).collect();
+        all?.into_iter().max().map(|kib| kib as f64 / 1_024.0)
+    }
+
+    /// Appends the output of a node's process to its kept log. Prints it if the process exited by itself.
+    fn save_log(&self, at: usize) {
+        let (name, output) = (self.nodes.name(at), self.nodes.node(at).output());
+        if output.is_closed() {
+            eprintln!("{name} EXITED unexpectedly:\n{output}");
+        }
+        let Some(kept) = &self.kept else { return };
+        let file = OpenOptions::new().create(true).append(true).open(kept.join(format!("{name}.log")));
+        if let Err(error) = file.and_then(|mut file| writeln!(file, "{output}")) {
+            eprintln!("failed to save the log of {name}: {error}");
+        }
+    }
+}
+
+impl Drop for ScaleCluster<'_> {
+    fn drop(&mut self) {
+        self.nodes.running().into_iter().for_each(|at| self.save_log(at));
+    }
+}
+
+/// A command of the measured binary. Only its errors are shown.
+pub(super) fn command(name: &str) -> Command {
+    let mut command = Command::new(program());
+    command.arg(name).env_remove("ROLLCALL_TOKEN").stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
+    command
+}
+
+/// Whether every replica has applied what was committed in the `earlier` status.
+fn has_applied(status: &StatusAnswer, earlier: &StatusAnswer) -> bool {
+    status.partitions().iter().zip(earlier.partitions()).all(|(row, earlier)| {
+        let (committed, applied) = (earlier["committed"].as_u64(), row["applied"].as_object());
+        committed.is_some() && applied.is_some_and(|applied| applied.values().all(|index| index.as_u64() >= committed))
+    })
+}

@@ -1,0 +1,117 @@
+//! Writes to every partition a few times a second, and measures how long a client waits for a write.
+//!
+//! A wait runs from the first attempt to the acknowledgment. After an error the client retries at the next node.
+
+use rollcall_client::{HttpConnection, Server};
+use rollcall_presence::{UserId, partition_of};
+use rollcall_tests::Roll;
+use std::{
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+/// The pause between two writes to a partition. An outage is underestimated by at most this much.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The delay before a retry.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// After this long without a response, the next node is tried. Longer than every target for a single write.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The writes to one partition.
+#[derive(Default)]
+struct Waits {
+    /// When the unacknowledged write began.
+    pending: Option<Instant>,
+    longest: Duration,
+    /// When the latest successful attempt was sent.
+    last_success: Option<Instant>,
+}
+
+/// One writing user for each partition. They stop when this is dropped.
+pub(super) struct Probe {
+    partitions: Vec<Arc<Mutex<Waits>>>,
+    _tasks: JoinSet<()>,
+}
+
+fn lock(waits: &Mutex<Waits>) -> MutexGuard<'_, Waits> {
+    waits.lock().expect("no panic")
+}
+
+impl Probe {
+    pub(super) fn start(nodes: &Roll, partitions: u16) -> Self {
+        let mut tasks = JoinSet::new();
+        let start = |partition: u16| {
+            let is_there = |user: &String| partition_of(&UserId::new(user).expect("an id"), partitions).0 == partition;
+            let user = (0..u32::MAX).map(|n| format!("probe-{n}")).find(is_there).expect("a user of the partition");
+            let waits = Arc::new(Mutex::default());
+            let (node, offset) = (usize::from(partition), PAUSE * u32::from(partition) / u32::from(partitions));
+            tasks.spawn(Writer { nodes: nodes.clone(), node, connection: None, user }.run(offset, waits.clone()));
+            waits
+        };
+        let partitions = (0..partitions).map(start).collect();
+        Self { partitions, _tasks: tasks }
+    }
+
+    /// The longest wait since the previous call, including waits that have not ended.
+    pub(super) fn take_longest(&self) -> Duration {
+        let take = |waits: &Arc<Mutex<Waits>>| {
+            let mut waits = lock(waits);
+            std::mem::take(&mut waits.longest).max(waits.pending.map_or(Duration::ZERO, |since| since.elapsed()))
+        };
+        self.partitions.iter().map(take).max().unwrap_or_default()
+    }
+
+    /// Whether every partition has acknowledged a write that was sent after `moment`.
+    pub(super) fn has_written_since(&self, moment: Instant) -> bool {
+        self.partitions.iter().all(|waits| lock(waits).last_success > Some(moment))
+    }
+}
+
+struct Writer {
+    nodes: Roll,
+    node: usize,
+    /// The open connection, and the address that it leads to.
+    connection: Option<(String, HttpConnection)>,
+    user: String,
+}
+
+impl Writer {
+    async fn run(mut self, offset: Duration, waits: Arc<Mutex<Waits>>) {
+        sleep(offset).await;
+        for number in 0..u64::MAX {
+            let started = Instant::now();
+            lock(&waits).pending = Some(started);
+            let mut sent = started;
+            while timeout(ATTEMPT_TIMEOUT, self.attempt(number)).await != Ok(Some(())) {
+                self.node += 1;
+                sleep(RETRY_DELAY).await;
+                sent = Instant::now();
+            }
+            {
+                let mut waits = lock(&waits);
+                *waits =
+                    Waits { pending: None, longest: waits.longest.max(started.elapsed()), last_success: Some(sent) };
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    async fn attempt(&mut self, number: u64) -> Option<()> {
+        let address = self.nodes.address(self.node);
+        let mut connection = match self.connection.take() {
+            Some((connected_to, connection)) if connected_to == address => connection,
+            _ => {
+                let server = Server::at(&format!("http://{address}")).expect("an address");
+                HttpConnection::open(&server, &self.nodes.token(&self.user, "user")).await.ok()?
+            }
+        };
+        let body = format!(r#"{{"status":"away","text":"{number}"}}"#).into_bytes();
+        connection.send("PUT", "/v1/users/me/status", body).await.ok().filter(|status| *status == 200)?;
+        self.connection = Some((address, connection));
+        Some(())
+    }
+}
