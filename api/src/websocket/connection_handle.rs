@@ -1,6 +1,7 @@
 //! Parks an idle connection, so that a [socket writer](super::socket_writer) can write to its socket.
 
 use super::{
+    backpressure::Backpressure,
     handler::{ConnectionHandler, HandlerEvent},
     socket_writer::{Flush, WriteQueue},
 };
@@ -43,6 +44,11 @@ impl ConnectionHandle {
     /// Creates the shared state of a new connection, which is served by the writer of `queue`.
     pub(super) fn new(queue: Arc<WriteQueue>) -> Arc<Self> {
         Arc::new(Self { queue, is_queued: AtomicBool::new(false), slot: Mutex::default() })
+    }
+
+    /// Whether the connection's writer is behind.
+    pub(super) fn backpressure(&self) -> Arc<Backpressure> {
+        self.queue.backpressure.clone()
     }
 
     /// Parks a connection until its next event. `None` if the writer panicked while serving it.

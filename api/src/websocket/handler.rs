@@ -12,6 +12,7 @@ mod fast_path;
 mod rooms;
 
 use super::{
+    backpressure::Backpressure,
     close_cause::{CloseCause, OrElse, from_read_error, from_write_error, no_session},
     connection_handle::ConnectionHandle,
     inbound::{self, ClientRequest, RejectedFrame},
@@ -79,6 +80,7 @@ pub(crate) struct ConnectionHandler {
     connection: Option<Box<dyn Connection>>,
     /// Schedules a socket writer, which sends the connection's pending deliveries.
     writer_waker: Waker,
+    backpressure: Arc<Backpressure>,
     unsent: Option<Unsent>,
     identity: Arc<Identity>,
     has_session: bool,
@@ -119,6 +121,7 @@ impl ConnectionHandler {
             socket,
             connection: Some(connection),
             writer_waker: handle.clone().into(),
+            backpressure: handle.backpressure(),
             unsent: None,
             has_session: request.session.is_some(),
             watches_contacts: request.watch_contacts,
@@ -167,7 +170,7 @@ impl ConnectionHandler {
                 HandlerEvent::Due => self.handle_timer().await,
                 HandlerEvent::Unsent(frame) => {
                     let sent = self.send_rest(frame).await;
-                    self.timers.sent();
+                    self.timers.sent_under(&self.backpressure);
                     sent
                 }
                 HandlerEvent::Delivery(delivery) => self.deliver(delivery).await,
@@ -295,7 +298,7 @@ impl ConnectionHandler {
             Delivery::RoomRemoved(room) => self.send(room_frames::removed(&room)).await?,
             Delivery::Goodbye { reason, after_ms } => return Err(CloseCause::Goodbye(reason, after_ms)),
         }
-        self.timers.sent();
+        self.timers.sent_under(&self.backpressure);
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 //! The upgrade completes once the session is durable. A browser is upgraded even if it is rejected, because pages
 //! cannot read a rejected handshake. It then receives the reason in a frame.
 
+mod backpressure;
 mod close_cause;
 mod connection_handle;
 mod handler;

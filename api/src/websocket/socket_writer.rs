@@ -4,8 +4,10 @@
 //! the write itself. So an idle connection is [parked](super::connection), and a socket writer writes to its socket. The connection's own
 //! task is woken only for what the writer cannot send without blocking.
 //!
-//! While a writer is behind, more changes accumulate on each connection and go out in one frame.
+//! While a writer is behind, more changes accumulate on each connection and go out in one frame. Its connections then also
+//! [pause](super::backpressure) after each frame.
 
+use super::backpressure::Backpressure;
 use parking_lot::Mutex;
 use std::{
     cmp::Ordering,
@@ -68,17 +70,26 @@ impl Drop for SocketWriter {
 /// The connections that wait for one writer. Each is queued at most once.
 #[derive(Debug, Default)]
 pub(super) struct WriteQueue {
-    connections: Mutex<Vec<Arc<dyn Flush>>>,
+    waiting: Mutex<Waiting>,
     notify: Notify,
+    pub(super) backpressure: Arc<Backpressure>,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    connections: Vec<Arc<dyn Flush>>,
+    /// When the first of them was queued.
+    since: Option<Instant>,
 }
 
 impl WriteQueue {
     /// Queues `connection` for the writer.
     pub(super) fn push(&self, connection: Arc<dyn Flush>) {
         let is_first = {
-            let mut connections = self.connections.lock();
-            connections.push(connection);
-            connections.len() == 1
+            let mut waiting = self.waiting.lock();
+            waiting.since.get_or_insert_with(Instant::now);
+            waiting.connections.push(connection);
+            waiting.connections.len() == 1
         };
         if is_first {
             self.notify.notify_one();
@@ -89,14 +100,20 @@ impl WriteQueue {
     async fn run(self: Arc<Self>) {
         let mut connections = Vec::new();
         let mut delayed = BinaryHeap::<DelayedConnection>::new();
-        let mut served = 0;
+        let (mut served, mut delayed_at) = (0, None);
         loop {
             match delayed.peek() {
                 Some(first) => drop(timeout_at(first.until, self.notify.notified()).await),
                 None => self.notify.notified().await,
             }
-            std::mem::swap(&mut connections, &mut self.connections.lock());
+            let queued_at = {
+                let mut waiting = self.waiting.lock();
+                std::mem::swap(&mut connections, &mut waiting.connections);
+                waiting.since.take()
+            };
             let now = Instant::now();
+            let since = delayed.peek().map_or(now, |first| first.until).min(queued_at.unwrap_or(now));
+            self.backpressure.record(since, &mut delayed_at);
             while delayed.peek().is_some_and(|first| first.until <= now) {
                 connections.extend(delayed.pop().map(|due| due.connection));
             }
@@ -104,6 +121,7 @@ impl WriteQueue {
                 served += 1;
                 if served % YIELD_EVERY == 0 {
                     yield_now().await;
+                    self.backpressure.record(since, &mut delayed_at);
                 }
                 if let Some(until) = connection.flush() {
                     delayed.push(DelayedConnection { until, connection });
@@ -139,3 +157,39 @@ impl PartialEq for DelayedConnection {
 }
 
 impl Eq for DelayedConnection {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rollcall_config::Presence;
+    use std::time::Duration;
+    use tokio::time::{advance, sleep};
+
+    #[derive(Debug)]
+    struct Idle;
+
+    impl Flush for Idle {
+        fn flush(&self) -> Option<Instant> {
+            None
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connections_pause_only_while_their_writer_is_behind() {
+        let (queue, interval) = (Arc::<WriteQueue>::default(), Duration::from_millis(Presence::default().flush_ms));
+        // The writer runs only when the test polls it.
+        let mut writer = std::pin::pin!(queue.clone().run());
+        let mut pauses_after = async |delay| {
+            queue.push(Arc::new(Idle));
+            advance(delay).await;
+            assert!(futures::poll!(&mut writer).is_pending());
+            queue.backpressure.should_pause(interval)
+        };
+        assert!(!pauses_after(Duration::from_millis(1)).await);
+        assert!(queue.backpressure.should_pause(interval * 2), "a longer interval always applies");
+        assert!(pauses_after(interval).await);
+        assert!(pauses_after(Duration::ZERO).await, "one short delay does not end it");
+        sleep(Duration::from_secs(1)).await;
+        assert!(!pauses_after(Duration::ZERO).await);
+    }
+}

@@ -3,6 +3,7 @@
 //!
 //! One timer serves all of these except the key check. It is moved only if something is due earlier.
 
+use super::backpressure::Backpressure;
 use crate::{
     auth::{key_changes::KeyChangeListener, keys::Keys},
     clock::TokenClock,
@@ -89,6 +90,13 @@ impl ConnectionTimers {
     /// Records that changes were sent. The next ones wait for a short time, so that a busy connection causes fewer writes.
     pub(crate) fn sent(&mut self) {
         self.next_flush_at = Instant::now() + self.flush_every;
+    }
+
+    /// The same for a connection with a socket writer, which waits only if `backpressure` calls for it.
+    pub(super) fn sent_under(&mut self, backpressure: &Backpressure) {
+        if backpressure.should_pause(self.flush_every) {
+            self.sent();
+        }
     }
 
     /// The end of the current flush interval.

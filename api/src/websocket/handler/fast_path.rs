@@ -35,7 +35,7 @@ impl ConnectionHandler {
             self.unsent = Some(Unsent::Frame(frame));
             return false;
         }
-        self.timers.sent();
+        self.timers.sent_under(&self.backpressure);
         if connection.poll_pending(&mut writer_cx).is_ready() {
             self.writer_waker.wake_by_ref();
         }
