@@ -249,6 +249,6 @@ async fn send_last_seen(node: Arc<Node>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        node.homes.replicate_last_seen();
+        node.homes.replicate_last_seen().await;
     }
 }

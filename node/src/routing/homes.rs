@@ -420,10 +420,12 @@ impl Homes {
         }
     }
 
-    /// Sends new last-seen times to the replicas of the partitions that this node leads.
-    pub fn replicate_last_seen(&self) {
+    /// Sends new last-seen times to the replicas of the partitions that this node leads. Yields after each partition, which may have
+    /// tens of thousands of them to encode.
+    pub async fn replicate_last_seen(&self) {
         for home in self.partitions.iter().filter(|home| home.leader_term().is_some()) {
             home.guard("replicating last-seen times", || self.replicate_last_seen_of(home));
+            tokio::task::yield_now().await;
         }
     }
 

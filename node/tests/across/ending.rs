@@ -258,7 +258,7 @@ async fn replicas_know_when_sessions_were_last_heard() {
         stage.nodes[2].service.heartbeat(&alice, &session, None, None, None).await.unwrap();
     }
     let last = heard().await;
-    stage.nodes[0].assembled.node.homes.replicate_last_seen();
+    stage.nodes[0].assembled.node.homes.replicate_last_seen().await;
     let partition = partition_of(&alice, PARTITIONS);
     // Messages arrive in order, so once this request has a response, the times have arrived, too.
     stage.nodes[0]
