@@ -177,12 +177,24 @@ pub const ROOM_GONE_KEPT: usize = 2_000;
 /// The size of the rooms in one message between nodes, bytes: a quarter of a peer frame. One room may be as large as a whole one.
 pub const ROOMS_PER_MESSAGE_BYTES: usize = 1_024 * 1_024;
 /// Presence changes that a home keeps for the change feed: half a minute at 2,000 writes/s over 32
-/// partitions. A client that is further behind is served from the store.
+/// partitions. A client that is further behind is served from the index of changed users.
 pub const CHANGES_KEPT: usize = 2_000;
+/// Users in a partition's index of changed users: about 100 bytes each with 25-byte ids, so 25 MB at most. This is more than a partition
+/// has with eight million users in 32 partitions. A full index starts over, which costs a reader that is behind one scan of the store.
+pub const CHANGED_USERS_MAX: usize = 250_000;
+/// How long that index is kept after the last request of a reader, ms: twice the longest backoff of a webhook.
+pub const CHANGED_USERS_IDLE_MS: u64 = 7_200_000;
+/// Entries of that index that are compared for one page: well under a millisecond, during which no change can be published.
+pub const CHANGED_USERS_STEP: usize = 32_768;
 /// How long a home waits for a change before it responds that there is none, ms: less than one attempt of a request may take.
 pub const CHANGES_WAIT_MS: u64 = 1_000;
 /// Users that a home looks at for one page of changed users: a tenth of a second of reading.
 pub const CHANGES_SCAN_USERS: usize = 4_096;
+/// How long a home scans for one such page, ms. A busy home must respond within [`HOME_ATTEMPT_MS`] too, or the reader would request the
+/// same page forever.
+pub const CHANGES_SCAN_MS: u64 = 250;
+/// Users read in one step of a page: a millisecond or two if none is cached, during which no entry can be applied.
+pub const CHANGES_STEP_USERS: usize = 64;
 /// Pages of the change feed that are buffered for a client. Until it reads them, the homes are not polled, so its changes are
 /// conflated there.
 pub const CHANGES_AHEAD: usize = 4;

@@ -15,7 +15,10 @@ use rollcall_presence::{
     Command, CommandReply, Intent, Ledger, NodeName, Outcome, PartitionId, SessionId, UnixMs, UserId, Visibility,
     command::HISTORY_AGE_NEVER,
 };
-use std::sync::{Arc, Mutex, atomic::Ordering};
+use std::sync::{
+    Arc, Mutex,
+    atomic::{AtomicUsize, Ordering},
+};
 use tokio::sync::{oneshot, watch};
 
 const DAY_MS: u64 = 86_400_000;
@@ -96,9 +99,10 @@ async fn a_machine_that_starts_in_1970_still_knows_until_when_its_users_were_onl
     single_home.stop().await;
 }
 
-/// A partition's group that runs a function right after it was read for the first time.
+/// A partition's group that runs a function right after a new home has read its first users. The read before that is of the revision.
 struct Read {
     inner: Arc<Partition>,
+    reads: AtomicUsize,
     then: Mutex<Option<Box<dyn FnOnce() + Send>>>,
 }
 
@@ -123,7 +127,9 @@ impl RaftGroup for Read {
 
     fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHosted> {
         self.inner.read(|view| read(view))?;
-        if let Some(then) = self.then.lock().unwrap().take() {
+        if self.reads.fetch_add(1, Ordering::Relaxed) > 0
+            && let Some(then) = self.then.lock().unwrap().take()
+        {
             then();
         }
         Ok(())
@@ -146,7 +152,7 @@ impl RaftGroup for Read {
 async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
     let mut single_home = online().await;
     let inner = single_home.cluster.partition(PartitionId(0)).clone();
-    let group = Arc::new(Read { inner, then: Mutex::default() });
+    let group = Arc::new(Read { inner, reads: AtomicUsize::new(0), then: Mutex::default() });
     let (reported, ended) = oneshot::channel();
     let prepare = |home: &Arc<HomePartition>| {
         let (fanout, intent) = (Fanout::default(), Intent::DeleteUser);
@@ -163,5 +169,29 @@ async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
     tokio::time::timeout(DEADLINE, ended).await.unwrap().unwrap();
     single_home.settle().await;
     assert!(single_home.home.last_seen(true).is_empty());
+    single_home.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sweeps_that_are_requested_during_a_takeover_read_the_users_once() {
+    let mut single_home = online().await;
+    let inner = single_home.cluster.partition(PartitionId(0)).clone();
+    let group = Arc::new(Read { inner, reads: AtomicUsize::new(0), then: Mutex::default() });
+    let (reported, requested) = oneshot::channel();
+    let prepare = |home: &Arc<HomePartition>| {
+        let home = home.clone();
+        *group.then.lock().unwrap() = Some(Box::new(move || {
+            (0..10).for_each(|_| home.sweep());
+            reported.send(()).unwrap();
+        }));
+    };
+    single_home.take_over(group.clone(), prepare).await;
+    tokio::time::timeout(DEADLINE, requested).await.unwrap().unwrap();
+    single_home.drain().await;
+    assert_eq!(
+        group.reads.load(Ordering::Relaxed),
+        5,
+        "the revision, and two steps each for the takeover and one sweep"
+    );
     single_home.stop().await;
 }

@@ -17,6 +17,7 @@ use rollcall_presence::{
     ConnectionRef, ListKind, NodeInstance, Session, SessionKind, UserRecord, Viewer, limits::CONTACTS_MAX,
 };
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 impl HomePartition {
     fn not_home(&self) -> PeerReply {
@@ -68,9 +69,12 @@ impl HomePartition {
         PeerReply::Done
     }
 
-    /// Looks for sessions that no node will end. Needed after a node was declared dead, and after a node's announcement.
+    /// Looks for sessions that no node will end. Needed after a node was declared dead, and after a node's announcement. A sweep reads
+    /// every user with a session, so calls are merged until it starts.
     pub fn sweep(&self) {
-        if let Some(actor) = self.supervisor() {
+        if !self.is_sweep_queued.swap(true, Ordering::SeqCst)
+            && let Some(actor) = self.supervisor()
+        {
             let _ = actor.send_message(PartitionMsg::Sweep); // if the actor has failed, its successor looks at all sessions
         }
     }

@@ -1,94 +1,23 @@
-//! Lists the users of a partition that have changed: recent changes from memory, older ones from the store.
+//! Lists the users of a partition that have changed: [from memory](super::recent_changes) if possible, otherwise by a scan
+//! of the store.
 //!
 //! A presence's version is the revision of the partition that made it, so "who has changed since" needs no list of its own.
 
 use super::partition::HomePartition;
 use crate::{
-    limits::{BY_STATUS_STEP_USERS, CHANGES_KEPT, CHANGES_SCAN_USERS, CHANGES_WAIT_MS, SUBJECTS_PER_REQUEST},
+    limits::{CHANGES_SCAN_MS, CHANGES_SCAN_USERS, CHANGES_STEP_USERS, CHANGES_WAIT_MS, SUBJECTS_PER_REQUEST},
     messages::{
         change_feed::{ChangesReply, ChangesRequest},
         request::{HomeError, HomeReply},
     },
 };
-use parking_lot::Mutex;
 use rollcall_cluster::{ReadError, View};
 use rollcall_presence::{CommandReply, Outcome, PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
 use std::{
-    collections::{HashSet, VecDeque},
-    sync::Arc,
+    collections::HashSet,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use tokio::sync::watch;
-
-/// The latest changes of public presences in a partition.
-#[derive(Debug)]
-pub(super) struct RecentChanges {
-    /// Each change, with the revision that it led to.
-    changes: Mutex<KeptChanges>,
-    latest: watch::Sender<u64>,
-}
-
-#[derive(Debug, Default)]
-struct KeptChanges {
-    users: VecDeque<(u64, UserId)>,
-    /// All changes after this revision are here; `None` while this node is not the home.
-    complete_after: Option<u64>,
-}
-
-impl KeptChanges {
-    fn push(&mut self, revision: u64, user: &UserId) {
-        if self.complete_after.is_none_or(|after| revision <= after) {
-            return;
-        }
-        self.users.push_back((revision, user.clone()));
-        if self.users.len() > CHANGES_KEPT
-            && let Some((oldest, _)) = self.users.pop_front()
-        {
-            self.complete_after = Some(oldest);
-        }
-    }
-}
-
-impl Default for RecentChanges {
-    fn default() -> Self {
-        Self { changes: Mutex::default(), latest: watch::Sender::new(0) }
-    }
-}
-
-impl RecentChanges {
-    /// This node is the home from this revision on.
-    fn begin(&self, revision: u64) {
-        *self.changes.lock() = KeptChanges { complete_after: Some(revision), ..KeptChanges::default() };
-    }
-
-    /// Another node is the home.
-    pub(super) fn end(&self) {
-        *self.changes.lock() = KeptChanges::default();
-    }
-
-    /// Records these changes, each with the revision that it led to, and wakes the waiting requests.
-    fn extend<'a>(&self, changed: impl Iterator<Item = (u64, &'a UserId)>) {
-        let mut latest = None;
-        {
-            let mut kept = self.changes.lock();
-            for (revision, user) in changed {
-                kept.push(revision, user);
-                latest = Some(revision);
-            }
-        }
-        if let Some(latest) = latest {
-            self.latest.send_replace(latest);
-        }
-    }
-
-    /// Up to `limit` changes after `revision`; `None` if not all of them are known.
-    fn after(&self, revision: u64, limit: usize) -> Option<Vec<(u64, UserId)>> {
-        let kept = self.changes.lock();
-        kept.complete_after.filter(|after| revision >= *after)?;
-        let first = kept.users.partition_point(|(of, _)| *of <= revision);
-        Some(kept.users.range(first..).take(limit).cloned().collect())
-    }
-}
 
 /// The presence of a user as it is now. One without a record was deleted with the change that led to `revision`.
 fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<PublicPresence, ReadError> {
@@ -112,6 +41,18 @@ impl HomePartition {
         }
         let changed = outcomes.iter().filter(|outcome| outcome.presence.is_some());
         self.changes.extend(changed.map(|outcome| (outcome.revision, &outcome.user)));
+        // Only the last outcome of a user counts: the user may have come back in the same entry.
+        for (at, deletion) in outcomes.iter().enumerate().filter(|(_, outcome)| outcome.deleted) {
+            if !outcomes[at + 1..].iter().any(|later| later.user == deletion.user && later.presence.is_some()) {
+                self.changes.forget(&deletion.user);
+            }
+        }
+    }
+
+    /// Notes a request of a reader. A new home rejects it until it records changes: a scan that began earlier would have to be repeated.
+    fn note_reader(&self) -> Result<(), HomeError> {
+        let is_recording = self.leader_term().is_some() && self.changes.note_reader(self.clock.monotonic_ms());
+        if is_recording { Ok(()) } else { Err(HomeError::NoHome) }
     }
 
     /// Serves a change feed request.
@@ -171,10 +112,11 @@ impl HomePartition {
 
     /// The changes after `revision`, oldest first. Waits a while for one if there is none.
     async fn changes_after(&self, revision: u64) -> Result<ChangesReply, HomeError> {
+        self.note_reader()?;
         if !self.is_known_since(revision)? {
             return Ok(ChangesReply::Unknown);
         }
-        let mut latest = self.changes.latest.subscribe();
+        let mut latest = self.changes.latest();
         let wait = latest.wait_for(|latest| *latest > revision);
         let _ = tokio::time::timeout(Duration::from_millis(CHANGES_WAIT_MS), wait).await.map(drop);
         // A restore may have happened during the wait.
@@ -199,59 +141,76 @@ impl HomePartition {
     async fn changed_since(
         &self,
         revision: u64,
-        mut after: Option<UserId>,
+        after: Option<UserId>,
         is_shown: bool,
     ) -> Result<ChangesReply, HomeError> {
-        let (mut presences, up_to) = (Vec::new(), self.revision()?);
+        self.note_reader()?;
+        // `up_to` is determined before anything is read from the store, so that what is read includes it.
+        let page = if is_shown { None } else { self.changes.since(revision, after.as_ref()) };
+        let up_to = page.as_ref().map_or_else(|| self.revision(), |page| Ok(page.up_to))?;
         // A client that requests all shown users starts over, so it needs no deletions.
         if !is_shown && !self.is_known_since(revision)? {
             return Ok(ChangesReply::Unknown);
         }
+        let mut presences = Vec::new();
         if after.is_none() && !is_shown {
             presences = self.group.read(|view| {
                 let gone = view.deleted_users(revision, usize::MAX)?;
                 gone.iter().map(|(revision, user)| presence_at(view, user, *revision)).collect::<Result<Vec<_>, _>>()
             })??;
         }
-        for _ in 0..CHANGES_SCAN_USERS / BY_STATUS_STEP_USERS {
-            let found =
-                self.group.read(|view| view.changed_users(revision, after.as_ref(), BY_STATUS_STEP_USERS))??;
+        let next = match page {
+            Some(page) => {
+                self.read_presences(&page.users, &mut presences).await?;
+                page.next
+            }
+            None => self.scan(revision, after, is_shown, &mut presences).await?,
+        };
+        Ok(ChangesReply::Changed { presences, up_to, next })
+    }
+
+    /// Appends the presences of `users`. One that was deleted in the meantime is skipped: the deletion is a later change.
+    async fn read_presences(&self, users: &[UserId], presences: &mut Vec<PublicPresence>) -> Result<(), HomeError> {
+        for step in users.chunks(CHANGES_STEP_USERS) {
+            self.group.read(|view| {
+                for user in step {
+                    presences.extend(view.record(user)?.map(|record| PublicPresence::of(user, &record)));
+                }
+                Ok::<_, ReadError>(())
+            })??;
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
+    /// Scans the store for one page of changed users, and appends their presences. Returns the user after which the next page begins.
+    async fn scan(
+        &self,
+        revision: u64,
+        mut after: Option<UserId>,
+        is_shown: bool,
+        presences: &mut Vec<PublicPresence>,
+    ) -> Result<Option<UserId>, HomeError> {
+        self.full_scans.fetch_add(u64::from(after.is_none()), Ordering::Relaxed);
+        let until = self.clock.monotonic_ms() + CHANGES_SCAN_MS;
+        for _ in 0..CHANGES_SCAN_USERS / CHANGES_STEP_USERS {
+            let found = self.group.read(|view| view.changed_users(revision, after.as_ref(), CHANGES_STEP_USERS))??;
             presences.extend(found.presences.into_iter().filter(|one| !is_shown || one.status != Status::Offline));
             if found.is_end {
-                return Ok(ChangesReply::Changed { presences, up_to, next: None });
+                return Ok(None);
             }
             after = found.last;
-            if presences.len() >= SUBJECTS_PER_REQUEST {
+            if presences.len() >= SUBJECTS_PER_REQUEST || self.clock.monotonic_ms() >= until {
                 break;
             }
             tokio::task::yield_now().await;
         }
-        Ok(ChangesReply::Changed { presences, up_to, next: after })
-    }
-}
-
-#[cfg(test)]
-#[allow(clippy::unwrap_used, reason = "tests may panic")]
-mod tests {
-    use super::*;
-
-    fn user(number: u64) -> UserId {
-        UserId::new(&format!("user-{number}")).unwrap()
+        Ok(after)
     }
 
-    #[test]
-    fn every_change_of_a_batch_is_remembered_until_there_are_too_many() {
-        let (recent, users) = (RecentChanges::default(), (0..=CHANGES_KEPT as u64 + 10).map(user).collect::<Vec<_>>());
-        let change = |revision: u64| (revision, &users[usize::try_from(revision).unwrap()]);
-        recent.extend([change(7)].into_iter());
-        assert_eq!(recent.after(7, 10), None, "another node is the home");
-        recent.begin(7);
-        recent.extend((6..=10).map(change));
-        let revisions = |after| recent.after(after, 10).map(|all| all.iter().map(|one| one.0).collect::<Vec<_>>());
-        assert_eq!((revisions(7), revisions(9), revisions(10)), (Some(vec![8, 9, 10]), Some(vec![10]), Some(vec![])));
-        assert_eq!(revisions(6), None, "it may have missed some before it was the home");
-        assert_eq!(*recent.latest.borrow(), 10);
-        recent.extend((11..=CHANGES_KEPT as u64 + 8).map(change));
-        assert_eq!((revisions(7), revisions(8).map(|all| all.len())), (None, Some(10)), "the oldest are forgotten");
+    /// How many scans of all users of the partition the change feed and webhooks have started on this node.
+    #[must_use]
+    pub fn full_scans(&self) -> u64 {
+        self.full_scans.load(Ordering::Relaxed)
     }
 }

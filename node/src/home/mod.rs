@@ -3,6 +3,7 @@
 
 pub mod actors;
 mod announcements;
+mod background;
 pub mod backup_sections;
 mod change_feed;
 pub(crate) mod commit_latency;
@@ -20,6 +21,7 @@ mod liveness;
 mod manual_status;
 pub mod partition;
 pub mod reads;
+mod recent_changes;
 mod rooms;
 mod users_by_status;
 pub mod watch_table;

@@ -7,13 +7,14 @@ use super::{
         failures::Failures,
         messages::{PartitionMsg, UserMsg, UserTimer},
     },
-    change_feed::RecentChanges,
+    background::drop_in_background,
     connections::UserConnections,
     current_leader_term::CurrentLeaderTerm,
     effective_settings::EffectiveSettings,
     grace::LostSessions,
     group::RaftGroup,
     last_seen::LastSeenTable,
+    recent_changes::RecentChanges,
     rooms::PartitionRooms,
     watch_table::WatchTable,
     webhook_progress::WebhookTable,
@@ -35,7 +36,7 @@ use std::{
     collections::HashMap,
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU32, AtomicU64},
+        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -98,6 +99,8 @@ pub struct HomePartition {
     pub(super) current_leader_term: Mutex<CurrentLeaderTerm>,
     pub(super) last_seen: Mutex<LastSeenTable>,
     pub(super) changes: RecentChanges,
+    /// Scans of all users that were started for the change feed.
+    pub(super) full_scans: AtomicU64,
     pub(super) webhooks: WebhookTable,
     /// The rooms whose home this is.
     pub(super) rooms: Mutex<PartitionRooms>,
@@ -114,6 +117,8 @@ pub struct HomePartition {
     pub(super) idle_checked_at: AtomicU64,
     /// The partition's actor; `None` while it is restarted or suspended.
     pub(super) supervisor: Mutex<Option<ActorRef<PartitionMsg>>>,
+    /// Whether a sweep is in that actor's mailbox.
+    pub(super) is_sweep_queued: AtomicBool,
     pub(super) failures: Failures,
 }
 
@@ -142,6 +147,7 @@ impl HomePartition {
             current_leader_term: Mutex::default(),
             last_seen: Mutex::default(),
             changes: RecentChanges::default(),
+            full_scans: AtomicU64::new(0),
             webhooks: WebhookTable::default(),
             rooms: Mutex::default(),
             lost_sessions: Mutex::default(),
@@ -152,6 +158,7 @@ impl HomePartition {
             users: Mutex::default(),
             idle_checked_at: AtomicU64::new(0),
             supervisor: Mutex::default(),
+            is_sweep_queued: AtomicBool::new(false),
             failures: Failures::default(),
         })
     }
@@ -191,6 +198,7 @@ impl HomePartition {
     /// Sets the actor that supervises the users' actors.
     pub(super) fn set_supervisor(&self, supervisor: ActorRef<PartitionMsg>) {
         *self.supervisor.lock() = Some(supervisor);
+        self.is_sweep_queued.store(false, Ordering::SeqCst); // the previous actor's mailbox is gone
     }
 
     pub(super) fn supervisor(&self) -> Option<ActorRef<PartitionMsg>> {
@@ -311,7 +319,11 @@ impl HomePartition {
         for entry in entries.into_values() {
             entry.actor.stop(Some("the home moved".into()));
         }
-        *self.deadlines.lock() = Deadlines::new(self.clock.monotonic_ms(), TICK_MS);
+        let deadlines =
+            std::mem::replace(&mut *self.deadlines.lock(), Deadlines::new(self.clock.monotonic_ms(), TICK_MS));
+        if !deadlines.is_empty() {
+            drop_in_background(deadlines);
+        }
         *self.expiries.lock() = wall_clock_deadlines();
         self.watch_table.clear();
         self.connections.clear();

@@ -63,7 +63,7 @@ pub enum ChangesReply {
         /// The last user of this page. The next page begins after it.
         next: Option<UserId>,
     },
-    /// The changes after that revision are not in memory anymore: use `Since`.
+    /// The changes after that revision are too many to list in order, or precede this home: use `Since`.
     Evicted,
     /// The changes since that revision are unknown: users were lost or restored.
     Unknown,

@@ -152,6 +152,11 @@ impl SingleHome {
         self.actor.stop_and_wait(None, Some(DEADLINE)).await.unwrap();
     }
 
+    /// Stops the partition's actor once its mailbox is empty.
+    pub async fn drain(&self) {
+        self.actor.drain_and_wait(Some(DEADLINE)).await.unwrap();
+    }
+
     /// Moves the clock forward.
     pub fn advance(&self, ms: u64) {
         self.hands.passed_ms.fetch_add(ms, Ordering::Relaxed);

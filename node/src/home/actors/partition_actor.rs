@@ -12,8 +12,8 @@ use rollcall_cluster::{ReadError, Role};
 use rollcall_presence::{EndCause, Session, SessionKind, UserId, UserRecord};
 use std::sync::{Arc, atomic::Ordering};
 
-/// Users read in one step when a home takes over: a few milliseconds of reading.
-const RECOVERY_BATCH_USERS: usize = 256;
+/// Users read in one step when a home takes over or sweeps: a millisecond or two if none is cached, during which no entry can be applied.
+const RECOVERY_BATCH_USERS: usize = 64;
 
 /// The actor of a partition.
 pub struct PartitionActor;
@@ -52,9 +52,10 @@ impl Actor for PartitionActor {
             PartitionMsg::Role(Role::Leader { term }) => {
                 tracing::debug!(partition = %partition.id(), term, "became the partition leader");
                 if partition.begin_term(term) {
-                    partition.clone().visit(HomePartition::recover_user).await;
-                    partition.finish_recovery();
                     partition.begin_changes();
+                    if partition.visit(term, HomePartition::recover_user).await {
+                        partition.finish_recovery();
+                    }
                 }
             }
             PartitionMsg::Role(Role::Follower { leader }) => {
@@ -62,10 +63,12 @@ impl Actor for PartitionActor {
                 partition.retire();
             }
             PartitionMsg::Due(due) => partition.dispatch_timers(due),
-            PartitionMsg::Sweep if partition.leader_term().is_some() => {
-                partition.visit(HomePartition::sweep_user).await
+            PartitionMsg::Sweep => {
+                partition.is_sweep_queued.store(false, Ordering::SeqCst);
+                if let Some(leader_term) = partition.leader_term() {
+                    partition.visit(leader_term.term, HomePartition::sweep_user).await;
+                }
             }
-            PartitionMsg::Sweep => {}
             PartitionMsg::Fail(reason) => return Err(reason.into()),
         }
         Ok(())
@@ -95,6 +98,7 @@ impl HomePartition {
         self.resume_if_due(now);
         self.passivate_idle_actors(now);
         self.tick_rooms();
+        self.changes.drop_idle_index(now);
         let mut due = {
             let mut deadlines = self.deadlines.lock();
             if self.lacks_quorum.load(Ordering::Relaxed) {
@@ -144,18 +148,21 @@ impl HomePartition {
         }
     }
 
-    /// Calls `each` for every user with live sessions, with its record from the store.
-    async fn visit(&self, each: fn(&Self, &UserId, &UserRecord)) {
+    /// Calls `each` for every user with live sessions, with its record from the store. Returns `false` if it stopped because this node
+    /// leads in a later term than `term`: writes are rejected until the actor has begun that term, which visits all users again.
+    async fn visit(&self, term: u64, each: fn(&Self, &UserId, &UserRecord)) -> bool {
         let live = self.nodes.live();
-        match self.visit_all(each).await {
-            Ok(()) => self.lost_sessions.lock().checked_against = live,
+        match self.visit_all(term, each).await {
+            Ok(false) => return false,
+            Ok(true) => self.lost_sessions.lock().checked_against = live,
             Err(error) => tracing::error!(partition = %self.id(), %error, "failed to read live sessions"),
         }
+        true
     }
 
-    async fn visit_all(&self, each: fn(&Self, &UserId, &UserRecord)) -> Result<(), ReadError> {
+    async fn visit_all(&self, term: u64, each: fn(&Self, &UserId, &UserRecord)) -> Result<bool, ReadError> {
         let mut after: Option<UserId> = None;
-        loop {
+        while self.term().is_none_or(|current| current == term) {
             let read = self.group.read(|view| {
                 let users = view.live_users(after.as_ref(), RECOVERY_BATCH_USERS)?;
                 for user in &users {
@@ -169,13 +176,14 @@ impl HomePartition {
                 }
                 Ok::<_, ReadError>(users.into_iter().next_back())
             });
-            let Ok(last) = read else { return Ok(()) }; // the replica was dropped, and the home with it
+            let Ok(last) = read else { return Ok(true) }; // the replica was dropped, and the home with it
             match last? {
                 Some(last) => after = Some(last),
-                None => return Ok(()),
+                None => return Ok(true),
             }
             tokio::task::yield_now().await;
         }
+        Ok(false)
     }
 
     /// Sets the timers of a user when this node becomes its home.
