@@ -8,7 +8,9 @@
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
-use rollcall_node::commands::{configuration::ConfigOptions, recover::RecoverOptions, serve::ServeOptions};
+use rollcall_node::commands::{
+    compact::CompactOptions, configuration::ConfigOptions, recover::RecoverOptions, serve::ServeOptions,
+};
 use rollcall_presence::NodeName;
 use std::{path::PathBuf, time::Duration};
 
@@ -51,6 +53,8 @@ pub(crate) enum Command {
     Repair(RepairOptions),
     /// Rebuild a cluster that has permanently lost quorum from the data of a single node (prompts for confirmation)
     Recover(RecoverOptions),
+    /// Reclaim the free space in the database of a stopped node
+    Compact(CompactOptions),
     /// Back up all users of a running cluster to a file
     Backup(BackupOptions),
     /// Restore a backup into a running cluster

@@ -33,6 +33,7 @@ use connect::note;
 use failure::{FAILED, Failure};
 use rollcall_client::{ClientError, SocketError};
 use rollcall_node::commands::{
+    compact::{self, CompactCommandError},
     configuration::{self, ConfigError},
     recover::{self, RecoverError},
     serve::{self, ServeCommandError},
@@ -95,6 +96,15 @@ impl From<RecoverError> for Failure {
     }
 }
 
+impl From<CompactCommandError> for Failure {
+    fn from(error: CompactCommandError) -> Self {
+        match error {
+            CompactCommandError::Output(error) => Self::output(error),
+            error => Self::failed(error),
+        }
+    }
+}
+
 /// Runs the command given by the process's arguments.
 #[must_use]
 pub fn run() -> ExitCode {
@@ -114,6 +124,7 @@ pub fn run() -> ExitCode {
         Some(Command::Dev(options)) => run_async(dev::run(&options)),
         Some(Command::Repair(options)) => run_async(repair::run(&options)),
         Some(Command::Recover(options)) => recover::run(&options).map_err(Failure::from),
+        Some(Command::Compact(options)) => compact::run(&options).map_err(Failure::from),
         Some(Command::Backup(options)) => run_async(backup::back_up(&options)),
         Some(Command::Completions(options)) => manual::complete(&options),
         Some(Command::Manual(options)) => manual::write(&options),

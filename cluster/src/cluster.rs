@@ -8,6 +8,7 @@ use crate::{
     options::{Environment, Options},
     repair::{RepairError, RepairPlan},
     replicas::{partition::Partition, replica_set::ReplicaSet},
+    scrub::CompactionAdvice,
     startup::{self, Started},
     stats::ReplicationStats,
     store::{data_dir::StartError, disk::Disk, lock::DirectoryLock, writer::Writer},
@@ -41,6 +42,7 @@ pub struct Cluster {
     writer: Arc<Writer>,
     disk: Arc<dyn Disk>,
     healthy: watch::Receiver<bool>,
+    advice: watch::Receiver<Option<CompactionAdvice>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
     lock: Mutex<Option<DirectoryLock>>,
 }
@@ -67,10 +69,22 @@ impl Cluster {
     ) -> BoxFuture<'static, Result<Arc<Self>, StartError>> {
         Box::pin(async move {
             let started = startup::start(options, observer, lane, environment).await?;
-            let Started { identity, replica_set, control, link, peer_addr, writer, disk, healthy, tasks, lock } =
+            let Started { identity, replica_set, control, link, peer_addr, writer, disk, healthy, advice, tasks, lock } =
                 started;
             let (tasks, lock) = (Mutex::new(tasks), Mutex::new(Some(lock)));
-            Ok(Arc::new(Self { identity, replica_set, control, link, peer_addr, writer, disk, healthy, tasks, lock }))
+            Ok(Arc::new(Self {
+                identity,
+                replica_set,
+                control,
+                link,
+                peer_addr,
+                writer,
+                disk,
+                healthy,
+                advice,
+                tasks,
+                lock,
+            }))
         })
     }
 
@@ -237,6 +251,12 @@ impl Cluster {
     #[must_use]
     pub fn healthy(&self) -> watch::Receiver<bool> {
         self.healthy.clone()
+    }
+
+    /// Whether compaction would at least halve a large database file, according to the last scrub.
+    #[must_use]
+    pub fn compaction_advice(&self) -> watch::Receiver<Option<CompactionAdvice>> {
+        self.advice.clone()
     }
 
     /// How many batches the store's writer has written since the start.

@@ -13,6 +13,7 @@ extern crate self as rollcall_cluster;
 pub mod backup;
 mod cluster;
 mod cluster_time;
+pub mod compact;
 #[cfg(test)]
 #[allow(unreachable_pub, reason = "integration tests use it too")]
 #[path = "../tests/bench/endpoint.rs"]
@@ -39,12 +40,14 @@ mod raft;
 pub mod recover;
 pub mod repair;
 mod replicas;
+mod scrub;
 mod startup;
 mod state;
 mod stats;
 mod store;
 
 pub use cluster::{Cluster, NodeIdentity};
+pub use limits::DISK_AVAILABLE_MIN_PERCENT;
 pub use links::{
     Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,
     interface::{
@@ -67,6 +70,7 @@ pub use replicas::lag::ReplicaLag;
 pub use replicas::partition::{NotLeader, Partition, PartitionReport, ReplicaReport};
 pub use replicas::proposer::ProposeError;
 pub use replicas::role::Role;
+pub use scrub::CompactionAdvice;
 pub use startup::exit_process;
 pub use state::read_error::NotHosted;
 pub use state::{
@@ -76,4 +80,5 @@ pub use state::{
 pub use stats::ReplicationStats;
 pub use store::compaction::{AfterStep, CompactionStep};
 pub use store::disk;
+pub use store::space::FileSystemSpace;
 pub use store::{data_dir::StartError, writer::OnFatal};

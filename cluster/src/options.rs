@@ -63,8 +63,9 @@ pub struct Options {
     pub zone: Option<ZoneName>,
     /// The time after which no log holds data of a deleted user, s.
     pub erase_within_s: u64,
-    /// How long compaction may take at startup, ms. 0 disables compaction.
-    pub compaction_ms: u64,
+    /// How long compaction may take at startup, ms. 0 disables it. By default it takes a few seconds at most, unless the disk is nearly
+    /// full.
+    pub compaction_ms: Option<u64>,
 }
 
 impl Options {
@@ -92,7 +93,7 @@ impl Options {
             replace_after_ms: 300_000,
             zone: None,
             erase_within_s: 3_600,
-            compaction_ms: 60_000,
+            compaction_ms: None,
         }
     }
 
@@ -170,7 +171,11 @@ pub struct Environment {
     /// How much of the logs is retained for replicas that are behind, bytes. The default is in `limits`. A small number makes them
     /// need snapshots.
     pub retained_log_bytes: Option<u64>,
-    /// The smallest database that is compacted at startup, bytes. The default is in `limits`.
+    /// How many bytes of the partitions' states are checked at startup. The default is in `limits`.
+    pub startup_check_bytes: Option<u64>,
+    /// The delay of the first scrub, and the interval at which the need for another is checked. The default is in `limits`.
+    pub scrub_poll: Option<Duration>,
+    /// The smallest database that is compacted at startup, or for which compaction is recommended, bytes. The defaults are in `limits`.
     pub compaction_min_bytes: Option<u64>,
     /// Called after each step of a compaction.
     pub compaction_step: Option<AfterStep>,

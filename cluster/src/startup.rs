@@ -7,7 +7,10 @@ use crate::{
     cluster::NodeIdentity,
     cluster_time::ClusterTime,
     group_ids::PLACEMENT,
-    limits::{BOOTSTRAP_TIMEOUT_MS, FENCE_START_MS, STARTUP_PROBE_MS},
+    limits::{
+        BOOTSTRAP_TIMEOUT_MS, COMPACTION_ADVICE_MIN_BYTES, COMPACTION_MIN_BYTES, FATAL_MARKER_TIMEOUT_MS,
+        FENCE_START_MS, SCRUB_POLL_MS, STARTUP_CHECK_BYTES, STARTUP_PROBE_MS,
+    },
     links::{
         Peers, PeersOptions,
         interface::{Peer, PeerAddress, PeerHandler, PeerLink, PresenceLane},
@@ -28,14 +31,16 @@ use crate::{
         replica_set::{self, ReplicaContext, ReplicaSet},
         vote_promise,
     },
+    scrub::{CompactionAdvice, Scrubber},
     state::{apply_placement::placement, shared_state::SharedState},
     store::{
         compaction::Compaction,
-        data_dir::{self, ExpectedNode, OpenedDir, StartError},
+        data_dir::{self, ExpectedNode, OpenTimes, OpenedDir, StartError},
         disk::{Disk, OpenDisk},
         key,
         lock::DirectoryLock,
         metadata::{MetadataRow, StoredIdentity},
+        space::{Extent, FileSystemSpace, Measurement},
         wal_disk,
         watched_disk::{FailedRead, WatchedDisk},
         work::{BulkWork, LogWork, completion},
@@ -44,7 +49,12 @@ use crate::{
 };
 use futures::future::try_join;
 use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement, UnixMs};
-use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    path::Path,
+    sync::{Arc, mpsc},
+    time::{Duration, Instant},
+};
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
 /// All running parts of a node.
@@ -57,6 +67,7 @@ pub(crate) struct Started {
     pub(crate) writer: Arc<Writer>,
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) healthy: watch::Receiver<bool>,
+    pub(crate) advice: watch::Receiver<Option<CompactionAdvice>>,
     pub(crate) tasks: Vec<JoinHandle<()>>,
     pub(crate) lock: DirectoryLock,
 }
@@ -69,6 +80,7 @@ struct Store {
     lock: DirectoryLock,
     found: StoredGroups,
     identity: StoredIdentity,
+    scrubber: Scrubber,
 }
 
 /// The links to other nodes.
@@ -90,21 +102,15 @@ pub(crate) async fn start(
 ) -> Result<Started, StartError> {
     options.check()?;
     let config = replica_set::config(&options)?;
-    let on_fatal = environment.on_fatal.take().unwrap_or_else(exit_process);
+    let on_fatal = fatal_handler(&options, &mut environment);
     let mut store = open_store(&options, &mut environment, &on_fatal).await?;
-    let linked = start_links(&options, &store.identity, lane, &mut environment, &on_fatal).await;
-    if linked.is_err() {
-        close(&store).await;
+    let connected = connect(&options, &mut store, lane, &mut environment, &on_fatal).await;
+    if connected.is_err() {
+        close_store(&store.writer, &store.disk).await;
     }
-    let links = linked?;
-    let this_node = newcomer(&options, &store.identity, links.addr);
-    if let Err(error) = ensure_membership(&options, &mut store, &links, &this_node).await {
-        links.link.stop().await;
-        close(&store).await;
-        return Err(error);
-    }
+    let (links, this_node) = connected?;
     let lowering = store_vote_promise(&store, &config, &options).await?;
-    let Store { writer, disk, failed_read, lock, found, identity } = store;
+    let Store { writer, disk, failed_read, lock, found, identity, scrubber } = store;
     let (health_sender, healthy) = watch::channel(true);
     let logs = LogLimits::of(&environment);
     let (wall_clock, clocks) = clocks(environment.wall_clock);
@@ -131,6 +137,8 @@ pub(crate) async fn start(
     let watched = (Arc::clone(&writer), failed_read);
     let mut tasks = start_background_tasks(watched, &replica_set, health_sender, &on_fatal, &options, logs);
     tasks.push(spawn_critical("the read lease task", &on_fatal, lowering));
+    let advice = scrubber.advice.subscribe();
+    tasks.extend((!writer.is_paced()).then(|| scrubber.spawn(replica_set.partitions())));
     let control = Controller::start(ControllerContext {
         this_node,
         data_dir: options.data_dir.clone(),
@@ -155,7 +163,24 @@ pub(crate) async fn start(
     let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
     let identity = NodeIdentity { cluster_id, node, raft_id, generation };
     let (link, peer_addr) = (links.link, links.addr);
-    Ok(Started { identity, replica_set, control, link, peer_addr, writer, disk, healthy, tasks, lock })
+    Ok(Started { identity, replica_set, control, link, peer_addr, writer, disk, healthy, advice, tasks, lock })
+}
+
+/// Starts the links, and makes sure that this node belongs to a cluster.
+async fn connect(
+    options: &Options,
+    store: &mut Store,
+    lane: Arc<dyn PresenceLane>,
+    environment: &mut Environment,
+    on_fatal: &OnFatal,
+) -> Result<(StartedLinks, JoiningNode), StartError> {
+    let links = start_links(options, &store.identity, lane, environment, on_fatal).await?;
+    let this_node = newcomer(options, &store.identity, links.addr);
+    if let Err(error) = ensure_membership(options, store, &links, &this_node).await {
+        links.link.stop().await;
+        return Err(error);
+    }
+    Ok((links, this_node))
 }
 
 /// Stores this start's vote promise. Returns the task that lowers a longer one of an earlier start after it has expired.
@@ -277,11 +302,7 @@ async fn record_bootstrap(
 }
 
 async fn open_store(options: &Options, environment: &mut Environment, on_fatal: &OnFatal) -> Result<Store, StartError> {
-    let (disk, pace) = (environment.disk.take(), environment.pace.take());
-    let cache_bytes = options.cache_bytes;
-    let compaction = disk.is_none().then(|| compaction(options, environment));
-    let open_wal = move |path: &Path| wal_disk::open(path, cache_bytes);
-    let opened = open(options, disk.unwrap_or_else(|| Box::new(open_wal)), compaction, pace.is_some()).await?;
+    let (opened, measured) = open(options, environment).await?;
     let OpenedDir {
         lock,
         disk,
@@ -293,12 +314,22 @@ async fn open_store(options: &Options, environment: &mut Environment, on_fatal: 
         last_votes,
         leftovers,
         dropped,
-        row_bytes: _,
+        ..
     } = opened;
     let found = StoredGroups { states, logs: position.logs.clone(), log_summaries, last_votes };
     let (disk, failed_read) = WatchedDisk::watch(disk);
+    let scrubber = Scrubber {
+        measured,
+        disk: Arc::clone(&disk),
+        data_dir: options.data_dir.clone(),
+        poll: environment.scrub_poll.unwrap_or(Duration::from_millis(SCRUB_POLL_MS)),
+        compaction_min_bytes: environment.compaction_min_bytes.unwrap_or(COMPACTION_MIN_BYTES),
+        advice_min_bytes: environment.compaction_min_bytes.unwrap_or(COMPACTION_ADVICE_MIN_BYTES),
+        advice: watch::Sender::new(None),
+        on_fatal: Arc::clone(on_fatal),
+    };
     let (own_disk, on_fatal) = (Arc::clone(&disk), Arc::clone(on_fatal));
-    let writer = match pace {
+    let writer = match environment.pace.take() {
         None => Writer::start(own_disk, watermark, position, on_fatal),
         Some(pace) => Ok(Writer::start_paced(own_disk, watermark, position, on_fatal, pace)),
     };
@@ -318,11 +349,7 @@ async fn open_store(options: &Options, environment: &mut Environment, on_fatal: 
     for (from, to) in dropped {
         delete_range(&writer, from, to).await.map_err(|_| disk_failed(options))?;
     }
-    Ok(Store { writer, disk, failed_read, lock, found, identity })
-}
-
-async fn close(store: &Store) {
-    close_store(&store.writer, &store.disk).await;
+    Ok(Store { writer, disk, failed_read, lock, found, identity, scrubber })
 }
 
 /// Makes waiting writes durable and closes the disk. A writer with threads of its own is closed on a thread for blocking work.
@@ -451,11 +478,33 @@ pub fn exit_process() -> OnFatal {
     })
 }
 
+/// The handler of fatal errors. It first marks the directory for a full check at the next start, because damage that the startup check
+/// skipped can fail a read, a group or the scrub.
+fn fatal_handler(options: &Options, environment: &mut Environment) -> OnFatal {
+    let on_fatal = environment.on_fatal.take().unwrap_or_else(exit_process);
+    if environment.pace.is_some() {
+        return on_fatal; // such a store is always checked in full
+    }
+    let path = options.data_dir.clone();
+    Arc::new(move |reason| {
+        // On a thread of its own, because the disk may hang. Its end disconnects the channel.
+        let (path, (running, ended)) = (path.clone(), mpsc::channel::<()>());
+        let _ = std::thread::Builder::new().spawn(move || {
+            data_dir::mark_check_required(&path);
+            drop(running);
+        });
+        let _ = ended.recv_timeout(Duration::from_millis(FATAL_MARKER_TIMEOUT_MS));
+        on_fatal(reason);
+    })
+}
+
 /// The compaction limits for this start. The cluster replaces this node's replicas if it is down for long, and the rest of the start also
 /// takes time.
 fn compaction(options: &Options, environment: &mut Environment) -> Compaction {
-    let max_wait = Duration::from_millis(options.compaction_ms.min(options.replace_after_ms / 2));
-    let mut compaction = Compaction::new(max_wait, options.cache_bytes);
+    let is_nearly_full =
+        FileSystemSpace::of(&options.data_dir.join("store")).is_ok_and(FileSystemSpace::is_nearly_full);
+    let max_ms = options.replace_after_ms / 2;
+    let mut compaction = Compaction::at_startup(options.compaction_ms, max_ms, is_nearly_full, options.cache_bytes);
     compaction.after = environment.compaction_step.take();
     if let Some(min_bytes) = environment.compaction_min_bytes {
         compaction.min_bytes = min_bytes;
@@ -463,29 +512,56 @@ fn compaction(options: &Options, environment: &mut Environment) -> Compaction {
     compaction
 }
 
-/// Opens the data directory. With `inline` it does so on this thread, which is right for a disk that never blocks.
+/// Opens the data directory, and compacts it if that is due. Returns also its measurement, if all rows were read.
 async fn open(
     options: &Options,
-    open_disk: OpenDisk,
-    compaction: Option<Compaction>,
-    inline: bool,
-) -> Result<OpenedDir, StartError> {
-    let path = options.data_dir.clone();
+    environment: &mut Environment,
+) -> Result<(OpenedDir, Option<Measurement>), StartError> {
+    let (path, cache_bytes) = (options.data_dir.clone(), options.cache_bytes);
     let expected = ExpectedNode { node: options.node.clone(), partitions: options.partitions };
-    if inline {
-        return data_dir::open(&path, open_disk, Some(&expected));
+    let compaction = environment.disk.is_none().then(|| compaction(options, environment));
+    let open_wal = move |path: &Path| wal_disk::open(path, cache_bytes);
+    let open_disk: OpenDisk = environment.disk.take().unwrap_or_else(|| Box::new(open_wal));
+    if environment.pace.is_some() {
+        // Such a disk never blocks, and has no scrub.
+        return Ok((data_dir::open(&path, open_disk, Some(&expected))?, None));
     }
+    let budget = environment.startup_check_bytes.unwrap_or(STARTUP_CHECK_BYTES);
     let opening = tokio::task::spawn_blocking(move || {
-        let opened = data_dir::open(&path, open_disk, Some(&expected))?;
-        match compaction {
-            Some(compaction) => compaction.run(&path, opened),
-            None => Ok(opened),
+        let needs_measurement = compaction.as_ref().is_some_and(|compaction| compaction.needs_measurement(&path));
+        let budget = if needs_measurement { u64::MAX } else { budget };
+        let mut opened = data_dir::open_with_budget(&path, open_disk, Some(&expected), budget)?;
+        let since = Instant::now();
+        if let Some(compaction) = compaction {
+            opened = compaction.run(&path, opened)?;
         }
+        log_phases(&opened, since.elapsed());
+        let measured = opened.live.map(|live| Measurement { live, extent: Extent::of(&path, opened.states.values()) });
+        Ok((opened, measured.inspect(|measured| measured.save(&path))))
     });
     opening.await.unwrap_or_else(|panic| {
         let reason = format!("panic while reading it: {panic}");
         Err(StartError::Corrupt { path: options.data_dir.clone(), reason })
     })
+}
+
+/// Logs how long each phase of opening took, unless the directory is new.
+fn log_phases(opened: &OpenedDir, compaction: Duration) {
+    let OpenTimes { sync, recovery, logs, states } = opened.times;
+    let [sync_ms, recovery_ms, log_check_ms, state_check_ms, compaction_ms] =
+        [sync, recovery, logs, states, compaction].map(|phase| phase.as_millis());
+    if opened.identity.is_some() {
+        let fully_checked = opened.live.is_some();
+        tracing::info!(
+            sync_ms,
+            recovery_ms,
+            log_check_ms,
+            state_check_ms,
+            compaction_ms,
+            fully_checked,
+            "opened the store"
+        );
+    }
 }
 
 /// A cluster id that is unique.

@@ -74,7 +74,7 @@ async fn disk_space_comes_back_after_users_are_deleted() {
     let before = size(&data);
 
     let mut never = bench.options();
-    never.compaction_ms = 0;
+    never.compaction_ms = Some(0);
     let cluster = start(&bench, never, eager(|step| panic!("{step:?}, although it is turned off"))).await;
     assert_eq!(bench.dump(&cluster, USERS), everything);
     cluster.stop().await;
@@ -83,9 +83,11 @@ async fn disk_space_comes_back_after_users_are_deleted() {
 
     let last = Arc::new(Mutex::new(None));
     let seen = Arc::clone(&last);
-    let cluster = start(&bench, bench.options(), eager(move |step| *seen.lock().unwrap() = Some(step))).await;
+    // With an explicit time limit, a start measures the rows itself, however many there are.
+    std::fs::remove_file(data.join("store-size")).unwrap();
+    let environment = eager(move |step| *seen.lock().unwrap() = Some(step));
+    let cluster = start(&bench, bench.options(), Environment { startup_check_bytes: Some(0), ..environment }).await;
     assert_eq!(*last.lock().unwrap(), Some(CompactionStep::Replaced));
-    // How much smaller depends on the machine: sled tidies up while the copy is made, as far as it gets.
     assert!(size(&data) < kept, "{} after {kept}", size(&data));
     assert!(!unfinished(&data).exists());
     assert_eq!(bench.dump(&cluster, USERS), everything);
@@ -123,7 +125,7 @@ async fn a_kill_at_any_step_leaves_one_whole_store() {
     assert_eq!(steps, ["Half", "Copied", "Checked", "Unindexed", "Replaced"]);
     for step in steps {
         let mut options = bench.options();
-        (options.data_dir, options.compaction_ms) = (killed.join(&step), 0);
+        (options.data_dir, options.compaction_ms) = (killed.join(&step), Some(0));
         let left = options.data_dir.clone();
         assert!(unfinished(&left).exists(), "{step}");
         let cluster = start(&bench, options, Environment::default()).await;

@@ -21,6 +21,7 @@ mod proposing;
 mod putting_time_right;
 mod recovering;
 mod restart;
+mod scrub;
 mod snapshots;
 mod torn_rounds;
 mod volume;

@@ -258,7 +258,7 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
     let everything = mostly_deleted(&bench, options.clone()).await;
     let original = std::mem::replace(&mut options.data_dir, volume.point.join("data"));
     let before = size(&original);
-    options.compaction_ms = 0; // only the child compacts
+    options.compaction_ms = Some(0); // only the child compacts
     use CompactionStep::{Checked, Copied, Replaced, Unindexed};
     for step in [Copied, Checked, Unindexed, Replaced] {
         // Each step begins with the same store. sled may shrink its file at a restart, and then there is nothing to compact.

@@ -26,7 +26,9 @@ pub(crate) fn normalize(constraint: &Constraint, given: Value) -> Value {
     }
     let Some(text) = given.as_str().map(str::trim) else { return given };
     let normalized = match constraint {
-        Constraint::Integer { unit, .. } => parse_quantity(text, unit).map(Value::from),
+        Constraint::Integer { unit, .. } | Constraint::OptionalInteger { unit, .. } => {
+            parse_quantity(text, unit).map(Value::from)
+        }
         Constraint::OneOfIntegers(_) => parse_quantity(text, "").map(Value::from),
         Constraint::Flag { .. } => parse_flag(text).map(Value::from),
         Constraint::OneOf(words) => {
@@ -107,7 +109,9 @@ fn parse_flag(text: &str) -> Option<bool> {
 pub(crate) fn example(constraint: &Constraint) -> &'static str {
     match constraint {
         Constraint::Integer { unit: "ms", max, .. } if *max < 20_000 => ", such as \"500ms\"",
-        Constraint::Integer { unit: "ms" | "s", .. } => ", such as \"20s\"",
+        Constraint::Integer { unit: "ms" | "s", .. } | Constraint::OptionalInteger { unit: "ms" | "s", .. } => {
+            ", such as \"20s\""
+        }
         Constraint::Integer { unit: "bytes", .. } => ", such as \"64MB\"",
         _ => "",
     }

@@ -406,7 +406,8 @@ impl Layer {
                 };
                 *value = normalize(&row.constraint, value.clone());
                 let fits = match row.constraint {
-                    Constraint::Integer { .. } | Constraint::OneOfIntegers(_) => {
+                    Constraint::OptionalInteger { .. } if matches!(value, Value::Empty(..)) => true,
+                    Constraint::Integer { .. } | Constraint::OptionalInteger { .. } | Constraint::OneOfIntegers(_) => {
                         value.to_u128().is_some() || value.to_i128().is_some_and(|number| number >= 0)
                     }
                     Constraint::OneOf(words) => value.as_str().is_some_and(|value| words.contains(&value)),

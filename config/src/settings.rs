@@ -336,9 +336,10 @@ section! {
         store_cache_bytes: u64 = 16 * 1_024 * 1_024, Constraint::Integer { min: 1_048_576, max: 68_719_476_736, unit: "bytes" },
             "Keeps an empty node below 100 MiB. Raise it if you read many offline users";
         /// Time limit for compaction at startup, in seconds. Compaction runs if less than half of the store file is in use. 0 disables it.
-        compaction_s: u64 = 60, Constraint::Integer { min: 0, max: 86_400, unit: "s" },
-            "Only compaction reclaims disk space, and the node serves nothing meanwhile. Capped at half of \
-             `cluster.replace_after_ms`, so that the node keeps its replicas";
+        /// If unset, a start compacts only if that takes a few seconds, or for up to 60 s if the disk is nearly full.
+        compaction_s: Option<u64> = None, Constraint::OptionalInteger { min: 0, max: 86_400, unit: "s", example: "60s" },
+            "The node serves nothing meanwhile, and with a limit above 0 it reads every row at each start. `rollcall compact` \
+             has no time limit. Capped at half of `cluster.replace_after_ms`, so that the node keeps its replicas";
         /// Requests and frames per second per user, on one node. 0 disables the limit. Does not apply to `service` and `admin` tokens.
         user_requests_per_s: u32 = 1_000, Constraint::Integer { min: 0, max: 1_000_000, unit: "" },
             "An interactive client needs less than a tenth of this. A backend that needs more should use a \

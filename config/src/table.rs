@@ -36,6 +36,17 @@ pub enum Constraint {
         /// The unit; `""` for a plain count.
         unit: &'static str,
     },
+    /// An integer from `min` to `max`, or no value.
+    OptionalInteger {
+        /// The lowest value.
+        min: u64,
+        /// The highest value.
+        max: u64,
+        /// The unit.
+        unit: &'static str,
+        /// A valid value.
+        example: &'static str,
+    },
     /// True or false.
     Flag {
         /// The value that new installations should choose, if that is not the default.
@@ -95,7 +106,10 @@ pub enum Constraint {
 impl Constraint {
     /// Whether the value is plain text, even if it looks like a number or a list.
     pub(crate) fn is_text(&self) -> bool {
-        !matches!(self, Self::Integer { .. } | Self::OneOfIntegers(_) | Self::Flag { .. }) && !self.is_list()
+        !matches!(
+            self,
+            Self::Integer { .. } | Self::OptionalInteger { .. } | Self::OneOfIntegers(_) | Self::Flag { .. }
+        ) && !self.is_list()
     }
 
     /// Whether it is a list.
@@ -106,7 +120,8 @@ impl Constraint {
     /// A valid value, for settings whose default is no value.
     pub(crate) fn example(&self) -> Option<&'static str> {
         match self {
-            Self::OptionalText { example }
+            Self::OptionalInteger { example, .. }
+            | Self::OptionalText { example }
             | Self::OptionalName { example }
             | Self::OptionalPath { example }
             | Self::OptionalListen { example }
@@ -120,7 +135,9 @@ impl Constraint {
     pub fn rule(&self) -> String {
         match self {
             Self::Integer { min, max, unit: "" } => format!("{min} to {max}"),
-            Self::Integer { min, max, unit } => format!("{min} to {max} {unit}"),
+            Self::Integer { min, max, unit } | Self::OptionalInteger { min, max, unit, .. } => {
+                format!("{min} to {max} {unit}")
+            }
             Self::Flag { .. } => "true or false".into(),
             Self::OneOfIntegers(allowed) => one_of(allowed.iter().map(ToString::to_string)),
             Self::OneOf(allowed) => one_of(allowed.iter().map(|a| format!("\"{a}\""))),
@@ -148,6 +165,7 @@ impl Constraint {
         };
         match self {
             Self::Integer { min, max, .. } => integer().is_some_and(|i| (*min..=*max).contains(&i)),
+            Self::OptionalInteger { min, max, .. } => absent || integer().is_some_and(|i| (*min..=*max).contains(&i)),
             Self::Flag { .. } => value.to_bool().is_some(),
             Self::OneOfIntegers(allowed) => integer().is_some_and(|i| allowed.contains(&i)),
             Self::OneOf(allowed) => value.as_str().is_some_and(|v| allowed.contains(&v)),

@@ -303,3 +303,12 @@ fn certificates_of_peers_come_together_or_not_at_all() {
     let all: Vec<(&str, &str)> = all.iter().map(|name| (name.as_str(), "file.pem")).collect();
     assert!(from_environment(&all).is_ok());
 }
+
+#[test]
+fn the_compaction_time_limit_is_unset_unless_it_is_given() {
+    let limit =
+        |text| from_environment(&[("ROLLCALL_LIMITS__COMPACTION_S", text)]).map(|l| l.settings.limits.compaction_s);
+    assert_eq!(Settings::default().limits.compaction_s, None);
+    assert_eq!(["", "0", "60", "2m"].map(|text| limit(text).unwrap()), [None, Some(0), Some(60), Some(120)]);
+    assert!(["86401", "-1", "soon"].into_iter().all(|text| limit(text).is_err()));
+}

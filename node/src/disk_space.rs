@@ -1,42 +1,28 @@
-//! Measures the disks of the data directory, and warns before one is full. A node exits when a write to its store fails.
+//! Measures the disks of the data directory, and warns before one is full, or if compaction would free much of it. A node exits when a
+//! write to its store fails.
 
 use rollcall_api::{
     stats::DiskSpace,
     warnings::{WarningCode, Warnings},
 };
+use rollcall_cluster::{CompactionAdvice, DISK_AVAILABLE_MIN_PERCENT, FileSystemSpace};
 use std::{
     io,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::Duration,
 };
-use tokio::{task::spawn_blocking, time::MissedTickBehavior};
+use tokio::{sync::watch, task::spawn_blocking, time::MissedTickBehavior};
 
 /// How often the free space is checked. A check takes microseconds.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// A disk is nearly full below this share of free space, which is also where Kubernetes starts to evict pods.
-const AVAILABLE_MIN_PERCENT: u64 = 10;
-/// A disk with this much free space is not nearly full, however large it is: that lasts for days at 1,000 writes/s.
-const AMPLE_BYTES: u64 = 50 << 30;
 /// The subdirectory that may be a symbolic link to another disk.
 const STORE: &str = "store";
 
-/// The space on the file system that holds `path`.
-fn space(path: &Path) -> io::Result<DiskSpace> {
-    let system = rustix::fs::statvfs(path)?;
-    // As in `df`, blocks that are reserved for root count as neither used nor available.
-    let usable = system.f_blocks.saturating_sub(system.f_bfree).saturating_add(system.f_bavail);
-    let bytes = |blocks: u64| blocks.saturating_mul(system.f_frsize);
-    Ok(DiskSpace { available_bytes: bytes(system.f_bavail), size_bytes: bytes(usable) })
-}
-
-fn is_nearly_full(DiskSpace { available_bytes, size_bytes }: DiskSpace) -> bool {
-    available_bytes < AMPLE_BYTES.min(size_bytes / 100 * AVAILABLE_MIN_PERCENT)
-}
-
 /// The space on the file system that holds the store.
 pub(crate) fn of_store(data_dir: &Path) -> io::Result<DiskSpace> {
-    space(&data_dir.join(STORE))
+    let FileSystemSpace { available_bytes, size_bytes } = FileSystemSpace::of(&data_dir.join(STORE))?;
+    Ok(DiskSpace { available_bytes, size_bytes })
 }
 
 /// The disk usage of a data directory, including a store that was moved to another disk.
@@ -61,19 +47,37 @@ fn directory_bytes(directory: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
-/// Keeps the warning about a nearly full disk current, until the task is aborted.
-pub(crate) async fn monitor(data_dir: PathBuf, warnings: Warnings) {
+/// Raises or clears the warning that compaction would halve the database.
+fn recommend_compaction(advice: Option<CompactionAdvice>, warnings: &Warnings) {
+    match advice {
+        Some(CompactionAdvice { compacted_bytes }) => {
+            let detail = format!(
+                "compaction would shrink the database to about {} MB, at most half of its size: stop the node, run \
+                 `rollcall compact`, and start it again",
+                compacted_bytes.div_ceil(1_000_000)
+            );
+            warnings.raise(WarningCode::CompactionRecommended, "node.data_dir", detail);
+        }
+        None => warnings.clear(WarningCode::CompactionRecommended, "node.data_dir"),
+    }
+}
+
+/// Keeps the warnings about a nearly full disk and about compaction current, until the task is aborted.
+pub(crate) async fn monitor(data_dir: PathBuf, advice: watch::Receiver<Option<CompactionAdvice>>, warnings: Warnings) {
     let mut checks = tokio::time::interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         checks.tick().await;
+        recommend_compaction(*advice.borrow(), &warnings);
         let paths = [data_dir.clone(), data_dir.join(STORE)];
         // On a blocking thread, because the disk may hang.
-        let full = spawn_blocking(move || paths.into_iter().find(|path| space(path).is_ok_and(is_nearly_full)));
+        let full = spawn_blocking(move || {
+            paths.into_iter().find(|path| FileSystemSpace::of(path).is_ok_and(FileSystemSpace::is_nearly_full))
+        });
         match full.await.ok().flatten() {
             Some(path) => {
                 let detail = format!(
-                    "less than {AVAILABLE_MIN_PERCENT}% of the disk that holds {} (node.data_dir) is free, and \
+                    "less than {DISK_AVAILABLE_MIN_PERCENT}% of the disk that holds {} (node.data_dir) is free, and \
                      the node exits when it is full: free up space or grow the disk",
                     path.display()
                 );
@@ -88,13 +92,23 @@ pub(crate) async fn monitor(data_dir: PathBuf, warnings: Warnings) {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_disk_is_nearly_full_below_a_tenth_unless_that_is_ample() {
-        let full = |available_gib: u64, size_gib: u64| {
-            is_nearly_full(DiskSpace { available_bytes: available_gib << 30, size_bytes: size_gib << 30 })
+    #[tokio::test]
+    async fn the_warning_about_compaction_follows_the_advice() {
+        let (dir, warnings) = (tempfile::tempdir().unwrap(), Warnings::default());
+        let advice = watch::Sender::new(Some(CompactionAdvice { compacted_bytes: 700_000_000 }));
+        tokio::spawn(monitor(dir.path().to_owned(), advice.subscribe(), warnings.clone()));
+        let this = rollcall_presence::NodeName::new("n1").unwrap();
+        let until = async |is_raised: bool| {
+            let is_advice = |w: &rollcall_api::warnings::Warning| {
+                w.code == "compaction_recommended" && w.detail.contains("about 700 MB")
+            };
+            while warnings.list(&this).iter().any(is_advice) != is_raised {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
         };
-        assert_eq!([full(9, 100), full(11, 100), full(49, 4_000), full(51, 4_000)], [true, false, true, false]);
-        assert!(!full(0, 0), "some file systems report no size");
+        tokio::time::timeout(Duration::from_secs(30), until(true)).await.unwrap();
+        advice.send_replace(None);
+        tokio::time::timeout(Duration::from_secs(30), until(false)).await.unwrap();
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod bench;
 mod certificates;
 mod chaos;
 mod cluster;
+mod compact;
 mod comparison;
 mod compat;
 mod config_check;

@@ -9,4 +9,5 @@ mod startup;
 mod state;
 mod store;
 
+pub use self::startup::DISK_AVAILABLE_MIN_PERCENT;
 pub(crate) use self::{membership::*, raft::*, startup::*, state::*, store::*};

@@ -1,7 +1,7 @@
-//! Checks a store before a node starts from it. This reads the whole database once.
+//! Checks a store before a node starts from it.
 //!
-//! Each log must be complete from the point where it was purged. No vote may be older than the log's last entry. No
-//! state may end before its log begins. All digests must match.
+//! Each log must be complete from the point where it was purged, and match its digest. No vote may be older than the log's last entry. No
+//! state may end before its log begins. The rows of the states are checked against their digests as far as a budget allows.
 
 use super::{
     data_dir::{ExpectedNode, StartError},
@@ -12,6 +12,7 @@ use super::{
         Digest, LastVoteRow, LogMetadata, MetadataError, MetadataRow, ProbationRow, StateHeader, StoredIdentity,
         generation,
     },
+    space::RowTotals,
 };
 use crate::{
     group_ids::{PLACEMENT, name_of},
@@ -118,11 +119,11 @@ pub(crate) struct Groups {
     pub leftovers: Vec<(Vec<u8>, Vec<u8>)>,
     /// Ranges of rows of replicas that were being dropped. No metadata row mentions them anymore.
     pub dropped: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The length of all rows of logs and states, bytes.
-    pub row_bytes: u64,
+    /// The rows of all logs.
+    pub log_rows: RowTotals,
 }
 
-/// Reads and checks all groups.
+/// Reads and checks the metadata and the logs of all groups.
 ///
 /// # Errors
 /// When something does not match.
@@ -159,14 +160,13 @@ pub(crate) fn read_groups(
         if state.applied.map(|id| id.index) < log.purged.map(|id| id.index) {
             return Err(StoreRejection::Corrupt(format!("{} ends before the log begins", what("state"))));
         }
-        let mut summary = check_log(disk, partition, &log, &mut groups.row_bytes)
+        let mut summary = check_log(disk, partition, &log, &mut groups.log_rows)
             .map_err(|reason| StoreRejection::Corrupt(format!("{}: {reason}", what("log"))))?;
         let probation = rows.get(&key::probation(partition)).map(|sealed| ProbationRow::opened(sealed)).transpose();
         let probation = probation.map_err(|e| metadata_error(&what("probation"), &e))?;
         summary.on_probation = probation.is_some_and(|row| row.generation == generation(rows));
         groups.log_summaries.insert(partition, summary);
-        check_state(disk, partition, &state, &mut groups)
-            .map_err(|reason| StoreRejection::Corrupt(format!("{}: {reason}", what("state"))))?;
+        groups.leftovers.extend(other_epochs(disk, partition, state.epoch)?);
         groups.logs.insert(partition, log);
         groups.states.insert(partition, state);
     }
@@ -189,12 +189,12 @@ fn rows_left(disk: &dyn Disk, partition: PartitionId) -> io::Result<Vec<(Vec<u8>
     Ok(left)
 }
 
-/// Reads a group's log. It must be complete, in order, and match its metadata. Adds the length of its rows to `row_bytes`.
+/// Reads a group's log. It must be complete, in order, and match its metadata. Adds its rows to `totals`.
 fn check_log(
     disk: &dyn Disk,
     partition: PartitionId,
     metadata: &LogMetadata,
-    row_bytes: &mut u64,
+    totals: &mut RowTotals,
 ) -> Result<LogSummary, String> {
     let mut summary = LogSummary::default();
     let mut digest = Digest::default();
@@ -204,7 +204,7 @@ fn check_log(
     for row in disk.scan(&key::log(partition, 0, 0), &key::log(partition, u64::MAX, u16::MAX)) {
         let (key, value) = row.map_err(|e| e.to_string())?;
         digest.add(&key, &value);
-        *row_bytes += (key.len() + value.len()) as u64;
+        totals.count(key.len(), &value);
         let index = key::log_index(&key).ok_or("a key has no index")?;
         if index < next {
             continue; // purged; the row is removed later
@@ -238,27 +238,64 @@ fn check_log(
     if digest != metadata.digest { Err("digest mismatch".into()) } else { Ok(summary) }
 }
 
-/// Reads a group's state, which must match its header. Ranges of rows of other epochs go to the leftovers.
+/// The ranges of a partition's epochs that have rows, except `epoch`. Reads one row of each.
+fn other_epochs(disk: &dyn Disk, partition: PartitionId, epoch: u32) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
+    let (mut from, to) = key::state_range(partition);
+    let mut ranges = Vec::new();
+    while from < to
+        && let Some((first, _)) = disk.scan(&from, &to).next().transpose()?
+    {
+        let prefix = &first[..key::STATE_PREFIX_BYTES.min(first.len())];
+        from = key::after(prefix);
+        if prefix != key::state_prefix(partition, epoch) {
+            ranges.push((prefix.to_vec(), from.clone()));
+        }
+    }
+    Ok(ranges)
+}
+
+/// Checks the state of the placement, and the other states until `budget` bytes of them are read. Returns the rows of all logs and states
+/// if the budget was enough.
+///
+/// # Errors
+/// When a state does not match its header, or cannot be read.
+pub(crate) fn check_states(
+    disk: &dyn Disk,
+    groups: &Groups,
+    mut budget: u64,
+) -> Result<Option<RowTotals>, StoreRejection> {
+    let mut live = groups.log_rows;
+    let (placement, partitions): (Vec<_>, Vec<_>) = groups.states.iter().partition(|(id, _)| **id == PLACEMENT);
+    for (id, header) in placement.into_iter().chain(partitions) {
+        let mut unlimited = u64::MAX;
+        let budget = if *id == PLACEMENT { &mut unlimited } else { &mut budget };
+        let checked = check_state(disk, *id, header, budget)
+            .map_err(|reason| StoreRejection::Corrupt(format!("the state of {}: {reason}", name_of(*id))))?;
+        let Some(rows) = checked else { return Ok(None) };
+        live += rows;
+    }
+    Ok(Some(live))
+}
+
+/// Reads a group's state, which must match its header. Returns its rows, or `None` if the budget runs out first. Rows of other epochs must
+/// be readable too, or they could not be removed.
 fn check_state(
     disk: &dyn Disk,
     partition: PartitionId,
     header: &StateHeader,
-    groups: &mut Groups,
-) -> Result<(), String> {
-    let mut digest = Digest::default();
+    budget: &mut u64,
+) -> Result<Option<RowTotals>, String> {
+    let (mut digest, mut totals) = (Digest::default(), RowTotals::default());
     let prefix = key::state_prefix(partition, header.epoch);
-    let mut other: Option<Vec<u8>> = None;
-    let range = key::state_range(partition);
-    for row in disk.scan(&range.0, &range.1) {
+    let (from, to) = key::state_range(partition);
+    for row in disk.scan(&from, &to) {
         let (key, value) = row.map_err(|e| e.to_string())?;
-        groups.row_bytes += (key.len() + value.len()) as u64;
-        let (front, relative) = key.split_at(key::STATE_PREFIX_BYTES.min(key.len()));
-        if front == prefix {
+        let Some(left) = budget.checked_sub((key.len() + value.len()) as u64) else { return Ok(None) };
+        *budget = left;
+        if let Some(relative) = key.strip_prefix(prefix.as_slice()) {
             digest.add(relative, &value);
-        } else if other.as_deref() != Some(front) {
-            groups.leftovers.push((front.to_vec(), key::after(front)));
-            other = Some(front.to_vec());
+            totals.count(key.len(), &value);
         }
     }
-    if digest != header.digest { Err("digest mismatch".into()) } else { Ok(()) }
+    if digest == header.digest { Ok(Some(totals)) } else { Err("digest mismatch".into()) }
 }

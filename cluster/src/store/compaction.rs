@@ -1,4 +1,4 @@
-//! Compaction at startup: reclaims disk space by copying a mostly empty database into a smaller file.
+//! Compaction, at startup or offline: reclaims disk space by copying a mostly empty database into a smaller file.
 //!
 //! sled reuses freed space, but rarely shrinks its file. The copy is made in a directory inside the store's directory. So it is on the same
 //! file system, even if the store's directory is a link or a mount. Only a copy that was read back intact replaces the database, by one
@@ -9,11 +9,12 @@ use super::{
     data_dir::{self, OpenedDir, StartError},
     disk::{Disk, SledDisk},
     page_cache::sync_and_evict,
+    space::{Extent, FileSystemSpace, Measurement, RowTotals, file_bytes},
     wal_disk,
 };
 use crate::limits::{
-    COMPACTION_CHECK_BYTES, COMPACTION_ESTIMATE_AFTER_MS, COMPACTION_MIN_BYTES, COMPACTION_SPARE_BYTES,
-    SLED_OVERHEAD_PERCENT,
+    COMPACTION_BRIEF_MS, COMPACTION_CHECK_BYTES, COMPACTION_ESTIMATE_AFTER_MS, COMPACTION_MIN_BYTES,
+    COMPACTION_SPARE_BYTES, COMPACTION_URGENT_MS,
 };
 use std::{
     fs::{self, File},
@@ -44,8 +45,23 @@ pub enum CompactionStep {
 /// Called after each step of a compaction.
 pub type AfterStep = Arc<dyn Fn(CompactionStep) + Send + Sync>;
 
-/// The limits of compaction at startup.
+/// Why a start compacts, which decides how long it may take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CompactionMode {
+    /// The operator has set a time limit. The start reads all rows to find out how many are live.
+    Configured,
+    /// The disk is nearly full. The start reads all rows only if no scrub has measured them.
+    Urgent,
+    /// The start compacts only if the last measurement says that this is quick.
+    Brief,
+}
+
+/// The limits of a compaction.
 pub(crate) struct Compaction {
+    /// How a start decides whether to compact.
+    pub mode: CompactionMode,
+    /// Whether a copy that is not smaller is discarded.
+    pub must_shrink: bool,
     /// How long making the copy may take.
     pub time_limit: Duration,
     /// Databases below this size are left alone, bytes.
@@ -60,11 +76,11 @@ pub(crate) struct Compaction {
 
 /// Why a compaction was abandoned.
 #[derive(Debug, Error)]
-enum CompactionError {
-    #[error("compaction needs {} MB of free disk space, but only {} MB are available; free up space, then restart this node", mb(*needed), mb(*free))]
+pub(crate) enum CompactionError {
+    #[error("compaction needs {} MB of free disk space, but only {} MB are available", mb(*needed), mb(*free))]
     NoSpace { needed: u64, free: u64 },
-    #[error("compaction would take about {} s, above the limit of {} s (the smaller of limits.compaction_s and half of \
-     cluster.replace_after_ms)", .expected.as_secs(), .time_limit.as_secs())]
+    #[error("compaction would take about {} s, above the limit of {} s; run `rollcall compact` on the stopped node, or \
+     raise limits.compaction_s (capped at half of cluster.replace_after_ms)", .expected.as_secs(), .time_limit.as_secs())]
     TooSlow { expected: Duration, time_limit: Duration },
     #[error("the compacted copy is not smaller; set limits.compaction_s = 0 to skip the attempt")]
     NotSmaller,
@@ -78,16 +94,41 @@ fn mb(bytes: u64) -> u64 {
     bytes / 1_000_000
 }
 
-/// The size of a new database with rows of `row_bytes`.
-fn size_of_copy(row_bytes: u64) -> u64 {
-    row_bytes.saturating_mul(SLED_OVERHEAD_PERCENT) / 100
-}
-
 impl Compaction {
     /// The default limits, with this time limit.
     pub(crate) fn new(time_limit: Duration, cache_bytes: u64) -> Self {
         let (min_bytes, spare_bytes) = (COMPACTION_MIN_BYTES, COMPACTION_SPARE_BYTES);
-        Self { time_limit, min_bytes, spare_bytes, cache_bytes, after: None }
+        let mode = CompactionMode::Configured;
+        Self { mode, must_shrink: true, time_limit, min_bytes, spare_bytes, cache_bytes, after: None }
+    }
+
+    /// The limits for a start. `configured_ms` is `limits.compaction_s`, and no time limit exceeds `max_ms`.
+    pub(crate) fn at_startup(
+        configured_ms: Option<u64>,
+        max_ms: u64,
+        is_disk_nearly_full: bool,
+        cache_bytes: u64,
+    ) -> Self {
+        let (mode, ms) = match configured_ms {
+            Some(ms) => (CompactionMode::Configured, ms),
+            None if is_disk_nearly_full => (CompactionMode::Urgent, COMPACTION_URGENT_MS),
+            None => (CompactionMode::Brief, COMPACTION_BRIEF_MS),
+        };
+        Self { mode, ..Self::new(Duration::from_millis(ms.min(max_ms)), cache_bytes) }
+    }
+
+    fn applies_to(&self, file_bytes: u64) -> bool {
+        !self.time_limit.is_zero() && file_bytes >= self.min_bytes
+    }
+
+    /// Whether the start from the directory `path` must read all rows before it calls [`run`](Self::run).
+    pub(crate) fn needs_measurement(&self, path: &Path) -> bool {
+        self.applies_to(file_bytes(&path.join("store")))
+            && match self.mode {
+                CompactionMode::Configured => true,
+                CompactionMode::Urgent => Measurement::load(path).is_none(),
+                CompactionMode::Brief => false,
+            }
     }
 
     /// Copies the database of the directory `path` if less than half of its file would be left. If that fails, logs the reason and
@@ -96,31 +137,58 @@ impl Compaction {
     /// # Errors
     /// The database cannot be opened again, as at any start.
     pub(crate) fn run(&self, path: &Path, opened: OpenedDir) -> Result<OpenedDir, StartError> {
-        let (store, since) = (path.join("store"), Instant::now());
-        let before = size_of(&store);
-        let after = size_of_copy(opened.row_bytes);
-        if self.time_limit.is_zero() || before < self.min_bytes || after > before / 2 {
+        let (extent, since) = (Extent::of(path, opened.states.values()), Instant::now());
+        let before = extent.file_bytes;
+        let live = opened.live.or_else(|| Measurement::load(path).map(|measured| measured.project(extent)));
+        let Some(live) = live.filter(|live| self.applies_to(before) && live.would_halve(before)) else {
+            return Ok(opened);
+        };
+        let sizes = format!("from {} MB to about {} MB", mb(before), mb(live.compacted_bytes()));
+        if self.mode == CompactionMode::Brief && live.copy_time() > self.time_limit {
+            tracing::info!(
+                "skipping compaction, which would delay the start; `rollcall compact` shrinks the database {sizes}"
+            );
             return Ok(opened);
         }
-        tracing::info!(
-            "compacting the database from {} MB to about {} MB; the node starts serving afterward",
-            mb(before),
-            mb(after)
-        );
-        if let Err(reason) = self.copy(&store, &opened, after) {
-            tracing::warn!("compaction abandoned, the database stays at {} MB: {reason}", mb(before));
-            remove_unfinished(&store);
-            return Ok(opened);
+        tracing::info!("compacting the database {sizes}; the node starts serving afterward");
+        let (opened, result) = self.compact(path, opened, live)?;
+        let (after, took) = (mb(file_bytes(&path.join("store"))), since.elapsed().as_millis());
+        match result {
+            Ok(()) => tracing::info!("compaction finished in {took} ms; the database size is {after} MB"),
+            Err(reason) => {
+                let is_full = matches!(reason, CompactionError::NoSpace { .. });
+                let advice = if is_full { "; free up space, then restart this node" } else { "" };
+                tracing::warn!("compaction abandoned, the database size is {after} MB: {reason}{advice}");
+            }
         }
+        Ok(opened)
+    }
+
+    /// Replaces the database, which has about the rows `live`, with a compacted copy. Returns the directory, with the copy or the old
+    /// database open, and the outcome. Blocks.
+    ///
+    /// # Errors
+    /// The database cannot be opened again, as at any start.
+    pub(crate) fn compact(
+        &self,
+        path: &Path,
+        opened: OpenedDir,
+        live: RowTotals,
+    ) -> Result<(OpenedDir, Result<(), CompactionError>), StartError> {
+        let store = path.join("store");
+        let live = match self.copy(&store, &opened, live) {
+            Ok(copied) => copied,
+            Err(reason) => {
+                remove_unfinished(&store);
+                return Ok((opened, Err(reason)));
+            }
+        };
         opened.disk.close();
-        if let Err(error) = self.replace(&store) {
-            tracing::warn!("failed to replace the database with its compacted copy: {error}");
-        }
+        let replaced = self.replace(&store).map_err(CompactionError::from);
         remove_unfinished(&store);
         let disk = data_dir::open_database(path, &store, |path| wal_disk::open(path, self.cache_bytes))?;
-        let (after, took) = (mb(size_of(&store)), since.elapsed().as_millis());
-        tracing::info!("compaction finished in {took} ms; the database size is {after} MB");
-        Ok(OpenedDir { disk, ..opened })
+        Measurement { live, extent: Extent::of(path, opened.states.values()) }.save(path);
+        Ok((OpenedDir { disk, live: Some(live), ..opened }, replaced))
     }
 
     fn done(&self, step: CompactionStep) {
@@ -129,16 +197,16 @@ impl Compaction {
         }
     }
 
-    /// Makes a copy, and checks it.
-    fn copy(&self, store: &Path, opened: &OpenedDir, size: u64) -> Result<(), CompactionError> {
-        self.check_space(store, size)?;
+    /// Makes a copy, and checks it. Returns the rows that it has.
+    fn copy(&self, store: &Path, opened: &OpenedDir, live: RowTotals) -> Result<RowTotals, CompactionError> {
+        self.check_space(store, live.compacted_bytes())?;
         let dir = store.join(COPY_DIR);
         data_dir::create_private_dir(&dir)?;
-        self.copy_rows(opened, &dir)?;
+        let copied = self.copy_rows(opened, &dir, live)?;
         copy_permissions(store, &dir)?;
         sync_and_evict(&dir)?;
         self.done(CompactionStep::Copied);
-        if size_of(&dir) >= size_of(store) {
+        if self.must_shrink && file_bytes(&dir) >= file_bytes(store) {
             return Err(CompactionError::NotSmaller);
         }
         let copy = SledDisk::open(&dir, self.cache_bytes)?;
@@ -151,27 +219,29 @@ impl Compaction {
         if !SledDisk::blobs(&dir)?.is_empty() {
             return Err(CompactionError::VerificationFailed("it has pages in blob files".into()));
         }
+        // sled merges small pages when it reads them, so the check may have written to the copy.
+        File::open(dir.join("db"))?.sync_all()?;
         self.done(CompactionStep::Checked);
-        Ok(())
+        Ok(copied)
     }
 
     /// Checks that the disk has room for `more` bytes in addition to the reserve.
     fn check_space(&self, dir: &Path, more: u64) -> Result<(), CompactionError> {
-        let (needed, free) = (more.saturating_add(self.spare_bytes), free_bytes(dir)?);
+        let (needed, free) = (more.saturating_add(self.spare_bytes), FileSystemSpace::of(dir)?.available_bytes);
         if free < needed { Err(CompactionError::NoSpace { needed, free }) } else { Ok(()) }
     }
 
-    fn copy_rows(&self, opened: &OpenedDir, dir: &Path) -> Result<(), CompactionError> {
-        let (since, mut copied, mut checked, mut abandoned) = (Instant::now(), 0, 0, None);
-        let rows = opened.disk.scan(&[], &[u8::MAX]).map(|row| {
+    fn copy_rows(&self, opened: &OpenedDir, dir: &Path, live: RowTotals) -> Result<RowTotals, CompactionError> {
+        let (since, mut copied, mut checked, mut abandoned) = (Instant::now(), RowTotals::default(), 0, None);
+        let rows = live_ranges(opened).into_iter().flat_map(|(from, to)| opened.disk.scan(&from, &to)).map(|row| {
             let (key, value) = row?;
-            copied += (key.len() + value.len()) as u64;
-            if copied - checked >= COMPACTION_CHECK_BYTES {
-                checked = copied;
-                // The size of a copy was only estimated. Short rows with long keys take several times as much.
-                let has_space = self.check_space(dir, size_of_copy(opened.row_bytes.saturating_sub(copied)));
+            copied.count(key.len(), &value);
+            if copied.bytes - checked >= COMPACTION_CHECK_BYTES {
+                checked = copied.bytes;
+                // Other processes use the disk too, and `live` may be an estimate.
+                let has_space = self.check_space(dir, live.compacted_bytes().saturating_sub(copied.compacted_bytes()));
                 if let Err(reason) =
-                    has_space.and_then(|()| self.check_duration(since.elapsed(), copied, opened.row_bytes))
+                    has_space.and_then(|()| self.check_duration(since.elapsed(), copied.bytes, live.bytes))
                 {
                     abandoned = Some(reason);
                     return Err(io::ErrorKind::Other.into());
@@ -179,10 +249,10 @@ impl Compaction {
             }
             Ok((key, value))
         });
-        let created = bulk_load::create(dir, self.cache_bytes, rows);
+        let created = bulk_load::create(dir, rows);
         match abandoned {
             Some(reason) => Err(reason),
-            None => Ok(created?),
+            None => Ok(created.map(|()| copied)?),
         }
     }
 
@@ -229,15 +299,13 @@ pub(crate) fn remove_unfinished(store: &Path) {
     }
 }
 
-/// The size of the database's file, bytes. 0 if it is not a plain file, which a rename could replace.
-fn size_of(store: &Path) -> u64 {
-    fs::symlink_metadata(store.join("db")).map_or(0, |file| if file.is_file() { file.len() } else { 0 })
-}
-
-/// The free space that this process may use, bytes.
-fn free_bytes(path: &Path) -> io::Result<u64> {
-    let system = rustix::fs::statvfs(path)?;
-    Ok(system.f_bavail.saturating_mul(system.f_frsize))
+/// All ranges of keys, in order, except those whose rows only wait for their removal.
+fn live_ranges(opened: &OpenedDir) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut dead: Vec<_> = opened.leftovers.iter().chain(&opened.dropped).cloned().collect();
+    dead.sort_unstable();
+    let (ends, starts): (Vec<_>, Vec<_>) = dead.into_iter().unzip();
+    let ranges = [Vec::new()].into_iter().chain(starts).zip(ends.into_iter().chain([vec![u8::MAX]]));
+    ranges.filter(|(from, to)| from < to).collect()
 }
 
 /// Gives the copy the owner and the permissions of the old database.

@@ -41,7 +41,10 @@ async fn stopped(path: &Path) {
 
 /// Runs a compaction, and returns what it logs.
 fn run(path: &Path, compaction: &Compaction) -> String {
-    let opened = data_dir::open(path, Box::new(sled), None).unwrap();
+    run_opened(path, compaction, data_dir::open(path, Box::new(sled), None).unwrap())
+}
+
+fn run_opened(path: &Path, compaction: &Compaction, opened: OpenedDir) -> String {
     let (round, lines) = (opened.position.last_batch, Lines::default());
     // Free space. sled gives up what is at the end of its file when it opens it, so it is made afterwards.
     let file = File::options().write(true).open(path.join("store/db")).unwrap();
@@ -95,8 +98,53 @@ async fn a_copy_ends_when_the_room_for_it_runs_out() {
     (0..=COMPACTION_CHECK_BYTES / 1_024).for_each(|n| rows.set(n.to_be_bytes().to_vec(), Some(vec![0; 1_024])));
     opened.disk.apply(rows).unwrap();
     let compaction = Compaction { spare_bytes: u64::MAX, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
-    let copied = compaction.copy_rows(&opened, &dir.path().join(COPY_DIR));
+    let copied = compaction.copy_rows(&opened, dir.path(), RowTotals::default());
     assert!(matches!(copied, Err(CompactionError::NoSpace { .. })), "{copied:?}");
+}
+
+#[tokio::test]
+async fn by_default_only_a_short_compaction_is_started_unless_the_disk_is_nearly_full() {
+    let dir = tempfile::tempdir().unwrap();
+    stopped(dir.path()).await;
+    let at_startup = |configured_ms, is_nearly_full| Compaction {
+        min_bytes: 0,
+        ..Compaction::at_startup(configured_ms, 150_000, is_nearly_full, 1 << 22)
+    };
+    let run_unmeasured = |compaction: &Compaction| {
+        let opened = data_dir::open(dir.path(), Box::new(sled), None).unwrap();
+        run_opened(dir.path(), compaction, OpenedDir { live: None, ..opened })
+    };
+    let save = |rows| {
+        let extent = Extent { file_bytes: 2 * FREE_BYTES, users: 0 };
+        Measurement { live: RowTotals { rows, bytes: 1_000 }, extent }.save(dir.path());
+    };
+    let (brief, urgent) = (at_startup(None, false), at_startup(None, true));
+    let (configured, disabled) = (at_startup(Some(1_000), false), at_startup(Some(0), true));
+    let measures = || [&brief, &urgent, &configured, &disabled].map(|c| c.needs_measurement(dir.path()));
+
+    fs::remove_file(dir.path().join("store-size")).unwrap();
+    assert_eq!(measures(), [false, true, true, false]);
+    assert_eq!(run_unmeasured(&brief), "", "nothing is known about the rows");
+    save(600_000);
+    assert_eq!(measures(), [false, false, true, false]);
+    let said = run_unmeasured(&brief);
+    assert!(said.contains("skipping compaction") && !said.contains("compacting"), "{said}");
+    assert!(run_unmeasured(&urgent).contains("compaction finished in"));
+    save(100);
+    assert!(run_unmeasured(&brief).contains("compaction finished in"));
+}
+
+#[tokio::test]
+async fn rows_that_wait_for_their_removal_are_not_copied() {
+    let dir = tempfile::tempdir().unwrap();
+    stopped(dir.path()).await;
+    let (disk, mut rows) = (sled(&dir.path().join("store")).unwrap(), Batch::default());
+    let leftover = crate::store::key::state_prefix(rollcall_presence::PartitionId(0), 9);
+    rows.set(leftover.clone(), Some(vec![1]));
+    disk.apply(rows).unwrap();
+    disk.close();
+    crate::compact::compact(dir.path()).unwrap();
+    assert_eq!(sled(&dir.path().join("store")).unwrap().get(&leftover).unwrap(), None);
 }
 
 #[test]

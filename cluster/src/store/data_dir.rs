@@ -1,8 +1,8 @@
-//! Opens or creates a data directory: locks it, lets sled recover, and checks everything.
+//! Opens or creates a data directory: locks it, lets sled recover, and checks it.
 //!
-//! sled recovers what it can and does not report what it lost. So this module reads every row once. The rows must match their metadata
-//! rows, these the last batch, and the last batch the watermark. A store that has lost acknowledged data is rejected, with the reason and
-//! what to do.
+//! sled recovers what it can and does not report what it lost. So the rows must match their metadata rows, these the last batch, and the
+//! last batch the watermark. A store that has lost acknowledged data is rejected, with the reason and what to do. A start leaves most rows
+//! of large states to the [scrub](crate::scrub).
 
 use super::{
     checks, compaction,
@@ -11,6 +11,7 @@ use super::{
     lock::DirectoryLock,
     metadata::{BatchRow, MetadataRow, StateHeader, StoredIdentity, metadata_digest},
     page_cache::sync_and_evict,
+    space::RowTotals,
     wal::CorruptWal,
     watermark::{Watermark, WatermarkError},
     writer::WriterState,
@@ -25,6 +26,7 @@ use std::{
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::Arc,
+    time::{Duration, Instant},
 };
 use thiserror::Error;
 
@@ -33,6 +35,8 @@ const RECOVERY_MARKER: &str = "unrecovered";
 const REMOVED: &str = "removed";
 /// This file exists after the node exited because another process had its identity.
 const DUPLICATE: &str = "duplicate";
+/// This file exists after a fatal error, until a start has checked every row.
+const CHECK_REQUIRED: &str = "check-required";
 
 /// What to do with a directory that is corrupt.
 const CORRUPTION_ADVICE: &str = "restore this directory from a backup, or move it away and start the node as a new member, which replicates all \
@@ -240,7 +244,20 @@ pub(crate) struct ExpectedNode {
     pub partitions: u16,
 }
 
-/// A directory that passed all checks.
+/// How long the phases of opening a directory took.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct OpenTimes {
+    /// Syncing the files.
+    pub sync: Duration,
+    /// sled's recovery, and replaying the WAL.
+    pub recovery: Duration,
+    /// Checking the metadata and the logs.
+    pub logs: Duration,
+    /// Checking the states.
+    pub states: Duration,
+}
+
+/// A directory that passed the checks.
 pub(crate) struct OpenedDir {
     /// Keeps other processes out as long as the store is used.
     pub lock: DirectoryLock,
@@ -263,27 +280,84 @@ pub(crate) struct OpenedDir {
     /// Ranges of rows of replicas that were being dropped. They must be removed before this node gets a new replica of
     /// the same partition.
     pub dropped: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The length of all rows of logs and states, bytes.
-    pub row_bytes: u64,
+    /// The rows of all logs and states; `None` if not all of them were checked.
+    pub live: Option<RowTotals>,
+    /// How long opening took.
+    pub times: OpenTimes,
 }
 
-/// Opens `path`, or creates it. Blocks, and reads the whole database.
+/// Opens `path`, or creates it. Blocks, and checks every row.
 ///
 /// # Errors
 /// [`StartError`], which says what to do.
 pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&ExpectedNode>) -> Result<OpenedDir, StartError> {
+    open_with_budget(path, open_disk, expected, u64::MAX)
+}
+
+/// Like [`open`], but checks only `budget` bytes of the partitions' states, unless the directory is [marked](mark_check_required).
+///
+/// # Errors
+/// [`StartError`], which says what to do.
+pub(crate) fn open_with_budget(
+    path: &Path,
+    open_disk: OpenDisk,
+    expected: Option<&ExpectedNode>,
+    budget: u64,
+) -> Result<OpenedDir, StartError> {
+    create_private_dir(path).map_err(|source| StartError::Io { path: path.to_owned(), source })?;
+    let lock = lock_directory(path, expected.is_some())?;
+    let is_marked = path.join(CHECK_REQUIRED).exists();
+    let mut times = OpenTimes::default();
+    let (disk, watermark, watermark_batch) = open_files(path, open_disk, &mut times)?;
+    let budget = if is_marked { u64::MAX } else { budget };
+    let checked = check(&*disk, watermark_batch, expected, budget, &mut times).map_err(|rejection| match rejection {
+        checks::StoreRejection::Corrupt(reason) => StartError::Corrupt { path: path.to_owned(), reason },
+        checks::StoreRejection::Newer(reason) => StartError::Newer { path: path.to_owned(), reason },
+        checks::StoreRejection::Other(error) => error,
+    });
+    let Checked { position, identity, groups, live } = checked.inspect_err(|_| disk.close())?;
+    // A marker that stays only costs another full check. Offline commands leave it to the next start.
+    if is_marked
+        && expected.is_some()
+        && let Err(error) = std::fs::remove_file(path.join(CHECK_REQUIRED))
+    {
+        tracing::warn!(%error, "cannot remove the file `{CHECK_REQUIRED}`, so each start checks every row");
+    }
+    let checks::Groups { log_summaries, states, last_votes, leftovers, dropped, .. } = groups;
+    Ok(OpenedDir {
+        lock,
+        disk,
+        watermark,
+        position,
+        identity,
+        log_summaries,
+        states,
+        last_votes,
+        leftovers,
+        dropped,
+        live,
+        times,
+    })
+}
+
+/// Opens the database and the watermark in a locked directory. Returns also the batch that the watermark names.
+fn open_files(
+    path: &Path,
+    open_disk: OpenDisk,
+    times: &mut OpenTimes,
+) -> Result<(Arc<dyn Disk>, Watermark, u64), StartError> {
     let io = |path: &Path| {
         let path = path.to_owned();
         move |source| StartError::Io { path, source }
     };
     let corrupt = |reason: String| StartError::Corrupt { path: path.to_owned(), reason };
-    create_private_dir(path).map_err(io(path))?;
-    let lock = lock_directory(path, expected.is_some())?;
+    let since = Instant::now();
     let (mark_path, store_path) = (path.join("watermark"), path.join("store"));
     compaction::remove_unfinished(&store_path);
     for kept in [&mark_path, &store_path] {
         sync_and_evict(kept).map_err(io(kept))?;
     }
+    times.sync = since.elapsed();
     let found = Watermark::open(&mark_path).map_err(|error| match error {
         WatermarkError::Unreadable => corrupt("the file `watermark` cannot be read".into()),
         WatermarkError::Io(source) => StartError::Io { path: mark_path.clone(), source },
@@ -306,38 +380,14 @@ pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&ExpectedN
     remove_unfinished_indexes(&store_path).map_err(io(&store_path))?;
     let disk = open_database(path, &store_path, open_disk)?;
     if SledDisk::blobs(&store_path).is_ok_and(|files| !files.is_empty()) {
-        // No value that Rollcall stores is long enough for these files. The checks below still cover every row.
+        // No value that Rollcall stores is long enough for these files. The digests still cover every row.
         tracing::error!(path = %store_path.display(), "the database wrote pages to blob files, which it never syncs");
     }
     if watermark_batch == 0 {
         sync_directories(path, &store_path).map_err(io(path))?;
     }
-    let recovered = recover(&*disk, watermark_batch, expected).map_err(|rejection| match rejection {
-        checks::StoreRejection::Corrupt(reason) => corrupt(reason),
-        checks::StoreRejection::Newer(reason) => StartError::Newer { path: path.to_owned(), reason },
-        checks::StoreRejection::Other(error) => error,
-    });
-    let (position, identity, groups) = match recovered {
-        Ok(recovered) => recovered,
-        Err(error) => {
-            disk.close();
-            return Err(error);
-        }
-    };
-    let checks::Groups { log_summaries, states, last_votes, leftovers, dropped, row_bytes, .. } = groups;
-    Ok(OpenedDir {
-        lock,
-        disk,
-        watermark,
-        position,
-        identity,
-        log_summaries,
-        states,
-        last_votes,
-        leftovers,
-        dropped,
-        row_bytes,
-    })
+    times.recovery = since.elapsed().saturating_sub(times.sync);
+    Ok((disk, watermark, watermark_batch))
 }
 
 /// Locks the directory for this process, unless a marker file forbids its use. `starts` says that a node is about to start from it.
@@ -383,13 +433,13 @@ pub(super) fn open_database<T>(
     })
 }
 
-/// Checks a database that is a copy, and returns its last batch.
+/// Checks every row of a database that is a copy, and returns its last batch.
 ///
 /// # Errors
 /// What is wrong with it.
 pub(super) fn check_copy(disk: &dyn Disk) -> Result<BatchRow, String> {
-    match recover(disk, 0, None) {
-        Ok((position, ..)) => Ok(position.last_batch),
+    match check(disk, 0, None, u64::MAX, &mut OpenTimes::default()) {
+        Ok(checked) => Ok(checked.position.last_batch),
         Err(checks::StoreRejection::Corrupt(reason) | checks::StoreRejection::Newer(reason)) => Err(reason),
         Err(checks::StoreRejection::Other(error)) => Err(error.to_string()),
     }
@@ -426,6 +476,14 @@ pub(crate) fn mark_removed(path: &Path) -> io::Result<()> {
 pub(crate) fn mark_duplicate(path: &Path) {
     if let Err(error) = write_marker(path, DUPLICATE) {
         tracing::error!(%error, "cannot mark the data directory as a duplicate; disable automatic restarts of this node");
+    }
+}
+
+/// Makes the next start check every row. A failure is only logged, because the node exits either way.
+pub(crate) fn mark_check_required(path: &Path) {
+    if let Err(error) = write_marker(path, CHECK_REQUIRED) {
+        let marker = path.join(CHECK_REQUIRED);
+        tracing::warn!(%error, "cannot create {}; without it, the next start may not check every row", marker.display());
     }
 }
 
@@ -476,7 +534,7 @@ pub(super) fn indexes(store_path: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// A hint for the error message if sled's page index exists: perhaps only the index is corrupt. Without an index, sled reads all pages, and
-/// the checks still cover every row.
+/// the digests still cover every row.
 fn index_hint(store_path: &Path) -> String {
     let indexes: Vec<String> =
         indexes(store_path).unwrap_or_default().iter().map(|path| path.display().to_string()).collect();
@@ -490,13 +548,22 @@ fn is_index(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("snap."))
 }
 
-type Recovered = (WriterState, Option<StoredIdentity>, checks::Groups);
+/// What the checks found in a database.
+struct Checked {
+    position: WriterState,
+    identity: Option<StoredIdentity>,
+    groups: checks::Groups,
+    live: Option<RowTotals>,
+}
 
-fn recover(
+fn check(
     disk: &dyn Disk,
     watermark_batch: u64,
     expected: Option<&ExpectedNode>,
-) -> Result<Recovered, checks::StoreRejection> {
+    budget: u64,
+    times: &mut OpenTimes,
+) -> Result<Checked, checks::StoreRejection> {
+    let since = Instant::now();
     let last_batch = match disk.get(key::LAST_BATCH).map_err(|e| checks::unreadable(&e))? {
         Some(sealed) => BatchRow::opened(&sealed).map_err(|e| checks::metadata_error("the last batch", &e))?,
         None => BatchRow::default(),
@@ -525,7 +592,10 @@ fn recover(
     let partitions = identity.as_ref().map(|identity| identity.partitions);
     let partitions = partitions.or(expected.map(|expected| expected.partitions)).unwrap_or(0);
     let mut groups = checks::read_groups(disk, &metadata, partitions)?;
+    times.logs = since.elapsed();
+    let live = checks::check_states(disk, &groups, budget)?;
+    times.states = since.elapsed().saturating_sub(times.logs);
     let applied = groups.states.iter().filter_map(|(p, header)| header.applied.map(|id| (*p, id))).collect();
     let position = WriterState { last_batch, metadata, logs: std::mem::take(&mut groups.logs), applied };
-    Ok((position, identity, groups))
+    Ok(Checked { position, identity, groups, live })
 }

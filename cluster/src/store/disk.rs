@@ -132,14 +132,14 @@ impl OpenStore {
 }
 
 /// Runs `work`, and turns a panic in sled into an error.
-pub(super) fn catch_panic<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+fn catch_panic<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|panic| {
         let text = format!("the database panicked: {}", panic_text(&*panic));
         Err(io::Error::new(io::ErrorKind::InvalidData, text))
     })
 }
 
-pub(super) fn io_error(error: sled::Error) -> io::Error {
+fn io_error(error: sled::Error) -> io::Error {
     match error {
         sled::Error::Io(error) => error,
         other => io::Error::new(io::ErrorKind::InvalidData, other.to_string()),

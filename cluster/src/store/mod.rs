@@ -18,6 +18,7 @@ pub(crate) mod metadata;
 mod paced;
 mod page_cache;
 mod read_sync;
+pub(crate) mod space;
 mod wal;
 mod wal_budget;
 pub(crate) mod wal_disk;

@@ -83,6 +83,8 @@ impl TestNode {
         // Makes elections fast, because the single voter wins them anyway.
         options.heartbeat_ms = 50;
         options.election_ms = 150;
+        // The default limit is too short for a busy machine.
+        options.compaction_ms = Some(60_000);
         options
     }
 

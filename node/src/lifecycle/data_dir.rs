@@ -22,15 +22,17 @@ const OTHER: u32 = 0o007;
 const STICKY_BIT: u32 = 0o1000;
 
 /// The files and directories in a node's data directory.
-const NODE_FILES: [&str; 10] = [
+const NODE_FILES: [&str; 12] = [
     "alive-until",
     "auth.key",
+    "check-required",
     "cluster.key",
     "duplicate",
     "last-heard",
     "lock",
     "member-settings",
     "store",
+    "store-size",
     "unrecovered",
     "watermark",
 ];

@@ -300,7 +300,7 @@ async fn start_from(
     tasks.extend(webhooks.start(&node).await);
     node.admission.set_starting(false);
     WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
-    tasks.extend(spawn_disk_tasks(&data_dir, &node));
+    tasks.extend(spawn_disk_tasks(&data_dir, &node, &cluster));
     let seen_file = data_dir.join(last_seen_file::FILE);
     last_seen_file::remove(&seen_file);
     let shutdown_delay = Duration::from_millis(settings.http.shutdown_delay_ms);
@@ -308,12 +308,14 @@ async fn start_from(
 }
 
 /// Starts the tasks that maintain the data directory.
-fn spawn_disk_tasks(data_dir: &std::path::Path, node: &Node) -> [JoinHandle<()>; 2] {
+fn spawn_disk_tasks(data_dir: &std::path::Path, node: &Node, cluster: &Cluster) -> [JoinHandle<()>; 2] {
     let (alive, homes) = (data_dir.join(alive::FILE), node.homes.clone());
-    let (data_dir, warnings) = (data_dir.to_owned(), node.warnings.clone());
+    let (data_dir, warnings, advice) = (data_dir.to_owned(), node.warnings.clone(), cluster.compaction_advice());
     [
         spawn_supervised("updating the alive-until file", move || alive::run(alive.clone(), homes.clone())),
-        spawn_supervised("monitoring disk space", move || disk_space::monitor(data_dir.clone(), warnings.clone())),
+        spawn_supervised("monitoring disk space", move || {
+            disk_space::monitor(data_dir.clone(), advice.clone(), warnings.clone())
+        }),
     ]
 }
 
@@ -462,7 +464,7 @@ async fn options(
         // It was checked with the settings.
         zone: settings.node.zone.as_deref().and_then(|zone| ZoneName::new(zone).ok()),
         erase_within_s: settings.cluster.erase_within_s,
-        compaction_ms: settings.limits.compaction_s.saturating_mul(1_000),
+        compaction_ms: settings.limits.compaction_s.map(|s| s.saturating_mul(1_000)),
         peer_tls,
         ..Options::new(settings.node.data_dir.clone(), node)
     })
