@@ -5,8 +5,8 @@ pub const USER_MAILBOX_MAX: u32 = 256;
 /// How long an actor of a user with sessions may be idle, ms. A user who connects or changes something sends another request within a
 /// second. After that an actor is 7 KB for nothing, and another one starts in 10 to 20 µs.
 pub const ACTOR_IDLE_MS: u64 = 2_000;
-/// Idle actors that a partition stops in one check: a few milliseconds of work.
-pub const ACTORS_PASSIVATED_PER_CHECK: usize = 1_000;
+/// Idle actors that a partition stops in one check: more than it can start between two checks, and some milliseconds of work.
+pub const ACTORS_PASSIVATED_PER_CHECK: usize = 20_000;
 /// Deadlines handled per tick and partition. This spreads mass expiries to 2,000 a second for each partition.
 pub const DUE_PER_TICK: usize = 200;
 /// How often deadlines are checked, ms: a tenth of the shortest useful TTL.

@@ -1,12 +1,12 @@
-//! When the actor of a connected user stops.
+//! When the actor of a user with sessions stops.
 
-use crate::single_home::{DEADLINE, SingleHome, status, write};
+use crate::single_home::{DEADLINE, SingleHome, open, status, write};
 use rollcall_node::{
     home::partition::HomeConfig,
     messages::request::{HomeReply, HomeRequest, RequestedSession},
 };
 use rollcall_presence::{
-    ConnectionRef, Device, NodeInstance, NodeName, SessionId, UserId, Visibility, command::HISTORY_AGE_NEVER,
+    Activity, ConnectionRef, Device, NodeInstance, NodeName, SessionId, UserId, Visibility, command::HISTORY_AGE_NEVER,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -35,5 +35,56 @@ async fn an_actor_stops_once_a_new_connection_has_its_contacts() {
     tokio::time::timeout(DEADLINE, stopped).await.unwrap();
     let sessions = home.serve(HomeRequest::Sessions(user)).await.unwrap();
     assert!(matches!(sessions, HomeReply::Sessions(live) if live.len() == 1));
+    single_home.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_http_session_lives_on_heartbeats_without_an_actor() {
+    let config = HomeConfig {
+        visibility: Some(Visibility::Contacts),
+        session_ttl_ms: 10_000,
+        grace_ms: 1_000,
+        history_age_ms: HISTORY_AGE_NEVER,
+        room_members: 1,
+    };
+    let single_home = SingleHome::start(config).await;
+    let (home, alice) = (&single_home.home, UserId::new("alice").unwrap());
+    let heartbeat = async |user: &str, activity| {
+        let (user, session) = (UserId::new(user).unwrap(), SessionId::new("a-session").unwrap());
+        home.serve(HomeRequest::Heartbeat { user, session, activity, key: None }).await
+    };
+    let pass = |seconds| {
+        for _ in 0..seconds {
+            single_home.advance(1_000);
+            home.tick();
+        }
+    };
+    let record =
+        || single_home.cluster.partition(home.id()).read(|view| view.record(&alice)).unwrap().unwrap().unwrap();
+    let until = async |condition: &dyn Fn() -> bool| {
+        let holds = async {
+            while !condition() {
+                tokio::task::yield_now().await;
+            }
+        };
+        tokio::time::timeout(DEADLINE, holds).await.unwrap();
+    };
+    write(home, &alice, open()).await;
+    until(&|| home.leader_term().is_some()).await;
+    pass(5);
+    until(&|| home.user_actors() == 0).await;
+    for activity in [None, Some(Activity::Active), None, None] {
+        assert!(matches!(heartbeat("alice", activity).await, Ok(HomeReply::Done)));
+        assert_eq!(home.user_actors(), 0);
+        pass(4);
+    }
+    assert!(heartbeat("bob", None).await.is_err(), "the session is not his");
+    heartbeat("alice", Some(Activity::Idle)).await.unwrap();
+    assert_eq!(record().sessions[0].activity, Activity::Idle);
+    until(&|| {
+        pass(1);
+        record().sessions.is_empty()
+    })
+    .await;
     single_home.stop().await;
 }

@@ -201,7 +201,7 @@ impl HomePartition {
         let is_held = |s: &Session| s.kind == SessionKind::WebSocket && (stale || s.attachment <= *attachment);
         if record.session(id).is_some_and(is_held) {
             let sign = self.liveness_signal(Some(entry.last_contact));
-            self.last_seen.lock().touch(&entry.user, id, sign);
+            self.last_seen.lock().touch(&entry.user, id, SessionKind::WebSocket, sign);
         }
     }
 

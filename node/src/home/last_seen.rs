@@ -5,13 +5,14 @@
 //! still the time until which the partition was alive, which nodes write to disk (`lifecycle/alive.rs`).
 
 use crate::limits::LAST_SEEN_MAX;
-use rollcall_presence::{SessionId, UnixMs, UserId};
+use rollcall_presence::{SessionId, SessionKind, UnixMs, UserId};
 use std::collections::HashMap;
 
 /// The last liveness signal of a session, at its home.
 #[derive(Debug, Clone)]
 pub(super) struct SessionLastSeen {
     pub(super) user: UserId,
+    pub(super) kind: SessionKind,
     /// By the clock of the partition's deadlines.
     pub(super) own_ms: u64,
     pub(super) unix_ms: UnixMs,
@@ -63,13 +64,13 @@ impl LastSeenTable {
     }
 
     /// Records a liveness signal.
-    pub(super) fn touch(&mut self, user: &UserId, session: &SessionId, signal: LivenessSignal) {
+    pub(super) fn touch(&mut self, user: &UserId, session: &SessionId, kind: SessionKind, signal: LivenessSignal) {
         match self.local.get_mut(session) {
             Some(seen) => seen.refresh(signal),
             None => {
                 let LivenessSignal { own_ms, unix_ms, .. } = signal;
                 let seen =
-                    SessionLastSeen { user: user.clone(), own_ms, unix_ms, is_replicated: false, awaited: false };
+                    SessionLastSeen { user: user.clone(), kind, own_ms, unix_ms, is_replicated: false, awaited: false };
                 self.local.insert(session.clone(), seen);
             }
         }
@@ -80,6 +81,12 @@ impl LastSeenTable {
         if let Some(seen) = self.local.get_mut(session) {
             seen.refresh(signal);
         }
+    }
+
+    /// Records a liveness signal of an HTTP session of `user`. Returns `false` if no such session is known here.
+    pub(super) fn touch_http(&mut self, user: &UserId, session: &SessionId, signal: LivenessSignal) -> bool {
+        let known = self.local.get_mut(session).filter(|seen| seen.kind == SessionKind::Http && seen.user == *user);
+        known.map(|seen| seen.refresh(signal)).is_some()
     }
 
     pub(super) fn forget(&mut self, session: &SessionId) {

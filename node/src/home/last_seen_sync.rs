@@ -8,7 +8,7 @@ use crate::{
     limits::{CLOCK_SET_FROM_MS, LAST_SEEN_MAX, LAST_SEEN_PER_MESSAGE, SESSION_WAIT_MS, TRANSFER_AGE_MAX_MS},
     messages::peer::SessionSeen,
 };
-use rollcall_presence::{SessionId, UnixMs, UserId};
+use rollcall_presence::{Session, SessionId, UnixMs, UserId};
 use std::{collections::HashMap, sync::Arc};
 
 impl HomePartition {
@@ -68,7 +68,8 @@ impl HomePartition {
 
     /// Recovers what the previous home reported about a session. Returns how long ago the session was seen, if that was transferred just
     /// now. For a session that no node remembers, the last liveness signal is the time until which the partition was alive.
-    pub(super) fn recover_last_seen(&self, user: &UserId, session: &SessionId) -> Option<u64> {
+    pub(super) fn recover_last_seen(&self, user: &UserId, session: &Session) -> Option<u64> {
+        let (kind, session) = (session.kind, &session.id);
         let now = self.clock.monotonic_ms();
         let own_now = self.deadlines.lock().unpaused_time(now);
         let mut table = self.last_seen.lock();
@@ -78,7 +79,7 @@ impl HomePartition {
         let ago_ms = ago.map(|transferred| now.saturating_sub(transferred.seen_ms));
         let own_ms = own_now.saturating_sub(ago_ms.unwrap_or(0));
         let (user, unix_ms) = (user.clone(), remote.unix_ms);
-        let known = SessionLastSeen { user, own_ms, unix_ms, is_replicated: false, awaited: true };
+        let known = SessionLastSeen { user, kind, own_ms, unix_ms, is_replicated: false, awaited: true };
         // The session may be known already, from its record alone.
         let later = |seen: &mut SessionLastSeen| seen.unix_ms = seen.unix_ms.max(unix_ms);
         table.local.entry(session.clone()).and_modify(later).or_insert(known);

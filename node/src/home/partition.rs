@@ -234,6 +234,9 @@ impl HomePartition {
                 // A heartbeat usually proposes nothing, so nothing else would reveal that this home is cut off. It would accept
                 // heartbeats while another home ends the session.
                 self.confirm_lease().await?;
+                if key.is_none() && self.accept_heartbeat(&user, &session, activity) {
+                    return Ok(HomeReply::Done);
+                }
                 self.call_actor(user, |reply| UserMsg::Heartbeat {
                     session,
                     activity,

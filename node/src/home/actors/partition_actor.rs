@@ -141,6 +141,9 @@ impl HomePartition {
             return;
         }
         for (user, due) in due {
+            if matches!(&due, UserTimer::Session(session) if self.extend_http_session(&user, session)) {
+                continue;
+            }
             if self.send(&user, UserMsg::Due(due.clone())).is_err() {
                 // The actor's mailbox is full, or the actor is being restarted. Set the timer again.
                 self.reschedule(user, due);
@@ -192,7 +195,7 @@ impl HomePartition {
             let ago_ms = if injected_bugs::is_active(InjectedBug::TtlNotRestartedAtTakeover) {
                 self.clock.unix_ms().saturating_sub(session.last_contact)
             } else {
-                self.recover_last_seen(user, &session.id).unwrap_or(0)
+                self.recover_last_seen(user, session).unwrap_or(0)
             };
             self.schedule_session_since(user, session, ago_ms);
         }

@@ -1,10 +1,8 @@
 //! The actor of a user. It handles the user's requests and timers, turns them into intents, and keeps the live status in memory.
 //!
-//! The actor exists while the user has work in flight or HTTP sessions, which send it heartbeats. If the user has only connections, it
-//! stops once it has been idle for a while, or a new connection has got its contacts.
-//! It never awaits a commit: it proposes in the order of its mailbox, and the
-//! outcome comes back as a message. The store holds the truth; everything here can be rebuilt from it and from the nodes that hold the
-//! user's sockets.
+//! The actor exists while the user has work in flight. If the user has sessions, it stays until it has been idle for a while, or a new
+//! connection has got its contacts. It never awaits a commit: it proposes in the order of its mailbox, and the outcome comes back as a
+//! message. The store holds the truth; everything here can be rebuilt from it and from the nodes that hold the user's sockets.
 
 use super::{
     messages::{AfterCommit, UserMsg},
@@ -115,8 +113,7 @@ impl Actor for UserActor {
         if state.in_flight == 0 {
             state.changing = Vec::new();
         }
-        let may_stop = |session: &Session| state.may_passivate && session.kind == SessionKind::WebSocket;
-        let idle = state.in_flight == 0 && state.record.sessions.iter().all(may_stop);
+        let idle = state.in_flight == 0 && (state.may_passivate || state.record.sessions.is_empty());
         if idle && state.partition.passivate(&state.user, &state.queued) {
             myself.stop(None);
         }

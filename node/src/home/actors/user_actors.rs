@@ -48,6 +48,10 @@ impl HomePartition {
         }
     }
 
+    pub(crate) fn has_actor(&self, user: &UserId) -> bool {
+        self.users.lock().contains_key(user)
+    }
+
     /// Stops idle actors. Nothing is lost by that: what they know of live sessions is in the
     /// store and in the tables of the partition.
     pub(crate) fn passivate_idle_actors(&self, now: u64) {
