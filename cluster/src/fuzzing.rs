@@ -13,7 +13,7 @@ use crate::{
     },
     membership::message::{MembershipRequest, MembershipResponse},
     raft::{log::open_entry, wire as stored},
-    state::stream::Chunk,
+    state::{format, stream::Chunk},
     store::{
         envelope::{self, ContentKind},
         metadata::{BatchRow, LogMetadata, MetadataRow, StateHeader, StoredIdentity},
@@ -111,6 +111,14 @@ fn row(value: &[u8]) {
     assert_round_trip::<HistoryEntry>(value);
     assert_round_trip::<KeyTable>(value);
     assert_round_trip::<Profile>(value);
+    let [first, second] = [1, 2].map(|version| envelope::seal_row(version, |bytes| bytes.extend_from_slice(value)));
+    if let Ok(entries) = format::history::open(&first) {
+        assert_eq!(format::history::open(&format::history::seal(&entries)), Ok(entries));
+    }
+    let _ = format::list::ListRow::open(&[], &second).and_then(|row| row.entries());
+    if let Ok((record, Some(tail))) = format::record::open(&second) {
+        let _ = tail.entries(&record);
+    }
 }
 
 fn metadata_row<T: MetadataRow + PartialEq>(bytes: &[u8]) {

@@ -157,7 +157,7 @@ impl GroupNode {
             observer: Arc::new(NoObserver),
             config: replica_set::config(&options).unwrap(),
             policy: options.policy.clone(),
-            cache_bytes: 1 << 20,
+            user_cache: (1 << 20).into(),
             writes_in_flight: 64,
             cluster_time: Arc::default(),
             health: healthy.subscribe(),

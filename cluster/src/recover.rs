@@ -248,7 +248,7 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
         observer: Arc::new(NoObserver),
         config: replica_set::config(&options)?,
         policy: options.policy.clone(),
-        cache_bytes: 0,
+        user_cache: 0.into(),
         writes_in_flight: options.writes_in_flight,
         cluster_time: Arc::default(),
         health,

@@ -126,7 +126,7 @@ pub(crate) async fn start(
         observer,
         config,
         policy: options.policy.clone(),
-        cache_bytes: options.cache_bytes / u64::from(identity.partitions.max(1)),
+        user_cache: options.cache_bytes.into(),
         writes_in_flight: options.writes_in_flight,
         cluster_time: Arc::clone(&cluster_time),
         health: healthy.clone(),

@@ -41,10 +41,14 @@ fn retry(mut attempt: impl FnMut() -> Result<(), String>) -> Result<(), String> 
 
 impl Volume {
     pub(crate) fn new() -> Result<Self, String> {
+        Self::with_bytes(512 << 20)
+    }
+
+    pub(crate) fn with_bytes(bytes: u64) -> Result<Self, String> {
         let dir = tempfile::tempdir().map_err(|e| e.to_string())?;
         let (image, point) = (dir.path().join("image"), dir.path().join("mounted"));
         std::fs::create_dir(&point).map_err(|e| e.to_string())?;
-        File::create(&image).and_then(|file| file.set_len(512 << 20)).map_err(|e| e.to_string())?;
+        File::create(&image).and_then(|file| file.set_len(bytes)).map_err(|e| e.to_string())?;
         // Puts the file system's own data in front of the contents of files, so that the disk can fail for the contents
         // alone.
         let layout = "packed_meta_blocks=1,lazy_itable_init=0,lazy_journal_init=0";

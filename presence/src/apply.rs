@@ -271,7 +271,8 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::ExpireStatus { .. }
             | Intent::DeleteUser
             | Intent::SaveWebhookProgress { .. }
-            | Intent::UpdateWebhook { .. } => Ok(CommandReply::Done),
+            | Intent::UpdateWebhook { .. }
+            | Intent::ConvertRows { .. } => Ok(CommandReply::Done),
             Intent::ChangeList(changes) => self.change_list(changes),
             Intent::PutPrivacy(privacy) => {
                 self.record.privacy = *privacy;

@@ -4,8 +4,8 @@
 //! [`ENTRY_MAX_COMMANDS`](crate::limits::ENTRY_MAX_COMMANDS) commands and the limits that apply to them.
 
 use crate::{
-    PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_HISTORY_AGE, PROTOCOL_WITH_RESTORE,
-    PROTOCOL_WITH_SESSION_STATUS, UnixMs,
+    PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_HISTORY_AGE, PROTOCOL_WITH_PACKED_ROWS,
+    PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS, UnixMs,
     id::{Device, SessionId, UserId},
     limits,
     record::{Activity, ConnectionRef, Meta, Privacy, Profile, SessionKind, SessionStatus},
@@ -291,6 +291,11 @@ pub enum Intent {
         /// The change.
         update: WebhookUpdate,
     },
+    /// Converts the partition's next users to the packed layout. It concerns no user, and changes nothing that can be read.
+    ConvertRows {
+        /// The number of rows after which no further user is converted.
+        rows: u32,
+    },
 }
 
 impl Intent {
@@ -318,6 +323,7 @@ impl Intent {
             Self::OpenSessionWithStatus { .. } | Self::SetSessionStatus { .. } => PROTOCOL_WITH_SESSION_STATUS,
             Self::SaveWebhookProgress { .. } => PROTOCOL_WITH_DELETIONS,
             Self::UpdateWebhook { .. } => PROTOCOL_WITH_WEBHOOK_STATE,
+            Self::ConvertRows { .. } => PROTOCOL_WITH_PACKED_ROWS,
             _ => 1,
         }
     }

@@ -56,8 +56,8 @@ pub type UnixMs = u64;
 /// it was proposed under, so that old and new nodes agree on what the entry means.
 ///
 /// 1: the initial version. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`] restores
-/// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair and
-/// stored webhook state, among others. Each addition has a constant with the version that introduced it.
+/// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair,
+/// stored webhook state and packed rows, among others. Each addition has a constant with the version that introduced it.
 pub const PROTOCOL_VERSION: u16 = 5;
 
 /// The first protocol version in which history has a maximum age.
@@ -89,3 +89,6 @@ pub const PROTOCOL_WITH_ROOMS: u16 = 4;
 
 /// The first protocol version in which the ids of deleted users are kept for a day.
 pub const PROTOCOL_WITH_DELETIONS: u16 = 4;
+
+/// The first protocol version in which lists and history are stored in chunks.
+pub const PROTOCOL_WITH_PACKED_ROWS: u16 = 5;

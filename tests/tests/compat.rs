@@ -3,7 +3,7 @@
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
 use rollcall_tests::{
-    Client, FORMING_MAX, Launch, Load, LoadPlan, Piped, ProcessCluster, Roll, Server, eventually, now_ms,
+    Client, FORMING_MAX, Launch, Load, LoadPlan, Output, Piped, ProcessCluster, Roll, Server, eventually, now_ms,
 };
 use serde_json::{Map, Value, json};
 use std::{
@@ -89,13 +89,17 @@ async fn the_data_directory_of_an_earlier_build_opens_whole() {
     }
 }
 
-async fn open_data_directory(build: &str) {
+fn start_on_fixture(build: &str) -> Server {
     let tighten = |data: &Path| {
         for key in ["auth.key", "cluster.key"] {
             fs::set_permissions(data.join(key), fs::Permissions::from_mode(0o600)).expect("a key");
         }
     };
-    let mut server = launch().start_on_copy(&kept(build, "data"), tighten).expect("the directory is taken");
+    launch().start_on_copy(&kept(build, "data"), tighten).expect("the directory is taken")
+}
+
+async fn open_data_directory(build: &str) {
+    let mut server = start_on_fixture(build);
     is_all_there(&server, build).await;
     // What this build writes can be read again after a restart.
     let [new] = server.people(["new"]);
@@ -104,6 +108,24 @@ async fn open_data_directory(build: &str) {
     is_all_there(&server, build).await;
     let again = server.client(&new.id, "user").get("/v1/users/me/status").await.must(200);
     assert_eq!(again["setting"]["text"], "new");
+}
+
+#[tokio::test]
+async fn the_data_of_an_earlier_build_is_converted_despite_a_crash() {
+    const PARTITIONS: usize = 8;
+    let converted = |output: &Output| output.to_string().matches("converted the partition").count();
+    for build in BUILDS {
+        let mut server = start_on_fixture(build);
+        let first = server.output().clone();
+        eventually("a partition is converted", async || (converted(&first) > 0).then_some(())).await;
+        server.restart();
+        assert!(first.ended());
+        // The kill may have come between the last step of a partition and its log line.
+        let is_done = async || (converted(&first) + converted(server.output()) >= PARTITIONS - 1).then_some(());
+        eventually("the conversion resumes", is_done).await;
+        is_all_there(&server, build).await;
+        assert!(converted(&first) + converted(server.output()) <= PARTITIONS, "a partition was converted twice");
+    }
 }
 
 #[tokio::test]

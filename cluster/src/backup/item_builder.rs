@@ -6,21 +6,29 @@
 use super::{BackupTotals, Item};
 use crate::{
     limits::BACKUP_PART_FILL_BYTES,
+    state::format::{self, list::ListRow},
     store::{
-        envelope::{self, ContentKind},
+        envelope,
         key::{self, UserRowKind},
     },
 };
-use rollcall_presence::{BackupRecord, HistoryEntry, Profile, RestorePart, UnixMs, UserId, UserRecord, codec};
+use rollcall_presence::{BackupRecord, HistoryEntry, Profile, RestorePart, UnixMs, UserId, UserRecord};
 use std::io;
+
+/// What a list entry counts toward the size of a part besides its id, bytes: more than its length and time take.
+const LISTED_BYTES: usize = 24;
+/// The same for a history entry, besides its text.
+const HISTORY_ENTRY_BYTES: usize = 48;
 
 /// A user whose rows are being read.
 struct PendingUser {
     id: UserId,
     record: Option<UserRecord>,
+    /// The newest history entries of a packed user. They come with the record, but belong after the chunks.
+    tail: Vec<HistoryEntry>,
     profile: Option<Profile>,
     part: RestorePart,
-    /// The number of bytes of the rows in `part`.
+    /// The size of the lists and history in `part`.
     part_bytes: usize,
     /// The pieces of a long value that were read so far.
     pieces: Vec<u8>,
@@ -64,34 +72,56 @@ impl ItemBuilder {
         let Some(open) = &mut self.open else { return Ok(()) };
         let prefix = key::users().len() + open.id.len() + 1;
         let Some((kind, rest)) = row_key.get(prefix..).and_then(<[u8]>::split_first) else { return Ok(()) };
-        let len = rest.len() + value.len();
-        if *kind == UserRowKind::Record as u8 {
-            if let Some(record) = open.push_piece::<UserRecord>(value)? {
+        let is = |wanted: UserRowKind| *kind == wanted as u8;
+        if is(UserRowKind::Contact) || is(UserRowKind::Block) {
+            for listed in ListRow::open(rest, value).and_then(|row| row.entries()).map_err(corrupt)? {
+                self.fill(LISTED_BYTES + listed.0.len(), |part| match is(UserRowKind::Contact) {
+                    true => part.contacts.push(listed),
+                    false => part.blocks.push(listed),
+                });
+            }
+        } else if is(UserRowKind::History) {
+            self.add_history([format::decode(value).map_err(corrupt)?]);
+        } else if is(UserRowKind::HistoryChunk) {
+            if let Some(sealed) = open.push_piece(value)? {
+                self.add_history(format::history::open(&sealed).map_err(corrupt)?);
+            }
+        } else if is(UserRowKind::Record) {
+            if let Some(sealed) = open.push_piece(value)? {
+                let (record, tail) = format::record::open(&sealed).map_err(corrupt)?;
+                open.tail = tail.map(|tail| tail.entries(&record)).transpose().map_err(corrupt)?.unwrap_or_default();
                 (open.part.history_first, open.part.history_next) = (record.history_first, record.history_next);
                 open.record = Some(record);
             }
-        } else if *kind == UserRowKind::Profile as u8 {
-            if let Some(profile) = open.push_piece(value)? {
-                open.profile = Some(profile);
-            }
-        } else if *kind == UserRowKind::Contact as u8 {
-            open.part.contacts.push((parse_user_id(rest)?, decode_row(value)?));
-            open.part_bytes += len;
-        } else if *kind == UserRowKind::Block as u8 {
-            open.part.blocks.push((parse_user_id(rest)?, decode_row(value)?));
-            open.part_bytes += len;
-        } else if *kind == UserRowKind::History as u8 {
-            open.part.history.push(decode_row::<HistoryEntry>(value)?);
-            open.part_bytes += len;
-        }
-        if open.part_bytes >= BACKUP_PART_FILL_BYTES {
-            self.emit_part(None);
+        } else if is(UserRowKind::Profile)
+            && let Some(sealed) = open.push_piece(value)?
+        {
+            open.profile = Some(format::decode(&sealed).map_err(corrupt)?);
         }
         Ok(())
     }
 
+    fn add_history(&mut self, entries: impl IntoIterator<Item = HistoryEntry>) {
+        for entry in entries {
+            let bytes = HISTORY_ENTRY_BYTES + entry.text.as_deref().map_or(0, str::len);
+            self.fill(bytes, |part| part.history.push(entry));
+        }
+    }
+
+    /// Adds something of this size to the current part, and emits the part if it is full.
+    fn fill(&mut self, bytes: usize, add: impl FnOnce(&mut RestorePart)) {
+        let Some(open) = &mut self.open else { return };
+        add(&mut open.part);
+        open.part_bytes += bytes;
+        if open.part_bytes >= BACKUP_PART_FILL_BYTES {
+            self.emit_part(None);
+        }
+    }
+
     /// Ends the current user. No more rows of that user follow.
     pub(super) fn end_user(&mut self) {
+        let tail = self.open.as_mut().map(|open| std::mem::take(&mut open.tail));
+        self.add_history(tail.unwrap_or_default());
         let last =
             self.open.as_mut().and_then(|open| Some(BackupRecord::of(open.record.as_ref()?, open.profile.take())));
         // A user without a record was deleted, and only the key of the deletion is left.
@@ -137,17 +167,22 @@ impl PendingUser {
             history: Vec::new(),
             last: None,
         };
-        Ok(Self { id: parse_user_id(user)?, record: None, profile: None, part, part_bytes: 0, pieces: Vec::new() })
+        Ok(Self {
+            id: parse_user_id(user)?,
+            record: None,
+            tail: Vec::new(),
+            profile: None,
+            part,
+            part_bytes: 0,
+            pieces: Vec::new(),
+        })
     }
 
-    /// Adds a piece of a long value. Returns the value once it is complete.
-    fn push_piece<T: bincode::Decode<()>>(&mut self, piece: &[u8]) -> io::Result<Option<T>> {
+    /// Adds a piece of a long value. Returns the value in its envelope once it is complete.
+    fn push_piece(&mut self, piece: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.pieces.extend_from_slice(piece);
         let len = envelope::sealed_len(&self.pieces).map_err(corrupt)?;
-        if self.pieces.len() < len {
-            return Ok(None);
-        }
-        decode_row(&std::mem::take(&mut self.pieces)).map(Some)
+        Ok((self.pieces.len() >= len).then(|| std::mem::take(&mut self.pieces)))
     }
 }
 
@@ -155,11 +190,32 @@ fn corrupt(reason: impl std::fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("corrupt row: {reason}"))
 }
 
-fn decode_row<T: bincode::Decode<()>>(sealed: &[u8]) -> io::Result<T> {
-    codec::decode(envelope::open(ContentKind::StateRow, sealed).map_err(corrupt)?).map_err(corrupt)
-}
-
 fn parse_user_id(bytes: &[u8]) -> io::Result<UserId> {
     let text = str::from_utf8(bytes).map_err(corrupt)?;
     UserId::new(text).map_err(corrupt)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::tests::{Replica, change_list, id, ids, open, put_status};
+    use rollcall_presence::ListKind;
+
+    #[test]
+    fn both_layouts_give_the_same_backup() {
+        let [unpacked, packed] = [4, 5].map(|version| {
+            let (mut replica, alice) = (Replica::new(0), id("alice"));
+            replica.run(version, &alice, open("a"));
+            replica.run(version, &alice, change_list(ListKind::Contacts, ids(0..1_000, 128), Vec::new()));
+            replica.run(version, &alice, change_list(ListKind::Blocks, ids(0..3, 9), Vec::new()));
+            let lengths = [512; 40].into_iter().chain([1; 3]);
+            lengths.enumerate().for_each(|(n, len)| replica.run(version, &alice, put_status(&format!("{n:0len$}"))));
+            let mut builder = ItemBuilder::new(1, 0);
+            replica.rows().iter().for_each(|(key, value)| builder.row(key, value).unwrap());
+            builder.end_user();
+            builder.take_items()
+        });
+        assert_eq!(packed.1, BackupTotals { users: 1, history: 44 });
+        assert!(packed == unpacked);
+    }
 }

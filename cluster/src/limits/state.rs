@@ -13,3 +13,18 @@ pub(crate) const BACKUP_PART_FILL_BYTES: usize = 96 * 1_024;
 pub(crate) const DELETION_RETENTION_MS: u64 = 86_400_000;
 /// Maximum number of those ids that one command drops: more than are added with one, so that none stays for long.
 pub(crate) const DELETIONS_DROPPED_MAX: usize = 16;
+/// Rows of one user that a scan over users skips before it seeks to the next user. A seek costs about as much as that many rows.
+pub(crate) const SCAN_SKIPPED_ROWS_MAX: usize = 8;
+/// Users that the conversion reads at once. Those beyond its budget are read again by the next step.
+pub(crate) const CONVERSION_SCAN_USERS: usize = 16;
+
+// The limits below decide which rows are stored, and replicas must store the same ones. Changing one needs a new protocol version.
+
+/// Largest chunk of a list, bytes. Adding one contact rewrites a chunk, and a lookup verifies its checksum.
+pub(crate) const LIST_CHUNK_MAX_BYTES: usize = 2_048;
+/// Maximum ids in a chunk of a list. A lookup goes through them one by one, and must not take measurably longer than for an unknown user.
+pub(crate) const LIST_CHUNK_MAX_IDS: usize = 128;
+/// Largest tail of a history, bytes: about ten entries. It is rewritten and cached with the record, and should not double the record's size.
+pub(crate) const HISTORY_TAIL_MAX_BYTES: usize = 160;
+/// Sequence numbers that one chunk of a history covers. Dropping the oldest entry rewrites a chunk, usually some hundred bytes.
+pub(crate) const HISTORY_CHUNK_ENTRIES: u64 = 32;

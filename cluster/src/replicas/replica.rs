@@ -111,7 +111,8 @@ impl Replica {
         // lease has run out, this replica must not vote for another leader.
         let withheld = vote_promise::withheld_at_start(&*context.disk, &context.config).map_err(|e| e.to_string())?;
         let mut withhold_vote_until = log.vote.map(|_| Instant::now() + withheld);
-        let state = SharedState::new(id, Arc::clone(&context.disk), state, context.cache_bytes);
+        let cache = if matches!(receiver, ApplyReceiver::Observer(_)) { context.user_cache.clone() } else { 0.into() };
+        let state = SharedState::new(id, Arc::clone(&context.disk), state, cache);
         let log = SharedLog::new(id, Arc::clone(&context.disk), &log, log_summary);
         let (guard, writers) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&context.writer), guard.clone());

@@ -23,6 +23,7 @@ use crate::{
         snapshot_transfers::SnapshotTransfers,
         types::{GroupMember, TypeConfig},
     },
+    state::cache::CacheBudget,
     stats::ReplicationStats,
     store::{
         data_dir::StartError,
@@ -52,8 +53,8 @@ pub(crate) struct ReplicaContext {
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) config: Arc<Config>,
     pub(crate) policy: watch::Receiver<Policy>,
-    /// The size of each replica's cache of users.
-    pub(crate) cache_bytes: u64,
+    /// The memory that the user caches of all replicas share.
+    pub(crate) user_cache: CacheBudget,
     pub(crate) writes_in_flight: usize,
     pub(crate) cluster_time: Arc<ClusterTime>,
     pub(crate) health: watch::Receiver<bool>,

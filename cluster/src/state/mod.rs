@@ -1,9 +1,15 @@
 //! The state of a partition: its rows on disk, the changes that are not on disk yet, and how entries are applied.
 
 pub(crate) mod apply_placement;
-mod cache;
+pub(crate) mod cache;
+mod conversion;
+pub(crate) mod format;
+mod history;
+mod list_editor;
+mod lists;
 mod merge;
 mod packed_ids;
+mod packed_user;
 pub(crate) mod pieces;
 pub(crate) mod read_error;
 pub(crate) mod republish;
@@ -11,6 +17,8 @@ pub(crate) mod rows;
 pub(crate) mod shared_state;
 pub(crate) mod step;
 pub(crate) mod stream;
+#[cfg(test)]
+pub(crate) mod tests;
 mod user_rows;
 pub(crate) mod view;
 mod webhooks;

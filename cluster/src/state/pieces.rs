@@ -7,10 +7,22 @@ use crate::{
         envelope::{self, EnvelopeError},
     },
 };
+use std::borrow::Cow;
 
 /// The stored pieces of a long value. Code that replaces the value can pass them on instead of reading them again.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Pieces(pub(super) Vec<Bytes>);
+
+impl Pieces {
+    /// The value in its envelope, if there is one.
+    pub(super) fn joined(&self) -> Option<Cow<'_, [u8]>> {
+        match self.0.as_slice() {
+            [] => None,
+            [whole] => Some(Cow::Borrowed(whole)),
+            several => Some(Cow::Owned(several.concat())),
+        }
+    }
+}
 
 /// The key of a piece of the value under `key`.
 pub(super) fn piece_key(key: &[u8], piece: u8) -> Vec<u8> {

@@ -30,6 +30,14 @@ pub enum ReadError {
         /// What is wrong with it.
         reason: EnvelopeError,
     },
+    /// The row has a format that this binary does not know.
+    #[error("a row of partition {partition} was written by a newer version of Rollcall: {reason}; upgrade this node")]
+    Newer {
+        /// The partition of the row.
+        partition: PartitionId,
+        /// Its format, and the newest supported one.
+        reason: EnvelopeError,
+    },
     /// The content does not decode.
     #[error(
         "cannot decode a row of partition {partition}: {reason}; it was written by a different version of Rollcall"

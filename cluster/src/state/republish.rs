@@ -3,8 +3,7 @@
 //! The lost replicas may have published higher versions than the remaining data has. Clients ignore versions that are lower than the one
 //! they have. So every presence needs a version above all that were published.
 
-use super::{shared_state::State, view::parse_user_id};
-use crate::store::key::{self, UserRowKind};
+use super::shared_state::State;
 use rollcall_presence::{UserId, UserRecord};
 use std::io;
 
@@ -20,19 +19,14 @@ pub(crate) fn republish(
     limit: usize,
 ) -> io::Result<Option<UserId>> {
     state.ledger.revision = state.ledger.revision.max(revision);
-    let end = key::after(&key::users());
-    let mut last = after.cloned();
-    for _ in 0..limit {
-        let from = last.as_ref().map_or_else(key::users, |user| key::after(&key::user(user)));
-        let Some(row) = state.rows.scan(&from, &end).next().transpose()? else { return Ok(None) };
-        let user = parse_user_id(key::user_of(&row.0).unwrap_or_default())?;
-        let record_key = key::user_row(&user, UserRowKind::Record);
-        let (record, pieces) = state.rows.load_long::<UserRecord>(&record_key)?;
-        if let Some(mut record) = record.filter(|record| record.shown.version > 0) {
+    let users = state.rows.users(after, limit)?;
+    let last = users.last().filter(|_| users.len() == limit).map(|(user, _)| user.clone());
+    for (user, stored) in users {
+        if let Some(record) = stored.record.filter(|record| record.shown.version > 0) {
+            let mut record = UserRecord::clone(&record);
             record.shown.version = state.ledger.revision;
-            state.rows.store_record(&user, &pieces, Some(record));
+            state.rows.store_record(&user, &stored.pieces, record, stored.tail);
         }
-        last = Some(user);
     }
     Ok(last)
 }

@@ -5,7 +5,8 @@
 //! ones are cut into pieces.
 
 use super::{
-    cache::UserCache,
+    cache::{CacheBudget, UserCache},
+    format::{self, FormatError},
     merge::Merged,
     pieces::{Pieces, piece_key, pieces_of},
     read_error::ReadError,
@@ -20,7 +21,7 @@ use crate::{
         metadata::Digest,
     },
 };
-use rollcall_presence::{PartitionId, codec};
+use rollcall_presence::PartitionId;
 use std::{
     collections::{BTreeMap, VecDeque},
     io,
@@ -56,14 +57,14 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// The rows of `partition` in `epoch` on `disk`, with their `digest`. Their cache takes at most `cache_bytes`.
+    /// The rows of `partition` in `epoch` on `disk`, with their `digest`. Their cache has a share of `cache`.
     #[must_use]
     pub(crate) fn new(
         partition: PartitionId,
         disk: Arc<dyn Disk>,
         epoch: u32,
         digest: Digest,
-        cache_bytes: u64,
+        cache: CacheBudget,
     ) -> Self {
         Self {
             partition,
@@ -74,7 +75,7 @@ impl Rows {
             steps: VecDeque::new(),
             streams: Vec::new(),
             touched: Vec::new(),
-            cache: UserCache::new(cache_bytes),
+            cache: UserCache::new(cache),
         }
     }
 
@@ -97,7 +98,7 @@ impl Rows {
     }
 
     /// The row at `key` in its envelope, or a piece of it.
-    fn raw(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+    pub(super) fn raw(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
         match self.overlay.get(key) {
             Some(unsynced) => Ok(unsynced.value.clone()),
             None => self.disk.get(&self.absolute(key)),
@@ -108,13 +109,27 @@ impl Rows {
         ReadError::Corrupt { partition: self.partition, reason }
     }
 
+    /// The error for a row that other rows imply, but that does not exist.
+    pub(super) fn missing_row(&self) -> ReadError {
+        self.corrupt(EnvelopeError::Malformed)
+    }
+
+    /// Adds the partition to an error of decoding.
+    pub(super) fn decoded<T>(&self, result: Result<T, FormatError>) -> Result<T, ReadError> {
+        let partition = self.partition;
+        result.map_err(|error| match error {
+            FormatError::Envelope(reason @ EnvelopeError::Newer { .. }) => ReadError::Newer { partition, reason },
+            FormatError::Envelope(reason) => self.corrupt(reason),
+            FormatError::Codec(reason) => ReadError::Undecodable { partition, reason },
+        })
+    }
+
     /// Opens the envelope of a row and decodes the value.
     ///
     /// # Errors
     /// When it is corrupt.
     pub(crate) fn decode<T: bincode::Decode<()>>(&self, sealed: &[u8]) -> Result<T, ReadError> {
-        let payload = envelope::open(ContentKind::StateRow, sealed).map_err(|reason| self.corrupt(reason))?;
-        codec::decode(payload).map_err(|reason| ReadError::Undecodable { partition: self.partition, reason })
+        self.decoded(format::decode(sealed))
     }
 
     /// The value at `key`, if there is one.
@@ -139,21 +154,18 @@ impl Rows {
     /// When it cannot be read.
     pub(crate) fn load_long<T: bincode::Decode<()>>(&self, key: &[u8]) -> Result<(Option<T>, Pieces), ReadError> {
         let pieces = self.pieces(key)?;
-        let value = match pieces.0.as_slice() {
-            [] => None,
-            [whole] => Some(self.decode(whole)?),
-            several => Some(self.decode(&several.concat())?),
-        };
+        let value = pieces.joined().map(|sealed| self.decode(&sealed)).transpose()?;
         Ok((value, pieces))
     }
 
-    fn pieces(&self, key: &[u8]) -> Result<Pieces, ReadError> {
+    /// The pieces of the long value at `key`.
+    pub(super) fn pieces(&self, key: &[u8]) -> Result<Pieces, ReadError> {
         let Some(first) = self.raw(&piece_key(key, 0))? else { return Ok(Pieces::default()) };
         let count = pieces_of(&first).map_err(|reason| self.corrupt(reason))?;
         let mut pieces = vec![first];
         for piece in 1..count {
             let more = self.raw(&piece_key(key, piece))?;
-            pieces.push(more.ok_or_else(|| self.corrupt(EnvelopeError::Malformed))?);
+            pieces.push(more.ok_or_else(|| self.missing_row())?);
         }
         Ok(Pieces(pieces))
     }
@@ -213,6 +225,11 @@ impl Rows {
     /// loaded in this step and not changed since. Returns the new pieces.
     pub(crate) fn store_long<T: bincode::Encode>(&mut self, key: &[u8], old: &Pieces, value: Option<&T>) -> Pieces {
         let sealed = value.map(|v| envelope::seal_value(ContentKind::StateRow, v)).unwrap_or_default();
+        self.store_sealed(key, old, &sealed)
+    }
+
+    /// Like [`store_long`](Self::store_long), for a value in its envelope. No bytes remove the value.
+    pub(super) fn store_sealed(&mut self, key: &[u8], old: &Pieces, sealed: &[u8]) -> Pieces {
         let new: Vec<Bytes> = sealed.chunks(VALUE_MAX_BYTES).map(Bytes::from).collect();
         for (piece, index) in (0..=u8::MAX).zip(0..new.len().max(old.0.len())) {
             self.replace(&piece_key(key, piece), old.0.get(index).map(|piece| &**piece), new.get(index).cloned());
@@ -225,10 +242,8 @@ impl Rows {
     /// # Errors
     /// When they cannot be read.
     pub(crate) fn remove_all(&mut self, prefix: &[u8]) -> Result<(), ReadError> {
-        let keys: io::Result<Vec<Vec<u8>>> =
-            self.scan(prefix, &key::after(prefix)).map(|row| row.map(|(key, _)| key)).collect();
-        for key in keys? {
-            self.put(&key, None)?;
+        for (key, old) in self.scan(prefix, &key::after(prefix)).collect::<io::Result<Vec<_>>>()? {
+            self.replace(&key, Some(&old), None);
         }
         Ok(())
     }
@@ -241,11 +256,11 @@ impl Rows {
     }
 
     /// Changes one stored row from `old` to `value`, and updates digest, cache, overlay and streams.
-    fn replace(&mut self, key: &[u8], old: Option<&[u8]>, value: Option<Bytes>) {
+    pub(super) fn replace(&mut self, key: &[u8], old: Option<&[u8]>, value: Option<Bytes>) {
         if old == value.as_deref() {
             return;
         }
-        self.cache.invalidate(key, old.is_none());
+        self.cache.invalidate(key);
         if let Some(old) = old {
             self.digest.remove(key, old);
         }
@@ -330,7 +345,7 @@ mod tests {
 
     fn rows(dir: &tempfile::TempDir) -> (Arc<dyn Disk>, Rows) {
         let disk: Arc<dyn Disk> = Arc::new(SledDisk::open(dir.path(), 1 << 20).unwrap());
-        (Arc::clone(&disk), Rows::new(PartitionId(1), disk, 0, Digest::default(), 0))
+        (Arc::clone(&disk), Rows::new(PartitionId(1), disk, 0, Digest::default(), 0.into()))
     }
 
     fn sync(disk: &Arc<dyn Disk>, rows: &mut Rows, seq: u64) {

@@ -4,6 +4,8 @@
 //! go to the writer in order, each with a header that matches its rows.
 
 use super::{
+    cache::CacheBudget,
+    conversion,
     read_error::ReadError,
     rows::Rows,
     stream::{OldRows, StateStream},
@@ -33,6 +35,8 @@ pub(crate) struct State {
     pub(super) rows: Rows,
     pub(super) ledger: Ledger,
     ahead_until: UnixMs,
+    /// Whether the rows say that all users are packed.
+    pub(super) is_converted: bool,
     applied: Option<StoredLogId>,
     members: Arc<StoredMembers>,
     seq: u64,
@@ -118,15 +122,28 @@ pub(crate) struct SharedState {
 }
 
 impl SharedState {
-    /// The state of `partition` on `disk`, as `header` describes it. It caches users in at most `cache_bytes`.
+    /// The state of `partition` on `disk`, as `header` describes it. Its user cache has a share of `cache`.
     #[must_use]
-    pub(crate) fn new(partition: PartitionId, disk: Arc<dyn Disk>, header: StateHeader, cache_bytes: u64) -> Arc<Self> {
-        let rows = Rows::new(partition, disk, header.epoch, header.digest, cache_bytes);
+    pub(crate) fn new(
+        partition: PartitionId,
+        disk: Arc<dyn Disk>,
+        header: StateHeader,
+        cache: impl Into<CacheBudget>,
+    ) -> Arc<Self> {
+        let rows = Rows::new(partition, disk, header.epoch, header.digest, cache.into());
         // Starts at 0: a home is up to date only once this process has applied an entry of its term.
         let term = watch::Sender::new(0);
         let StateHeader { applied, members, ledger, .. } = header;
         let time = AtomicU64::new(ledger.now);
-        let state = State { ahead_until: ahead_until(&rows), rows, ledger, applied, members, seq: 0 };
+        let state = State {
+            ahead_until: ahead_until(&rows),
+            is_converted: conversion::is_done(&rows),
+            rows,
+            ledger,
+            applied,
+            members,
+            seq: 0,
+        };
         Arc::new(Self { partition, state: RwLock::new(state), time, synced: watch::Sender::new(0), term })
     }
 
@@ -229,6 +246,7 @@ impl SharedState {
         let mut state = self.state.write();
         state.rows.switch(header.epoch, header.digest);
         state.ahead_until = ahead_until(&state.rows);
+        state.is_converted = conversion::is_done(&state.rows);
         state.ledger = header.ledger;
         self.time.store(header.ledger.now, Ordering::Relaxed);
         state.applied = header.applied;

@@ -1,18 +1,27 @@
 //! Applies the commands of an entry to a partition's rows.
 //!
 //! `presence::apply` decides what a command does; this module stores the outcome as rows. Every replica stores the same
-//! rows.
+//! rows. From [`PROTOCOL_WITH_PACKED_ROWS`] on, new users are packed, and so is each user that a command changes.
 
-use super::{cache::StoredRecord, pieces::Pieces, read_error::ReadError, shared_state::State, webhooks};
+use super::{
+    cache::StoredRecord,
+    conversion,
+    packed_user::{PackedUser, pack},
+    pieces::Pieces,
+    read_error::ReadError,
+    rows::Rows,
+    shared_state::State,
+    webhooks,
+};
 use crate::{
     injected::{self, InjectedClusterBug},
     limits::{DELETION_RETENTION_MS, DELETIONS_DROPPED_MAX},
     store::key::{self, UserRowKind},
 };
 use rollcall_presence::{
-    ChangedRow, Command, Entry, HistoryEntry, Intent, KeyTable, ListKind, Outcome, PROTOCOL_VERSION,
-    PROTOCOL_WITH_DELETIONS, Policy, Relations, RestorePart, RestoreProgress, UnixMs, UserId, UserRecord, apply,
-    webhook::PROTOCOL_WITH_WEBHOOK_STATE,
+    ChangedRow, Command, CommandReply, Entry, HistoryEntry, Intent, KeyTable, ListKind, Outcome, PROTOCOL_VERSION,
+    PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_PACKED_ROWS, Relations, RestorePart, RestoreProgress, UnixMs, UserId,
+    UserRecord, apply, webhook::PROTOCOL_WITH_WEBHOOK_STATE,
 };
 use std::{cell::RefCell, io, sync::Arc};
 
@@ -40,8 +49,14 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
     state.correct(entry.correction)?;
     let mut outcomes = Vec::with_capacity(entry.commands.len());
     for command in &entry.commands {
+        if let Intent::ConvertRows { rows } = command.intent {
+            // It changes nothing that can be read, so it needs no fence and leaves the ledger alone.
+            conversion::step(state, rows as usize)?;
+            outcomes.push(Arc::new(Outcome::unchanged(&state.ledger, command, Ok(CommandReply::Done))));
+            continue;
+        }
         let term = if injected::is_active(InjectedClusterBug::NoTermFence) { command.term } else { term };
-        let outcome = apply_command(state, term, &entry.policy.for_protocol_version(entry.protocol_version), command)?;
+        let outcome = apply_command(state, term, entry, command)?;
         if entry.protocol_version >= PROTOCOL_WITH_DELETIONS {
             record_deletion(state, command, &outcome)?;
             record_progress(state, command)?;
@@ -56,13 +71,16 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
 
 /// Reads a user's lists and history for `presence::apply`. That function cannot handle read errors, so the first one is stored here and
 /// checked afterwards.
-struct Lists<'a> {
+struct Lists<'a, 'u> {
     state: &'a State,
-    user: &'a UserId,
+    user: &'u UserId,
+    before: &'a StoredRecord,
+    /// `None` for an unpacked user.
+    packed: Option<RefCell<PackedUser<'u>>>,
     failure: RefCell<Option<ReadError>>,
 }
 
-impl Lists<'_> {
+impl Lists<'_, '_> {
     /// Returns what was read. On an error, keeps the error and returns the default.
     fn unless_failed<T: Default>(&self, read: Result<T, ReadError>) -> T {
         read.unwrap_or_else(|error| {
@@ -72,17 +90,26 @@ impl Lists<'_> {
     }
 }
 
-impl Relations for Lists<'_> {
+impl Relations for Lists<'_, '_> {
     fn added_at(&self, list: ListKind, other: &UserId) -> Option<UnixMs> {
-        self.unless_failed(self.state.rows.get(&key::listed(self.user, list, other)))
+        self.unless_failed(match &self.packed {
+            Some(packed) => packed.borrow_mut().list(list).added_at(&self.state.rows, other),
+            None => self.state.rows.get(&key::listed(self.user, list, other)),
+        })
     }
 
     fn history_at(&self, seq: u64) -> Option<UnixMs> {
-        self.unless_failed(self.state.rows.history_time(self.user, seq))
+        match &self.packed {
+            Some(packed) => self.unless_failed(packed.borrow_mut().history.time(&self.state.rows, seq)),
+            None => self.history(seq).map(|entry| entry.at),
+        }
     }
 
     fn history(&self, seq: u64) -> Option<HistoryEntry> {
-        self.unless_failed(self.state.rows.get(&key::history(self.user, seq)))
+        self.unless_failed(match &self.packed {
+            Some(packed) => packed.borrow_mut().history.get(&self.state.rows, seq).map(Option::<&_>::cloned),
+            None => self.state.rows.get(&key::history(self.user, seq)),
+        })
     }
 
     fn ahead_until(&self) -> UnixMs {
@@ -90,7 +117,8 @@ impl Relations for Lists<'_> {
     }
 
     fn listed(&self, list: ListKind) -> Vec<UserId> {
-        self.unless_failed(self.state.rows.listed(self.user, list, usize::MAX))
+        let listed = self.state.rows.list(self.user, self.before.record.as_deref(), list, None, usize::MAX);
+        self.unless_failed(listed).into_iter().map(|(other, _)| other).collect()
     }
 
     fn restoring(&self) -> Option<RestoreProgress> {
@@ -102,21 +130,32 @@ impl Relations for Lists<'_> {
     }
 }
 
-fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Command) -> Result<Outcome, ReadError> {
+fn apply_command(state: &mut State, term: u64, entry: &Entry, command: &Command) -> Result<Outcome, ReadError> {
     let user = &command.user;
     let keys_key = key::user_row(user, UserRowKind::Keys);
-    let StoredRecord { record: before, pieces: record_pieces } = state.rows.record(user)?;
+    let before = state.rows.record(user)?;
+    let packs = entry.protocol_version >= PROTOCOL_WITH_PACKED_ROWS;
+    let is_packed = match before.record {
+        Some(_) => before.tail.is_some(),
+        None => packs || conversion::has_begun(&state.rows)?,
+    };
+    let packed = is_packed.then(|| PackedUser::new(&state.rows, user, &before)).transpose()?.map(RefCell::new);
     let (keys, keys_pieces) = match command.key.is_some() || command.intent == Intent::DropExpired {
         true => state.rows.load_long::<KeyTable>(&keys_key)?,
         false => (None, Pieces::default()),
     };
     let mut keys = keys.unwrap_or_default();
     let mut ledger = state.ledger;
-    let mut record = before.as_deref().cloned();
-    let lists = Lists { state, user, failure: RefCell::new(None) };
-    let outcome = apply(&mut ledger, term, policy, &mut record, &mut keys, &lists, command);
-    if let Some(error) = lists.failure.into_inner() {
+    let mut record = before.record.as_deref().cloned();
+    let lists = Lists { state, user, before: &before, packed, failure: RefCell::new(None) };
+    let policy = entry.policy.for_protocol_version(entry.protocol_version);
+    let outcome = apply(&mut ledger, term, &policy, &mut record, &mut keys, &lists, command);
+    let Lists { packed, failure, .. } = lists;
+    if let Some(error) = failure.into_inner() {
         return Err(error);
+    }
+    if is_packed && state.ledger.users == 0 && ledger.users > 0 {
+        conversion::finish(state)?; // the only user is packed, so a new partition never needs a conversion
     }
     state.ledger = ledger;
     let keys_pieces = if outcome.deleted {
@@ -125,17 +164,30 @@ fn apply_command(state: &mut State, term: u64, policy: &Policy, command: &Comman
     } else {
         keys_pieces
     };
-    let is_live = record.as_ref().is_some_and(has_timers);
-    if outcome.record_changed {
-        state.rows.store_record(user, &record_pieces, record);
-    }
     if outcome.keys_changed {
         state.rows.store_long(&keys_key, &keys_pieces, (!keys.is_empty()).then_some(&keys));
     }
+    index_live(state, user, before.record.as_deref().is_some_and(has_timers), record.as_ref().is_some_and(has_timers))?;
+    let (rows, mut packed) = (&mut state.rows, packed.map(RefCell::into_inner));
     for row in &outcome.rows {
-        store_row(state, user, row)?;
+        match &mut packed {
+            Some(packed) => store_packed(rows, packed, user, row)?,
+            None => store_row(rows, user, row)?,
+        }
     }
-    index_live(state, user, before.as_deref().is_some_and(has_timers), is_live)?;
+    match (record.filter(|_| outcome.record_changed), packed) {
+        (None, _) => {}
+        (Some(record), None) if packs => {
+            pack(rows, user, &before.pieces, record)?;
+        }
+        (Some(record), packed) => {
+            let stored = match packed {
+                Some(packed) => packed.store(rows, &before.pieces, record)?,
+                None => rows.store_record(user, &before.pieces, record, None),
+            };
+            rows.cache.insert_record(user, stored);
+        }
+    }
     Ok(outcome)
 }
 
@@ -172,29 +224,42 @@ fn record_progress(state: &mut State, command: &Command) -> Result<(), ReadError
     }
 }
 
-fn store_row(state: &mut State, user: &UserId, row: &ChangedRow) -> Result<(), ReadError> {
+/// Stores a change of a packed user. Changes of lists and history are gathered in `packed`.
+fn store_packed(
+    rows: &mut Rows,
+    packed: &mut PackedUser<'_>,
+    user: &UserId,
+    row: &ChangedRow,
+) -> Result<(), ReadError> {
     match row {
-        ChangedRow::Listed { list, other, added: Some(added) } => {
-            state.rows.set(&key::listed(user, *list, other), added)
-        }
-        ChangedRow::Listed { list, other, added: None } => state.rows.remove(&key::listed(user, *list, other)),
+        ChangedRow::Listed { list, other, added } => packed.list(*list).set(rows, other, *added),
+        ChangedRow::ListTimeCorrected { list, other, added } => packed.list(*list).set(rows, other, Some(*added)),
+        ChangedRow::History(entry) | ChangedRow::HistoryTimeCorrected(entry) => packed.history.set(rows, entry.clone()),
+        ChangedRow::HistoryDropped { from, first } => packed.history.remove(rows, &(*from..*first)),
+        ChangedRow::Profile(_) | ChangedRow::Restoring(_) | ChangedRow::Part { .. } => store_row(rows, user, row),
+    }
+}
+
+/// Stores a change that has a row of its own.
+fn store_row(rows: &mut Rows, user: &UserId, row: &ChangedRow) -> Result<(), ReadError> {
+    match row {
+        ChangedRow::Listed { list, other, added: Some(added) } => rows.set(&key::listed(user, *list, other), added),
+        ChangedRow::Listed { list, other, added: None } => rows.remove(&key::listed(user, *list, other)),
         ChangedRow::History(entry) => {
             // This row cannot exist yet: each sequence is used once, and deleting a user removes the history together
             // with its counter.
-            state.rows.set_new(&key::history(user, entry.seq), entry);
+            rows.set_new(&key::history(user, entry.seq), entry);
             Ok(())
         }
-        ChangedRow::HistoryTimeCorrected(entry) => state.rows.set(&key::history(user, entry.seq), entry),
-        ChangedRow::ListTimeCorrected { list, other, added } => state.rows.set(&key::listed(user, *list, other), added),
+        ChangedRow::HistoryTimeCorrected(entry) => rows.set(&key::history(user, entry.seq), entry),
+        ChangedRow::ListTimeCorrected { list, other, added } => rows.set(&key::listed(user, *list, other), added),
         ChangedRow::HistoryDropped { from, first } => {
-            (*from..*first).try_for_each(|seq| state.rows.remove(&key::history(user, seq)))
+            (*from..*first).try_for_each(|seq| rows.remove(&key::history(user, seq)))
         }
-        ChangedRow::Restoring(Some(mark)) => state.rows.set(&key::user_row(user, UserRowKind::Restoring), mark),
-        ChangedRow::Restoring(None) => state.rows.remove(&key::user_row(user, UserRowKind::Restoring)),
-        ChangedRow::Part { part, kept } => state.rows.set_long(&key::part(user, *part), kept.as_deref()),
-        ChangedRow::Profile(profile) => {
-            state.rows.set_long(&key::user_row(user, UserRowKind::Profile), profile.as_ref())
-        }
+        ChangedRow::Restoring(Some(mark)) => rows.set(&key::user_row(user, UserRowKind::Restoring), mark),
+        ChangedRow::Restoring(None) => rows.remove(&key::user_row(user, UserRowKind::Restoring)),
+        ChangedRow::Part { part, kept } => rows.set_long(&key::part(user, *part), kept.as_deref()),
+        ChangedRow::Profile(profile) => rows.set_long(&key::user_row(user, UserRowKind::Profile), profile.as_ref()),
     }
 }
 
@@ -206,8 +271,9 @@ fn has_timers(record: &UserRecord) -> bool {
 /// Updates the index of users with timers.
 fn index_live(state: &mut State, user: &UserId, was_live: bool, is_live: bool) -> Result<(), ReadError> {
     match (was_live, is_live) {
-        (false, true) => state.rows.set(&key::live(user), &()),
-        (true, false) => state.rows.remove(&key::live(user)),
-        _ => Ok(()),
+        (false, true) => state.rows.set_new(&key::live(user), &()),
+        (true, false) => state.rows.remove(&key::live(user))?,
+        _ => {}
     }
+    Ok(())
 }

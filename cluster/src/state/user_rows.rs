@@ -1,156 +1,110 @@
-//! Reads a user's record, lists and history from the [cache](super::cache), or else from the rows.
+//! Reads a user's record and contacts from the [cache](super::cache), or else from the rows, and scans the records of many users.
 //!
 //! A debug build compares each cached value with its rows. So every test and simulation also checks the cache.
 
 use super::{
-    cache::{HistoryTime, StoredRecord},
+    cache::StoredRecord,
+    format::{self, record::Tail},
     packed_ids::PackedIds,
-    pieces::Pieces,
+    pieces::{Pieces, pieces_of},
     read_error::ReadError,
     rows::Rows,
     view::parse_user_id,
 };
-use crate::store::key::{self, UserRowKind};
-use rollcall_presence::{HistoryEntry, ListKind, UnixMs, UserId, UserRecord};
+use crate::{
+    limits::SCAN_SKIPPED_ROWS_MAX,
+    store::key::{self, UserRowKind},
+};
+use rollcall_presence::{ListKind, UserId, UserRecord};
 use std::sync::Arc;
 
 impl Rows {
-    /// Sets or removes the user's record. `old` has the pieces of the current one.
-    pub(super) fn store_record(&mut self, user: &UserId, old: &Pieces, record: Option<UserRecord>) {
-        let pieces = self.store_long(&key::user_row(user, UserRowKind::Record), old, record.as_ref());
-        if let Some(mut record) = record {
-            record.sessions.shrink_to_fit();
-            self.cache.records.insert(user, StoredRecord { record: Some(Arc::new(record)), pieces });
-        }
+    /// Sets the user's record. `old` has the pieces of the current one. A packed user has a `tail`.
+    pub(super) fn store_record(
+        &mut self,
+        user: &UserId,
+        old: &Pieces,
+        mut record: UserRecord,
+        tail: Option<Tail>,
+    ) -> StoredRecord {
+        let sealed = format::record::seal(&record, tail.as_ref());
+        let pieces = self.store_sealed(&key::user_row(user, UserRowKind::Record), old, &sealed);
+        record.sessions.shrink_to_fit();
+        StoredRecord { record: Some(Arc::new(record)), tail, pieces }
     }
 
-    /// The user's record.
+    /// The user's record. It gets into the cache.
     pub(super) fn record(&self, user: &UserId) -> Result<StoredRecord, ReadError> {
-        let load = || self.load_long::<UserRecord>(&key::user_row(user, UserRowKind::Record));
-        if let Some(cached) = self.cache.records.get(user) {
-            if cfg!(debug_assertions) {
-                let (record, pieces) = load()?;
-                assert_eq!((cached.record.as_deref(), &cached.pieces.0), (record.as_ref(), &pieces.0));
-            }
+        if let Some(cached) = self.cache.record(user) {
+            debug_assert_eq!(cached, self.load_record(user)?);
             return Ok(cached);
         }
-        let (record, pieces) = load()?;
-        let stored = StoredRecord { record: record.map(Arc::new), pieces };
-        self.cache.records.insert(user, stored.clone());
+        let stored = self.load_record(user)?;
+        self.cache.insert_record(user, stored.clone());
         Ok(stored)
     }
 
-    /// The first `limit` users on a list, from the rows.
-    pub(super) fn listed(&self, user: &UserId, list: ListKind, limit: usize) -> Result<Vec<UserId>, ReadError> {
-        let prefix = key::list_rows(user, list);
-        let other = |(key, sealed): (Vec<u8>, Vec<u8>)| {
-            self.decode::<UnixMs>(&sealed)?; // a corrupt row must not count
-            parse_user_id(&key[prefix.len()..])
-        };
-        self.scan(&prefix, &key::after(&prefix)).take(limit).map(|row| other(row?)).collect()
+    /// The user's record, from the rows.
+    pub(super) fn load_record(&self, user: &UserId) -> Result<StoredRecord, ReadError> {
+        self.open_record(self.pieces(&key::user_row(user, UserRowKind::Record))?)
+    }
+
+    fn open_record(&self, pieces: Pieces) -> Result<StoredRecord, ReadError> {
+        let (record, tail) = self.decoded(pieces.joined().as_deref().map(format::record::open).transpose())?.unzip();
+        Ok(StoredRecord { record: record.map(Arc::new), tail: tail.flatten(), pieces })
+    }
+
+    /// At most `limit` users that have any row, after `after`, in byte order. The cache is not used.
+    pub(super) fn users(&self, after: Option<&UserId>, limit: usize) -> Result<Vec<(UserId, StoredRecord)>, ReadError> {
+        let end = key::after(&key::users());
+        let mut users: Vec<(UserId, StoredRecord)> = Vec::new();
+        'seek: while users.len() < limit {
+            let last = users.last().map(|(user, _)| user).or(after);
+            let from = last.map_or_else(key::users, |user| key::after(&key::user(user)));
+            let mut skipped = 0;
+            for row in self.scan(&from, &end) {
+                let (key, value) = row?;
+                let id = key::user_of(&key).unwrap_or_default();
+                if users.last().is_some_and(|(user, _)| user.as_bytes() == id) {
+                    skipped += 1;
+                } else {
+                    let user = parse_user_id(id)?;
+                    let stored = self.record_from_first_row(&user, &key, value)?;
+                    users.push((user, stored));
+                    skipped = 0;
+                }
+                if skipped >= SCAN_SKIPPED_ROWS_MAX || users.len() == limit {
+                    continue 'seek;
+                }
+            }
+            break;
+        }
+        Ok(users)
+    }
+
+    /// The record of the user whose first row this is. If there is a record, that row is its first piece.
+    fn record_from_first_row(&self, user: &UserId, key: &[u8], value: Vec<u8>) -> Result<StoredRecord, ReadError> {
+        if key::user_and_kind_of(key).is_none_or(|(_, kind)| kind != UserRowKind::Record as u8) {
+            return Ok(StoredRecord::default());
+        }
+        if pieces_of(&value) == Ok(1) { self.open_record(Pieces(vec![value.into()])) } else { self.load_record(user) }
     }
 
     /// The first `limit` contacts of the user.
     pub(super) fn contacts(&self, user: &UserId, limit: usize) -> Result<Vec<UserId>, ReadError> {
-        if let Some(cached) = self.cache.contacts.get(user) {
-            debug_assert!(
-                cached.iter().eq(self.listed(user, ListKind::Contacts, usize::MAX)?.iter().map(UserId::as_str))
-            );
+        let load = |limit| -> Result<Vec<UserId>, ReadError> {
+            let listed = self.list(user, self.record(user)?.record.as_deref(), ListKind::Contacts, None, limit)?;
+            Ok(listed.into_iter().map(|(other, _)| other).collect())
+        };
+        if let Some(cached) = self.cache.contacts(user) {
+            debug_assert!(cached.iter().eq(load(usize::MAX)?.iter().map(UserId::as_str)));
             return cached.iter().take(limit).map(|id| parse_user_id(id.as_bytes())).collect();
         }
-        let contacts = self.listed(user, ListKind::Contacts, limit)?;
+        let contacts = load(limit)?;
         let is_complete = contacts.len() < limit;
         if is_complete && let Some(packed) = PackedIds::new(&contacts) {
-            self.cache.contacts.insert(user, Arc::new(packed));
+            self.cache.insert_contacts(user, Arc::new(packed));
         }
         Ok(contacts)
-    }
-
-    /// The time of an entry of the user's history.
-    pub(super) fn history_time(&self, user: &UserId, seq: u64) -> Result<Option<UnixMs>, ReadError> {
-        let load = || self.get::<HistoryEntry>(&key::history(user, seq)).map(|entry| entry.map(|entry| entry.at));
-        if let Some(cached) = self.cache.history_times.get(user).filter(|cached| cached.seq == seq) {
-            debug_assert_eq!(Some(cached.at), load()?);
-            return Ok(Some(cached.at));
-        }
-        Ok(load()?.inspect(|&at| self.cache.history_times.insert(user, HistoryTime { seq, at })))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::store::{disk::SledDisk, metadata::Digest};
-    use rollcall_presence::{PartitionId, history::Reason, status::TrueStatus};
-
-    fn id(name: &str) -> UserId {
-        UserId::new(name).unwrap()
-    }
-
-    fn contact(name: &str) -> Vec<u8> {
-        key::listed(&id("alice"), ListKind::Contacts, &id(name))
-    }
-
-    fn entry(at: UnixMs) -> HistoryEntry {
-        HistoryEntry { seq: 0, version: 1, at, status: TrueStatus::Online, text: None, reason: Reason::Connected }
-    }
-
-    /// What the cache can have of alice: the count of her contacts in the record, the contacts, and the time of her first entry.
-    fn read(rows: &Rows) -> (Option<u32>, Vec<UserId>, Option<UnixMs>) {
-        let alice = id("alice");
-        let count = rows.record(&alice).unwrap().record.map(|record| record.contacts);
-        (count, rows.contacts(&alice, 10).unwrap(), rows.history_time(&alice, 0).unwrap())
-    }
-
-    /// Rows in which alice was read before and after she came to be.
-    fn cached(dir: &tempfile::TempDir) -> Rows {
-        let disk = Arc::new(SledDisk::open(dir.path(), 1 << 20).unwrap());
-        let (mut rows, alice) = (Rows::new(PartitionId(1), disk, 0, Digest::default(), 1 << 20), id("alice"));
-        assert_eq!(read(&rows), (None, vec![], None));
-        rows.store_record(&alice, &Pieces::default(), Some(UserRecord { contacts: 1, ..UserRecord::unknown() }));
-        rows.set(&contact("bob"), &1u64).unwrap();
-        rows.set_new(&key::history(&alice, 0), &entry(5));
-        assert_eq!(read(&rows), (Some(1), vec![id("bob")], Some(5)));
-        rows
-    }
-
-    #[test]
-    fn what_was_read_stays_cached_while_other_rows_change() {
-        let dir = tempfile::tempdir().unwrap();
-        let (mut rows, alice) = (cached(&dir), id("alice"));
-        let before = rows.record(&alice).unwrap().record.unwrap();
-        rows.set_new(&key::history(&alice, 1), &entry(6));
-        assert!(Arc::ptr_eq(&before, &rows.record(&alice).unwrap().record.unwrap()));
-        assert!(rows.cache.contacts.get(&alice).is_some() && rows.cache.history_times.get(&alice).is_some());
-        assert_eq!(rows.history_time(&alice, 1).unwrap(), Some(6));
-    }
-
-    #[test]
-    fn changed_and_deleted_rows_are_not_read_from_the_cache() {
-        let dir = tempfile::tempdir().unwrap();
-        let (mut rows, alice) = (cached(&dir), id("alice"));
-        rows.set_long(&key::user_row(&alice, UserRowKind::Record), Some(&UserRecord::unknown())).unwrap();
-        rows.remove(&contact("bob")).unwrap();
-        rows.set(&key::history(&alice, 0), &entry(4)).unwrap();
-        assert_eq!(read(&rows), (Some(0), vec![], Some(4)));
-        rows.remove_all(&key::user(&alice)).unwrap();
-        assert_eq!(read(&rows), (None, vec![], None));
-    }
-
-    #[test]
-    fn an_installed_snapshot_empties_the_cache() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut rows = cached(&dir);
-        rows.switch(1, Digest::default());
-        assert_eq!(read(&rows), (None, vec![], None));
-    }
-
-    #[test]
-    fn a_part_of_a_list_is_not_taken_for_all_of_it() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut rows = cached(&dir);
-        rows.set(&contact("carol"), &1u64).unwrap();
-        assert_eq!(rows.contacts(&id("alice"), 1).unwrap(), [id("bob")]);
-        assert_eq!(read(&rows).1, [id("bob"), id("carol")]);
     }
 }

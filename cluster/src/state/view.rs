@@ -1,6 +1,6 @@
 //! Reads a partition's state from one consistent view.
 
-use super::{read_error::ReadError, rows::ScannedRow, shared_state::State, step::DeletedUser};
+use super::{cache::StoredRecord, read_error::ReadError, shared_state::State, step::DeletedUser};
 use crate::{
     limits::{CONTACTS_READ_AHEAD_MAX, DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
     store::key::{self, UserRowKind},
@@ -59,7 +59,7 @@ impl<'a> View<'a> {
     /// # Errors
     /// When it cannot be read.
     pub fn record(&self, user: &UserId) -> Result<Option<UserRecord>, ReadError> {
-        self.state.rows.get_long(&key::user_row(user, UserRowKind::Record))
+        Ok(self.state.rows.load_record(user)?.record.map(Arc::unwrap_or_clone))
     }
 
     /// The record of a user who is likely to be read again, if there is one.
@@ -78,10 +78,10 @@ impl<'a> View<'a> {
         self.state.rows.contacts(user, limit)
     }
 
-    /// Whether the cache has `other` as a contact of `user`. `false` only means that [`added_at`](Self::added_at) has to be called.
+    /// Whether the cache has `other` as a contact of `user`. `false` only means that the rows have to be read.
     #[must_use]
     pub fn is_cached_contact(&self, user: &UserId, other: &UserId) -> bool {
-        let is_cached = self.state.rows.cache.contacts.get(user).is_some_and(|contacts| contacts.contains(other));
+        let is_cached = self.state.rows.cache.contacts(user).is_some_and(|contacts| contacts.contains(other));
         debug_assert!(!is_cached || !matches!(self.added_at(user, ListKind::Contacts, other), Ok(None)));
         is_cached
     }
@@ -94,7 +94,7 @@ impl<'a> View<'a> {
     pub fn read_contacts_ahead(&self, user: &UserId, count: usize) -> Result<(), ReadError> {
         let rows = &self.state.rows;
         if let Some(left) = self.read_ahead.get().checked_sub(count)
-            && rows.cache.contacts.has_room((count + 1) * USER_ID_MAX_BYTES)
+            && rows.cache.has_room((count + 1) * USER_ID_MAX_BYTES)
         {
             self.read_ahead.set(left);
             rows.contacts(user, count + 1)?;
@@ -102,12 +102,36 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    /// When `other` was added to a list of `user`; `None` if not on it.
+    /// When `other` was added to a list of `user`; `None` if not on it. How long this takes depends on the user.
     ///
     /// # Errors
     /// When it cannot be read.
     pub fn added_at(&self, user: &UserId, list: ListKind, other: &UserId) -> Result<Option<UnixMs>, ReadError> {
-        self.state.rows.get(&key::listed(user, list, other))
+        self.state.rows.added_at(user, list, other)
+    }
+
+    /// Whether `other` is on a list of `user`. This is one seek, whatever the list's length, and whether or not the user exists.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn is_listed(&self, user: &UserId, list: ListKind, other: &UserId) -> Result<bool, ReadError> {
+        Ok(self.state.rows.seek_listed(user, list, other)?.is_some())
+    }
+
+    /// Whether `other` is in the last chunk of the user's contacts, which for most users has all of them. This is one get, whether or not
+    /// the user exists. `false` only means that [`is_listed`](Self::is_listed) has to be called.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn is_in_last_contacts(&self, user: &UserId, other: &UserId) -> Result<bool, ReadError> {
+        let rows = &self.state.rows;
+        Ok(rows.read_last_chunk(user, ListKind::Contacts, |chunk| rows.decoded(chunk.find(other)))?.is_some())
+    }
+
+    /// Whether some users may be unpacked, so that [`ConvertRows`](rollcall_presence::Intent::ConvertRows) has work to do.
+    #[must_use]
+    pub fn needs_conversion(&self) -> bool {
+        !self.state.is_converted && self.state.ledger.users > 0
     }
 
     /// At most `limit` users on a list of `user`, after `after`, in byte order, each with the time it was added.
@@ -121,15 +145,8 @@ impl<'a> View<'a> {
         after: Option<&UserId>,
         limit: usize,
     ) -> Result<Vec<(UserId, UnixMs)>, ReadError> {
-        let prefix = key::list_rows(user, list);
-        let from = after.map_or_else(|| prefix.clone(), |other| just_after(key::listed(user, list, other)));
         let rows = &self.state.rows;
-        let mut listed = Vec::new();
-        for row in rows.scan(&from, &key::after(&prefix)).take(limit) {
-            let (key, sealed) = row?;
-            listed.push((parse_user_id(&key[prefix.len()..])?, rows.decode(&sealed)?));
-        }
-        Ok(listed)
+        rows.list(user, rows.record(user)?.record.as_deref(), list, after, limit)
     }
 
     /// At most `limit` entries of the user's history with `from` ≤ `at` < `to`, newest first. With `before_seq`, only entries before that
@@ -145,43 +162,8 @@ impl<'a> View<'a> {
         before_seq: Option<u64>,
         limit: usize,
     ) -> Result<Vec<HistoryEntry>, ReadError> {
-        let prefix = key::user_row(user, UserRowKind::History);
-        let end = before_seq.map_or_else(|| key::after(&prefix), |seq| key::history(user, seq));
-        let end = self.history_before(user, to, end)?;
         let rows = &self.state.rows;
-        let mut entries = Vec::new();
-        for row in rows.scan_back(&prefix, &end) {
-            let entry: HistoryEntry = rows.decode(&row?.1)?;
-            // Entries are in order of time, so all earlier ones are older than `from` too.
-            if entry.at < from || entries.len() >= limit {
-                break;
-            }
-            if entry.at < to {
-                entries.push(entry);
-            }
-        }
-        Ok(entries)
-    }
-
-    /// The key up to which the user's history before `end` is older than `to`. Reads few entries, however many are newer.
-    fn history_before(&self, user: &UserId, to: UnixMs, end: Vec<u8>) -> Result<Vec<u8>, ReadError> {
-        let rows = &self.state.rows;
-        let prefix = key::user_row(user, UserRowKind::History);
-        let decoded = |row: Option<ScannedRow>| -> Result<Option<HistoryEntry>, ReadError> {
-            row.map(|row| rows.decode(&row?.1)).transpose()
-        };
-        let newest = decoded(rows.scan_back(&prefix, &end).next())?;
-        let Some(newest) = newest.filter(|newest| newest.at >= to) else { return Ok(end) };
-        let oldest = decoded(rows.scan(&prefix, &end).next())?;
-        let (mut low, mut high) = (oldest.map_or(0, |oldest| oldest.seq), newest.seq);
-        while low < high {
-            let middle = low + (high - low) / 2;
-            match decoded(rows.scan(&key::history(user, middle), &end).next())? {
-                Some(entry) if entry.at < to => low = entry.seq + 1,
-                _ => high = middle,
-            }
-        }
-        Ok(key::history(user, low))
+        rows.history(user, &rows.record(user)?, from..to, before_seq.unwrap_or(u64::MAX), limit)
     }
 
     /// Rows may have times ahead of the partition's time, up to this one, because the partition's time was corrected. 0 if there are none.
@@ -192,17 +174,21 @@ impl<'a> View<'a> {
     }
 
     /// Whether any row of the user has a time after `now`. Adds the number of list entries that were read to `listed`.
-    fn is_ahead(&self, user: &UserId, now: UnixMs, listed: &mut usize) -> Result<bool, ReadError> {
-        let is_ahead = |record: UserRecord| {
+    fn is_ahead(
+        &self,
+        user: &UserId,
+        stored: &StoredRecord,
+        now: UnixMs,
+        listed: &mut usize,
+    ) -> Result<bool, ReadError> {
+        let is_ahead = |record: &UserRecord| {
             let shown = record.shown.since.max(record.shown.last_seen);
             shown > Some(now) || record.sessions.iter().any(|s| s.opened_at.max(s.last_contact) > now)
         };
-        if self.record(user)?.is_some_and(is_ahead) {
+        if stored.record.as_deref().is_some_and(is_ahead) {
             return Ok(true);
         }
-        let history = key::user_row(user, UserRowKind::History);
-        let newest = self.state.rows.scan_back(&history, &key::after(&history)).next().transpose()?;
-        if newest.map(|row| self.state.rows.decode::<HistoryEntry>(&row.1)).transpose()?.is_some_and(|e| e.at > now) {
+        if self.state.rows.history(user, stored, 0..UnixMs::MAX, u64::MAX, 1)?.iter().any(|newest| newest.at > now) {
             return Ok(true);
         }
         let keys: Option<KeyTable> = self.state.rows.get_long(&key::user_row(user, UserRowKind::Keys))?;
@@ -210,7 +196,7 @@ impl<'a> View<'a> {
             return Ok(true);
         }
         for list in [ListKind::Contacts, ListKind::Blocks] {
-            let others = self.list(user, list, None, usize::MAX)?;
+            let others = self.state.rows.list(user, stored.record.as_deref(), list, None, usize::MAX)?;
             *listed += others.len();
             if others.iter().any(|(_, added)| *added > now) {
                 return Ok(true);
@@ -232,32 +218,28 @@ impl<'a> View<'a> {
         history_age_ms: u64,
     ) -> Result<Expired, ReadError> {
         let rows = &self.state.rows;
-        let end = key::after(&key::users());
-        let mut found = Expired { users: Vec::new(), is_ahead: false, last: after.cloned(), is_end: true };
+        let users = rows.users(after, limit)?;
+        let mut found =
+            Expired { users: Vec::new(), is_ahead: false, last: after.cloned(), is_end: users.len() < limit };
         // Compare with the partition's time, which was corrected. This node's clock may be wrong again.
         let time = self.ledger().now;
         let (may_be_ahead, mut listed) = (self.ahead_until() > time, 0);
         // A command for any user also removes what is left of users that were deleted a day ago.
         found.users.extend(self.expired_deletion(now)?);
-        for _ in 0..limit {
+        for (user, stored) in users {
             if listed >= LIST_ENTRIES_PER_SCAN {
-                break;
+                return Ok(Expired { is_end: false, ..found });
             }
-            let from = found.last.as_ref().map_or_else(key::users, |user| key::after(&key::user(user)));
-            let Some(row) = rows.scan(&from, &end).next().transpose()? else { return Ok(found) };
-            let user = parse_user_id(key::user_of(&row.0).unwrap_or_default())?;
-            let history = key::user_row(&user, UserRowKind::History);
-            let oldest = rows.scan(&history, &key::after(&history)).next().transpose()?;
-            let oldest = oldest.map(|row| rows.decode::<HistoryEntry>(&row.1)).transpose()?;
-            // The record is a user's first row. A user without one was deleted with an idempotency key, which has to be dropped. Other
-            // users' keys are dropped when they use a new key or their history expires.
-            let keys: Option<KeyTable> = match row.0.starts_with(&key::user_row(&user, UserRowKind::Record)) {
-                true => None,
-                false => rows.get_long(&key::user_row(&user, UserRowKind::Keys))?,
+            let oldest = rows.oldest_time(&user, &stored)?;
+            // A user without a record was deleted with an idempotency key, which has to be dropped. Other users' keys are dropped when they
+            // use a new key or their history expires.
+            let keys: Option<KeyTable> = match stored.record {
+                Some(_) => None,
+                None => rows.get_long(&key::user_row(&user, UserRowKind::Keys))?,
             };
-            let is_ahead = may_be_ahead && self.is_ahead(&user, time, &mut listed)?;
+            let is_ahead = may_be_ahead && self.is_ahead(&user, &stored, time, &mut listed)?;
             found.is_ahead |= is_ahead;
-            if oldest.is_some_and(|entry| entry.at.saturating_add(history_age_ms) <= now)
+            if oldest.is_some_and(|at| at.saturating_add(history_age_ms) <= now)
                 || keys.is_some_and(|keys| keys.has_expired(now))
                 || is_ahead
             {
@@ -266,7 +248,7 @@ impl<'a> View<'a> {
             }
             found.last = Some(user);
         }
-        Ok(Expired { is_end: false, ..found })
+        Ok(found)
     }
 
     /// The users after `after`, in byte order, whose presence has a version above `since`. Scans up to `scan_limit` users.
@@ -279,18 +261,13 @@ impl<'a> View<'a> {
         after: Option<&UserId>,
         scan_limit: usize,
     ) -> Result<ChangedUsers, ReadError> {
-        let end = key::after(&key::users());
-        let mut found = ChangedUsers { presences: Vec::new(), last: after.cloned(), is_end: true };
-        for _ in 0..scan_limit {
-            let from = found.last.as_ref().map_or_else(key::users, |user| key::after(&key::user(user)));
-            let Some(row) = self.state.rows.scan(&from, &end).next().transpose()? else { return Ok(found) };
-            let user = parse_user_id(key::user_of(&row.0).unwrap_or_default())?;
-            if let Some(record) = self.record(&user)?.filter(|record| record.shown.version > since) {
-                found.presences.push(PublicPresence::of(&user, &record));
-            }
-            found.last = Some(user);
-        }
-        Ok(ChangedUsers { is_end: false, ..found })
+        let users = self.state.rows.users(after, scan_limit)?;
+        let changed = users.iter().filter_map(|(user, stored)| {
+            let record = stored.record.as_ref().filter(|record| record.shown.version > since)?;
+            Some(PublicPresence::of(user, record))
+        });
+        let last = users.last().map(|(user, _)| user).or(after).cloned();
+        Ok(ChangedUsers { presences: changed.collect(), last, is_end: users.len() < scan_limit })
     }
 
     /// Up to `limit` users that were deleted after the revision `since`, each with the revision of the deletion. Only the deletions of the
@@ -363,16 +340,10 @@ impl<'a> View<'a> {
     /// When they cannot be read.
     pub fn live_users(&self, after: Option<&UserId>, limit: usize) -> Result<Vec<UserId>, ReadError> {
         let prefix = key::live_rows();
-        let from = after.map_or_else(|| prefix.clone(), |user| just_after(key::live(user)));
+        let from = after.map_or_else(|| prefix.clone(), |user| key::just_after(key::live(user)));
         let to = key::after(&prefix);
         self.state.rows.scan(&from, &to).take(limit).map(|row| parse_user_id(&row?.0[prefix.len()..])).collect()
     }
-}
-
-/// The smallest key after `key`.
-fn just_after(mut key: Vec<u8>) -> Vec<u8> {
-    key.push(0);
-    key
 }
 
 pub(super) fn parse_user_id(key: &[u8]) -> Result<UserId, ReadError> {

@@ -9,7 +9,7 @@ use thiserror::Error;
 
 /// The first bytes of each envelope.
 pub(super) const MAGIC: [u8; 2] = *b"RC";
-/// The version that this release writes, for all kinds.
+/// The version that this release writes, except for the rows of a state, which have a version for each kind of row.
 const VERSION: u8 = 1;
 /// Magic 2 bytes, kind 1, version 1, length 4, crc32c 4.
 pub(crate) const HEADER_BYTES: usize = 12;
@@ -67,10 +67,12 @@ pub enum EnvelopeError {
         wanted: u8,
     },
     /// Written by a newer release.
-    #[error("stored value has format version {found}, but this binary supports up to {VERSION}")]
+    #[error("stored value has format version {found}, but this binary supports up to {supported}")]
     Newer {
         /// The version that was found.
         found: u8,
+        /// The newest version that this release reads.
+        supported: u8,
     },
     /// The checksum is wrong.
     #[error("stored value has an invalid checksum")]
@@ -93,10 +95,22 @@ pub(crate) fn seal_value(kind: ContentKind, value: &impl Encode) -> Vec<u8> {
     sealed
 }
 
+/// Seals a row of a state that has this format `version`. `write` appends its payload.
+#[must_use]
+pub(crate) fn seal_row(version: u8, write: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+    let mut sealed = Vec::with_capacity(2 * INITIAL_CAPACITY);
+    append_version(&mut sealed, ContentKind::StateRow, version, write);
+    sealed
+}
+
 /// Appends an envelope to `bytes`. `write` appends its payload.
 pub(super) fn append(bytes: &mut Vec<u8>, kind: ContentKind, write: impl FnOnce(&mut Vec<u8>)) {
+    append_version(bytes, kind, VERSION, write);
+}
+
+fn append_version(bytes: &mut Vec<u8>, kind: ContentKind, version: u8, write: impl FnOnce(&mut Vec<u8>)) {
     let start = bytes.len();
-    bytes.extend_from_slice(&[MAGIC[0], MAGIC[1], kind as u8, VERSION, 0, 0, 0, 0, 0, 0, 0, 0]);
+    bytes.extend_from_slice(&[MAGIC[0], MAGIC[1], kind as u8, version, 0, 0, 0, 0, 0, 0, 0, 0]);
     write(bytes);
     let (header, payload) = bytes[start..].split_at_mut(HEADER_BYTES);
     // Payloads are far below 4 GiB: larger ones would not decode.
@@ -121,6 +135,18 @@ pub(crate) fn sealed_len(beginning: &[u8]) -> Result<usize, EnvelopeError> {
 /// # Errors
 /// [`EnvelopeError`] when it is not one, or is corrupt.
 pub(crate) fn open(kind: ContentKind, sealed: &[u8]) -> Result<&[u8], EnvelopeError> {
+    open_version(kind, VERSION, sealed).map(|(_, payload)| payload)
+}
+
+/// Opens a row of a state whose kind has formats up to `supported`. Returns its format version and its payload.
+///
+/// # Errors
+/// [`EnvelopeError`] when it is not one, is corrupt, or has a newer format.
+pub(crate) fn open_row(sealed: &[u8], supported: u8) -> Result<(u8, &[u8]), EnvelopeError> {
+    open_version(ContentKind::StateRow, supported, sealed)
+}
+
+fn open_version(kind: ContentKind, supported: u8, sealed: &[u8]) -> Result<(u8, &[u8]), EnvelopeError> {
     if sealed_len(sealed)? != sealed.len() {
         return Err(EnvelopeError::Malformed);
     }
@@ -129,13 +155,13 @@ pub(crate) fn open(kind: ContentKind, sealed: &[u8]) -> Result<&[u8], EnvelopeEr
     if crc32c::crc32c_append(crc32c::crc32c(front), payload).to_le_bytes() != *crc {
         return Err(EnvelopeError::Checksum);
     }
-    if front[3] > VERSION {
-        return Err(EnvelopeError::Newer { found: front[3] });
+    if front[3] > supported {
+        return Err(EnvelopeError::Newer { found: front[3], supported });
     }
     if front[2] != kind as u8 {
         return Err(EnvelopeError::OtherKind { found: front[2], wanted: kind as u8 });
     }
-    Ok(payload)
+    Ok((front[3], payload))
 }
 
 #[cfg(test)]
@@ -169,6 +195,6 @@ mod tests {
         sealed[3] = 9;
         let crc = crc32c::crc32c_append(crc32c::crc32c(&sealed[..8]), b"x").to_le_bytes();
         sealed[8..12].copy_from_slice(&crc);
-        assert_eq!(open(ContentKind::Identity, &sealed), Err(EnvelopeError::Newer { found: 9 }));
+        assert_eq!(open(ContentKind::Identity, &sealed), Err(EnvelopeError::Newer { found: 9, supported: 1 }));
     }
 }

@@ -114,6 +114,13 @@ pub(crate) fn after(prefix: &[u8]) -> Vec<u8> {
     vec![u8::MAX; prefix.len() + 1]
 }
 
+/// The smallest key after `key`.
+#[must_use]
+pub(crate) fn just_after(mut key: Vec<u8>) -> Vec<u8> {
+    key.push(0);
+    key
+}
+
 const FAMILY_USER: u8 = 1;
 const FAMILY_LIVE: u8 = 2;
 const FAMILY_PLACEMENT: u8 = 3;
@@ -123,6 +130,7 @@ const FAMILY_PRUNED: u8 = 6;
 const FAMILY_PROGRESS: u8 = 7;
 const FAMILY_WEBHOOK: u8 = 8;
 const FAMILY_REJECTED: u8 = 9;
+const FAMILY_CONVERSION: u8 = 10;
 
 /// The kinds of a user's rows. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -130,11 +138,11 @@ const FAMILY_REJECTED: u8 = 9;
 pub(crate) enum UserRowKind {
     /// The record.
     Record = 1,
-    /// A user in the contacts.
+    /// A chunk of the contacts, or one contact of an unpacked user.
     Contact = 2,
-    /// A user in the blocks.
+    /// A chunk of the blocks, or one block of an unpacked user.
     Block = 3,
-    /// A history entry.
+    /// A history entry of an unpacked user.
     History = 4,
     /// The profile.
     Profile = 5,
@@ -144,6 +152,8 @@ pub(crate) enum UserRowKind {
     Restoring = 7,
     /// A part of a restore.
     Part = 8,
+    /// A chunk of the history.
+    HistoryChunk = 9,
 }
 
 /// The placement, in the state of the placement group.
@@ -181,6 +191,13 @@ pub(crate) fn deleted(revision: u64) -> Vec<u8> {
 pub(crate) fn pruned_deletion() -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();
     vec![a, b, FAMILY_PRUNED]
+}
+
+/// How far the users are packed.
+#[must_use]
+pub(crate) fn conversion() -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    vec![a, b, FAMILY_CONVERSION]
 }
 
 /// The delivery progress of a webhook.
@@ -250,11 +267,19 @@ pub(crate) fn user_row(user_id: &UserId, kind: UserRowKind) -> Vec<u8> {
     key
 }
 
-/// The row of `other` in a list of `user`.
+/// The row of a list of `user` that ends with `other`.
 #[must_use]
 pub(crate) fn listed(user: &UserId, list: ListKind, other: &UserId) -> Vec<u8> {
     let mut key = list_rows(user, list);
     key.extend_from_slice(other.as_bytes());
+    key
+}
+
+/// The last chunk of a list of `user`. Its key is after those of all ids, which are ASCII.
+#[must_use]
+pub(crate) fn last_chunk(user: &UserId, list: ListKind) -> Vec<u8> {
+    let mut key = list_rows(user, list);
+    key.push(u8::MAX);
     key
 }
 
@@ -286,6 +311,14 @@ pub(crate) fn history(user: &UserId, seq: u64) -> Vec<u8> {
     key
 }
 
+/// The prefix of a chunk of the history of `user`. The number of the piece follows.
+#[must_use]
+pub(crate) fn history_chunk(user: &UserId, chunk: u64) -> Vec<u8> {
+    let mut key = user_row(user, UserRowKind::HistoryChunk);
+    key.extend_from_slice(&chunk.to_be_bytes());
+    key
+}
+
 /// The prefix of the live index, which lists the users with running timers.
 #[must_use]
 pub(crate) fn live_rows() -> Vec<u8> {
@@ -313,6 +346,9 @@ mod tests {
         assert_eq!(state_prefix(PartitionId(3), 2), [2, 0, 3, 0, 0, 0, 2]);
         assert_eq!(listed(&alice, ListKind::Blocks, &bob), [0, 0, 1, b'a', b'l', 0, 3, b'b', b'o']);
         assert_eq!(history(&alice, 7), [0, 0, 1, b'a', b'l', 0, 4, 0, 0, 0, 0, 0, 0, 0, 7]);
+        assert_eq!(last_chunk(&alice, ListKind::Contacts), [0, 0, 1, b'a', b'l', 0, 2, 255]);
+        assert_eq!(history_chunk(&alice, 7), [0, 0, 1, b'a', b'l', 0, 9, 0, 0, 0, 0, 0, 0, 0, 7]);
+        assert_eq!(conversion(), [0, 0, 10]);
         assert_eq!(live(&bob), [0, 0, 2, b'b', b'o']);
         assert_eq!(placement(), [0, 0, 3]);
         assert_eq!(ahead_until(), [0, 0, 4]);

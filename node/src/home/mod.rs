@@ -8,6 +8,7 @@ pub mod backup_sections;
 mod change_feed;
 pub(crate) mod commit_latency;
 pub mod connections;
+pub(crate) mod conversion;
 mod current_leader_term;
 pub mod effective_settings;
 pub mod expiry;

@@ -8,7 +8,7 @@ use rollcall_presence::{
     limits::CONTACTS_MAX,
     visibility::{Visibility, subject_allows},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 impl From<NotHosted> for HomeError {
     fn from(_: NotHosted) -> Self {
@@ -121,13 +121,16 @@ impl HomePartition {
     }
 
     fn presences(&self, view: &View<'_>, viewer: &Viewer, of: &[UserId]) -> Result<Vec<PublicPresence>, ReadError> {
+        // Each user is rejected only once. Otherwise a query that repeats a user would multiply the time of searching that user's chunks.
+        let mut rejected = BTreeSet::new();
         of.iter()
             .map(|user| {
                 let record = view.cached_record(user)?;
-                let allowed = self.allows(view, viewer, user, record.as_deref())?;
+                let allowed = !rejected.contains(user) && self.allows(view, viewer, user, record.as_deref())?;
                 Ok(if allowed {
                     public_presence(user, record.as_deref())
                 } else {
+                    rejected.insert(user);
                     PublicPresence::never_seen(user.clone())
                 })
             })
@@ -143,13 +146,17 @@ impl HomePartition {
         subject: &UserId,
         record: Option<&UserRecord>,
     ) -> Result<bool, ReadError> {
-        let is_on = |list| Ok::<_, ReadError>(view.added_at(subject, list, &viewer.user)?.is_some());
+        let is_on = |list| view.is_listed(subject, list, &viewer.user);
         let visibility = self.visibility();
         if subject_allows(visibility, subject, viewer, false, true) {
             return Ok(true); // no list binds this viewer
         }
-        let listed = visibility == Visibility::Everyone || is_on(ListKind::Contacts)?;
-        if listed && record.is_some_and(|record| record.blocks == 0) {
+        let (is_open, has_no_blocks) = (visibility == Visibility::Everyone, record.is_some_and(|r| r.blocks == 0));
+        if (is_open || view.is_in_last_contacts(subject, &viewer.user)?) && has_no_blocks {
+            return Ok(true);
+        }
+        let listed = is_open || is_on(ListKind::Contacts)?;
+        if listed && has_no_blocks {
             return Ok(true);
         }
         Ok(subject_allows(visibility, subject, viewer, listed, is_on(ListKind::Blocks)?))

@@ -7,6 +7,7 @@ use crate::{
     clock::Clock,
     home::{
         actors::{messages::SupervisorMsg, supervisor::Supervisor},
+        conversion,
         effective_settings::EffectiveSettings,
         expiry,
         fanout::Fanout,
@@ -160,6 +161,7 @@ impl AssembledNode {
                 &on_fatal,
                 follow_majority(home_sync.clone(), peers.clone()),
             ),
+            spawn_critical("converting rows", &on_fatal, conversion::convert_rows(partitions.clone(), peers.clone())),
             spawn_critical("watching for isolation", &on_fatal, draining::watch_isolation(node.clone(), peers.clone())),
             spawn_critical("watching for a drain", &on_fatal, draining::watch_drain(node.clone(), peers)),
             spawn_critical("replicating last-seen times", &on_fatal, send_last_seen(node.clone())),

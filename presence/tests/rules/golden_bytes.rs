@@ -246,6 +246,7 @@ fn an_entry_that_changes_lists_privacy_profile_or_all() {
     golden(&entry(Intent::PutProfile(a_profile())), "01010203040103626f62060700090108416c69636520412e077b2262223a327d");
     golden(&entry(Intent::DeleteProfile), "01010203040103626f620607000a");
     golden(&entry(Intent::DeleteUser), "01010203040103626f620607000b");
+    golden(&entry(Intent::ConvertRows { rows: 5 }), "01010203040103626f620607001305");
     golden(
         &entry(Intent::SaveWebhookProgress { webhook: "w".into(), revision: 5 }),
         "01010203040103626f6206070011017705",
