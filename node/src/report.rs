@@ -86,6 +86,7 @@ pub(crate) fn all_stats(node: &Node, started: Instant, reports: &Reports) -> Nod
         commit_durations: group::COMMIT_LATENCY.all(),
         watches: node.registry.subjects().watcher_count(),
         resyncs: node.nodes.resyncs(),
+        feed_scans: node.homes.partitions().iter().map(|home| home.full_scans()).sum(),
         snapshots_sent: snapshots(replication.sent),
         snapshots_received: snapshots(replication.received),
         replica_lag: replica_lag::stats(peers),
