@@ -9,7 +9,7 @@ use std::{fs, os::unix::fs::MetadataExt as _};
 #[tokio::test]
 async fn compact_rewrites_the_database_of_a_stopped_node_only() {
     let mut server = Server::launch().set("cluster.partitions", 2).start();
-    let [alice] = server.people(["alice"]);
+    let alice = server.client("alice", "user");
     alice.set_status(json!({"status": "dnd", "text": "still here"})).await;
     let (directory, data) = (server.directory.clone(), server.data.display().to_string());
     let compact = |data: &str| {
@@ -32,7 +32,7 @@ async fn compact_rewrites_the_database_of_a_stopped_node_only() {
     assert!(code == Some(0) && said.contains("compacted the database from"), "{said}");
     assert_ne!(inode(), before);
     server.restart();
-    let [alice] = server.people(["alice"]);
+    let alice = server.client("alice", "user");
     assert_eq!(alice.get("/v1/users/me/status").await.must(200)["setting"]["text"], "still here");
     server
         .output()
