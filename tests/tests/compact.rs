@@ -2,7 +2,7 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_tests::{Piped, Server};
+use rollcall_tests::{Piped, Server, eventually};
 use serde_json::json;
 use std::{fs, os::unix::fs::MetadataExt as _};
 
@@ -34,7 +34,6 @@ async fn compact_rewrites_the_database_of_a_stopped_node_only() {
     server.restart();
     let alice = server.client("alice", "user");
     assert_eq!(alice.get("/v1/users/me/status").await.must(200)["setting"]["text"], "still here");
-    server
-        .output()
-        .line("the phases of the start", |line| line.contains("opened the store") && line.contains("recovery_ms"));
+    let is_logged = || server.output().err().contains("opened the store sync_ms=");
+    eventually("the phases of the start", async || is_logged().then_some(())).await;
 }
