@@ -143,9 +143,8 @@ impl AssembledNode {
             let _ = ended.await;
             panic!("the supervisor exited unexpectedly");
         };
-        let of_rooms = node.clone();
+        let [of_rooms, for_grace, for_losses, for_lag] = std::array::from_fn(|_| node.clone());
         let maintenance = move || maintain_rooms(of_rooms.clone());
-        let (for_grace, for_losses, for_lag) = (node.clone(), node.clone(), node.clone());
         let tasks = vec![
             spawn_critical("supervising partitions", &on_fatal, supervising),
             spawn_critical("advancing timers", &on_fatal, tick(node.clone(), home_sync.clone())),
