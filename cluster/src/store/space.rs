@@ -91,6 +91,9 @@ impl Measurement {
     pub(crate) fn project(&self, now: Extent) -> RowTotals {
         let compacted = self.live.compacted_bytes();
         let growth = now.file_bytes.saturating_sub(self.extent.file_bytes);
+        if compacted == 0 {
+            return RowTotals { rows: 0, bytes: growth };
+        }
         let by_file = self.live.scaled(compacted.saturating_add(growth), compacted);
         let by_users = self.live.scaled(now.users, self.extent.users);
         if by_users.bytes > by_file.bytes { by_users } else { by_file }
@@ -169,6 +172,8 @@ mod tests {
         assert!(would_halve(3_000_000, 100) && would_halve(3_500_000, 120));
         assert!(!would_halve(5_000_000, 100), "the file has grown");
         assert!(!would_halve(3_000_000, 190), "new users have filled the free space");
+        let empty = Measurement { live: RowTotals::default(), extent: Extent { file_bytes: 500_000, users: 0 } };
+        assert!(!empty.project(Extent { file_bytes: 90_000_000, users: 90_000 }).would_halve(90_000_000));
         let is_outdated = |(file_bytes, users)| MEASURED.is_outdated(Extent { file_bytes, users });
         let extents = [(5_000_000, 190), (6_000_000, 100), (3_000_000, 210), (3_000_000, 40)];
         assert_eq!(extents.map(is_outdated), [false, true, true, true]);
