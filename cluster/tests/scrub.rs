@@ -116,6 +116,9 @@ async fn the_scrub_finds_damage_beyond_the_budget_and_the_next_start_rejects_it(
     let (bench, data) = filled(3).await;
     let (key, value) = lose_row_before(&data, &[2, 0, 2]);
     assert!(rejection(&bench, Environment::default()).await.contains("digest mismatch"), "a small store is checked");
+    assert!(compact::compact(&data).unwrap_err().to_string().contains("digest mismatch"));
+    assert!(rejection(&bench, unchecked().0).await.contains("digest mismatch"), "damage that was found stays known");
+    std::fs::remove_file(data.join("check-required")).unwrap();
 
     let (environment, mut reasons) = unchecked();
     // More interruptions than the scrub has attempts in a row. This kind of error is not fatal.
@@ -129,11 +132,26 @@ async fn the_scrub_finds_damage_beyond_the_budget_and_the_next_start_rejects_it(
         assert!(rejected.contains("partition 1: digest mismatch") && rejected.contains("from a backup"), "{rejected}");
     }
     assert!(recover::inspect(&data).await.unwrap_err().to_string().contains("digest mismatch"));
-    assert!(compact::compact(&data).unwrap_err().to_string().contains("digest mismatch"));
 
     set(&data, &key, Some(&value));
     bench.start_with(bench.options(), unchecked().0).await.unwrap().stop().await;
     assert!(!data.join("check-required").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_a_replica_that_has_lost_a_row_fails() {
+    let (bench, data) = filled(3).await;
+    lose_row_before(&data, &[2, 0, 2]);
+    let cluster = bench.start_with(bench.options(), unchecked().0).await.unwrap();
+    let back_up = |id| {
+        let partition = cluster.partition(rollcall_presence::PartitionId(id));
+        let mut reader = partition.begin_backup(1, 0).unwrap();
+        while !partition.read_backup(&mut reader).map_err(|error| error.to_string())?.is_end {}
+        Ok::<_, String>(())
+    };
+    assert_eq!(back_up(0), Ok(()));
+    assert!(back_up(1).unwrap_err().contains("digest"));
+    cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

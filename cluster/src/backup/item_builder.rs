@@ -54,6 +54,11 @@ impl ItemBuilder {
         self.items.extend_from_slice(&item.sealed());
     }
 
+    /// The size of the items so far.
+    pub(super) fn item_bytes(&self) -> usize {
+        self.items.len()
+    }
+
     /// Takes the items so far, with the counts of their content.
     pub(super) fn take_items(&mut self) -> (Vec<u8>, BackupTotals) {
         (std::mem::take(&mut self.items), std::mem::take(&mut self.totals))

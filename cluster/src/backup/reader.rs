@@ -8,6 +8,7 @@ use crate::{
         read_error::NotHosted,
         stream::{StateStream, bytes_of},
     },
+    store::metadata::{Digest, StateHeader},
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{PartitionId, UnixMs};
@@ -31,7 +32,7 @@ pub enum ReadBackupError {
     /// The replica is gone, or was replaced.
     #[error(transparent)]
     NotHosted(#[from] NotHosted),
-    /// The rows cannot be read, or changed faster than they were read.
+    /// The rows cannot be read, are corrupt, or changed faster than they were read.
     #[error("{0}")]
     Rows(#[from] io::Error),
 }
@@ -40,29 +41,37 @@ pub enum ReadBackupError {
 pub struct BackupReader {
     stream: StateStream,
     builder: ItemBuilder,
+    /// The digest of the rows that are not read yet.
+    unread: Digest,
 }
 
 impl BackupReader {
     fn page(&mut self) -> io::Result<BackupPage> {
         let (mut bytes, mut is_end) = (0, false);
-        while bytes < SNAPSHOT_CHUNK_BYTES && !is_end {
+        // Packed rows can be far smaller than their items.
+        while bytes.max(self.builder.item_bytes()) < SNAPSHOT_CHUNK_BYTES && !is_end {
             let rows = self.stream.next_rows()?;
             for (key, value) in rows.iter().flatten() {
+                self.unread.remove(key, value);
                 self.builder.row(key, value)?;
             }
             bytes += rows.as_deref().map_or(0, bytes_of);
             is_end = rows.is_none();
         }
         if is_end {
+            // The scrub may not have reached this replica yet.
+            if self.unread != Digest::default() {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "the stored rows do not match their digest"));
+            }
             self.builder.end_user();
         }
         let (items, totals) = self.builder.take_items();
         Ok(BackupPage { items, totals, is_end })
     }
 
-    fn begin(id: PartitionId, revision: u64, mut builder: ItemBuilder, stream: StateStream) -> Self {
-        builder.add(&Item::Section { partition: id, revision });
-        Self { stream, builder }
+    fn begin(id: PartitionId, header: &StateHeader, mut builder: ItemBuilder, stream: StateStream) -> Self {
+        builder.add(&Item::Section { partition: id, revision: header.ledger.revision });
+        Self { stream, builder, unread: header.digest }
     }
 }
 
@@ -75,7 +84,7 @@ impl Partition {
     pub fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHosted> {
         self.with_state(|state| {
             let (header, _, stream) = state.stream();
-            BackupReader::begin(self.id(), header.ledger.revision, ItemBuilder::new(backup, alive_until), stream)
+            BackupReader::begin(self.id(), &header, ItemBuilder::new(backup, alive_until), stream)
         })
     }
 

@@ -49,7 +49,7 @@ pub(crate) const STREAM_SLICE_BYTES: usize = 8 * 1_024;
 /// Maximum memory for rows that change ahead of a stream, bytes. Beyond that the stream fails. A snapshot keeps only their keys, so it
 /// lasts about as long as the log that is retained for it.
 pub(crate) const STREAM_RETAINED_MAX_BYTES: usize = 64 * 1_024 * 1_024;
-/// Snapshots of partitions that a node sends at once. With two, one slow receiver does not block the others.
+/// Snapshots of partitions that a node sends at once. With two, one is read while the other waits for its receiver.
 pub(crate) const SNAPSHOTS_SENDING_MAX: usize = 2;
 /// Snapshots of partitions that a node receives at once. They share one writer, so more would only make each take longer.
 pub(crate) const SNAPSHOTS_RECEIVING_MAX: usize = 2;

@@ -50,7 +50,7 @@ pub type AfterStep = Arc<dyn Fn(CompactionStep) + Send + Sync>;
 pub(crate) enum CompactionMode {
     /// The operator has set a time limit. The start reads all rows to find out how many are live.
     Configured,
-    /// The disk is nearly full. The start reads all rows only if no scrub has measured them.
+    /// The disk is nearly full. The start reads all rows too, because the last measurement counts all growth since then as live.
     Urgent,
     /// The start compacts only if the last measurement says that this is quick.
     Brief,
@@ -123,12 +123,7 @@ impl Compaction {
 
     /// Whether the start from the directory `path` must read all rows before it calls [`run`](Self::run).
     pub(crate) fn needs_measurement(&self, path: &Path) -> bool {
-        self.applies_to(file_bytes(&path.join("store")))
-            && match self.mode {
-                CompactionMode::Configured => true,
-                CompactionMode::Urgent => Measurement::load(path).is_none(),
-                CompactionMode::Brief => false,
-            }
+        self.mode != CompactionMode::Brief && self.applies_to(file_bytes(&path.join("store")))
     }
 
     /// Copies the database of the directory `path` if less than half of its file would be left. If that fails, logs the reason and
@@ -180,6 +175,10 @@ impl Compaction {
             Ok(copied) => copied,
             Err(reason) => {
                 remove_unfinished(&store);
+                if let CompactionError::VerificationFailed(_) = reason {
+                    // The damage may be in the original, whose rows this start has not all checked.
+                    data_dir::mark_check_required(path);
+                }
                 return Ok((opened, Err(reason)));
             }
         };

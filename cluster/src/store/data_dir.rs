@@ -311,7 +311,13 @@ pub(crate) fn open_with_budget(
     let (disk, watermark, watermark_batch) = open_files(path, open_disk, &mut times)?;
     let budget = if is_marked { u64::MAX } else { budget };
     let checked = check(&*disk, watermark_batch, expected, budget, &mut times).map_err(|rejection| match rejection {
-        checks::StoreRejection::Corrupt(reason) => StartError::Corrupt { path: path.to_owned(), reason },
+        checks::StoreRejection::Corrupt(reason) => {
+            // A start with a budget might not reach the damage.
+            if budget == u64::MAX {
+                mark_check_required(path);
+            }
+            StartError::Corrupt { path: path.to_owned(), reason }
+        }
         checks::StoreRejection::Newer(reason) => StartError::Newer { path: path.to_owned(), reason },
         checks::StoreRejection::Other(error) => error,
     });
