@@ -109,6 +109,10 @@ async fn a_population_is_kept_reused_and_deleted() {
         let status = server.admin().get("/v1/cluster/status").await.must(200);
         status["partitions"].as_array().expect("rows").iter().filter_map(|row| row["online"].as_u64()).sum()
     };
+    let reuse = ["bench", "--url", &url, "--auth-key", &key, "--load", "writes", "--users", "20", "--reuse"];
+    let mut early = Piped::start(&server.directory, &reuse, &[]);
+    assert_eq!(early.finish().code(), Some(1), "{}", early.output);
+    assert!(early.output.to_string().contains("--keep"), "{}", early.output);
     let created = run("--load sessions --contacts 5 --history 7 --keep");
     let requests = ["sessions", "contacts", "history"].map(|step| created[step]["answered"]["count"].clone());
     assert_eq!(requests, [20, 20, 20 * 6], "{created}");
@@ -121,6 +125,7 @@ async fn a_population_is_kept_reused_and_deleted() {
     let written = run("--load writes --reuse --duration 1s");
     assert!(written["answered"]["count"].as_u64() > Some(0) && written.get("sessions").is_none(), "{written}");
     run("--load sessions");
+    run("--load sessions --prefix=");
     eventually("only the kept users are online", async || (online().await == 20).then_some(())).await;
     assert_eq!(count("sessions", "sessions").await, 1);
 }

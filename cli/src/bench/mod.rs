@@ -58,6 +58,8 @@ pub(crate) enum BenchError {
     Socket(#[from] SocketError),
     #[error("{request} failed: {reason}")]
     Setup { request: String, reason: String },
+    #[error("no population of {users} users was kept with this --prefix: create it with --load sessions --keep")]
+    NotKept { users: usize },
     #[error("the task of a simulated user failed: {0}")]
     TaskFailed(#[from] tokio::task::JoinError),
 }
@@ -128,7 +130,7 @@ fn population(options: &BenchOptions, now: Duration) -> Result<Option<Population
     if let Some(contacts) = contacts.filter(|contacts| *contacts >= users) {
         return Err(Failure::usage(format_args!("--contacts ({contacts}) must be less than --users ({users})")));
     }
-    let is_repeatable = *keep || *reuse || prefix.is_some();
+    let is_repeatable = *keep || *reuse;
     let seed = if is_repeatable { 0 } else { u64::try_from(now.as_nanos()).unwrap_or(u64::MAX) };
     Ok(Some(Population::new(users as usize, prefix.as_deref().unwrap_or_default(), seed)))
 }

@@ -79,6 +79,9 @@ impl fmt::Display for FriendsReport {
         let mut end = String::from("all users received the latest acknowledged state");
         if !complete {
             end = String::from("FAILED: some users did not receive the latest acknowledged state");
+            if notifications.count == 0 {
+                end.push_str(" (--explicit-watches requires presence.visibility = \"everyone\")");
+            }
         }
         writeln!(f, "changes        {} acknowledged, {refused} rejected; {acknowledged}", acknowledged.count)?;
         writeln!(f, "notifications  {} received, {covered} superseded; {notifications}", notifications.count)?;

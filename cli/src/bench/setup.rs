@@ -107,7 +107,9 @@ impl Bench<'_> {
     pub(super) async fn measure_population(&self, population: &Population) -> Result<PopulationReport, BenchError> {
         let (contacts, history) = (self.options.contacts.unwrap_or(0), self.options.history.unwrap_or(0));
         let mut report = PopulationReport { users: population.size, ..PopulationReport::default() };
-        if !self.options.reuse {
+        if self.options.reuse {
+            self.check_kept(population).await?;
+        } else {
             self.check_session_ttl(population).await?;
             note("opening sessions");
             report.sessions = Some(self.run_steps(population, &[Step::Session], 1).await?);
@@ -133,6 +135,19 @@ impl Bench<'_> {
         let mut created = population.clone();
         created.size = self.reached.load(Ordering::Relaxed);
         self.run_steps(&created, &[Step::Delete], 1).await.map(drop)
+    }
+
+    /// Fails unless the last user of the population was online once. Users are created in order.
+    async fn check_kept(&self, population: &Population) -> Result<(), BenchError> {
+        #[derive(Deserialize)]
+        struct Presence {
+            version: u64,
+        }
+        let path = format!("/v1/users/{}/presence", population.id(population.size - 1));
+        match self.client.read::<Presence>(&self.client.get(&path).await?)?.version {
+            0 => Err(BenchError::NotKept { users: population.size }),
+            _ => Ok(()),
+        }
     }
 
     /// Warns if sessions expire soon. The user who finds out is not part of the population.
@@ -161,8 +176,12 @@ impl Bench<'_> {
         steps: &[Step],
         items_each: u32,
     ) -> Result<StepReport, BenchError> {
-        let (nodes, token): (Arc<[Server]>, Arc<str>) = (self.servers().into(), self.token.as_str().into());
-        let worker = |node| Worker { connection: None, nodes: nodes.clone(), node, token: token.clone() };
+        // After an error a worker moves on, and finally reaches `--url`, which is known to work.
+        let mut nodes = self.servers();
+        let spread = nodes.len();
+        nodes.push(self.client.server().clone());
+        let (nodes, token): (Arc<[Server]>, Arc<str>) = (nodes.into(), self.token.as_str().into());
+        let worker = |n| Worker { connection: None, nodes: nodes.clone(), node: n % spread, token: token.clone() };
         let mut workers: Vec<Worker> =
             (0..population.size.min(self.options.connections as usize)).map(worker).collect();
         let (started, stats) = (Instant::now(), Arc::new(RequestStats::default()));
