@@ -52,8 +52,9 @@ async fn the_comparison_measures_every_row() {
 
 /// Runs parts of the scale scenario with few users. Checks that every result is reached, whatever its target.
 async fn scale(options: &str) -> Vec<(String, f64)> {
+    // With fewer partitions, a fourth node counts as balanced before it leads any.
     let scale = ScalePlan::parse_from(
-        format!("scale --partitions 4 --connections 8 --deadline-seconds 60 {options}").split(' '),
+        format!("scale --partitions 8 --connections 8 --deadline-seconds 60 {options}").split(' '),
     );
     let table = compare(&Plan { rounds: 1, scale, ..Plan::of(Crowd::ring(3, 2)) }, &[Scenario::Scale]).await;
     let reached = table.scale.rows.iter().map(|row| Some((row.what.clone(), row.value?)));
