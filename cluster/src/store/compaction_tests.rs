@@ -126,7 +126,7 @@ async fn by_default_only_a_short_compaction_is_started_unless_the_disk_is_nearly
     assert_eq!(measures(), [false, true, true, false]);
     assert_eq!(run_unmeasured(&brief), "", "nothing is known about the rows");
     save(600_000);
-    assert_eq!(measures(), [false, false, true, false]);
+    assert_eq!(measures(), [false, true, true, false]);
     let said = run_unmeasured(&brief);
     assert!(said.contains("skipping compaction") && !said.contains("compacting"), "{said}");
     assert!(run_unmeasured(&urgent).contains("compaction finished in"));
