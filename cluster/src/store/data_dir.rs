@@ -10,7 +10,7 @@ use super::{
     key,
     lock::DirectoryLock,
     metadata::{BatchRow, MetadataRow, StateHeader, StoredIdentity, metadata_digest},
-    page_cache::sync_and_evict,
+    page_cache::{sync_and_evict, with_read_ahead},
     space::RowTotals,
     wal::CorruptWal,
     watermark::{Watermark, WatermarkError},
@@ -384,7 +384,7 @@ fn open_files(
     }
     create_private_dir(&store_path).map_err(io(&store_path))?;
     remove_unfinished_indexes(&store_path).map_err(io(&store_path))?;
-    let disk = open_database(path, &store_path, open_disk)?;
+    let disk = with_read_ahead(&store_path.join("db"), || open_database(path, &store_path, open_disk))?;
     if SledDisk::blobs(&store_path).is_ok_and(|files| !files.is_empty()) {
         // No value that Rollcall stores is long enough for these files. The digests still cover every row.
         tracing::error!(path = %store_path.display(), "the database wrote pages to blob files, which it never syncs");

@@ -6,9 +6,14 @@
 
 use std::{
     fs::{self, File},
-    io,
+    io::{self, Read},
     path::{Path, PathBuf},
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    thread,
 };
+
+/// The size of one read of [`with_read_ahead`]: large enough for a disk's sequential throughput, and small enough to stop promptly.
+const READ_AHEAD_BYTES: usize = 1 << 20;
 
 /// Makes later reads of the file at `path` come from the disk. If `path` is a directory, this applies to all files below it.
 ///
@@ -22,6 +27,23 @@ pub(crate) fn sync_and_evict(path: &Path) -> io::Result<()> {
         evict(&file)?;
     }
     Ok(())
+}
+
+/// Runs `work` while another thread reads the file at `path` back into the cache. sled's recovery makes small reads, one at a time, and
+/// would wait for the disk in most of them. Errors of the thread are ignored, because `work` reads what it needs itself.
+pub(super) fn with_read_ahead<T>(path: &Path, work: impl FnOnce() -> T) -> T {
+    let is_done = AtomicBool::new(false);
+    let read_ahead = || -> io::Result<()> {
+        let (mut file, mut buffer) = (File::open(path)?, vec![0; READ_AHEAD_BYTES]);
+        while !is_done.load(Relaxed) && file.read(&mut buffer)? > 0 {}
+        Ok(())
+    };
+    thread::scope(|scope| {
+        let _ = thread::Builder::new().name("read-ahead".into()).spawn_scoped(scope, read_ahead);
+        let result = work();
+        is_done.store(true, Relaxed);
+        result
+    })
 }
 
 /// The file at `path`, or all files below it; none if `path` does not exist. `path` itself may be a symbolic link, because the database may
