@@ -87,7 +87,7 @@ pub(super) async fn measure(cluster: &mut ScaleCluster<'_>, rate: usize, results
     cluster.nodes.awake(follower);
     let mut status_command = cluster.client_command("status", 0);
     let mut waiting =
-        status_command.args(["--wait", &format!("{deadline_seconds}s")]).spawn().expect("the program starts");
+        status_command.args(["--wait", &format!("{deadline_seconds}s")]).spawn().expect("failed to start the binary");
     let (mut in_sync, mut exit) = (None, None);
     let is_over = async || {
         let exited = waiting.try_wait().expect("a child");

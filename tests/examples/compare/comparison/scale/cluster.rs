@@ -106,7 +106,7 @@ impl<'a> ScaleCluster<'a> {
         let options = format!("{options} --connections {}", self.plan.scale.connections);
         let mut command = bench_command(&self.plan.load, &urls, &options.split(' ').collect::<Vec<_>>());
         command.arg("--auth-key").arg(self.nodes.keys.join("auth.key")).stderr(Stdio::inherit());
-        command.spawn().expect("the program starts")
+        command.spawn().expect("failed to start the binary")
     }
 
     /// The output of a benchmark that should take at most `seconds`, or `null`.
