@@ -35,7 +35,11 @@ pub(super) fn with_read_ahead<T>(path: &Path, work: impl FnOnce() -> T) -> T {
     let is_done = AtomicBool::new(false);
     let read_ahead = || -> io::Result<()> {
         let (mut file, mut buffer) = (File::open(path)?, vec![0; READ_AHEAD_BYTES]);
-        while !is_done.load(Relaxed) && file.read(&mut buffer)? > 0 {}
+        while !is_done.load(Relaxed) {
+            if file.read(&mut buffer)? == 0 {
+                break;
+            }
+        }
         Ok(())
     };
     thread::scope(|scope| {
