@@ -1,6 +1,7 @@
 //! Checks the frames of one connection against `docs/reference/websocket.md`.
 //!
-//! Every presence has all fields, and a frame has at most one for each user. Versions never fall, except to 0, and nothing is sent twice.
+//! Every presence has all fields, and a frame has at most one for each user. Versions never fall, except to 0, and nothing is sent twice
+//! during one watch.
 //! The judge keeps the presences that a client would have. It needs no connection, so that tests can show that it finds each violation.
 
 use crate::room_judge::RoomJudge;
@@ -17,6 +18,8 @@ const FRAME_MAX: usize = 500;
 #[derive(Debug, Default)]
 pub(crate) struct Judge {
     held: HashMap<String, Value>,
+    /// Users named in an `unwatched` frame. If one becomes a contact again, its presence is sent even if it has not changed.
+    unwatched: BTreeSet<String>,
     /// The rooms that the connection is in.
     pub(crate) rooms: RoomJudge,
 }
@@ -30,6 +33,10 @@ impl Judge {
     /// Applies a frame, or returns the promise that it breaks.
     pub(crate) fn take(&mut self, frame: &Value) -> Result<(), String> {
         let kind = frame["type"].as_str().ok_or_else(|| format!("no type in {frame}"))?;
+        if kind == "unwatched" {
+            let users = frame["users"].as_array().ok_or_else(|| format!("no users in {frame}"))?;
+            self.unwatched.extend(users.iter().filter_map(Value::as_str).map(str::to_owned));
+        }
         if !matches!(kind, "snapshot" | "presence") {
             return self.rooms.take(frame);
         }
@@ -51,6 +58,7 @@ impl Judge {
         }
         let user = presence["user"].as_str().unwrap_or_default();
         let version = presence["version"].as_u64().ok_or_else(|| format!("no version in {presence}"))?;
+        let repeats = self.unwatched.remove(user) || repeats;
         if let Some(held) = self.held.get(user)
             && version > 0
         {
@@ -112,6 +120,15 @@ mod tests {
             assert_eq!(judge.take(&frame), Ok(()));
         }
         assert_eq!(judge.held("a"), Some(&presence("a", 4, "away")));
+    }
+
+    #[test]
+    fn a_presence_may_be_repeated_once_after_unwatched() {
+        let (same, mut judge) = (frame("presence", &[presence("a", 3, "online")]), Judge::default());
+        for frame in [&same, &json!({"type": "unwatched", "users": ["a"]}), &same] {
+            assert_eq!(judge.take(frame), Ok(()));
+        }
+        assert!(judge.take(&same).is_err_and(|violation| violation.contains("sent twice")));
     }
 
     #[test]

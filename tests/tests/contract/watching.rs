@@ -134,6 +134,17 @@ async fn a_contact_that_is_removed_and_added_again_is_watched_again() {
 }
 
 #[tokio::test]
+async fn a_contact_that_is_added_again_is_sent_even_if_it_has_not_changed() {
+    let (alice, bob, mut socket) = pair("contacts").await;
+    let set = alice.set_status(json!({"status": "dnd"})).await;
+    socket.until_status(&alice.id, "dnd").await;
+    remove(&bob, &alice).await;
+    socket.until(|f| f["type"] == "unwatched").await;
+    bob.adds(&alice).await;
+    assert_eq!(socket.until(|f| f["type"] == "presence").await["presences"], json!([set["presence"]]));
+}
+
+#[tokio::test]
 async fn an_unwatched_contact_is_watched_again_at_its_next_watch() {
     let (alice, _, mut socket) = pair("contacts").await;
     let known = socket.version(&alice.id);
