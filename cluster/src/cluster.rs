@@ -9,28 +9,20 @@ use crate::{
     repair::{RepairError, RepairPlan},
     replicas::{partition::Partition, replica_set::ReplicaSet},
     scrub::CompactionAdvice,
-    startup::{self, Started},
+    startup::{self, NodeIdentity, Started},
     stats::ReplicationStats,
-    store::{data_dir::StartError, disk::Disk, lock::DirectoryLock, writer::Writer},
+    store::{
+        data_dir::StartError,
+        disk::Disk,
+        lock::DirectoryLock,
+        writer::{Writer, close_store},
+    },
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId, Placement, UnixMs};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle};
-
-/// The identity of a node instance.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeIdentity {
-    /// The id of the cluster.
-    pub cluster_id: String,
-    /// The node's name.
-    pub node: NodeName,
-    /// Its id in every Raft group. A later node with the same name has another one.
-    pub raft_id: u64,
-    /// Counts the starts of the node. Each start is a new node instance to the others.
-    pub generation: u64,
-}
 
 /// A running node, with all its partitions.
 pub struct Cluster {
@@ -284,7 +276,7 @@ impl Cluster {
         self.control.stop();
         self.link.stop().await;
         self.replica_set.stop().await;
-        startup::close_store(&self.writer, &self.disk).await;
+        close_store(&self.writer, &self.disk).await;
         drop(self.lock.lock().take());
         if let Some(watch) = watch {
             watch.abort();

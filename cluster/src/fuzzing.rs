@@ -12,7 +12,7 @@ use crate::{
         wire::{self, RaftLaneRequest, SnapshotDescriptor},
     },
     membership::message::{MembershipRequest, MembershipResponse},
-    raft::{log::open_entry, wire as stored},
+    raft::{wire as stored, wire::open_entry},
     state::{format, stream::Chunk},
     store::{
         envelope::{self, ContentKind},

@@ -37,6 +37,7 @@ mod options;
 mod panics;
 mod peer_handler;
 mod raft;
+mod random;
 pub mod recover;
 pub mod repair;
 mod replicas;
@@ -46,7 +47,7 @@ mod state;
 mod stats;
 mod store;
 
-pub use cluster::{Cluster, NodeIdentity};
+pub use cluster::Cluster;
 pub use limits::DISK_AVAILABLE_MIN_PERCENT;
 pub use links::{
     Dial, KeepAlive, Peers, PeersError, PeersOptions, TlsPem,
@@ -59,26 +60,26 @@ pub use links::{
 pub use maintenance::{spawn_critical, spawn_supervised};
 pub use membership::{AdminError, QuorumContact};
 pub use observer::{NoObserver, Observer};
-pub use options::{BatchPhase, BeforeTransfer, DiskPace, Environment, LinkFactory, Options, WallClock};
+pub use options::{BeforeTransfer, Environment, LinkFactory, Options, WallClock};
 pub use panics::panic_text;
 pub use raft::{
     instant::MachineClock,
-    link::{RaftRequest, RaftResponse},
+    messages::{RaftRequest, RaftResponse},
     snapshot_transfers::SnapshotCounts,
 };
-pub use replicas::lag::ReplicaLag;
 pub use replicas::partition::{NotLeader, Partition, PartitionReport, ReplicaReport};
 pub use replicas::proposer::ProposeError;
 pub use replicas::role::Role;
 pub use scrub::CompactionAdvice;
-pub use startup::exit_process;
+pub use startup::{NodeIdentity, exit_process};
 pub use state::read_error::NotHosted;
 pub use state::{
     read_error::ReadError,
     view::{ChangedUsers, Expired, View},
 };
-pub use stats::ReplicationStats;
+pub use stats::{ReplicaLag, ReplicationStats};
 pub use store::compaction::{AfterStep, CompactionStep};
 pub use store::disk;
+pub use store::paced::{BatchPhase, DiskPace};
 pub use store::space::FileSystemSpace;
 pub use store::{data_dir::StartError, writer::OnFatal};

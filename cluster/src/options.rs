@@ -6,7 +6,7 @@ use crate::{
         interface::{Peer, PeerHandler, PeerLink},
     },
     raft::instant::MachineClock,
-    store::{compaction::AfterStep, data_dir::StartError, disk::OpenDisk, writer::OnFatal},
+    store::{compaction::AfterStep, data_dir::StartError, disk::OpenDisk, paced::DiskPace, writer::OnFatal},
 };
 use futures::future::BoxFuture;
 use rollcall_presence::{NodeName, PartitionId, Policy, ZoneName, limits::PARTITIONS_MAX};
@@ -132,22 +132,6 @@ pub(crate) fn unix_ms() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
-
-/// A phase of a write batch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BatchPhase {
-    /// The batch is handed to the disk.
-    Apply,
-    /// The disk is flushed and synced.
-    Sync,
-    /// The watermark is raised.
-    Watermark,
-    /// The callers that wait for the batch are notified.
-    Acknowledge,
-}
-
-/// Called before each phase of a batch; returns how long that phase takes. An error stops the writer, as a failed disk does.
-pub type DiskPace = Arc<dyn Fn(BatchPhase) -> std::io::Result<Duration> + Send + Sync>;
 
 /// Parts of the environment that tests and simulations replace. Each has a default.
 #[derive(Default)]

@@ -18,22 +18,22 @@ use crate::{
         types::{GroupMember, LogId, RaftEntry},
         wire,
     },
+    random::random_cluster_id,
     replicas::{
         clock_jumps::ClockJumps,
+        context::ReplicaContext,
         on_disk::StoredGroups,
-        replica_set::{self, ReplicaContext, ReplicaSet},
+        replica_set::{self, ReplicaSet},
         role::Role,
     },
-    startup::random_cluster_id,
     state::{apply_placement::placement, shared_state::SharedState},
     store::{
         data_dir::{self, OpenedDir, StartError},
-        disk::Disk,
         key,
         metadata::{MetadataRow, StoredIdentity},
         wal_disk,
         work::{LastVote, LogWork, SealedEntry, completion},
-        writer::{OnFatal, Writer},
+        writer::{OnFatal, Writer, close_store},
     },
 };
 use futures::future::{BoxFuture, try_join_all};
@@ -120,7 +120,7 @@ async fn force_recovery(data_dir: &Path) -> Result<SurvivingData, StartError> {
     }
     become_sole_voter(data_dir, opened).await?;
     rebuild_placement(data_dir, open(data_dir).await?, &surviving).await?;
-    raise_versions::raise_versions(data_dir, open(data_dir).await?).await?;
+    raise_versions::raise_versions(data_dir, open(data_dir).await?, fatal()).await?;
     data_dir::end_recovery(data_dir).map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     Ok(surviving)
 }
@@ -219,7 +219,7 @@ async fn become_sole_voter(data_dir: &Path, opened: OpenedDir) -> Result<(), Sta
         Ok(())
     };
     let written = written.await;
-    close(&writer, &disk).await;
+    close_store(&writer, &disk).await;
     drop(lock);
     written
 }
@@ -256,7 +256,7 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
     let replica_set = ReplicaSet::new(context, identity.partitions, found);
     let done = restart_groups(data_dir, &replica_set, &writer, identity, surviving).await;
     replica_set.stop().await;
-    close(&writer, &disk).await;
+    close_store(&writer, &disk).await;
     drop(lock);
     done
 }
@@ -300,17 +300,6 @@ fn fatal() -> OnFatal {
     Arc::new(|reason| tracing::error!(reason, "disk failure"))
 }
 
-async fn close(writer: &Arc<Writer>, disk: &Arc<dyn Disk>) {
-    let (writer, disk) = (Arc::clone(writer), Arc::clone(disk));
-    let closed = tokio::task::spawn_blocking(move || {
-        writer.stop();
-        disk.close();
-    });
-    if let Err(error) = closed.await {
-        tracing::error!(%error, "the store did not close cleanly");
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -352,7 +341,7 @@ mod tests {
         let (done, truncated) = completion();
         writer.queue().log(LogWork::Truncate(AHEAD, None, done));
         try_join_all([voted, truncated]).await.unwrap();
-        close(&writer, &disk).await;
+        close_store(&writer, &disk).await;
         drop((lock, disk));
         let surviving = force(&data_dir).await.unwrap();
         let completeness: Vec<Completeness> =

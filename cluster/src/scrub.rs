@@ -181,7 +181,7 @@ struct PartitionScrub {
 impl PartitionScrub {
     /// `None` if this node has no replica of the partition.
     fn begin(partition: Arc<Partition>, disk: Arc<dyn Disk>) -> Option<Self> {
-        let (header, _, stream) = partition.with_state(|state| state.stream()).ok()?;
+        let (header, _, stream) = partition.with_state(StateStream::start).ok()?;
         let (next, stream) = (key::state_prefix(partition.id(), header.epoch), Some(stream));
         Some(Self { partition, disk, header, stream, next, digest: Digest::default(), live: RowTotals::default() })
     }

@@ -1,6 +1,8 @@
 //! The statistics of a node's replicas and store.
 
-use crate::{raft::snapshot_transfers::SnapshotCounts, replicas::lag::ReplicaLag};
+use crate::raft::snapshot_transfers::SnapshotCounts;
+use bincode::{Decode, Encode};
+use rollcall_presence::NodeName;
 use std::time::Duration;
 
 /// The statistics of a node's replicas and store. Counters start at zero when the node starts.
@@ -18,4 +20,17 @@ pub struct ReplicationStats {
     pub checkpoint_waits: u64,
     /// How long they have waited in total.
     pub checkpoint_wait_time: Duration,
+}
+
+/// How far one replica of a partition is behind its leader.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ReplicaLag {
+    /// The node that hosts the replica.
+    pub node: NodeName,
+    /// The age of the oldest committed entry that it lacks, ms.
+    pub behind_ms: u64,
+    /// The committed entries that it lacks.
+    pub entries: u64,
+    /// How much it has of the snapshot that it is being sent, if any.
+    pub snapshot_percent: Option<u8>,
 }

@@ -83,7 +83,7 @@ impl Partition {
     /// [`NotHosted`] when no replica is hosted here.
     pub fn begin_backup(&self, backup: u64, alive_until: UnixMs) -> Result<BackupReader, NotHosted> {
         self.with_state(|state| {
-            let (header, _, stream) = state.stream();
+            let (header, _, stream) = StateStream::start(state);
             BackupReader::begin(self.id(), &header, ItemBuilder::new(backup, alive_until), stream)
         })
     }

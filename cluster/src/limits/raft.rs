@@ -1,6 +1,6 @@
 //! Limits of the Raft groups: proposals, logs and snapshots.
 
-use super::{BATCH_BULK_MAX_BYTES, LAZY_GATHER_MS};
+use super::store::{BATCH_BULK_MAX_BYTES, LAZY_GATHER_MS};
 
 /// Entries of one group that are proposed and not yet applied. New commands gather meanwhile, which makes the next entries larger.
 pub(crate) const ENTRIES_IN_FLIGHT: usize = 4;

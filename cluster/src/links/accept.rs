@@ -10,26 +10,15 @@ use super::{
     handshake::{Challenge, HandshakeMessage, HandshakeRejection, Hello, Lane, Prover},
     interface::Peer,
     limits::{HANDSHAKE_MAX_MS, JOIN_MAX_MS, PRESENCE_QUEUE_MAX_BYTES, PRESENCE_QUEUE_MAX_MESSAGES, PROTOCOL},
-    link_context::LinkContext,
+    link_context::{Accepted, LinkContext},
     outbox::{Incoming, LaneOutbox, OutboxStream},
     server::{LaneServer, response},
     snapshots,
     transport::{Acceptor, ConnectionOrigin},
 };
-use rollcall_presence::NodeName;
 use std::{sync::Arc, time::Duration};
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
-
-/// A stream from a peer that is authenticated.
-pub(crate) struct Accepted {
-    serial: u64,
-    /// The peer that opened it.
-    pub(crate) peer: NodeName,
-    lane: Lane,
-    /// The messages that wait to be sent.
-    pub(crate) outbox: Arc<LaneOutbox>,
-}
 
 impl Acceptor for LinkContext {
     fn opened(self: Arc<Self>, incoming: Incoming, origin: ConnectionOrigin) -> Result<OutboxStream, Status> {

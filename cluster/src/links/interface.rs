@@ -3,7 +3,7 @@
 use super::options::{PeersError, TlsPem};
 use crate::{
     raft::{
-        link::{RaftRequest, RaftResponse},
+        messages::{RaftRequest, RaftResponse},
         types::{TypeConfig, Vote},
     },
     state::stream::SnapshotStream,

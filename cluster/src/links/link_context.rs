@@ -3,9 +3,8 @@
 //! No task runs after the links have ended.
 
 use super::{
-    accept::Accepted,
     frame::{FrameKind, LaneMessage},
-    handshake::HandshakeRejection,
+    handshake::{HandshakeRejection, Lane},
     interface::{Peer, PeerAddress, PeerHandler},
     keys::ClusterKeys,
     limits::{HANDSHAKES_MAX, SNAPSHOTS_INCOMING_MAX, SNAPSHOTS_PER_PEER_MAX},
@@ -68,6 +67,16 @@ impl LaneSlot {
         lane.outbox.abort();
         lane.requests.close();
     }
+}
+
+/// A stream from a peer that is authenticated.
+pub(crate) struct Accepted {
+    pub(super) serial: u64,
+    /// The peer that opened it.
+    pub(crate) peer: NodeName,
+    pub(super) lane: Lane,
+    /// The messages that wait to be sent.
+    pub(crate) outbox: Arc<LaneOutbox>,
 }
 
 /// A member that this node dials.

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     maintenance::spawn_critical,
-    raft::link::{RaftRequest, RaftResponse},
+    raft::messages::{RaftRequest, RaftResponse},
     store::writer::OnFatal,
 };
 use bytes::Bytes;

@@ -6,7 +6,7 @@
 use super::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote};
 use crate::{
     raft::{
-        link::{RaftRequest, RaftResponse},
+        messages::{RaftRequest, RaftResponse},
         types::{RaftEntry, SnapshotMeta, TypeConfig},
         wire::{StoredLogId, StoredMembers, StoredVote, decode_entry, encode_entry},
     },

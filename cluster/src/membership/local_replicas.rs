@@ -51,13 +51,13 @@ impl Controller {
                     lingering.push((Instant::now() + Duration::from_millis(REMOVED_LINGER_MS), gone.clone()));
                 }
                 last_check.members = now.members.keys().cloned().collect();
-                self.context.handler.observe_placement(&now, self.is_registered(&now) && !self.is_behind());
+                self.context.extra_peers.observe_placement(&now, self.is_registered(&now) && !self.is_behind());
                 self.update_leader_hints(&now);
             }
             lingering.retain(|(until, name)| {
                 let is_over = *until <= Instant::now() || now.members.contains_key(name);
                 if is_over {
-                    self.context.handler.forget(name);
+                    self.context.extra_peers.forget(name);
                 }
                 !is_over
             });
@@ -138,8 +138,9 @@ impl Controller {
     /// Sets the nodes that the links connect to.
     pub(crate) fn update_peers(&self) {
         let placement = self.current_placement();
-        let mut members: BTreeMap<NodeName, String> = self.context.handler.extra_peers();
-        members.extend(self.context.handler.members(&placement).into_iter().map(|member| (member.name, member.peer)));
+        let mut members: BTreeMap<NodeName, String> = self.context.extra_peers.addresses();
+        members
+            .extend(self.context.extra_peers.members(&placement).into_iter().map(|member| (member.name, member.peer)));
         members.remove(self.me());
         if members.is_empty() && !placement.is_bootstrapped() {
             return;

@@ -8,6 +8,7 @@ mod admin;
 mod bootstrap;
 mod clock;
 mod duplicates;
+pub(crate) mod extra_peers;
 mod fence;
 pub(crate) mod fenced_nodes;
 pub(crate) mod heartbeat;
@@ -23,6 +24,7 @@ pub(crate) mod placement_watch;
 pub(crate) mod quorum_contact;
 pub(crate) mod reachability;
 pub(crate) mod reconciler;
+mod reconciler_state;
 pub(crate) mod registration;
 mod repair_driver;
 mod server;
@@ -32,7 +34,7 @@ pub use admin::AdminError;
 pub(crate) use bootstrap::respond_while_waiting;
 pub(crate) use duplicates::DuplicateSearch;
 pub(crate) use joining::{JoinOutcome, JoinParams, join, verify_cluster};
-pub(crate) use message::{MemberInfo, WaitingNode};
+pub(crate) use message::WaitingNode;
 pub use quorum_contact::QuorumContact;
 
 use crate::{
@@ -41,22 +43,18 @@ use crate::{
     links::interface::PeerLink,
     maintenance::spawn_critical,
     options::{BeforeTransfer, WallClock},
-    peer_handler::NodeHandler,
+    random::random_u64,
     replicas::{replica_set::ReplicaSet, role::Role},
-    startup::random_u64,
     store::{data_dir, writer::OnFatal},
 };
+use extra_peers::ExtraPeers;
 use leases::LeaseTable;
 use parking_lot::Mutex;
 use placement_group::PlacementGroup;
 use quorum_contact::Confirmed;
-use reconciler::Reconciler;
+use reconciler_state::Reconciler;
 use rollcall_presence::{JoiningNode, NodeName, PartitionId, Placement, UnixMs, ZoneName};
-use std::{
-    collections::BTreeMap,
-    path::PathBuf,
-    sync::{Arc, Weak},
-};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use tokio::{
     sync::{Notify, Semaphore, watch},
     task::JoinHandle,
@@ -85,7 +83,7 @@ pub(crate) struct ControllerContext {
     pub(crate) replace_after_ms: u64,
     pub(crate) replica_set: Arc<ReplicaSet>,
     pub(crate) link: Arc<dyn PeerLink>,
-    pub(crate) handler: Arc<NodeHandler>,
+    pub(crate) extra_peers: Arc<ExtraPeers>,
     pub(crate) before_transfer: Option<BeforeTransfer>,
     pub(crate) wall_clock: WallClock,
     pub(crate) cluster_time: Arc<ClusterTime>,
@@ -132,7 +130,6 @@ impl Controller {
             reconciler: Reconciler::default(),
             tasks: Mutex::default(),
         });
-        control.context.handler.set_controller(&control);
         let on_fatal = &control.context.on_fatal;
         let tasks = vec![
             spawn_critical("the replica manager", on_fatal, Arc::clone(&control).manage_replicas()),
@@ -249,6 +246,3 @@ impl Controller {
         known.is_some_and(|member| member.raft_id == me.raft_id && member.generation == me.generation)
     }
 }
-
-/// The controller as the peer handler holds it.
-pub(crate) type WeakController = Weak<Controller>;

@@ -6,9 +6,10 @@
 
 use super::{
     Controller,
-    fence::{EpochFence, Freshness},
+    fence::Freshness,
     message::{MembershipRequest, MembershipResponse},
     next_step::{DesiredGroup, ObservedGroup, Step, next_step},
+    reconciler_state::BusyGuard,
 };
 use crate::{
     group_ids::{PLACEMENT, name_of},
@@ -21,41 +22,13 @@ use crate::{
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
-use parking_lot::Mutex;
 use rollcall_presence::{NodeName, PartitionId, Placement, PlacementCommand, placement_voters};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
-use tokio::{
-    task::AbortHandle,
-    time::{Instant, MissedTickBehavior, interval, timeout},
-};
-
-/// The tasks of the groups that have something to do.
-#[derive(Default)]
-pub(crate) struct Reconciler {
-    busy: Mutex<BTreeMap<PartitionId, AbortHandle>>,
-    pub(crate) fence: Mutex<EpochFence>,
-}
-
-impl Reconciler {
-    pub(crate) fn stop(&self) {
-        for task in std::mem::take(&mut *self.busy.lock()).into_values() {
-            task.abort();
-        }
-    }
-}
-
-/// Lets the next task of a group begin, however the current one ends.
-struct BusyGuard<'a>(&'a Reconciler, PartitionId);
-
-impl Drop for BusyGuard<'_> {
-    fn drop(&mut self) {
-        self.0.busy.lock().remove(&self.1);
-    }
-}
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 /// The state of one group's task.
 struct GroupTask {

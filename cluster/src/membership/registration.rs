@@ -153,7 +153,7 @@ impl Controller {
     /// records this node's new address.
     async fn request_by_address(&self, request: &MembershipRequest) -> Option<MembershipResponse> {
         // Members that have moved count with their new addresses. The local placement learns of those only once this node is reached.
-        let members = self.context.handler.members(&self.current_placement());
+        let members = self.context.extra_peers.members(&self.current_placement());
         let known = members.iter().filter(|member| member.name != *self.me()).map(|member| member.peer.as_str());
         let addresses: BTreeSet<&str> = known.chain(self.context.join.iter().map(String::as_str)).collect();
         let send = |address| async move {
@@ -179,9 +179,9 @@ impl Controller {
     fn apply_join_accepted(&self, accepted: &JoinAccepted) {
         let placement = self.current_placement();
         for member in accepted.members.iter().filter(|member| member.name != *self.me()) {
-            self.context.handler.has_moved(&placement, member);
+            self.context.extra_peers.has_moved(&placement, member);
         }
-        self.context.handler.introduce(&accepted.members);
+        self.context.extra_peers.introduce(&accepted.members);
         self.update_peers();
     }
 }

@@ -93,7 +93,7 @@ impl Controller {
     fn check_advertised(&self, newcomer: &JoiningNode) -> Option<JoinRejection> {
         // The placement may have an older address of this node, or none yet.
         let me = &self.context.this_node;
-        let members = self.context.handler.members(&self.current_placement());
+        let members = self.context.extra_peers.members(&self.current_placement());
         let others = members.into_iter().filter(|member| member.raft_id != me.raft_id);
         let known = others.map(|member| (member.name, member.peer));
         let mut all = [me, newcomer].map(|node| (node.name.clone(), node.peer.clone())).into_iter().chain(known);
@@ -111,7 +111,7 @@ impl Controller {
         let JoiningNode { name, raft_id, generation, peer, .. } = newcomer.clone();
         let member = MemberInfo { name, raft_id, generation, peer };
         let placement = self.current_placement();
-        let moved = cluster_id == placement.cluster_id && self.context.handler.has_moved(&placement, &member);
+        let moved = cluster_id == placement.cluster_id && self.context.extra_peers.has_moved(&placement, &member);
         if moved {
             self.update_peers();
         }
@@ -221,7 +221,7 @@ impl Controller {
 
     fn join_accepted(&self) -> MembershipResponse {
         let (placement, me) = (self.current_placement(), &self.context.this_node);
-        let mut members = self.context.handler.members(&placement);
+        let mut members = self.context.extra_peers.members(&placement);
         if let Some(mine) = members.iter_mut().find(|member| member.raft_id == me.raft_id) {
             (mine.generation, mine.peer) = (me.generation, me.peer.clone());
         }

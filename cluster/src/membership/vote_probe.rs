@@ -5,7 +5,7 @@
 //! over, so it sends a probe: a replica on probation does not respond to vote requests.
 
 use super::Controller;
-use crate::{limits::VOTE_PROBE_TIMEOUT_MS, raft::link::RaftRequest, replicas::proposer::Group};
+use crate::{limits::VOTE_PROBE_TIMEOUT_MS, raft::messages::RaftRequest, replicas::proposer::Group};
 use futures::future::join_all;
 use openraft::{async_runtime::watch::WatchReceiver, raft::VoteRequest};
 use rollcall_presence::{NodeName, PartitionId};

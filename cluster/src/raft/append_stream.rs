@@ -4,17 +4,21 @@
 //! waits for that. The next append or heartbeat includes the same commit index, so this request is left out, which saves half of the
 //! messages between groups.
 
-use super::{
-    link::MemberLink,
-    types::{LogId, TypeConfig},
-};
+use super::types::{LogId, TypeConfig};
 use futures::{Stream, StreamExt, stream};
 use openraft::{
     OptionalSend,
-    errors::RPCError,
+    errors::{RPCError, Unreachable},
     network::{RPCOption, RaftNetworkV2},
     raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult},
 };
+use std::time::Duration;
+
+/// The link to a follower.
+pub(super) trait FollowerLink: RaftNetworkV2<TypeConfig> {
+    /// Waits about `max_wait` for a link to the follower, if there is none.
+    fn await_link(&self, max_wait: Duration) -> impl Future<Output = Result<(), Unreachable<TypeConfig>>> + Send;
+}
 
 /// What the follower is known to have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +40,7 @@ impl FollowerState {
 
 /// Sends `requests` over `link`. Requests that only advance the commit index are left out unless `sends_commits`.
 pub(super) fn append_stream<'s, S>(
-    link: &'s mut MemberLink,
+    link: &'s mut impl FollowerLink,
     requests: S,
     option: RPCOption,
     sends_commits: bool,

@@ -4,7 +4,8 @@
 //! apply to every link.
 
 use super::{
-    append_stream::append_stream,
+    append_stream::{FollowerLink, append_stream},
+    messages::{RaftRequest, RaftResponse},
     read_lease::{ReadLease, VotePromise},
     snapshot_transfers::SnapshotTransfers,
     types::{GroupMember, TypeConfig, Vote},
@@ -35,35 +36,6 @@ const APPEND_HEARTBEATS: u32 = 3;
 
 /// How often per heartbeat interval a group checks whether the link to an absent member is back.
 const LINK_CHECKS: u32 = 2;
-
-/// A request of a group to a peer.
-#[derive(Debug)]
-pub enum RaftRequest {
-    /// Append these entries. Without entries it is a heartbeat.
-    Append(AppendEntriesRequest<TypeConfig>),
-    /// Vote for the sender.
-    Vote(VoteRequest<TypeConfig>),
-    /// A pre-vote: would the receiver vote for the sender?.
-    PreVote(VoteRequest<TypeConfig>),
-    /// Take over the leadership.
-    TransferLeader(TransferLeaderRequest<TypeConfig>),
-}
-
-/// The response of a peer.
-#[derive(Debug)]
-pub enum RaftResponse {
-    /// To an append.
-    Append(AppendEntriesResponse<TypeConfig>),
-    /// To both kinds of vote.
-    Vote(VoteResponse<TypeConfig>),
-    /// To a transfer.
-    TransferLeader(TransferLeaderResponse<TypeConfig>),
-    /// To an append that succeeded. The sender promises to vote for no other leader for some time, even if it restarts.
-    Promised {
-        /// How long it withholds its vote, ms.
-        withheld_ms: u32,
-    },
-}
 
 /// The results of a stream of appends.
 type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
@@ -138,17 +110,6 @@ impl MemberLink {
         }
     }
 
-    /// Waits about `max_wait` for a link to the member, if there is none.
-    pub(super) async fn await_link(&self, max_wait: Duration) -> Result<(), Unreachable<TypeConfig>> {
-        for _ in 0..LINK_CHECKS {
-            if self.link.reaches(&self.peer, self.raft_id) {
-                return Ok(());
-            }
-            tokio::time::sleep(max_wait / LINK_CHECKS).await;
-        }
-        self.check()
-    }
-
     /// Sends a snapshot when it is its turn. There is no time limit: the link is interrupted when the peer falls silent.
     async fn send_snapshot(
         &self,
@@ -170,6 +131,18 @@ impl MemberLink {
 
     fn unexpected_response(&self) -> RPCError<TypeConfig> {
         RPCError::Unreachable(unreachable(format_args!("unexpected response type from {}", self.peer)))
+    }
+}
+
+impl FollowerLink for MemberLink {
+    async fn await_link(&self, max_wait: Duration) -> Result<(), Unreachable<TypeConfig>> {
+        for _ in 0..LINK_CHECKS {
+            if self.link.reaches(&self.peer, self.raft_id) {
+                return Ok(());
+            }
+            tokio::time::sleep(max_wait / LINK_CHECKS).await;
+        }
+        self.check()
     }
 }
 

@@ -15,8 +15,7 @@ use crate::{
     store::{
         checks::LogSummary,
         disk::Disk,
-        envelope::{self, ContentKind},
-        key,
+        envelope, key,
         metadata::LogMetadata,
         work::{Done, LogWork, SealedEntry, completion},
         writer::Writer,
@@ -240,7 +239,7 @@ impl SharedLog {
             sealed.extend_from_slice(&row?.1);
             let len = envelope::sealed_len(&sealed).map_err(|e| self.corrupt(&e))?;
             if sealed.len() >= len {
-                entries.push(open_entry(&sealed).map_err(|e| self.corrupt(&e))?);
+                entries.push(wire::open_entry(&sealed).map_err(|e| self.corrupt(&e))?);
                 *bytes = bytes.saturating_sub(sealed.len());
                 sealed.clear();
             }
@@ -252,15 +251,6 @@ impl SharedLog {
         let text = format!("corrupt log entry in partition {}: {reason}", self.partition);
         io::Error::new(io::ErrorKind::InvalidData, text)
     }
-}
-
-/// Opens and decodes an entry.
-///
-/// # Errors
-/// With the reason, when the bytes are not an entry.
-pub(crate) fn open_entry(sealed: &[u8]) -> Result<RaftEntry, String> {
-    let payload = envelope::open(ContentKind::LogEntry, sealed).map_err(|e| e.to_string())?;
-    wire::decode_entry(payload).map_err(|e| e.to_string())
 }
 
 /// The part through which openraft writes a group's log.

@@ -17,10 +17,11 @@ use crate::{
     observer::Observer,
     state::{
         apply_placement::{PlacementOutcome, apply_placement_command, placement},
+        partition_state::State,
         republish::republish,
-        shared_state::{SharedState, State, StepChanges},
+        shared_state::{SharedState, StepChanges},
         step::apply_entry,
-        stream::SnapshotStream,
+        stream::{SnapshotStream, StateStream},
     },
     store::{
         key,
@@ -179,7 +180,7 @@ impl StateMachine {
 
     /// A snapshot of the current state, and the number of the step that must be on disk before the snapshot counts.
     fn streamed(&self) -> (StreamedSnapshot, u64) {
-        let (header, seq, stream) = self.state.stream();
+        let (header, seq, stream) = StateStream::start(&self.state);
         (Snapshot { meta: meta(&header), snapshot: Box::new(stream) as SnapshotStream }, seq)
     }
 

@@ -8,6 +8,7 @@ pub(crate) mod link;
 pub(crate) mod log;
 mod log_sizes;
 pub(crate) mod machine;
+pub(crate) mod messages;
 pub(crate) mod read_lease;
 pub(crate) mod runtime;
 pub(crate) mod snapshot_transfers;

@@ -10,11 +10,12 @@ use crate::{
     observer::NoObserver,
     state::shared_state::SharedState,
     store::{
+        batch_writer::WriterState,
         checks::LogSummary,
         disk::{Disk, SledDisk},
         metadata::{LogMetadata, StateHeader},
         watermark::Watermark,
-        writer::{Writer, WriterState},
+        writer::Writer,
     },
 };
 use openraft::{

@@ -125,6 +125,15 @@ pub(crate) fn seal_entry(entry: &RaftEntry) -> Vec<u8> {
     envelope::seal_value(ContentKind::LogEntry, &stored(entry))
 }
 
+/// Opens and decodes an entry.
+///
+/// # Errors
+/// With the reason, when the bytes are not an entry.
+pub(crate) fn open_entry(sealed: &[u8]) -> Result<RaftEntry, String> {
+    let payload = envelope::open(ContentKind::LogEntry, sealed).map_err(|e| e.to_string())?;
+    decode_entry(payload).map_err(|e| e.to_string())
+}
+
 fn stored(entry: &RaftEntry) -> StoredEntry {
     let payload = match &entry.payload {
         EntryPayload::Blank => StoredPayload::Blank,

@@ -1,6 +1,5 @@
 //! The last step of a recovery: all remaining data gets versions above those that lost replicas may have published.
 
-use super::{close, fatal};
 use crate::{
     group_ids::PLACEMENT,
     limits::RECOVER_STEP_USERS,
@@ -13,7 +12,7 @@ use crate::{
         disk::Disk,
         metadata::StateHeader,
         work::{LogWork, StateWork, completion},
-        writer::Writer,
+        writer::{OnFatal, Writer, close_store},
     },
 };
 use futures::{TryStreamExt, stream};
@@ -24,14 +23,14 @@ use std::{io, path::Path, sync::Arc};
 const CONCURRENCY: usize = 8;
 
 /// Raises the versions in every partition above what the lost replicas may have published.
-pub(super) async fn raise_versions(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
+pub(super) async fn raise_versions(data_dir: &Path, opened: OpenedDir, on_fatal: OnFatal) -> Result<(), StartError> {
     let OpenedDir { lock, disk, watermark, position, states, .. } = opened;
-    let writer = Writer::start(Arc::clone(&disk), watermark, position, fatal())
+    let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal)
         .map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     let partitions = states.into_iter().filter(|(id, _)| *id != PLACEMENT).map(Ok);
     let raise_each = |(id, header)| raise_partition(&writer, &disk, id, header);
     let done = stream::iter(partitions).try_for_each_concurrent(CONCURRENCY, raise_each).await;
-    close(&writer, &disk).await;
+    close_store(&writer, &disk).await;
     drop(lock);
     done.map_err(|source| StartError::Io { path: data_dir.to_owned(), source })
 }

@@ -3,20 +3,23 @@
 //! Appending is much faster than applying, and a leader sees only what was appended. Without this backpressure it would transfer leadership
 //! to a replica that serves nothing until it has applied its backlog, all of which openraft reads into memory at once.
 
-use super::replica::Replica;
-use crate::{limits::RAFT_LAG_ENTRIES, raft::types::TypeConfig};
+use super::proposer::Group;
+use crate::{
+    limits::RAFT_LAG_ENTRIES,
+    raft::{log::SharedLog, types::TypeConfig},
+};
 use openraft::{async_runtime::watch::WatchReceiver, raft::AppendEntriesRequest};
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Whether `append` may be passed to the group. An append that ends far before the commit index first waits until the earlier ones are
 /// applied. It is rejected if that takes longer than a heartbeat interval, and the leader repeats it.
-pub(super) async fn admit(replica: &Replica, append: &AppendEntriesRequest<TypeConfig>) -> bool {
+pub(super) async fn admit(group: &Group, log: &SharedLog, append: &AppendEntriesRequest<TypeConfig>) -> bool {
     let (Some(last), Some(committed)) = (append.entries.last(), append.leader_commit) else { return true };
     if last.log_id.index + RAFT_LAG_ENTRIES >= committed.index {
         return true;
     }
-    let (goal, mut metrics) = (replica.log().committed(), replica.group().metrics());
+    let (goal, mut metrics) = (log.committed(), group.metrics());
     let applied = async {
         while metrics.borrow_watched().last_applied.map(|id| id.index) < goal {
             if metrics.changed().await.is_err() {
@@ -24,5 +27,5 @@ pub(super) async fn admit(replica: &Replica, append: &AppendEntriesRequest<TypeC
             }
         }
     };
-    timeout(Duration::from_millis(replica.group().config().heartbeat_interval), applied).await.is_ok()
+    timeout(Duration::from_millis(group.config().heartbeat_interval), applied).await.is_ok()
 }

@@ -3,10 +3,7 @@
 //! This bypasses Raft, so it is safe only for a group without a quorum. The new entries are appended atomically, in a term above all
 //! that the group has used. Entries that the replica had not applied yet are committed with them.
 
-use super::{
-    replica::{OnDisk, Replica},
-    replica_set::ReplicaContext,
-};
+use super::{context::ReplicaContext, on_disk::OnDisk, replica::Replica};
 use crate::{
     raft::{
         types::{GroupMember, Membership, Proposal, RaftEntry},

@@ -3,10 +3,9 @@
 //! The lag of a replica is the age of the oldest committed entry that it lacks. A new leader counts from its election.
 
 use super::replica_set::ReplicaSet;
-use crate::{group_ids::PLACEMENT, raft::transfer::matched};
-use bincode::{Decode, Encode};
+use crate::{group_ids::PLACEMENT, raft::transfer::matched, stats::ReplicaLag};
 use openraft::{LogIdOptionExt, async_runtime::watch::WatchReceiver};
-use rollcall_presence::{NodeName, PartitionId};
+use rollcall_presence::PartitionId;
 use std::{
     collections::{BTreeMap, VecDeque},
     time::Duration,
@@ -15,19 +14,6 @@ use tokio::time::Instant;
 
 /// Commit times that are remembered for one replica. Beyond that every second one is dropped, which makes a long lag less precise.
 const SAMPLES_MAX: usize = 128;
-
-/// How far one replica of a partition is behind its leader.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct ReplicaLag {
-    /// The node that hosts the replica.
-    pub node: NodeName,
-    /// The age of the oldest committed entry that it lacks, ms.
-    pub behind_ms: u64,
-    /// The committed entries that it lacks.
-    pub entries: u64,
-    /// How much it has of the snapshot that it is being sent, if any.
-    pub snapshot_percent: Option<u8>,
-}
 
 /// The commit indexes that a replica has not reached yet, and when each was first observed.
 #[derive(Debug, Default)]

@@ -2,10 +2,12 @@
 
 mod catch_up;
 pub(crate) mod clock_jumps;
+pub(crate) mod context;
 mod deferred_commits;
 mod fast_failover;
 pub(crate) mod forced_restart;
 pub(crate) mod lag;
+mod last_append;
 pub(crate) mod on_disk;
 pub(crate) mod pacing;
 pub(crate) mod partition;

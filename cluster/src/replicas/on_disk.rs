@@ -1,6 +1,5 @@
 //! What was on disk of each group when the node started. It is kept until the group's replica is opened.
 
-use super::replica::OnDisk;
 use crate::{
     raft::wire::StoredVote,
     store::{
@@ -10,6 +9,14 @@ use crate::{
 };
 use rollcall_presence::PartitionId;
 use std::collections::BTreeMap;
+
+/// What the disk holds of a replica.
+#[derive(Default)]
+pub(crate) struct OnDisk {
+    pub(crate) state: StateHeader,
+    pub(crate) log: LogMetadata,
+    pub(crate) log_summary: LogSummary,
+}
 
 /// What the startup check found on disk for each group.
 #[derive(Default)]

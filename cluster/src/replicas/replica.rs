@@ -4,12 +4,13 @@
 
 use super::{
     catch_up,
+    context::ReplicaContext,
     deferred_commits::DeferredCommits,
-    pacing::LastAppend,
+    last_append::LastAppend,
+    on_disk::OnDisk,
     partition_time::PartitionTime,
     probation::Probation,
     proposer::{EntryContext, Group, Proposer},
-    replica_set::ReplicaContext,
     vote_promise,
 };
 use crate::{
@@ -27,8 +28,6 @@ use crate::{
     },
     state::shared_state::SharedState,
     store::{
-        checks::LogSummary,
-        metadata::{LogMetadata, StateHeader},
         work::{LogWork, completion},
         writer::Writer,
     },
@@ -54,14 +53,6 @@ use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
     time::Instant,
 };
-
-/// What the disk holds of a replica.
-#[derive(Default)]
-pub(crate) struct OnDisk {
-    pub(crate) state: StateHeader,
-    pub(crate) log: LogMetadata,
-    pub(crate) log_summary: LogSummary,
-}
 
 /// One replica.
 pub(crate) struct Replica {
@@ -211,7 +202,7 @@ impl Replica {
         &self,
         mut append: AppendEntriesRequest<TypeConfig>,
     ) -> Option<AppendEntriesResponse<TypeConfig>> {
-        catch_up::admit(self, &append).await.then_some(())?;
+        catch_up::admit(&self.group, &self.log, &append).await.then_some(())?;
         if self.is_participating() {
             // Every node waits for each step of the placement.
             if self.id != PLACEMENT {

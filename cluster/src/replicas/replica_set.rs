@@ -5,60 +5,42 @@
 //! goes through a replica that is being dropped.
 
 use super::{
-    clock_jumps::ClockJumps, forced_restart::ForcedRestart, lag::ReplicaLag, on_disk::StoredGroups,
-    partition::Partition, proposer::Group, replica::OnDisk, replica::Replica, role::Role, vote_promise,
+    context::ReplicaContext,
+    forced_restart::ForcedRestart,
+    on_disk::{OnDisk, StoredGroups},
+    partition::Partition,
+    proposer::Group,
+    replica::Replica,
+    role::Role,
+    vote_promise,
 };
 use crate::{
-    cluster_time::ClusterTime,
     group_ids::{PLACEMENT, name_of},
     limits::{self, PLACEMENT_WRITES_IN_FLIGHT, REPLICA_STOP_TIMEOUT_MS},
     links::interface::{GroupSnapshot, GroupSnapshotResponse, LeaderVote, Peer, PeerLink},
     membership::{placement_group::PlacementGroup, placement_watch::PlacementWatch},
-    observer::Observer,
     options::Options,
     raft::{
         incoming_snapshot::{delete_range, stage},
-        link::{RaftRequest, RaftResponse},
         machine::ApplyReceiver,
+        messages::{RaftRequest, RaftResponse},
         snapshot_transfers::SnapshotTransfers,
         types::{GroupMember, TypeConfig},
     },
-    state::cache::CacheBudget,
-    stats::ReplicationStats,
+    stats::{ReplicaLag, ReplicationStats},
     store::{
         data_dir::StartError,
-        disk::Disk,
         key,
         work::{LastVote, completion},
-        writer::Writer,
     },
 };
 use futures::future::{join_all, try_join_all};
 use openraft::{Config, SnapshotPolicy, raft::AppendEntriesResponse};
 use parking_lot::Mutex;
-use rollcall_presence::{NodeName, PartitionId, Placement, Policy};
+use rollcall_presence::{PartitionId, Placement};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use thiserror::Error;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
-
-/// What all replicas of this node share.
-pub(crate) struct ReplicaContext {
-    pub(crate) node: NodeName,
-    pub(crate) raft_id: u64,
-    pub(crate) generation: u64,
-    pub(crate) clock_jumps: Arc<ClockJumps>,
-    pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) writer: Arc<Writer>,
-    pub(crate) link: Arc<dyn PeerLink>,
-    pub(crate) observer: Arc<dyn Observer>,
-    pub(crate) config: Arc<Config>,
-    pub(crate) policy: watch::Receiver<Policy>,
-    /// The memory that the user caches of all replicas share.
-    pub(crate) user_cache: CacheBudget,
-    pub(crate) writes_in_flight: usize,
-    pub(crate) cluster_time: Arc<ClusterTime>,
-    pub(crate) health: watch::Receiver<bool>,
-}
 
 /// Why a replica is not dropped completely. A repeated call continues where this one stopped.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]

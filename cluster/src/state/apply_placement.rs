@@ -2,7 +2,7 @@
 //!
 //! `presence::apply_placement` decides what a command does. Every replica stores the same row, and a rejected command writes nothing.
 
-use super::{read_error::ReadError, rows::Rows, shared_state::State};
+use super::{partition_state::State, read_error::ReadError, rows::Rows};
 use crate::store::key;
 use rollcall_presence::{Applied, Placement, PlacementCommand, PlacementRejection, apply_placement};
 use std::sync::Arc;

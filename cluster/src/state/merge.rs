@@ -1,7 +1,19 @@
 //! Merges the overlay with the rows on disk, in order, forwards or backwards.
 
-use super::rows::{ScannedRow, Unsynced};
-use std::{cmp::Ordering, iter::Peekable, sync::Arc};
+use crate::store::disk::Bytes;
+use std::{cmp::Ordering, io, iter::Peekable, sync::Arc};
+
+/// A changed row that is not on disk yet.
+#[derive(Debug, Clone)]
+pub(super) struct Unsynced {
+    /// The step that changed it; `u64::MAX` while that step continues.
+    pub(super) seq: u64,
+    /// The new value; `None` if the row was removed.
+    pub(super) value: Option<Bytes>,
+}
+
+/// A row of a scan: its key, and its value in the envelope, or a piece of it.
+pub(crate) type ScannedRow = io::Result<(Vec<u8>, Vec<u8>)>;
 
 /// Two sorted sources as one. If both have a key, the overlay wins; it may also say that the row was removed.
 pub(super) struct Merged<D: Iterator, O: Iterator> {

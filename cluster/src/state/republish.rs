@@ -3,7 +3,7 @@
 //! The lost replicas may have published higher versions than the remaining data has. Clients ignore versions that are lower than the one
 //! they have. So every presence needs a version above all that were published.
 
-use super::shared_state::State;
+use super::partition_state::State;
 use rollcall_presence::{UserId, UserRecord};
 use std::io;
 

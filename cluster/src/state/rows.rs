@@ -7,10 +7,10 @@
 use super::{
     cache::{CacheBudget, UserCache},
     format::{self, FormatError},
-    merge::Merged,
+    merge::{Merged, ScannedRow, Unsynced},
+    old_rows::OldRows,
     pieces::{Pieces, piece_key, pieces_of},
     read_error::ReadError,
-    stream::OldRows,
 };
 use crate::{
     limits::VALUE_MAX_BYTES,
@@ -28,15 +28,6 @@ use std::{
     ops::Bound,
     sync::{Arc, Weak},
 };
-
-/// A changed row that is not on disk yet.
-#[derive(Debug, Clone)]
-pub(super) struct Unsynced {
-    /// The step that changed it; [`THIS_STEP`] while that step continues.
-    seq: u64,
-    /// The new value; `None` if the row was removed.
-    pub(super) value: Option<Bytes>,
-}
 
 const THIS_STEP: u64 = u64::MAX;
 
@@ -330,9 +321,6 @@ impl Rows {
         self.steps.clear();
     }
 }
-
-/// A row of a scan: its key, and its value in the envelope, or a piece of it.
-pub(crate) type ScannedRow = io::Result<(Vec<u8>, Vec<u8>)>;
 
 fn relative(row: io::Result<(Bytes, Bytes)>) -> ScannedRow {
     row.map(|(key, value)| (key[key::STATE_PREFIX_BYTES..].to_vec(), value.to_vec()))

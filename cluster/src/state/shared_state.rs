@@ -1,4 +1,4 @@
-//! Holds one partition's state: its header, its rows, and how much of both is on disk.
+//! Shares one partition's state between the code that applies entries and the code that reads, and tracks how much of it is on disk.
 //!
 //! While an entry is applied, readers wait, so they never see half an entry. Each applied entry is one step. The steps
 //! go to the writer in order, each with a header that matches its rows.
@@ -6,21 +6,20 @@
 use super::{
     cache::CacheBudget,
     conversion,
-    read_error::ReadError,
+    old_rows::OldRows,
+    partition_state::{State, ahead_until},
     rows::Rows,
-    stream::{OldRows, StateStream},
     view::View,
 };
 use crate::{
     raft::wire::{StoredLogId, StoredMembers},
     store::{
         disk::{ChangedRow, Disk},
-        key,
         metadata::StateHeader,
     },
 };
 use parking_lot::RwLock;
-use rollcall_presence::{Correction, Ledger, PartitionId, UnixMs};
+use rollcall_presence::{PartitionId, UnixMs};
 use std::{
     io,
     sync::{
@@ -29,75 +28,6 @@ use std::{
     },
 };
 use tokio::sync::watch;
-
-/// The rows of the state, and the fields of its header.
-pub(crate) struct State {
-    pub(super) rows: Rows,
-    pub(super) ledger: Ledger,
-    ahead_until: UnixMs,
-    /// Whether the rows say that all users are packed.
-    pub(super) is_converted: bool,
-    applied: Option<StoredLogId>,
-    members: Arc<StoredMembers>,
-    seq: u64,
-}
-
-impl State {
-    /// Loses the revision, for tests that inject this bug.
-    pub(crate) fn forget_revision(&mut self) {
-        self.ledger.revision = 0;
-    }
-
-    /// Rows may have times ahead of the partition's time, up to this one. 0 if there are none.
-    pub(super) fn ahead_until(&self) -> UnixMs {
-        self.ahead_until
-    }
-
-    /// Corrects the partition's time, or records that no row is ahead of it anymore.
-    ///
-    /// # Errors
-    /// When rows cannot be read.
-    pub(super) fn correct(&mut self, correction: Correction) -> Result<(), ReadError> {
-        let key = key::ahead_until();
-        match correction {
-            Correction::None => {}
-            Correction::Present(present) => {
-                if let Some(until) = self.ledger.correct(present) {
-                    // The value must differ from the one before. Then the home notices the new correction, and a late
-                    // `Correction::Done` for the old one has no effect.
-                    let next = self.rows.get::<UnixMs>(&key)?.map_or(0, |before| before.saturating_add(1));
-                    self.ahead_until = until.max(next);
-                    self.rows.set(&key, &self.ahead_until)?;
-                }
-            }
-            Correction::Done(until) => {
-                if self.rows.get(&key)? == Some(until) {
-                    self.ahead_until = 0;
-                    self.rows.remove(&key)?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// The current header.
-    #[must_use]
-    pub(crate) fn header(&self) -> StateHeader {
-        StateHeader {
-            epoch: self.rows.epoch(),
-            applied: self.applied,
-            members: self.members.clone(),
-            ledger: self.ledger,
-            digest: self.rows.digest(),
-        }
-    }
-}
-
-/// Reads up to which time rows may be ahead of the partition's time. If this cannot be read, returns the maximum: every
-/// user is then checked, which changes nothing for users without such times.
-fn ahead_until(rows: &Rows) -> UnixMs {
-    rows.get(&key::ahead_until()).map_or(UnixMs::MAX, Option::unwrap_or_default)
-}
 
 /// The changes of one step, for the writer.
 #[derive(Debug)]
@@ -230,15 +160,11 @@ impl SharedState {
         read(&self.state.read().rows)
     }
 
-    /// Starts a stream of the current state. Also returns its header and the number of its last step.
-    #[must_use]
-    pub(crate) fn stream(self: &Arc<Self>) -> (StateHeader, u64, StateStream) {
+    /// Makes `old_rows` keep the rows that change from now on. Returns the current header and the number of the last step.
+    pub(super) fn watch_rows(&self, old_rows: &Arc<OldRows>) -> (StateHeader, u64) {
         let mut state = self.state.write();
-        let old_rows = Arc::new(OldRows::default());
-        state.rows.watch(&old_rows);
-        let (header, seq) = (state.header(), state.seq);
-        drop(state);
-        (header.clone(), seq, StateStream::new(Arc::clone(self), header, old_rows))
+        state.rows.watch(old_rows);
+        (state.header(), state.seq)
     }
 
     /// Switches to a state that was installed on disk under another epoch.

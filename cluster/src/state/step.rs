@@ -7,10 +7,10 @@ use super::{
     cache::StoredRecord,
     conversion,
     packed_user::{PackedUser, pack},
+    partition_state::State,
     pieces::Pieces,
     read_error::ReadError,
     rows::Rows,
-    shared_state::State,
     webhooks,
 };
 use crate::{

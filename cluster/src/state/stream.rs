@@ -1,15 +1,13 @@
 //! Streams a partition's state in chunks, as it was at one moment, while more entries are applied.
 //!
-//! This is copy on write: if a row changes before the stream has reached it, its old value is kept. A backup needs
-//! the rows in order, so it keeps the value until it gets there. A snapshot sends it with the next chunk, and then keeps
-//! only the key. If too much has to be kept, the stream fails, and the receiver has to start again.
+//! Rows that change meanwhile are streamed with their [old values](super::old_rows).
 
 use super::{
-    rows::{Rows, ScannedRow},
+    old_rows::{OldRows, SealedRow},
     shared_state::SharedState,
 };
 use crate::{
-    limits::{SNAPSHOT_CHUNK_BYTES, STREAM_RETAINED_MAX_BYTES, STREAM_SLICE_BYTES},
+    limits::SNAPSHOT_CHUNK_BYTES,
     store::{
         envelope::{self, ContentKind},
         key,
@@ -18,12 +16,8 @@ use crate::{
 };
 use bincode::{Decode, Encode};
 use futures::future::BoxFuture;
-use parking_lot::Mutex;
 use rollcall_presence::codec;
-use std::{collections::BTreeMap, io, sync::Arc};
-
-/// A relative key, and a value in its envelope or a piece of one.
-pub(crate) type SealedRow = (Vec<u8>, Vec<u8>);
+use std::{io, sync::Arc};
 
 /// A part of a snapshot, as it is sent.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -72,103 +66,6 @@ pub trait ChunkSource: Send {
 /// A snapshot that is being sent or received.
 pub(crate) type SnapshotStream = Box<dyn ChunkSource>;
 
-/// The memory that a kept row takes besides its key and value: two vectors, their allocations, and room in the map.
-const ROW_OVERHEAD_BYTES: usize = 96;
-
-fn memory_of(key: &[u8], value: Option<&[u8]>) -> usize {
-    ROW_OVERHEAD_BYTES + key.len() + value.map_or(0, <[u8]>::len)
-}
-
-#[derive(Debug, Default)]
-struct RetainedRows {
-    /// The stream has passed all rows before this key.
-    next: Vec<u8>,
-    ended: bool,
-    broken: bool,
-    /// The changed rows from `next` on. Those without a value are skipped: they are new, or go out through `early`.
-    rows: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
-    /// Old rows that are streamed next, out of order; `None` if the order matters.
-    early: Option<Vec<SealedRow>>,
-    /// The memory of `rows` and `early`.
-    bytes: usize,
-}
-
-impl RetainedRows {
-    /// Takes about [`STREAM_SLICE_BYTES`] of the rows that go out early.
-    fn take_early(&mut self) -> Vec<SealedRow> {
-        let (mut slice, mut bytes) = (Vec::new(), 0);
-        while bytes < STREAM_SLICE_BYTES
-            && let Some((key, value)) = self.early.as_mut().and_then(Vec::pop)
-        {
-            bytes += key.len() + value.len();
-            self.bytes -= memory_of(&key, Some(&value));
-            slice.push((key, value));
-        }
-        slice
-    }
-
-    /// Takes about [`STREAM_SLICE_BYTES`] of the next rows in order. Where a row has changed, its old value counts.
-    fn take_in_order(&mut self, rows: &Rows) -> io::Result<Vec<SealedRow>> {
-        let (mut slice, mut bytes, from) = (Vec::new(), 0, self.next.clone());
-        let mut current = rows.scan(&from, &[u8::MAX]).peekable();
-        while bytes < STREAM_SLICE_BYTES {
-            let is_next = |old: &Vec<u8>, row: Option<&ScannedRow>| {
-                row.is_none_or(|row| row.as_ref().is_ok_and(|(key, _)| old <= key))
-            };
-            let (key, value) = match self.rows.first_entry().filter(|old| is_next(old.key(), current.peek())) {
-                Some(old) => {
-                    let (key, value) = old.remove_entry();
-                    self.bytes -= memory_of(&key, value.as_deref());
-                    current.next_if(|row| row.as_ref().is_ok_and(|(changed, _)| *changed == key));
-                    (key, value)
-                }
-                None => match current.next().transpose()? {
-                    Some((key, value)) => (key, Some(value)),
-                    None => {
-                        self.ended = true;
-                        break;
-                    }
-                },
-            };
-            bytes += key.len() + value.as_ref().map_or(0, Vec::len);
-            self.next.clone_from(&key);
-            self.next.push(0); // the smallest key after this one
-            slice.extend(value.map(|value| (key, value)));
-        }
-        Ok(slice)
-    }
-}
-
-/// The old values of rows that changed after the stream began.
-#[derive(Debug, Default)]
-pub(crate) struct OldRows(Mutex<RetainedRows>);
-
-impl OldRows {
-    /// Keeps the old value of `key`, if the stream has not passed it yet and this is the row's first change.
-    pub(crate) fn keep(&self, key: &[u8], mut old: Option<&[u8]>) {
-        let kept = &mut *self.0.lock();
-        if kept.ended || kept.broken || key < kept.next.as_slice() || kept.rows.contains_key(key) {
-            return;
-        }
-        if let Some(early) = &mut kept.early
-            && let Some(old) = old.take()
-        {
-            kept.bytes += memory_of(key, Some(old));
-            early.push((key.to_vec(), old.to_vec()));
-        }
-        kept.bytes += memory_of(key, old);
-        kept.rows.insert(key.to_vec(), old.map(<[u8]>::to_vec));
-        if kept.bytes > STREAM_RETAINED_MAX_BYTES {
-            *kept = RetainedRows { broken: true, ..RetainedRows::default() };
-        }
-    }
-
-    /// Makes the stream fail.
-    pub(crate) fn abort(&self) {
-        self.0.lock().broken = true;
-    }
-}
-
 /// Streams this node's state.
 pub(crate) struct StateStream {
     shared_state: Arc<SharedState>,
@@ -180,10 +77,13 @@ pub(crate) struct StateStream {
 }
 
 impl StateStream {
-    /// Streams the state of `shared_state`, which has this `header`. `kept` must have been registered at the same moment.
+    /// Starts a stream of the current state. Also returns its header and the number of its last step.
     #[must_use]
-    pub(crate) fn new(shared_state: Arc<SharedState>, header: StateHeader, kept: Arc<OldRows>) -> Self {
-        Self { shared_state, users: header.ledger.users, header: Some(header), kept, reached: (0, Vec::new()) }
+    pub(crate) fn start(shared_state: &Arc<SharedState>) -> (StateHeader, u64, Self) {
+        let (shared_state, kept) = (Arc::clone(shared_state), Arc::default());
+        let (header, seq) = shared_state.watch_rows(&kept);
+        let users = header.ledger.users;
+        (header.clone(), seq, Self { shared_state, header: Some(header), kept, users, reached: (0, Vec::new()) })
     }
 
     /// Whether it streams the state of `shared_state`.
@@ -212,7 +112,8 @@ impl StateStream {
             if !early.is_empty() {
                 return Ok(Some(early));
             }
-            let slice = kept.take_in_order(rows)?;
+            let from = kept.next.clone();
+            let slice = kept.take_in_order(rows.scan(&from, &[u8::MAX]))?;
             for user in slice.iter().filter_map(|(key, _)| key::user_of(key)) {
                 if user != self.reached.1 {
                     self.reached = (self.reached.0 + 1, user.to_vec());

@@ -1,6 +1,6 @@
 //! Reads a partition's state from one consistent view.
 
-use super::{cache::StoredRecord, read_error::ReadError, shared_state::State, step::DeletedUser};
+use super::{cache::StoredRecord, partition_state::State, read_error::ReadError, step::DeletedUser};
 use crate::{
     limits::{CONTACTS_READ_AHEAD_MAX, DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
     store::key::{self, UserRowKind},

@@ -1,6 +1,6 @@
 //! Stores the state of webhooks in a partition's rows. `presence::webhook` decides what an update does.
 
-use super::{read_error::ReadError, shared_state::State};
+use super::{partition_state::State, read_error::ReadError};
 use crate::store::key;
 use rollcall_presence::{
     Command, CommandReply, Intent, Outcome,

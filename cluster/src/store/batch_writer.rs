@@ -6,10 +6,9 @@ use super::{
     batch_clock::BatchClock,
     disk::{Batch, Disk, remove},
     key,
-    metadata::{LastVoteRow, MetadataRow, ProbationRow, generation},
+    metadata::{BatchRow, LastVoteRow, LogMetadata, MetadataRow, ProbationRow, generation},
     watermark::WatermarkWriter,
     work::{BatchWork, BulkTurn, BulkWork, Done, LastVote, LogWork, SealedEntry, StateWork, WorkQueue},
-    writer::WriterState,
 };
 use crate::{
     injected::{self, InjectedClusterBug},
@@ -24,6 +23,19 @@ use std::{
     time::{Duration, Instant},
 };
 use tokio::sync::OwnedSemaphorePermit;
+
+/// What the writer continues from.
+#[derive(Default)]
+pub(crate) struct WriterState {
+    /// The last batch.
+    pub last_batch: BatchRow,
+    /// The metadata rows by key, in their stored form.
+    pub metadata: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The metadata of the logs, by partition.
+    pub logs: BTreeMap<PartitionId, LogMetadata>,
+    /// The last entry that is durable in each state.
+    pub applied: BTreeMap<PartitionId, StoredLogId>,
+}
 
 /// The state that only the writer uses.
 pub(super) struct BatchWriter {

@@ -18,8 +18,7 @@ use crate::{
     group_ids::{PLACEMENT, name_of},
     raft::{
         erasure::deletes,
-        log::open_entry,
-        wire::{StoredLogId, StoredVote},
+        wire::{StoredLogId, StoredVote, open_entry},
     },
 };
 use rollcall_presence::PartitionId;

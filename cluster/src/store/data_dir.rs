@@ -5,6 +5,7 @@
 //! of large states to the [scrub](crate::scrub).
 
 use super::{
+    batch_writer::WriterState,
     checks, compaction,
     disk::{Disk, OpenDisk, SledDisk},
     key,
@@ -14,7 +15,6 @@ use super::{
     space::RowTotals,
     wal::CorruptWal,
     watermark::{Watermark, WatermarkError},
-    writer::WriterState,
 };
 use crate::{links::PeersError, raft::wire::StoredVote};
 use rollcall_presence::{NodeName, PartitionId};

@@ -4,7 +4,7 @@
 //! but the stored forms of its data.
 
 mod batch_clock;
-mod batch_writer;
+pub(crate) mod batch_writer;
 mod bulk_load;
 pub(crate) mod checks;
 pub(crate) mod compaction;
@@ -15,7 +15,7 @@ pub(crate) mod key;
 pub(crate) mod lock;
 mod merged_scan;
 pub(crate) mod metadata;
-mod paced;
+pub(crate) mod paced;
 mod page_cache;
 mod read_sync;
 pub(crate) mod space;

@@ -4,9 +4,24 @@
 //! a batch.
 
 use super::{batch_clock::BatchClock, batch_writer::BatchWriter, work::WorkQueue};
-use crate::options::{BatchPhase, DiskPace};
-use std::io;
+use std::{io, sync::Arc, time::Duration};
 use tokio::time::sleep;
+
+/// A phase of a write batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BatchPhase {
+    /// The batch is handed to the disk.
+    Apply,
+    /// The disk is flushed and synced.
+    Sync,
+    /// The watermark is raised.
+    Watermark,
+    /// The callers that wait for the batch are notified.
+    Acknowledge,
+}
+
+/// Called before each phase of a batch; returns how long that phase takes. An error stops the writer, as a failed disk does.
+pub type DiskPace = Arc<dyn Fn(BatchPhase) -> io::Result<Duration> + Send + Sync>;
 
 impl BatchWriter {
     /// Writes batches until `queue` is closed and empty.

@@ -6,21 +6,15 @@
 
 use super::{
     batch_clock::BatchClock,
-    batch_writer::BatchWriter,
+    batch_writer::{BatchWriter, WriterState},
     disk::{self, Disk},
-    metadata::{BatchRow, LogMetadata},
+    paced::DiskPace,
     watermark::{Watermark, WatermarkWriter},
     work::WorkQueue,
 };
-use crate::{
-    limits::{APPEND_QUEUE_MAX_BYTES, OVERLAY_MAX_BYTES, WATERMARK_LAG_MS},
-    options::DiskPace,
-    raft::wire::StoredLogId,
-};
+use crate::limits::{APPEND_QUEUE_MAX_BYTES, OVERLAY_MAX_BYTES, WATERMARK_LAG_MS};
 use parking_lot::Mutex;
-use rollcall_presence::PartitionId;
 use std::{
-    collections::BTreeMap,
     io,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
@@ -31,19 +25,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 /// Called with the reason when the process must exit.
 pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
-
-/// What the writer continues from.
-#[derive(Default)]
-pub(crate) struct WriterState {
-    /// The last batch.
-    pub last_batch: BatchRow,
-    /// The metadata rows by key, in their stored form.
-    pub metadata: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// The metadata of the logs, by partition.
-    pub logs: BTreeMap<PartitionId, LogMetadata>,
-    /// The last entry that is durable in each state.
-    pub applied: BTreeMap<PartitionId, StoredLogId>,
-}
 
 /// The handle to the writer.
 pub(crate) struct Writer {
@@ -171,6 +152,23 @@ impl Writer {
             // After a panic, `on_fatal` was called already.
             let _ = thread.join();
         }
+    }
+}
+
+/// Makes waiting writes durable and closes the disk. A writer with threads of its own is closed on a thread for blocking work.
+pub(crate) async fn close_store(writer: &Arc<Writer>, disk: &Arc<dyn Disk>) {
+    if writer.is_paced() {
+        writer.stop_paced().await;
+        disk.close();
+        return;
+    }
+    let (writer, disk) = (Arc::clone(writer), Arc::clone(disk));
+    let closed = tokio::task::spawn_blocking(move || {
+        writer.stop();
+        disk.close();
+    });
+    if let Err(error) = closed.await {
+        tracing::error!(%error, "the store did not close cleanly");
     }
 }
 

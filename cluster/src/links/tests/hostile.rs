@@ -126,8 +126,8 @@ impl PeerHandler for NullHandler {
         &'a self,
         _: &'a Peer,
         _: rollcall_presence::PartitionId,
-        _: crate::raft::link::RaftRequest,
-    ) -> futures::future::BoxFuture<'a, Option<crate::raft::link::RaftResponse>> {
+        _: crate::raft::messages::RaftRequest,
+    ) -> futures::future::BoxFuture<'a, Option<crate::raft::messages::RaftResponse>> {
         Box::pin(std::future::ready(None))
     }
 

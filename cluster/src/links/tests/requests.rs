@@ -1,7 +1,7 @@
 //! Tests of requests, responses and messages between nodes that reach each other.
 
 use super::support::{heartbeat, name, two, until, vote};
-use crate::{links::interface::LinkError, raft::link::RaftResponse};
+use crate::{links::interface::LinkError, raft::messages::RaftResponse};
 use futures::future::join_all;
 use rollcall_presence::PartitionId;
 use std::time::Duration;

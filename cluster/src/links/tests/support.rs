@@ -9,7 +9,7 @@ use crate::{
         },
     },
     raft::{
-        link::{RaftRequest, RaftResponse},
+        messages::{RaftRequest, RaftResponse},
         types::{TypeConfig, Vote},
     },
     state::stream::ChunkSource,

@@ -2,10 +2,7 @@
 
 use crate::{
     raft::wire::StoredLogId,
-    state::{
-        shared_state::{SharedState, State},
-        step::apply_entry,
-    },
+    state::{partition_state::State, shared_state::SharedState, step::apply_entry},
     store::{
         disk::{Batch, Bytes, Disk, Scan},
         metadata::StateHeader,

@@ -1,0 +1,33 @@
+//! The parts and settings that all replicas of a node share.
+
+use super::clock_jumps::ClockJumps;
+use crate::{
+    cluster_time::ClusterTime,
+    links::interface::PeerLink,
+    observer::Observer,
+    state::cache::CacheBudget,
+    store::{disk::Disk, writer::Writer},
+};
+use openraft::Config;
+use rollcall_presence::{NodeName, Policy};
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// What all replicas of this node share.
+pub(crate) struct ReplicaContext {
+    pub(crate) node: NodeName,
+    pub(crate) raft_id: u64,
+    pub(crate) generation: u64,
+    pub(crate) clock_jumps: Arc<ClockJumps>,
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) writer: Arc<Writer>,
+    pub(crate) link: Arc<dyn PeerLink>,
+    pub(crate) observer: Arc<dyn Observer>,
+    pub(crate) config: Arc<Config>,
+    pub(crate) policy: watch::Receiver<Policy>,
+    /// The memory that the user caches of all replicas share.
+    pub(crate) user_cache: CacheBudget,
+    pub(crate) writes_in_flight: usize,
+    pub(crate) cluster_time: Arc<ClusterTime>,
+    pub(crate) health: watch::Receiver<bool>,
+}
