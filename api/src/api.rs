@@ -7,7 +7,7 @@ use crate::{
     problem::Problem,
     service::PresenceService,
     sse::resume::Streams,
-    websocket::SocketWriters,
+    websocket::socket_writer::SocketWriters,
 };
 use bytes::Bytes;
 use ipnet::IpNet;

@@ -3,24 +3,27 @@
 
 use crate::{
     api::Api,
-    metrics::{self, meter::Meter},
-    openapi::{RouteDescription, descriptions},
+    metrics::meter::Meter,
+    openapi::{self, RouteDescription, descriptions},
     problem::{Code, Problem},
-    routes::{cluster, health, lists, pages, presence, privacy, profile, rooms, sessions, status, users_by_status},
+    routes::{
+        cluster, health, lists, metrics, pages, presence, privacy, profile, rooms, sessions, status, users_by_status,
+    },
     sse, websocket,
 };
 use axum::{
     Router,
-    extract::Request,
+    extract::{Request, State},
     handler::Handler,
-    response::Response,
+    response::{IntoResponse, Response},
     routing::{MethodFilter, MethodRouter, on},
 };
+use bytes::Bytes;
 use futures::{
     FutureExt,
     future::{Join, Map, Ready, join, ready},
 };
-use http::Method;
+use http::{HeaderValue, Method, header};
 
 /// A path with one method, its handler and its description in the OpenAPI document.
 pub(crate) struct Route {
@@ -94,7 +97,7 @@ pub(crate) fn table() -> Vec<Route> {
         get("/healthz", health::live, descriptions::liveness).ops_route(),
         get("/readyz", health::ready, descriptions::readiness).ops_route(),
         get("/metrics", metrics::metrics, descriptions::metrics).ops_route(),
-        get("/openapi.json", pages::document, descriptions::document),
+        get("/openapi.json", document, descriptions::document),
         get("/docs", pages::docs, descriptions::docs),
         get("/docs/{file}", pages::docs_file, descriptions::docs_file),
         get("/", pages::dashboard, descriptions::dashboard),
@@ -176,6 +179,17 @@ impl<H: Handler<T, Api>, T: 'static> Handler<T, Api> for Metered<H> {
 fn metered((mut response, meter): (Response, Meter)) -> Response {
     response.extensions_mut().insert(meter);
     response
+}
+
+/// `GET /openapi.json`
+async fn document(State(api): State<Api>) -> Response {
+    const JSON: HeaderValue = HeaderValue::from_static("application/json");
+    ([(header::CONTENT_TYPE, JSON)], api.document(openapi_json)).into_response()
+}
+
+/// The OpenAPI document of all routes, as JSON.
+pub(crate) fn openapi_json() -> Bytes {
+    openapi::json(table().into_iter().map(|route| (route.path, route.method, (route.describe)())).collect())
 }
 
 async fn no_route() -> Problem {

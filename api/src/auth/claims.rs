@@ -4,7 +4,7 @@
 //! value.
 
 use super::permitted_rooms::{PermittedRooms, RoomsClaimError};
-use crate::http::json_object::{CUT, is_truncated_char};
+use crate::http::truncated_char::{CUT, is_truncated_char};
 use rollcall_config::Auth;
 use rollcall_presence::{UnixMs, UserId};
 use serde::{

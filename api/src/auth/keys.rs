@@ -1,298 +1,38 @@
-//! The keys that verify tokens. They are read from the files that the settings name. Each key has one algorithm and a list of
-//! scopes that it may grant.
+//! The keys that verify tokens now, and the cache of tokens that they have verified.
 //!
 //! A reload replaces the whole set at once, so a verification never sees a mix of two sets. Open connections are then notified to
 //! check whether the key that signed their token is still valid.
 
+pub use super::key_set::{HMAC_MIN_BYTES, KeysError, LOCAL_KID, bare_secret_of, secret_of};
+
 use super::{
-    claims::ClaimRules,
     key_changes::{KeyChangeListener, KeyChanges},
+    key_set::KeySet,
     permitted_rooms::PermittedRooms,
     rejection_log::RejectionLog,
     token::{self, Identity, TokenError, VerifiedToken},
     token_cache::TokenCache,
 };
 use crate::clock::TokenClock;
-use jsonwebtoken::DecodingKey;
 use parking_lot::RwLock;
-use rollcall_config::{Algorithm, Auth, Limits, Scope, text_file};
-use sha2::{Digest, Sha256};
-use std::{
-    collections::HashMap,
-    fmt,
-    path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
-};
+use rollcall_config::{Auth, Limits};
+use std::{fmt, sync::Arc};
 
-/// The shortest HMAC secret, bytes: the length of the hash.
-pub const HMAC_MIN_BYTES: usize = 32;
-/// The largest key file, bytes. This fits an RSA key of 16,384 bits in PEM.
-const FILE_MAX_BYTES: u64 = 16 * 1_024;
-/// The `kid` of the generated key.
-pub const LOCAL_KID: &str = "local";
-
-/// Why keys could not be loaded. Keys that are already in use stay in use.
-#[derive(Debug, thiserror::Error)]
-pub enum KeysError {
-    /// A key file cannot be read.
-    #[error("key {kid}: cannot read {}: {source}", file.display())]
-    Unreadable {
-        /// The `kid` of the key.
-        kid: String,
-        /// The path of the file.
-        file: PathBuf,
-        /// The cause.
-        source: std::io::Error,
-    },
-    /// A key file does not contain a key for its algorithm.
-    #[error("key {kid}: {} is not a PEM public key for {algorithm:?}: {why}", file.display())]
-    NotAKey {
-        /// The `kid` of the key.
-        kid: String,
-        /// The path of the file.
-        file: PathBuf,
-        /// The configured algorithm.
-        algorithm: Algorithm,
-        /// The cause.
-        why: String,
-    },
-    /// A key file is too large to be a key.
-    #[error("key {kid}: {} is too large for a key file (over {FILE_MAX_BYTES} bytes)", file.display())]
-    TooLarge {
-        /// The `kid` of the key.
-        kid: String,
-        /// The path of the file.
-        file: PathBuf,
-    },
-    /// An HMAC secret is too short.
-    #[error("key {kid}: the secret{} is {bytes} bytes long; it must be at least {HMAC_MIN_BYTES}", within(file.as_deref()))]
-    TooShort {
-        /// The `kid` of the key.
-        kid: String,
-        /// The path of the file, if it is known.
-        file: Option<PathBuf>,
-        /// The length of the secret, bytes.
-        bytes: usize,
-    },
-    /// The HMAC secret is public key material.
-    #[error(
-        "key {kid}: {} a public key or certificate, which anyone could use as an HMAC secret to forge tokens: \
-         list it under [[auth.keys]] with its algorithm (ES256, EdDSA or RS256), or replace it with a secret",
-        file.as_ref().map_or_else(|| "the file contains".into(), |file| format!("{} contains", file.display()))
-    )]
-    PublicKeyAsSecret {
-        /// The `kid` of the key.
-        kid: String,
-        /// The path of the file, if it is known.
-        file: Option<PathBuf>,
-    },
-    /// Two keys have the same `kid`.
-    #[error("key {0} is configured twice; each kid must be unique")]
-    DuplicateKid(String),
-    /// Two keys are marked as the default.
-    #[error("keys {0} and {1} are both marked as the default; only one can be")]
-    MultipleDefaults(String, String),
-    /// No key is configured.
-    #[error("no key is configured: add one under [[auth.keys]], or pass --auth-key")]
-    None,
-}
-
-impl KeysError {
-    /// The same error for a local key that was read from `path`.
-    #[must_use]
-    pub fn with_local_path(self, path: Option<&Path>) -> Self {
-        match self {
-            Self::TooShort { kid, file: None, bytes } => Self::TooShort { kid, file: path.map(Path::to_owned), bytes },
-            Self::PublicKeyAsSecret { kid, file: None } => {
-                Self::PublicKeyAsSecret { kid, file: path.map(Path::to_owned) }
-            }
-            other => other,
-        }
-    }
-}
-
-fn within(file: Option<&Path>) -> String {
-    file.map_or_else(String::new, |file| format!(" in {}", file.display()))
-}
-
-/// Identifies the key that signed a token: its `kid`, and a digest of the key material and of all settings that decide whether a
-/// token is valid.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct KeyFingerprint {
-    pub(crate) kid: String,
-    digest: [u8; 32],
-}
-
-impl KeyFingerprint {
-    fn new(kid: &str, algorithm: Algorithm, material: &[u8], auth: &Auth) -> Self {
-        let mut digest = Sha256::new();
-        let required = |text: &Option<String>| format!("{text:?}");
-        let unconfigured = auth.refuse_unconfigured_audience.to_string();
-        for part in [format!("{algorithm:?}"), required(&auth.issuer), required(&auth.audience), unconfigured] {
-            digest.update((part.len() as u64).to_le_bytes());
-            digest.update(part);
-        }
-        digest.update(material);
-        Self { kid: kid.to_owned(), digest: digest.finalize().into() }
-    }
-}
-
-/// One key, with the scopes that it may grant.
-pub(crate) struct Key {
-    pub(crate) fingerprint: Arc<KeyFingerprint>,
-    pub(crate) decoding: DecodingKey,
-    /// The same secret without surrounding quotes or whitespace, if the file has any.
-    pub(crate) trimmed: Option<DecodingKey>,
-    pub(crate) algorithm: Algorithm,
-    pub(crate) grants: Vec<Scope>,
-}
-
-/// The keys of one load.
-#[derive(Default)]
-pub(crate) struct KeySet {
-    pub(super) by_kid: HashMap<String, Arc<Key>>,
-    default: Option<Arc<Key>>,
-    /// The claims that the settings require.
-    pub(crate) claim_rules: ClaimRules,
-    /// The settings that the set was loaded from.
-    pub(super) auth: Auth,
+/// A set of keys with the tokens that it has verified. Both are replaced together.
+pub(super) struct ActiveKeys {
+    pub(super) set: KeySet,
     verified: TokenCache,
-    /// Set once the warning about unchecked audiences was logged.
-    audience_warned: OnceLock<()>,
 }
 
-impl KeySet {
-    /// The key with this `kid`, or the default key if there is no `kid`.
-    pub(crate) fn find(&self, kid: Option<&str>) -> Option<&Arc<Key>> {
-        kid.map_or(self.default.as_ref(), |kid| self.by_kid.get(kid))
+impl ActiveKeys {
+    fn load(auth: &Auth, local: Option<&[u8]>) -> Result<Arc<Self>, KeysError> {
+        Ok(Arc::new(Self { set: KeySet::load(auth, local)?, verified: TokenCache::default() }))
     }
-
-    /// Logs a warning, once for each set, that tokens name an audience that is not checked.
-    pub(crate) fn warn_unchecked_audience(&self) {
-        self.audience_warned.get_or_init(|| {
-            tracing::warn!(
-                "tokens have an aud claim that is not checked: set auth.audience, or tokens for other services \
-                 will be accepted"
-            );
-        });
-    }
-
-    fn load(auth: &Auth, local: Option<&[u8]>) -> Result<Self, KeysError> {
-        let mut keys = Self { claim_rules: ClaimRules::new(auth), auth: auth.clone(), ..Self::default() };
-        let mut default: Option<Arc<Key>> = None;
-        for key in &auth.keys {
-            let content = read(&key.kid, &key.file)?;
-            let decoding = decoding(&key.kid, key.algorithm, &key.file, &content)?;
-            let fingerprint = KeyFingerprint::new(&key.kid, key.algorithm, secret_of(&content), auth);
-            let trimmed = if key.algorithm == Algorithm::HS256 { trimmed(&key.kid, &content) } else { None };
-            let loaded = keys.add(fingerprint, (decoding, trimmed), key.algorithm, key.scopes.clone())?;
-            if key.default {
-                if let Some(other) = &default {
-                    return Err(KeysError::MultipleDefaults(other.fingerprint.kid.clone(), key.kid.clone()));
-                }
-                default = Some(loaded);
-            }
-        }
-        let file = auth.key_file.as_ref().map(|file| read(LOCAL_KID, file)).transpose()?;
-        if let Some(secret) = file.as_deref().or(local) {
-            let all = vec![Scope::User, Scope::Service, Scope::Admin];
-            let fingerprint = KeyFingerprint::new(LOCAL_KID, Algorithm::HS256, secret_of(secret), auth);
-            let secrets = (hmac(LOCAL_KID, auth.key_file.as_deref(), secret)?, trimmed(LOCAL_KID, secret));
-            let loaded = keys.add(fingerprint, secrets, Algorithm::HS256, all)?;
-            default = default.or(Some(loaded));
-        }
-        if keys.by_kid.is_empty() {
-            return Err(KeysError::None);
-        }
-        keys.default = default;
-        Ok(keys)
-    }
-
-    fn add(
-        &mut self,
-        fingerprint: KeyFingerprint,
-        (decoding, trimmed): (DecodingKey, Option<DecodingKey>),
-        algorithm: Algorithm,
-        grants: Vec<Scope>,
-    ) -> Result<Arc<Key>, KeysError> {
-        let key = Arc::new(Key { fingerprint: Arc::new(fingerprint), decoding, trimmed, algorithm, grants });
-        match self.by_kid.insert(key.fingerprint.kid.clone(), key.clone()) {
-            None => Ok(key),
-            Some(_) => Err(KeysError::DuplicateKid(key.fingerprint.kid.clone())),
-        }
-    }
-}
-
-fn read(kid: &str, file: &PathBuf) -> Result<Vec<u8>, KeysError> {
-    let unreadable = |source| KeysError::Unreadable { kid: kid.to_owned(), file: file.clone(), source };
-    if std::fs::metadata(file).map_err(unreadable)?.len() > FILE_MAX_BYTES {
-        return Err(KeysError::TooLarge { kid: kid.to_owned(), file: file.clone() });
-    }
-    std::fs::read(file).map_err(unreadable)
-}
-
-/// The HMAC secret in a key file: the content without one trailing newline. A binary secret that would be too short without its
-/// last bytes is kept whole.
-#[must_use]
-pub fn secret_of(content: &[u8]) -> &[u8] {
-    let line = content.strip_suffix(b"\n").unwrap_or(content);
-    let line = line.strip_suffix(b"\r").unwrap_or(line);
-    let is_raw = line.len() < HMAC_MIN_BYTES && content.len() >= HMAC_MIN_BYTES && std::str::from_utf8(line).is_err();
-    if is_raw { content } else { line }
-}
-
-fn hmac(kid: &str, file: Option<&Path>, content: &[u8]) -> Result<DecodingKey, KeysError> {
-    let secret = secret_of(content);
-    let text = text_file::decode(content).unwrap_or_default();
-    if text.contains("-----BEGIN") && (text.contains("PUBLIC KEY-----") || text.contains("CERTIFICATE-----")) {
-        return Err(KeysError::PublicKeyAsSecret { kid: kid.to_owned(), file: file.map(Path::to_owned) });
-    }
-    if secret.len() < HMAC_MIN_BYTES {
-        return Err(KeysError::TooShort { kid: kid.to_owned(), file: file.map(Path::to_owned), bytes: secret.len() });
-    }
-    Ok(DecodingKey::from_secret(secret))
-}
-
-/// The secret in `content` without surrounding quotes, whitespace or byte-order mark, if it is text and has any of these. Developers
-/// omit them when they copy the secret into their backend.
-#[must_use]
-pub fn bare_secret_of(content: &[u8]) -> Option<String> {
-    let secret = text_file::bare_secret(content)?;
-    let differs = secret.len() >= HMAC_MIN_BYTES && secret.as_bytes() != secret_of(content);
-    differs.then_some(secret)
-}
-
-/// The key for tokens that are signed with the bare secret, if that differs from the file's content.
-fn trimmed(kid: &str, content: &[u8]) -> Option<DecodingKey> {
-    let secret = bare_secret_of(content)?;
-    tracing::warn!(
-        kid,
-        "the key file has quotes, whitespace or a byte-order mark around the secret, or is UTF-16; tokens signed \
-         with either the raw content or the bare secret are accepted. Save only the secret, as UTF-8"
-    );
-    Some(DecodingKey::from_secret(secret.as_bytes()))
-}
-
-fn decoding(kid: &str, algorithm: Algorithm, file: &Path, content: &[u8]) -> Result<DecodingKey, KeysError> {
-    let pem = text_file::pem(content);
-    let content = if algorithm == Algorithm::HS256 { content } else { &pem };
-    let key = match algorithm {
-        Algorithm::HS256 => return hmac(kid, Some(file), content),
-        Algorithm::ES256 => DecodingKey::from_ec_pem(content),
-        Algorithm::EdDSA => DecodingKey::from_ed_pem(content),
-        Algorithm::RS256 => DecodingKey::from_rsa_pem(content),
-    };
-    let not_a_key = |why: String| KeysError::NotAKey { kid: kid.to_owned(), file: file.to_owned(), algorithm, why };
-    let key = key.map_err(|e| not_a_key(e.to_string()))?;
-    // A key may parse and still be unable to verify, for example a private key or one of another curve. Without this check it
-    // would reject every token later.
-    token::check_usable(algorithm, &key).map_err(|e| not_a_key(e.to_string()))?;
-    Ok(key)
 }
 
 /// The keys that are in use now.
 pub struct Keys {
-    pub(super) set: RwLock<Arc<KeySet>>,
+    pub(super) active: RwLock<Arc<ActiveKeys>>,
     changes: Arc<KeyChanges>,
     clock: TokenClock,
     /// `limits.rooms`, which also limits the `rooms` claim.
@@ -310,9 +50,8 @@ impl Keys {
     /// # Errors
     /// [`KeysError`], which names the key and the problem.
     pub fn load(auth: &Auth, local: Option<&[u8]>) -> Result<Self, KeysError> {
-        let set = RwLock::new(Arc::new(KeySet::load(auth, local)?));
         Ok(Self {
-            set,
+            active: RwLock::new(ActiveKeys::load(auth, local)?),
             changes: Arc::default(),
             clock: TokenClock::default(),
             rooms_limit: Limits::default().rooms,
@@ -340,20 +79,21 @@ impl Keys {
     /// # Errors
     /// [`KeysError`]; the keys in use stay.
     pub fn reload(&self, auth: &Auth, local: Option<&[u8]>) -> Result<(), KeysError> {
-        let keys = Arc::new(KeySet::load(auth, local)?);
-        *self.set.write() = keys;
+        let keys = ActiveKeys::load(auth, local)?;
+        *self.active.write() = keys;
         self.changes.notify();
         Ok(())
     }
 
     /// Returns the identity that a token proves.
     pub(crate) fn verify(&self, token: &str) -> Result<Arc<Identity>, TokenError> {
-        let keys = self.set.read().clone();
+        let keys = self.active.read().clone();
         let now = self.clock.now_ms();
         if let Some(identity) = keys.verified.look_up(token, now) {
             return Ok(identity);
         }
-        let verified = token::verify(&keys, token, now, self.rooms_limit).map_err(|rejected| self.reject(rejected))?;
+        let verified =
+            token::verify(&keys.set, token, now, self.rooms_limit).map_err(|rejected| self.reject(rejected))?;
         self.log_ignored_claims(&verified);
         let identity = Arc::new(verified.identity);
         keys.verified.remember(token, &identity);
@@ -389,8 +129,8 @@ impl Keys {
     /// Whether the key that signed the token of `identity` is still configured and unchanged, and may still grant the same
     /// scopes.
     pub(crate) fn trusts(&self, identity: &Identity) -> bool {
-        let keys = self.set.read();
-        let key = keys.find(Some(&identity.key.kid)).filter(|key| key.fingerprint == identity.key);
+        let keys = self.active.read();
+        let key = keys.set.find(Some(&identity.key.kid)).filter(|key| key.fingerprint == identity.key);
         key.is_some_and(|key| identity.within(&key.grants))
     }
 
@@ -407,14 +147,14 @@ impl Keys {
 
 impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.set.read().by_kid.keys()).finish()
+        f.debug_list().entries(self.active.read().set.by_kid.keys()).finish()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_config::AuthKey;
+    use rollcall_config::{Algorithm, AuthKey, Scope};
 
     fn key(kid: &str, file: &std::path::Path, default: bool) -> AuthKey {
         let (algorithm, scopes) = (Algorithm::HS256, vec![Scope::User]);
@@ -451,7 +191,7 @@ mod tests {
             ..Auth::default()
         };
         let keys = Keys::load(&with(&file, &[Scope::User, Scope::Service]), None).unwrap();
-        let fingerprint = keys.set.read().find(Some("a")).unwrap().fingerprint.clone();
+        let fingerprint = keys.active.read().set.find(Some("a")).unwrap().fingerprint.clone();
         let user = rollcall_presence::UserId::new("alice").unwrap();
         let identity = Identity {
             user,

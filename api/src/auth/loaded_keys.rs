@@ -22,7 +22,8 @@ impl Keys {
     /// The keys in use, and the settings that they were last loaded from.
     #[must_use]
     pub fn loaded(&self) -> (Auth, Vec<LoadedKey>) {
-        let set = self.set.read().clone();
+        let active = self.active.read().clone();
+        let set = &active.set;
         let keys = set.by_kid.iter().map(|(kid, key)| LoadedKey {
             kid: kid.clone(),
             algorithm: key.algorithm,

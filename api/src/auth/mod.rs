@@ -3,6 +3,7 @@
 
 pub(crate) mod claims;
 pub(crate) mod key_changes;
+mod key_set;
 pub mod keys;
 pub(crate) mod loaded_keys;
 pub(crate) mod permitted_rooms;

@@ -5,12 +5,12 @@
 
 use super::{
     claims::{ClaimError, ClaimMap},
-    keys::{HMAC_MIN_BYTES, Key, KeyFingerprint, KeySet, LOCAL_KID, secret_of},
+    key_set::{HMAC_MIN_BYTES, Key, KeyFingerprint, KeySet, LOCAL_KID, jwt_algorithm, secret_of},
     permitted_rooms::PermittedRooms,
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{DecodingKey, EncodingKey, Header, crypto, encode};
-use rollcall_config::{Algorithm, Scope};
+use rollcall_config::Scope;
 use rollcall_presence::{RoomId, UnixMs, UserId, Viewer};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::{sync::Arc, time::Duration};
@@ -97,25 +97,6 @@ pub(crate) struct VerifiedToken {
     pub(crate) identity: Identity,
     /// The scopes that the token requests and its key does not grant.
     pub(crate) dropped_scopes: Vec<&'static str>,
-}
-
-fn jwt_algorithm(algorithm: Algorithm) -> jsonwebtoken::Algorithm {
-    match algorithm {
-        Algorithm::HS256 => jsonwebtoken::Algorithm::HS256,
-        Algorithm::ES256 => jsonwebtoken::Algorithm::ES256,
-        Algorithm::EdDSA => jsonwebtoken::Algorithm::EdDSA,
-        Algorithm::RS256 => jsonwebtoken::Algorithm::RS256,
-    }
-}
-
-/// Checks that `key` can verify signatures at all. It tries an invalid signature; any error other than "invalid signature" means
-/// that the key is unusable.
-pub(crate) fn check_usable(algorithm: Algorithm, key: &DecodingKey) -> Result<(), jsonwebtoken::errors::Error> {
-    const INVALID_SIGNATURE: &str = "AAAA";
-    match crypto::verify(INVALID_SIGNATURE, b"", key, jwt_algorithm(algorithm)) {
-        Err(e) if !matches!(e.kind(), jsonwebtoken::errors::ErrorKind::InvalidSignature) => Err(e),
-        _ => Ok(()),
-    }
 }
 
 /// Verifies `token` at the time `now`. `rooms_limit` is `limits.rooms`.

@@ -12,7 +12,6 @@ use crate::{
     api::Api,
     metrics::meter::Meter,
     problem::{Code, Problem},
-    websocket::RejectedInFrame,
 };
 use axum::{
     Router,
@@ -42,6 +41,10 @@ pub(crate) struct Caller {
     /// The rejection, if the address sends too many requests.
     pub(crate) limited: Option<Problem>,
 }
+
+/// Why a browser was rejected, for the log. The response itself says only that the protocols are switched.
+#[derive(Debug, Clone)]
+pub(crate) struct RejectedInFrame(pub(crate) Problem);
 
 /// Responds to a request from `peer`. `rejected` is the problem if the request was rejected before routing.
 pub(crate) async fn respond(

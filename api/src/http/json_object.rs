@@ -1,7 +1,10 @@
 //! Reads a JSON object from a client member by member. Request bodies and WebSocket frames both use it. Every rejection names
 //! the member, and unknown or repeated members are rejected.
 
-use super::meta;
+use super::{
+    meta,
+    truncated_char::{CUT, is_truncated_char},
+};
 use crate::problem::Problem;
 use rollcall_presence::{InvalidId, Meta, RoomId, UserId, limits};
 use serde::{
@@ -17,17 +20,6 @@ const MEMBERS_MAX: usize = 16;
 const USER_IDS_RULE: &str = "must be an array of user ids as strings; put numeric ids in quotes";
 /// The largest integer. Integers stay below 2^53, so that every client can represent them.
 pub(crate) const INTEGER_MAX: u64 = (1 << 53) - 1;
-
-/// The message for a text that was cut in the middle of a character. Clients cause this when they cut texts by UTF-16 units
-/// or bytes.
-pub(crate) const CUT: &str = "contains a truncated character; truncate text at character boundaries (an emoji is several bytes, or a \
-     UTF-16 surrogate pair)";
-
-/// Whether a text was cut in the middle of a character, so that half of a surrogate pair is missing. `error` must come from
-/// JSON whose syntax is otherwise valid.
-pub(crate) fn is_truncated_char(error: &serde_json::Error) -> bool {
-    error.to_string().contains("hex escape")
-}
 
 /// The members of an object that were not read yet, and the protocol version that its user ids are validated against.
 #[derive(Debug, Default)]

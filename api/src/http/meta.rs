@@ -3,7 +3,7 @@
 //! Members keep their order, and numbers keep their digits. Whitespace and needless escapes are removed, so that a
 //! client that escapes more than necessary does not reach the size limit earlier.
 
-use super::json_object::{CUT, is_truncated_char};
+use super::truncated_char::{CUT, is_truncated_char};
 use rollcall_presence::Meta;
 use serde_json::Value;
 

@@ -24,3 +24,4 @@ pub(crate) mod server;
 pub(crate) mod shutdown;
 pub(crate) mod silent_connections;
 pub(crate) mod stall;
+pub(crate) mod truncated_char;

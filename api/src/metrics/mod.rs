@@ -1,20 +1,12 @@
-//! `GET /metrics`: the metrics of the node in the Prometheus text format. They name no user. `docs/reference/metrics.md` lists all of them.
+//! The metrics of the node in the Prometheus text format. They name no user. `docs/reference/metrics.md` lists all of them.
 //!
 //! Counting only increments a counter that was looked up before. The node's statistics are read on each scrape.
 
 pub(crate) mod meter;
 mod replication;
 
-use crate::{
-    api::Api,
-    http::request::HandlerResult,
-    problem::{Code, Problem},
-    service::GoodbyeReason,
-    stats::NodeStats,
-    warnings::WarningCode,
-};
-use axum::{extract::State, response::IntoResponse};
-use http::{HeaderValue, Method, header};
+use crate::{problem::Code, service::GoodbyeReason, stats::NodeStats, warnings::WarningCode};
+use http::Method;
 use meter::{CLASSES, Meter};
 use parking_lot::Mutex;
 use prometheus_client::{
@@ -135,6 +127,14 @@ impl Metrics {
     /// The counters of requests without a route.
     pub(crate) fn unrouted(&self) -> &Meter {
         &self.unrouted
+    }
+
+    /// Encodes all metrics, with the node's current `stats` and its number of open `connections`.
+    pub(crate) fn encode(&self, stats: NodeStats, connections: u64) -> Result<String, fmt::Error> {
+        *self.stats.lock() = (stats, connections);
+        let mut text = String::new();
+        prometheus_text::encode(&mut text, &self.registry)?;
+        Ok(text)
     }
 
     /// Counts a rejected request or frame.
@@ -284,18 +284,4 @@ fn webhooks(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Resu
         ConstGauge::new(of.behind_s.unwrap_or(0)).encode(behind.encode_family(&[("webhook", name.as_str())])?)?;
     }
     Ok(())
-}
-
-/// `GET /metrics`
-pub(crate) async fn metrics(State(api): State<Api>) -> HandlerResult {
-    const TEXT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-    let stats = api.service().stats().await;
-    let metrics = api.metrics();
-    *metrics.stats.lock() = (stats, api.options().connections.open());
-    let mut text = String::new();
-    prometheus_text::encode(&mut text, &metrics.registry).map_err(|error| {
-        tracing::error!(%error, "cannot encode the metrics");
-        Problem::new(Code::Internal, "internal error")
-    })?;
-    Ok(([(header::CONTENT_TYPE, TEXT)], text).into_response())
 }

@@ -12,7 +12,6 @@ mod rooms;
 mod schema;
 mod shapes;
 
-use crate::router;
 use bytes::Bytes;
 use http::Method;
 pub(crate) use operation::RouteDescription;
@@ -36,8 +35,8 @@ const BEARER: &str = "A JWT with the claims `sub` and `exp`. The `scope` claim i
     If the signing key grants none of the token's scopes, the response is 403. The `rooms` claim lists the rooms that the \
     user may join, such as `[\"chat-42\",\"match-*\"]`. It can have up to 50 entries, or `limits.rooms` if that is higher.";
 
-/// The document as JSON.
-pub(crate) fn json() -> Bytes {
+/// The document as JSON. `routes` has the path, method and description of each route.
+pub(crate) fn json(routes: Vec<(&'static str, Method, RouteDescription)>) -> Bytes {
     let tags = [
         ("presence", "Read presence, or subscribe to changes"),
         ("sessions", "Devices that keep a user online"),
@@ -58,18 +57,20 @@ pub(crate) fn json() -> Bytes {
     let bearer =
         HttpBuilder::new().scheme(HttpAuthScheme::Bearer).bearer_format("JWT").description(Some(BEARER)).build();
     let mut components = ComponentsBuilder::new().security_scheme(operation::BEARER, SecurityScheme::Http(bearer));
-    for (name, shape) in shapes::all() {
+    for (name, shape) in
+        [shapes::all(), enums::all(), cluster::all(), frames::all(), rooms::all()].into_iter().flatten()
+    {
         components = components.schema(name, shape);
     }
     let mut paths = PathsBuilder::new();
-    for route in router::table() {
-        let method = match route.method {
+    for (path, method, description) in routes {
+        let method = match method {
             Method::POST => HttpMethod::Post,
             Method::PUT => HttpMethod::Put,
             Method::DELETE => HttpMethod::Delete,
             _ => HttpMethod::Get,
         };
-        paths = paths.path(route.path, PathItem::new(method, (route.describe)().operation(route.path)));
+        paths = paths.path(path, PathItem::new(method, description.operation(path)));
     }
     let license = LicenseBuilder::new().name("MIT OR Apache-2.0").identifier(Some("MIT OR Apache-2.0")).build();
     let info = InfoBuilder::new().title("Rollcall").version(env!("CARGO_PKG_VERSION")).description(Some(TEXT));
@@ -85,11 +86,11 @@ pub(crate) fn json() -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::router;
     use serde_json::Value;
 
     fn document() -> Value {
-        serde_json::from_slice(&json()).unwrap()
+        serde_json::from_slice(&router::openapi_json()).unwrap()
     }
 
     #[test]

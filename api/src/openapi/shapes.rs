@@ -1,4 +1,4 @@
-//! The schemas of all requests and responses, by their names in the document. Limits are the constants that the
+//! The schemas of users' requests and responses, by their names in the document. Limits are the constants that the
 //! handlers check.
 
 use super::schema::{
@@ -33,18 +33,14 @@ fn timestamp_or_null(text: &str) -> Shape {
     example(TIME, count_or_null(&format!("{text}, in Unix milliseconds.")))
 }
 
-/// All schemas under `components/schemas`.
+/// The schemas of this file.
 pub(crate) fn all() -> Vec<(&'static str, Shape)> {
     let mut all = identifiers();
-    all.extend(super::enums::all());
     all.extend(presences());
     all.extend(sessions());
     all.extend(status());
     all.extend(lists());
     all.extend(settings());
-    all.extend(super::cluster::all());
-    all.extend(super::frames::all());
-    all.extend(super::rooms::all());
     all
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod cluster;
 pub(crate) mod cursor;
 pub(crate) mod health;
 pub(crate) mod lists;
+pub(crate) mod metrics;
 pub(crate) mod pages;
 pub(crate) mod presence;
 pub(crate) mod privacy;

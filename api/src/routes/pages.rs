@@ -1,15 +1,10 @@
-//! Serves the web pages and the OpenAPI document. All files are compiled into the binary; nothing is loaded from other servers.
+//! Serves the web pages. All files are compiled into the binary; nothing is loaded from other servers.
 
 use crate::{
-    api::Api,
     http::{header_list, page_headers::page, request::HandlerResult},
-    openapi,
     problem::{Code, Problem},
 };
-use axum::{
-    extract::{Path, State},
-    response::{IntoResponse, Response},
-};
+use axum::{extract::Path, response::Response};
 use http::{HeaderMap, HeaderValue, header};
 
 const HTML: &str = "text/html; charset=utf-8";
@@ -58,12 +53,6 @@ const DASHBOARD: [File; 9] = [
         gzip: Some(include_bytes!("../../assets/uplot/uPlot.iife.min.js.gz")),
     },
 ];
-
-/// `GET /openapi.json`
-pub(crate) async fn document(State(api): State<Api>) -> Response {
-    const JSON: HeaderValue = HeaderValue::from_static("application/json");
-    ([(header::CONTENT_TYPE, JSON)], api.document(openapi::json)).into_response()
-}
 
 /// `GET /docs`
 pub(crate) async fn docs() -> Response {

@@ -1,20 +1,21 @@
 //! Serves one WebSocket connection: sends what the service delivers and executes what the client requests.
 //!
-//! While the client is silent, a [socket writer](super::writer_waker) sends it changed presences. Everything else is done by the
+//! While the client is silent, a [socket writer](super::socket_writer) sends it changed presences. Everything else is done by the
 //! connection's own task. Nothing queues up here. A frame is built when the socket can take it, and the client's next frame
 //! is read after the response to the last one. A status write runs alongside the deliveries; other requests block them until
 //! they complete. Only [room states](super::room_states) block neither the deliveries nor the next frame.
 
 mod activity;
+mod backlog;
 mod close;
 mod contacts;
+mod event_loop;
 mod fast_path;
 mod rooms;
 
 use super::{
     backpressure::Backpressure,
     close_cause::{CloseCause, OrElse, from_read_error, from_write_error, no_session},
-    connection_handle::ConnectionHandle,
     inbound::{self, ClientRequest, RejectedFrame},
     outbound::{self, Frame},
     room_frames,
@@ -31,7 +32,7 @@ use crate::{
     service::{ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
     wire::EncodedPresence,
 };
-use activity::Backlog;
+use backlog::Backlog;
 use futures::future::BoxFuture;
 use rollcall_presence::{CommandReply, Intent, UnixMs, UserId};
 use std::{
@@ -111,7 +112,8 @@ impl ConnectionHandler {
         connection: Box<dyn Connection>,
         identity: Arc<Identity>,
         request: &ConnectRequest,
-        handle: &Arc<ConnectionHandle>,
+        writer_waker: Waker,
+        backpressure: Arc<Backpressure>,
     ) -> Self {
         let presence = &api.options().presence;
         let (ping, flush) = (presence.ping_interval_ms, presence.flush_ms);
@@ -120,8 +122,8 @@ impl ConnectionHandler {
         Self {
             socket,
             connection: Some(connection),
-            writer_waker: handle.clone().into(),
-            backpressure: handle.backpressure(),
+            writer_waker,
+            backpressure,
             unsent: None,
             has_session: request.session.is_some(),
             watches_contacts: request.watch_contacts,
@@ -158,30 +160,6 @@ impl ConnectionHandler {
             }
         }
         Ok(())
-    }
-
-    /// Serves the connection until it ends, parking it in `handle` while idle. `None` if a socket writer panicked while serving it; the
-    /// connection is then lost.
-    pub(crate) async fn run(mut self: Box<Self>, handle: &ConnectionHandle) -> Option<(Box<Self>, CloseCause)> {
-        loop {
-            let event;
-            (self, event) = handle.next_event(self).await?;
-            let done = match event {
-                HandlerEvent::Due => self.handle_timer().await,
-                HandlerEvent::Unsent(frame) => {
-                    let sent = self.send_rest(frame).await;
-                    self.timers.sent_under(&self.backpressure);
-                    sent
-                }
-                HandlerEvent::Delivery(delivery) => self.deliver(delivery).await,
-                HandlerEvent::Message(message) => Box::pin(self.handle_message(message)).await,
-                HandlerEvent::Written(id, result) => self.respond(id, result.map(|_| ())).await,
-                HandlerEvent::StateCompleted(completed) => Box::pin(self.respond_to_state(completed)).await,
-            };
-            if let Err(end) = done {
-                return Some((self, end));
-            }
-        }
     }
 
     pub(super) fn poll_event(&mut self, cx: &mut Context<'_>) -> Poll<HandlerEvent> {

@@ -13,7 +13,7 @@ mod outbound;
 mod room_frames;
 mod room_states;
 mod socket;
-mod socket_writer;
+pub(crate) mod socket_writer;
 mod timers;
 
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
     },
     http::{
         connection_limit::ConnectionPermit,
-        envelope::{Caller, RATE_LIMITED_DELAY},
+        envelope::{Caller, RATE_LIMITED_DELAY, RejectedInFrame},
         failed_home::spawn_detached,
         query::Query,
         rates::Cost,
@@ -43,7 +43,6 @@ use hyper::upgrade::OnUpgrade;
 pub(crate) use outbound::{fit_count, goodbye_json};
 use rollcall_presence::{Device, PROTOCOL_WITH_SETTING_FRAME};
 use socket::ServedSocket;
-pub(crate) use socket_writer::SocketWriters;
 use std::{
     hash::{BuildHasher, RandomState},
     sync::Arc,
@@ -65,10 +64,6 @@ const RETRY_MIN_MS: u64 = 1_000;
 const RETRY_SPREAD_MS: u64 = 4_000;
 /// The base of the close codes for a rejected handshake. The HTTP status is added to it.
 const REJECTED_CLOSE_BASE: u16 = 4_000;
-
-/// Why a browser was rejected, for the log. The response itself says only that the protocols are switched.
-#[derive(Debug, Clone)]
-pub(crate) struct RejectedInFrame(pub(crate) Problem);
 
 /// A connection that the service has accepted.
 struct Admitted {
@@ -191,7 +186,15 @@ async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Admitted, slot: Op
     let open = api.options().connections.enter();
     let Admitted { identity, request, welcome, connection } = admitted;
     let (handle, socket) = (ConnectionHandle::new(api.socket_writers().queue()), ServedSocket::new(upgraded).await);
-    let mut handler = Box::new(ConnectionHandler::new(api, socket, connection, identity, &request, &handle));
+    let mut handler = Box::new(ConnectionHandler::new(
+        api,
+        socket,
+        connection,
+        identity,
+        &request,
+        handle.clone().into(),
+        handle.backpressure(),
+    ));
     let greeted = Box::pin(handler.send_welcome(&welcome, request.watch_contacts)).await;
     drop((request, welcome));
     let ended = match greeted {

@@ -1,23 +1,17 @@
 //! Executes `activity` frames. A client that sends one with each input event outpaces the commits, so identical frames that have queued
 //! up behind a commit are acknowledged by that commit. Frames that differ are never merged: the history records each change.
 
-use super::ConnectionHandler;
+use super::{
+    ConnectionHandler,
+    backlog::{Backlog, Received},
+};
 use crate::websocket::close_cause::CloseCause;
 use rollcall_presence::{Activity, SessionStatus};
 use std::{
     future::poll_fn,
     task::{Context, Poll},
 };
-use tokio_tungstenite::tungstenite::{Error, Message};
-
-type Received = Option<Result<Message, Error>>;
-
-/// The last committed activity, kept only until the socket has no more frames to read.
-pub(super) struct Backlog {
-    committed: (Option<Activity>, Option<SessionStatus>),
-    /// A frame that was read ahead to detect the backlog.
-    peeked: Option<Received>,
-}
+use tokio_tungstenite::tungstenite::Message;
 
 impl ConnectionHandler {
     pub(super) async fn set_activity(

@@ -1,0 +1,296 @@
+//! Loads the keys that verify tokens from the files that the settings name. Each key has one algorithm and a list of scopes that it may
+//! grant.
+
+use super::claims::ClaimRules;
+use jsonwebtoken::{DecodingKey, crypto};
+use rollcall_config::{Algorithm, Auth, Scope, text_file};
+use sha2::{Digest, Sha256};
+use std::{
+    collections::HashMap,
+    path::{Path, PathBuf},
+    sync::{Arc, OnceLock},
+};
+
+/// The shortest HMAC secret, bytes: the length of the hash.
+pub const HMAC_MIN_BYTES: usize = 32;
+/// The largest key file, bytes. This fits an RSA key of 16,384 bits in PEM.
+const FILE_MAX_BYTES: u64 = 16 * 1_024;
+/// The `kid` of the generated key.
+pub const LOCAL_KID: &str = "local";
+
+/// Why keys could not be loaded. Keys that are already in use stay in use.
+#[derive(Debug, thiserror::Error)]
+pub enum KeysError {
+    /// A key file cannot be read.
+    #[error("key {kid}: cannot read {}: {source}", file.display())]
+    Unreadable {
+        /// The `kid` of the key.
+        kid: String,
+        /// The path of the file.
+        file: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// A key file does not contain a key for its algorithm.
+    #[error("key {kid}: {} is not a PEM public key for {algorithm:?}: {why}", file.display())]
+    NotAKey {
+        /// The `kid` of the key.
+        kid: String,
+        /// The path of the file.
+        file: PathBuf,
+        /// The configured algorithm.
+        algorithm: Algorithm,
+        /// The cause.
+        why: String,
+    },
+    /// A key file is too large to be a key.
+    #[error("key {kid}: {} is too large for a key file (over {FILE_MAX_BYTES} bytes)", file.display())]
+    TooLarge {
+        /// The `kid` of the key.
+        kid: String,
+        /// The path of the file.
+        file: PathBuf,
+    },
+    /// An HMAC secret is too short.
+    #[error("key {kid}: the secret{} is {bytes} bytes long; it must be at least {HMAC_MIN_BYTES}", within(file.as_deref()))]
+    TooShort {
+        /// The `kid` of the key.
+        kid: String,
+        /// The path of the file, if it is known.
+        file: Option<PathBuf>,
+        /// The length of the secret, bytes.
+        bytes: usize,
+    },
+    /// The HMAC secret is public key material.
+    #[error(
+        "key {kid}: {} a public key or certificate, which anyone could use as an HMAC secret to forge tokens: \
+         list it under [[auth.keys]] with its algorithm (ES256, EdDSA or RS256), or replace it with a secret",
+        file.as_ref().map_or_else(|| "the file contains".into(), |file| format!("{} contains", file.display()))
+    )]
+    PublicKeyAsSecret {
+        /// The `kid` of the key.
+        kid: String,
+        /// The path of the file, if it is known.
+        file: Option<PathBuf>,
+    },
+    /// Two keys have the same `kid`.
+    #[error("key {0} is configured twice; each kid must be unique")]
+    DuplicateKid(String),
+    /// Two keys are marked as the default.
+    #[error("keys {0} and {1} are both marked as the default; only one can be")]
+    MultipleDefaults(String, String),
+    /// No key is configured.
+    #[error("no key is configured: add one under [[auth.keys]], or pass --auth-key")]
+    None,
+}
+
+impl KeysError {
+    /// The same error for a local key that was read from `path`.
+    #[must_use]
+    pub fn with_local_path(self, path: Option<&Path>) -> Self {
+        match self {
+            Self::TooShort { kid, file: None, bytes } => Self::TooShort { kid, file: path.map(Path::to_owned), bytes },
+            Self::PublicKeyAsSecret { kid, file: None } => {
+                Self::PublicKeyAsSecret { kid, file: path.map(Path::to_owned) }
+            }
+            other => other,
+        }
+    }
+}
+
+fn within(file: Option<&Path>) -> String {
+    file.map_or_else(String::new, |file| format!(" in {}", file.display()))
+}
+
+/// Identifies the key that signed a token: its `kid`, and a digest of the key material and of all settings that decide whether a
+/// token is valid.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct KeyFingerprint {
+    pub(crate) kid: String,
+    digest: [u8; 32],
+}
+
+impl KeyFingerprint {
+    fn new(kid: &str, algorithm: Algorithm, material: &[u8], auth: &Auth) -> Self {
+        let mut digest = Sha256::new();
+        let required = |text: &Option<String>| format!("{text:?}");
+        let unconfigured = auth.refuse_unconfigured_audience.to_string();
+        for part in [format!("{algorithm:?}"), required(&auth.issuer), required(&auth.audience), unconfigured] {
+            digest.update((part.len() as u64).to_le_bytes());
+            digest.update(part);
+        }
+        digest.update(material);
+        Self { kid: kid.to_owned(), digest: digest.finalize().into() }
+    }
+}
+
+/// One key, with the scopes that it may grant.
+pub(crate) struct Key {
+    pub(crate) fingerprint: Arc<KeyFingerprint>,
+    pub(crate) decoding: DecodingKey,
+    /// The same secret without surrounding quotes or whitespace, if the file has any.
+    pub(crate) trimmed: Option<DecodingKey>,
+    pub(crate) algorithm: Algorithm,
+    pub(crate) grants: Vec<Scope>,
+}
+
+/// The keys of one load.
+#[derive(Default)]
+pub(crate) struct KeySet {
+    pub(super) by_kid: HashMap<String, Arc<Key>>,
+    default: Option<Arc<Key>>,
+    /// The claims that the settings require.
+    pub(crate) claim_rules: ClaimRules,
+    /// The settings that the set was loaded from.
+    pub(super) auth: Auth,
+    /// Set once the warning about unchecked audiences was logged.
+    audience_warned: OnceLock<()>,
+}
+
+impl KeySet {
+    /// The key with this `kid`, or the default key if there is no `kid`.
+    pub(crate) fn find(&self, kid: Option<&str>) -> Option<&Arc<Key>> {
+        kid.map_or(self.default.as_ref(), |kid| self.by_kid.get(kid))
+    }
+
+    /// Logs a warning, once for each set, that tokens name an audience that is not checked.
+    pub(crate) fn warn_unchecked_audience(&self) {
+        self.audience_warned.get_or_init(|| {
+            tracing::warn!(
+                "tokens have an aud claim that is not checked: set auth.audience, or tokens for other services \
+                 will be accepted"
+            );
+        });
+    }
+
+    pub(super) fn load(auth: &Auth, local: Option<&[u8]>) -> Result<Self, KeysError> {
+        let mut keys = Self { claim_rules: ClaimRules::new(auth), auth: auth.clone(), ..Self::default() };
+        let mut default: Option<Arc<Key>> = None;
+        for key in &auth.keys {
+            let content = read(&key.kid, &key.file)?;
+            let decoding = decoding(&key.kid, key.algorithm, &key.file, &content)?;
+            let fingerprint = KeyFingerprint::new(&key.kid, key.algorithm, secret_of(&content), auth);
+            let trimmed = if key.algorithm == Algorithm::HS256 { trimmed(&key.kid, &content) } else { None };
+            let loaded = keys.add(fingerprint, (decoding, trimmed), key.algorithm, key.scopes.clone())?;
+            if key.default {
+                if let Some(other) = &default {
+                    return Err(KeysError::MultipleDefaults(other.fingerprint.kid.clone(), key.kid.clone()));
+                }
+                default = Some(loaded);
+            }
+        }
+        let file = auth.key_file.as_ref().map(|file| read(LOCAL_KID, file)).transpose()?;
+        if let Some(secret) = file.as_deref().or(local) {
+            let all = vec![Scope::User, Scope::Service, Scope::Admin];
+            let fingerprint = KeyFingerprint::new(LOCAL_KID, Algorithm::HS256, secret_of(secret), auth);
+            let secrets = (hmac(LOCAL_KID, auth.key_file.as_deref(), secret)?, trimmed(LOCAL_KID, secret));
+            let loaded = keys.add(fingerprint, secrets, Algorithm::HS256, all)?;
+            default = default.or(Some(loaded));
+        }
+        if keys.by_kid.is_empty() {
+            return Err(KeysError::None);
+        }
+        keys.default = default;
+        Ok(keys)
+    }
+
+    fn add(
+        &mut self,
+        fingerprint: KeyFingerprint,
+        (decoding, trimmed): (DecodingKey, Option<DecodingKey>),
+        algorithm: Algorithm,
+        grants: Vec<Scope>,
+    ) -> Result<Arc<Key>, KeysError> {
+        let key = Arc::new(Key { fingerprint: Arc::new(fingerprint), decoding, trimmed, algorithm, grants });
+        match self.by_kid.insert(key.fingerprint.kid.clone(), key.clone()) {
+            None => Ok(key),
+            Some(_) => Err(KeysError::DuplicateKid(key.fingerprint.kid.clone())),
+        }
+    }
+}
+
+fn read(kid: &str, file: &PathBuf) -> Result<Vec<u8>, KeysError> {
+    let unreadable = |source| KeysError::Unreadable { kid: kid.to_owned(), file: file.clone(), source };
+    if std::fs::metadata(file).map_err(unreadable)?.len() > FILE_MAX_BYTES {
+        return Err(KeysError::TooLarge { kid: kid.to_owned(), file: file.clone() });
+    }
+    std::fs::read(file).map_err(unreadable)
+}
+
+/// The HMAC secret in a key file: the content without one trailing newline. A binary secret that would be too short without its
+/// last bytes is kept whole.
+#[must_use]
+pub fn secret_of(content: &[u8]) -> &[u8] {
+    let line = content.strip_suffix(b"\n").unwrap_or(content);
+    let line = line.strip_suffix(b"\r").unwrap_or(line);
+    let is_raw = line.len() < HMAC_MIN_BYTES && content.len() >= HMAC_MIN_BYTES && std::str::from_utf8(line).is_err();
+    if is_raw { content } else { line }
+}
+
+fn hmac(kid: &str, file: Option<&Path>, content: &[u8]) -> Result<DecodingKey, KeysError> {
+    let secret = secret_of(content);
+    let text = text_file::decode(content).unwrap_or_default();
+    if text.contains("-----BEGIN") && (text.contains("PUBLIC KEY-----") || text.contains("CERTIFICATE-----")) {
+        return Err(KeysError::PublicKeyAsSecret { kid: kid.to_owned(), file: file.map(Path::to_owned) });
+    }
+    if secret.len() < HMAC_MIN_BYTES {
+        return Err(KeysError::TooShort { kid: kid.to_owned(), file: file.map(Path::to_owned), bytes: secret.len() });
+    }
+    Ok(DecodingKey::from_secret(secret))
+}
+
+/// The secret in `content` without surrounding quotes, whitespace or byte-order mark, if it is text and has any of these. Developers
+/// omit them when they copy the secret into their backend.
+#[must_use]
+pub fn bare_secret_of(content: &[u8]) -> Option<String> {
+    let secret = text_file::bare_secret(content)?;
+    let differs = secret.len() >= HMAC_MIN_BYTES && secret.as_bytes() != secret_of(content);
+    differs.then_some(secret)
+}
+
+/// The key for tokens that are signed with the bare secret, if that differs from the file's content.
+fn trimmed(kid: &str, content: &[u8]) -> Option<DecodingKey> {
+    let secret = bare_secret_of(content)?;
+    tracing::warn!(
+        kid,
+        "the key file has quotes, whitespace or a byte-order mark around the secret, or is UTF-16; tokens signed \
+         with either the raw content or the bare secret are accepted. Save only the secret, as UTF-8"
+    );
+    Some(DecodingKey::from_secret(secret.as_bytes()))
+}
+
+fn decoding(kid: &str, algorithm: Algorithm, file: &Path, content: &[u8]) -> Result<DecodingKey, KeysError> {
+    let pem = text_file::pem(content);
+    let content = if algorithm == Algorithm::HS256 { content } else { &pem };
+    let key = match algorithm {
+        Algorithm::HS256 => return hmac(kid, Some(file), content),
+        Algorithm::ES256 => DecodingKey::from_ec_pem(content),
+        Algorithm::EdDSA => DecodingKey::from_ed_pem(content),
+        Algorithm::RS256 => DecodingKey::from_rsa_pem(content),
+    };
+    let not_a_key = |why: String| KeysError::NotAKey { kid: kid.to_owned(), file: file.to_owned(), algorithm, why };
+    let key = key.map_err(|e| not_a_key(e.to_string()))?;
+    // A key may parse and still be unable to verify, for example a private key or one of another curve. Without this check it
+    // would reject every token later.
+    check_usable(algorithm, &key).map_err(|e| not_a_key(e.to_string()))?;
+    Ok(key)
+}
+
+/// Checks that `key` can verify signatures at all. It tries an invalid signature; any error other than "invalid signature" means
+/// that the key is unusable.
+fn check_usable(algorithm: Algorithm, key: &DecodingKey) -> Result<(), jsonwebtoken::errors::Error> {
+    const INVALID_SIGNATURE: &str = "AAAA";
+    match crypto::verify(INVALID_SIGNATURE, b"", key, jwt_algorithm(algorithm)) {
+        Err(e) if !matches!(e.kind(), jsonwebtoken::errors::ErrorKind::InvalidSignature) => Err(e),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn jwt_algorithm(algorithm: Algorithm) -> jsonwebtoken::Algorithm {
+    match algorithm {
+        Algorithm::HS256 => jsonwebtoken::Algorithm::HS256,
+        Algorithm::ES256 => jsonwebtoken::Algorithm::ES256,
+        Algorithm::EdDSA => jsonwebtoken::Algorithm::EdDSA,
+        Algorithm::RS256 => jsonwebtoken::Algorithm::RS256,
+    }
+}

@@ -1,0 +1,20 @@
+//! Serves the metrics of the node to Prometheus.
+
+use crate::{
+    api::Api,
+    http::request::HandlerResult,
+    problem::{Code, Problem},
+};
+use axum::{extract::State, response::IntoResponse};
+use http::{HeaderValue, header};
+
+/// `GET /metrics`
+pub(crate) async fn metrics(State(api): State<Api>) -> HandlerResult {
+    const TEXT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+    let stats = api.service().stats().await;
+    let text = api.metrics().encode(stats, api.options().connections.open()).map_err(|error| {
+        tracing::error!(%error, "cannot encode the metrics");
+        Problem::new(Code::Internal, "internal error")
+    })?;
+    Ok(([(header::CONTENT_TYPE, TEXT)], text).into_response())
+}
