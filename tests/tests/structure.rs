@@ -1,8 +1,11 @@
-//! Checks the structure of the repository: dependencies between crates, and the names that the documentation uses.
+//! Checks the structure of the repository: dependencies between crates and between files, and the names that the documentation uses.
 //!
 //! This only reads manifests, sources and pages.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod import_cycles;
+mod imports;
 
 use std::{
     collections::BTreeSet,
