@@ -37,7 +37,7 @@ const RECONNECT_AFTER: Duration = Duration::from_millis(100);
 /// The time between two progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Whom the requests of a connection are about.
+/// The user that a connection's requests target: always the same one, or a random one each time.
 enum Target {
     Own(String),
     Random(Population, Sequence),
