@@ -31,6 +31,14 @@ test:
 planted:
     cargo test --workspace --test simulation planted
 
+# Unpack the saved fuzz inputs into fuzz/corpus/, where `cargo fuzz` reads them
+fuzz-unpack:
+    fuzz/pack.py unpack
+
+# Add the inputs in fuzz/corpus/ to the saved ones in fuzz/inputs/
+fuzz-pack:
+    fuzz/pack.py pack
+
 # Run Schemathesis briefly against a server
 schema:
     .ci/run schema

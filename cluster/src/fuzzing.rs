@@ -136,6 +136,7 @@ fn assert_round_trip<T: Encode + Decode<()> + PartialEq>(bytes: &[u8]) {
 
 #[cfg(test)]
 mod tests {
+    use base64::{Engine, engine::general_purpose::STANDARD};
     use std::{fs, path::Path};
 
     type Read = fn(&[u8]);
@@ -149,13 +150,12 @@ mod tests {
             ("backup_item", super::backup_item),
         ];
         for (name, read) in targets {
-            let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus").join(name);
-            let mut count = 0;
-            for file in fs::read_dir(&kept).unwrap() {
-                read(&fs::read(file.unwrap().path()).unwrap());
-                count += 1;
+            let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("../fuzz/inputs/{name}.txt"));
+            let packed = fs::read_to_string(&file).unwrap();
+            assert!(!packed.is_empty(), "{} is empty", file.display());
+            for line in packed.lines() {
+                read(&STANDARD.decode(line.rsplit_once(':').unwrap().1).unwrap());
             }
-            assert!(count > 0, "{} is empty", kept.display());
         }
     }
 }

@@ -347,10 +347,11 @@ const GOLDEN: [&str; 64] = [
 
 #[test]
 fn every_kept_input_is_read_without_a_panic() {
-    let kept = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/presence_lane");
-    let files: Vec<_> = std::fs::read_dir(&kept).unwrap().collect();
-    assert!(!files.is_empty(), "{} is empty", kept.display());
-    for file in files {
-        read_any(&std::fs::read(file.unwrap().path()).unwrap());
+    use base64::{Engine, engine::general_purpose::STANDARD};
+    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/inputs/presence_lane.txt");
+    let packed = std::fs::read_to_string(&file).unwrap();
+    assert!(!packed.is_empty(), "{} is empty", file.display());
+    for line in packed.lines() {
+        read_any(&STANDARD.decode(line.rsplit_once(':').unwrap().1).unwrap());
     }
 }
