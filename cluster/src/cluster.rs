@@ -12,9 +12,9 @@ use crate::{
     startup::{self, NodeIdentity, Started},
     stats::ReplicationStats,
     store::{
-        data_dir::StartError,
         disk::Disk,
         lock::DirectoryLock,
+        start_error::StartError,
         writer::{Writer, close_store},
     },
 };

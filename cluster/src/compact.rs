@@ -4,8 +4,9 @@ use crate::{
     limits::RECOVER_CACHE_BYTES,
     store::{
         compaction::{Compaction, CompactionError},
-        data_dir::{self, StartError},
+        data_dir,
         space::file_bytes,
+        start_error::StartError,
         wal_disk,
     },
 };

@@ -24,7 +24,8 @@ use crate::{
         vote_promise,
     },
     store::{
-        data_dir::{self, ExpectedNode, OpenedDir},
+        checks::ExpectedNode,
+        data_dir::{self, OpenedDir},
         disk::{Disk, SledDisk},
         key,
         lock::DirectoryLock,

@@ -82,4 +82,4 @@ pub use store::compaction::{AfterStep, CompactionStep};
 pub use store::disk;
 pub use store::paced::{BatchPhase, DiskPace};
 pub use store::space::FileSystemSpace;
-pub use store::{data_dir::StartError, writer::OnFatal};
+pub use store::{start_error::StartError, writer::OnFatal};

@@ -6,7 +6,7 @@ use crate::{
         interface::{Peer, PeerHandler, PeerLink},
     },
     raft::instant::MachineClock,
-    store::{compaction::AfterStep, data_dir::StartError, disk::OpenDisk, paced::DiskPace, writer::OnFatal},
+    store::{compaction::AfterStep, disk::OpenDisk, paced::DiskPace, start_error::StartError, writer::OnFatal},
 };
 use futures::future::BoxFuture;
 use rollcall_presence::{NodeName, PartitionId, Policy, ZoneName, limits::PARTITIONS_MAX};

@@ -28,9 +28,10 @@ use crate::{
     },
     state::{apply_placement::placement, shared_state::SharedState},
     store::{
-        data_dir::{self, OpenedDir, StartError},
+        data_dir::{self, OpenedDir},
         key,
         metadata::{MetadataRow, StoredIdentity},
+        start_error::StartError,
         wal_disk,
         work::{LastVote, LogWork, SealedEntry, completion},
         writer::{OnFatal, Writer, close_store},

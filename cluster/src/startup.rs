@@ -29,10 +29,10 @@ use crate::{
     },
     scrub::CompactionAdvice,
     store::{
-        data_dir::StartError,
         disk::Disk,
         lock::DirectoryLock,
         metadata::StoredIdentity,
+        start_error::StartError,
         watched_disk::FailedRead,
         writer::{OnFatal, Writer, close_store},
     },

@@ -13,7 +13,7 @@ use crate::{
     group_ids::PLACEMENT,
     limits::{DUPLICATE_CHECK_MS, PREVIOUS_ADDRESS_PROBE_MS, STARTUP_PROBE_MS},
     links::interface::PeerLink,
-    store::data_dir::{StartError, mark_duplicate},
+    store::{data_dir::mark_duplicate, start_error::StartError},
 };
 use futures::{StreamExt, future::join_all, stream::FuturesUnordered};
 use rollcall_presence::{JoiningNode, Member, Placement};

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
     links::interface::{JoinFailure, PeerLink},
-    store::data_dir::StartError,
+    store::start_error::StartError,
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;

@@ -15,7 +15,8 @@ use crate::{
     },
     store::{
         checks,
-        data_dir::{self, ExpectedNode, OpenedDir},
+        checks::ExpectedNode,
+        data_dir::{self, OpenedDir},
         disk::{Disk, SledDisk},
         work::{BulkWork, LogWork},
         writer::Writer,

@@ -8,9 +8,10 @@ use crate::{
         shared_state::{SharedState, StepChanges},
     },
     store::{
-        data_dir::{OpenedDir, StartError},
+        data_dir::OpenedDir,
         disk::Disk,
         metadata::StateHeader,
+        start_error::StartError,
         work::{LogWork, StateWork, completion},
         writer::{OnFatal, Writer, close_store},
     },

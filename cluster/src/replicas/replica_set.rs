@@ -29,8 +29,8 @@ use crate::{
     },
     stats::{ReplicaLag, ReplicationStats},
     store::{
-        data_dir::StartError,
         key,
+        start_error::StartError,
         work::{LastVote, completion},
     },
 };

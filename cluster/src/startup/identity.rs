@@ -4,9 +4,9 @@ use crate::{
     options::Options,
     random::{random_cluster_id, random_u64},
     store::{
-        data_dir::StartError,
         key,
         metadata::{MetadataRow, StoredIdentity},
+        start_error::StartError,
         work::{LogWork, completion},
         writer::Writer,
     },

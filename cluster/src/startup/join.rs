@@ -12,11 +12,7 @@ use crate::{
     options::Options,
     random::random_cluster_id,
     state::{apply_placement::placement, shared_state::SharedState},
-    store::{
-        data_dir::{self, StartError},
-        metadata::StoredIdentity,
-        writer::Writer,
-    },
+    store::{data_dir, metadata::StoredIdentity, start_error::StartError, writer::Writer},
 };
 use futures::future::try_join;
 use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement};

@@ -7,7 +7,7 @@ use crate::{
     },
     options::{Environment, Options},
     peer_handler::NodeHandler,
-    store::{data_dir::StartError, metadata::StoredIdentity, writer::OnFatal},
+    store::{metadata::StoredIdentity, start_error::StartError, writer::OnFatal},
 };
 use std::{net::SocketAddr, sync::Arc};
 

@@ -4,7 +4,6 @@
 //! state may end before its log begins. The rows of the states are checked against their digests as far as a budget allows.
 
 use super::{
-    data_dir::{ExpectedNode, StartError},
     disk::Disk,
     envelope::{self, EnvelopeError},
     key,
@@ -13,6 +12,7 @@ use super::{
         generation,
     },
     space::RowTotals,
+    start_error::StartError,
 };
 use crate::{
     group_ids::{PLACEMENT, name_of},
@@ -21,8 +21,18 @@ use crate::{
         wire::{StoredLogId, StoredVote, open_entry},
     },
 };
-use rollcall_presence::PartitionId;
+use rollcall_presence::{NodeName, PartitionId};
 use std::{collections::BTreeMap, io};
+
+/// The node that the directory must belong to. A new directory is created for it. Without this, any node's directory is
+/// accepted.
+#[derive(Debug, Clone)]
+pub(crate) struct ExpectedNode {
+    /// The node's name.
+    pub node: NodeName,
+    /// The number of partitions.
+    pub partitions: u16,
+}
 
 /// Why a store is rejected.
 #[derive(Debug)]

@@ -6,10 +6,11 @@
 
 use super::{
     bulk_load,
-    data_dir::{self, OpenedDir, StartError},
+    data_dir::{self, COPY_DIR, OpenedDir},
     disk::{Disk, SledDisk},
     page_cache::sync_and_evict,
     space::{Extent, FileSystemSpace, Measurement, RowTotals, file_bytes},
+    start_error::StartError,
     wal_disk,
 };
 use crate::limits::{
@@ -25,9 +26,6 @@ use std::{
     time::{Duration, Instant},
 };
 use thiserror::Error;
-
-/// The directory in which a copy is made, inside the store's directory.
-const COPY_DIR: &str = "compacting";
 
 /// A step of a compaction that is done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -174,7 +172,7 @@ impl Compaction {
         let live = match self.copy(&store, &opened, live) {
             Ok(copied) => copied,
             Err(reason) => {
-                remove_unfinished(&store);
+                data_dir::remove_unfinished_copy(&store);
                 if let CompactionError::VerificationFailed(_) = reason {
                     // The damage may be in the original, whose rows this start has not all checked.
                     data_dir::mark_check_required(path);
@@ -184,7 +182,7 @@ impl Compaction {
         };
         opened.disk.close();
         let replaced = self.replace(&store).map_err(CompactionError::from);
-        remove_unfinished(&store);
+        data_dir::remove_unfinished_copy(&store);
         let disk = data_dir::open_database(path, &store, |path| wal_disk::open(path, self.cache_bytes))?;
         Measurement { live, extent: Extent::of(path, opened.states.values()) }.save(path);
         Ok((OpenedDir { disk, live: Some(live), ..opened }, replaced))
@@ -282,19 +280,6 @@ impl Compaction {
             }
         }
         Ok(())
-    }
-}
-
-/// Removes a copy that was not finished, and what is left of one that was.
-pub(crate) fn remove_unfinished(store: &Path) {
-    match fs::remove_dir_all(store.join(COPY_DIR)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::warn!(
-                "cannot remove the leftover compaction directory {}: {error}",
-                store.join(COPY_DIR).display()
-            );
-        }
-        _ => {}
     }
 }
 

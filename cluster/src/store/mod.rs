@@ -19,6 +19,7 @@ pub(crate) mod paced;
 mod page_cache;
 mod read_sync;
 pub(crate) mod space;
+pub(crate) mod start_error;
 mod wal;
 mod wal_budget;
 pub(crate) mod wal_disk;
