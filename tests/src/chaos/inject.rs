@@ -12,6 +12,7 @@ use super::{
 use crate::{
     history::{FaultId, Micros},
     socket::Socket,
+    wait::looked_for,
 };
 use serde_json::json;
 use std::time::Duration;
@@ -21,6 +22,8 @@ use tokio::time::timeout;
 const SLOW_READERS: usize = 20;
 /// How long one of them may take to connect.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long the scrub of a store may take. It pauses most of the time, and preloaded users make the store large.
+const SCRUB_MAX: Duration = Duration::from_secs(300);
 /// The percentage of packets that are lost.
 const LOSS_PERCENT: u32 = 30;
 /// How far a clock is set off, in seconds.
@@ -335,12 +338,30 @@ fn restart_ended(members: &mut ClusterMembers, at: usize, kind: FaultKind, ended
     }
 }
 
-/// Starts a node with a damaged store. It must serve, or refuse to start; then it is replaced.
+/// Starts a node with a damaged store. Either all its rows are intact, or it is replaced because it refuses to start. In a large store only
+/// the scrub may find the damage: the node then exits, and must refuse the next start.
 async fn damaged(members: &mut ClusterMembers, at: usize) -> Result<(), String> {
+    // The node writes this file once it has checked every row.
+    let (name, checked) = (members.name(at), members.cluster.node(at).data.join("store-size"));
+    let _ = std::fs::remove_file(&checked);
     members.cluster.awake(at);
-    match members.serves(at).await {
+    let mut started = members.serves(at).await;
+    if started.is_ok() {
+        let verdict = looked_for(SCRUB_MAX, async || {
+            members.has_ended(at).map(Some).or_else(|| checked.exists().then_some(None))
+        });
+        if let Some(printed) = verdict.await.ok_or_else(|| format!("{name} did not finish its scrub"))? {
+            eprintln!("  {name} exited: {}", printed.lines().last().unwrap_or_default());
+            members.cluster.awake(at);
+            started = members.serves(at).await;
+            if started.is_ok() {
+                members.find(format!("{name} exited with a damaged store, and then started from it:\n{printed}"));
+            }
+        }
+    }
+    match started {
         Ok(()) => {
-            eprintln!("  {} started with the damaged store", members.name(at));
+            eprintln!("  the damage did not affect a row of {name}");
             Ok(())
         }
         Err(printed) => {
