@@ -46,6 +46,7 @@ mod startup;
 mod state;
 mod stats;
 mod store;
+mod ticks;
 
 pub use cluster::Cluster;
 pub use limits::DISK_AVAILABLE_MIN_PERCENT;
@@ -83,3 +84,4 @@ pub use store::disk;
 pub use store::paced::{BatchPhase, DiskPace};
 pub use store::space::FileSystemSpace;
 pub use store::{start_error::StartError, writer::OnFatal};
+pub use ticks::{aligned_interval, aligned_sleep};

@@ -18,6 +18,7 @@ use crate::{
         watched_disk::FailedRead,
         writer::{OnFatal, Writer},
     },
+    ticks::aligned_interval,
 };
 use futures::{FutureExt, future::join_all};
 use openraft::{async_runtime::watch::WatchReceiver, errors::Fatal};
@@ -26,7 +27,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
     task::{JoinHandle, unconstrained},
-    time::{Instant, MissedTickBehavior, interval, sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 /// How long a batch of the writer has waited for the disk. Pauses of the whole process are subtracted, since the disk does not cause them.
@@ -56,8 +57,7 @@ pub(crate) async fn watch_store(
     healthy: watch::Sender<bool>,
     on_fatal: OnFatal,
 ) {
-    let mut ticks = interval(Duration::from_millis(STALL_CHECK_MS));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(Duration::from_millis(STALL_CHECK_MS));
     let (mut stall, mut checked_at) = (Stall::default(), Instant::now());
     loop {
         ticks.tick().await;
@@ -198,8 +198,7 @@ impl LogLimits {
 pub(crate) async fn maintain_logs(replica_set: Arc<ReplicaSet>, limits: LogLimits) {
     let mut retention = LogRetention::new(limits.retained_bytes);
     let mut lags = LagTracker::default();
-    let mut ticks = interval(Duration::from_millis(SNAPSHOT_CHECK_MS));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(Duration::from_millis(SNAPSHOT_CHECK_MS));
     let mut turn = None;
     loop {
         ticks.tick().await;
@@ -224,8 +223,7 @@ pub(crate) async fn maintain_logs(replica_set: Arc<ReplicaSet>, limits: LogLimit
 /// Purges the logs in which a user was deleted, one group at a time. It starts after half of `within`, and has the other half to finish. It
 /// also covers idle groups. Every replica does this for its own log.
 pub(crate) async fn erase(replica_set: Arc<ReplicaSet>, within: Duration) {
-    let mut ticks = interval(Duration::from_millis(SNAPSHOT_CHECK_MS));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(Duration::from_millis(SNAPSHOT_CHECK_MS));
     loop {
         ticks.tick().await;
         for (id, replica) in replica_set.replicas() {

@@ -5,14 +5,14 @@ use rollcall_api::{
     stats::DiskSpace,
     warnings::{WarningCode, Warnings},
 };
-use rollcall_cluster::{CompactionAdvice, DISK_AVAILABLE_MIN_PERCENT, FileSystemSpace};
+use rollcall_cluster::{CompactionAdvice, DISK_AVAILABLE_MIN_PERCENT, FileSystemSpace, aligned_interval};
 use std::{
     io,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     time::Duration,
 };
-use tokio::{sync::watch, task::spawn_blocking, time::MissedTickBehavior};
+use tokio::{sync::watch, task::spawn_blocking};
 
 /// How often the free space is checked. A check takes microseconds.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -64,8 +64,7 @@ fn recommend_compaction(advice: Option<CompactionAdvice>, warnings: &Warnings) {
 
 /// Keeps the warnings about a nearly full disk and about compaction current, until the task is aborted.
 pub(crate) async fn monitor(data_dir: PathBuf, advice: watch::Receiver<Option<CompactionAdvice>>, warnings: Warnings) {
-    let mut checks = tokio::time::interval(CHECK_INTERVAL);
-    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut checks = aligned_interval(CHECK_INTERVAL);
     loop {
         checks.tick().await;
         recommend_compaction(*advice.borrow(), &warnings);

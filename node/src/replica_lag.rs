@@ -8,7 +8,7 @@ use rollcall_api::{
     stats::LagStats,
     warnings::{Warning, WarningCode},
 };
-use rollcall_cluster::ReplicaLag;
+use rollcall_cluster::{ReplicaLag, aligned_sleep};
 use rollcall_presence::NodeName;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -43,7 +43,7 @@ pub(crate) fn stats(peers: &PeerNodes) -> BTreeMap<NodeName, LagStats> {
 /// Keeps this node's warnings current, until the task is aborted.
 pub(crate) async fn monitor(node: Arc<Node>) {
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        aligned_sleep(CHECK_INTERVAL).await;
         let lagging = by_node(lagging(node.homes.peers()));
         node.warnings.retain(WarningCode::ReplicaLagging, |raised| lagging.keys().any(|name| name.as_str() == raised));
         for name in lagging.keys() {

@@ -8,13 +8,14 @@ use crate::{
     group_ids::PLACEMENT,
     limits::{AWAKE_EVERY_MS, PLAN_EVERY_MS, SWEEP_MS},
     replicas::role::Role,
+    ticks::aligned_interval,
 };
 use openraft::async_runtime::watch::WatchReceiver;
 use rollcall_presence::{Move, NodeName, ObservedNodes, Placement, PlacementCommand, apply_placement, plan_moves};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
-    time::{Instant, MissedTickBehavior, interval, sleep_until, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 
 impl Controller {
@@ -67,8 +68,7 @@ impl Controller {
     /// Records at intervals that this process is awake, even while other work waits. That shows when the process was suspended. Never
     /// returns.
     async fn detect_pauses(&self) {
-        let mut tick = interval(Duration::from_millis(AWAKE_EVERY_MS));
-        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut tick = aligned_interval(Duration::from_millis(AWAKE_EVERY_MS));
         loop {
             tick.tick().await;
             self.leases.lock().record_awake(self.now_ms());

@@ -19,6 +19,7 @@ use crate::{
         types::{GroupMember, TypeConfig},
     },
     replicas::{proposer::Group, role::Role},
+    ticks::aligned_interval,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
@@ -28,7 +29,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, timeout};
 
 /// The state of one group's task.
 struct GroupTask {
@@ -50,8 +51,7 @@ impl Controller {
         roles.extend(self.context.replica_set.partitions().iter().map(|partition| next(partition.role())));
         roles.push(next(self.context.replica_set.placement_role_watch()));
         let mut placement = self.placement();
-        let mut sweep = interval(Duration::from_millis(SWEEP_MS));
-        sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut sweep = aligned_interval(Duration::from_millis(SWEEP_MS));
         loop {
             let now = placement.borrow_and_update().clone();
             self.start_pending_tasks(&now);

@@ -8,12 +8,10 @@
 //! `cluster.heartbeat_ms`: two may still be lost, and after the loss of a node the lease ends sooner.
 
 use super::{fast_failover::campaign_if_due, replica::Replica, replica_set::ReplicaSet};
+use crate::ticks::aligned_interval;
 use futures::FutureExt;
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    task::unconstrained,
-    time::{MissedTickBehavior, interval},
-};
+use tokio::task::unconstrained;
 
 /// Pacing ticks per heartbeat. With two, heartbeats would be sent every `cluster.heartbeat_ms`.
 const TICKS_PER_HEARTBEAT: u32 = 3;
@@ -27,8 +25,7 @@ pub(crate) fn heartbeat_period(heartbeat: Duration) -> Duration {
 /// Paces all groups while the node runs. `heartbeat` is the configured heartbeat interval, `election` the shortest election timeout. The
 /// longest is twice that, and the lease of a leader.
 pub(crate) async fn pace_groups(replica_set: Arc<ReplicaSet>, heartbeat: Duration, election: Duration) {
-    let mut ticks = interval(heartbeat / 2);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(heartbeat / 2);
     let mut phase = 0;
     loop {
         ticks.tick().await;

@@ -22,7 +22,7 @@ use crate::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use rollcall_api::warnings::WarningCode;
-use rollcall_cluster::spawn_supervised;
+use rollcall_cluster::{aligned_sleep, spawn_supervised};
 use rollcall_config::Limits;
 use rollcall_presence::{NodeName, Policy, command::HISTORY_AGE_NEVER, limits::RESTORED_HISTORY_MAX};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -124,7 +124,7 @@ impl ClusterSettings {
 
     async fn refresh_own_report(self: &Arc<Self>) {
         loop {
-            sleep(REFRESH).await;
+            aligned_sleep(REFRESH).await;
             let this = self.clone();
             if let Ok(own) = spawn_blocking(move || this.parts.local.report()).await {
                 self.update(|table| table.set_own(own));

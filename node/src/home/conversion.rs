@@ -5,6 +5,7 @@
 
 use super::partition::HomePartition;
 use crate::{limits::HOME_DEADLINE_MS, peers::PeerNodes};
+use rollcall_cluster::aligned_sleep;
 use rollcall_presence::{Command, Intent, PROTOCOL_WITH_PACKED_ROWS, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
@@ -23,7 +24,7 @@ const PLACEHOLDER_USER: &str = "conversion";
 /// Converts each of `partitions` while this node is its home, once the cluster's protocol version allows it.
 pub(crate) async fn convert_rows(partitions: Vec<Arc<HomePartition>>, peers: Arc<PeerNodes>) {
     loop {
-        sleep(CHECK_INTERVAL).await;
+        aligned_sleep(CHECK_INTERVAL).await;
         if peers.protocol_version() >= PROTOCOL_WITH_PACKED_ROWS {
             for partition in partitions.iter().filter(|partition| partition.conversion_term().is_some()) {
                 partition.guard_async("converting rows", partition.convert()).await;

@@ -7,9 +7,10 @@
 use super::{actors::messages::UserMsg, partition::HomePartition};
 use crate::limits::{EXPIRY_PASS_MS, EXPIRY_SCAN_MS, EXPIRY_SCAN_USERS, EXPIRY_SKIPPED_SCANS_MAX, HOME_DEADLINE_MS};
 use futures::future::join_all;
+use rollcall_cluster::aligned_interval;
 use rollcall_presence::{Command, Intent, Outcome, UnixMs, UserId};
 use std::{sync::Arc, time::Duration};
-use tokio::time::{MissedTickBehavior, timeout};
+use tokio::time::timeout;
 
 /// The progress of a partition's pass.
 #[derive(Debug, Default)]
@@ -46,8 +47,7 @@ impl ExpiryPass {
 pub async fn drop_expired(partitions: Vec<Arc<HomePartition>>) {
     let mut passes: Vec<(Arc<HomePartition>, ExpiryPass)> =
         partitions.into_iter().map(|p| (p, ExpiryPass::default())).collect();
-    let mut ticks = tokio::time::interval(Duration::from_millis(EXPIRY_SCAN_MS));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(Duration::from_millis(EXPIRY_SCAN_MS));
     loop {
         ticks.tick().await;
         for (partition, pass) in &mut passes {

@@ -32,13 +32,13 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use ractor::{Actor, ActorRef};
 use rollcall_api::warnings::Warnings;
-use rollcall_cluster::{OnFatal, spawn_critical, spawn_supervised};
+use rollcall_cluster::{OnFatal, aligned_interval, spawn_critical, spawn_supervised};
 use rollcall_presence::NodeInstance;
 use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::{task::JoinHandle, time::MissedTickBehavior};
+use tokio::task::JoinHandle;
 
 /// The parts of a node.
 pub struct NodeParts {
@@ -181,8 +181,7 @@ impl AssembledNode {
 
 /// Checks at intervals whether each partition can receive liveness signals.
 async fn check_quorums(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(QUORUM_CHECK_MS));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(Duration::from_millis(QUORUM_CHECK_MS));
     loop {
         ticks.tick().await;
         let checks =
@@ -193,8 +192,7 @@ async fn check_quorums(node: Arc<Node>) {
 
 /// Advances the timers of every partition and of the sync with homes.
 async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(TICK_MS));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(Duration::from_millis(TICK_MS));
     loop {
         ticks.tick().await;
         node.homes.partitions().iter().for_each(|p| p.guard("advancing timers", || p.tick()));
@@ -206,8 +204,7 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
 
 /// Maintains the rooms of this node at intervals.
 async fn maintain_rooms(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(ROOMS_CHECK_MS));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(Duration::from_millis(ROOMS_CHECK_MS));
     loop {
         ticks.tick().await;
         node.maintain_rooms();
@@ -246,8 +243,7 @@ async fn follow_majority(home_sync: Arc<HomeSync>, peers: Arc<PeerNodes>) {
 
 /// Periodically sends last-seen times to the replicas of the partitions that this node leads.
 async fn send_last_seen(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(crate::limits::LAST_SEEN_INTERVAL_MS));
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut ticks = aligned_interval(Duration::from_millis(crate::limits::LAST_SEEN_INTERVAL_MS));
     loop {
         ticks.tick().await;
         node.homes.replicate_last_seen().await;

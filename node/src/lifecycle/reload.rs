@@ -14,7 +14,7 @@ use rollcall_api::{
     Certificates, CertificatesError, Keys,
     warnings::{WarningCode, Warnings},
 };
-use rollcall_cluster::{Cluster, PeersError};
+use rollcall_cluster::{Cluster, PeersError, aligned_sleep};
 use rollcall_config::{LoadError, Settings};
 use std::{
     fmt::Display,
@@ -140,7 +140,7 @@ impl Reloader {
             self.in_use.update_warnings(&self.warnings);
             let requested = tokio::select! {
                 () = self.source.requested.notified() => true,
-                () = tokio::time::sleep(POLL_INTERVAL) => false,
+                () = aligned_sleep(POLL_INTERVAL) => false,
             };
             let now = FileStamps::of(&self.source, &self.settings);
             let is_unchanged = now == self.seen;

@@ -6,7 +6,7 @@ use super::{TICK, receiver::Receiver, stores_state};
 use crate::{home::partition::HomePartition, node::Node};
 use futures::future::join_all;
 use rollcall_api::{stats::WebhookStats, warnings::WarningCode};
-use rollcall_cluster::Role;
+use rollcall_cluster::{Role, aligned_sleep};
 use rollcall_presence::{
     UnixMs,
     webhook::{REJECTED_USERS_MAX, WebhookUpdate},
@@ -70,7 +70,7 @@ pub(super) fn metrics(node: &Node, receivers: &[Arc<Receiver>]) -> BTreeMap<Stri
 /// Keeps the stored lags and the warnings up to date.
 pub(super) async fn run(node: Arc<Node>, receivers: Vec<Arc<Receiver>>) {
     loop {
-        tokio::time::sleep(TICK).await;
+        aligned_sleep(TICK).await;
         for receiver in &receivers {
             update_warnings(&node, receiver);
         }

@@ -15,6 +15,7 @@ use crate::{
 };
 use futures::future::{join_all, try_join3};
 use rollcall_api::service::ServiceError;
+use rollcall_cluster::aligned_sleep;
 use rollcall_presence::{PartitionId, UserId};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::task::JoinHandle;
@@ -35,7 +36,7 @@ impl Node {
         // One poll per partition at a time, so that an unavailable home delays only its own users.
         let mut polls: HashMap<PartitionId, JoinHandle<()>> = HashMap::new();
         loop {
-            tokio::time::sleep(Duration::from_millis(GRACE_CHECK_MS)).await;
+            aligned_sleep(Duration::from_millis(GRACE_CHECK_MS)).await;
             polls.retain(|_, poll| !poll.is_finished());
             for (partition, members) in self.grace_members() {
                 polls.entry(partition).or_insert_with(|| tokio::spawn(self.clone().poll_users(partition, members)));

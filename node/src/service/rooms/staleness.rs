@@ -10,6 +10,7 @@ use crate::{
     node::Node,
 };
 use futures::future::try_join_all;
+use rollcall_cluster::aligned_sleep;
 use rollcall_presence::NodeInstance;
 use std::{sync::Arc, time::Duration};
 
@@ -46,7 +47,7 @@ impl Node {
                 // Homes drop the members of a dead node. Their rooms stay stale until it announces them again.
                 self.homes.partitions().iter().for_each(|home| self.registry.flag_unconfirmed(home.id()));
             }
-            tokio::time::sleep(Duration::from_millis(GRACE_CHECK_MS / 2)).await;
+            aligned_sleep(Duration::from_millis(GRACE_CHECK_MS / 2)).await;
         }
     }
 
