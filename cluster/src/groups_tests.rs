@@ -2,8 +2,7 @@
 
 use crate::{
     group_ids::PLACEMENT,
-    in_memory_network::InMemoryNetwork,
-    links::interface::{NoPresence, Peer, PeerAddress, PeerHandler, PeerLink, PresenceLane},
+    links::interface::{Peer, PeerLink},
     membership::placement_group::PlacementGroup,
     observer::NoObserver,
     options::Options,
@@ -34,12 +33,13 @@ use crate::{
         writer::Writer,
     },
 };
-use futures::future::BoxFuture;
+use links::{GroupLink, Hosts};
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
 use rollcall_presence::{
     Command, Intent, JoiningNode, ManualStatus, Meta, NodeName, Outcome, PROTOCOL_VERSION, PartitionId, Placement,
     PlacementCommand, UserId,
 };
+use rollcall_testkit::network::Network;
 use std::{
     collections::BTreeMap,
     path::Path,
@@ -49,6 +49,7 @@ use std::{
 use tokio::sync::watch;
 
 mod leases;
+mod links;
 mod placement;
 mod rebuilding;
 mod returning;
@@ -63,49 +64,6 @@ fn name(n: u64) -> NodeName {
     NodeName::new(&format!("n{n}")).unwrap()
 }
 
-/// The peer handler of a test node. It admits every peer.
-struct AdmitsAll {
-    replica_set: Arc<ReplicaSet>,
-    lane: Arc<dyn PresenceLane>,
-}
-
-impl PeerHandler for std::sync::OnceLock<AdmitsAll> {
-    fn admits(&self, _: &Peer) -> bool {
-        self.get().is_some()
-    }
-
-    fn raft<'a>(
-        &'a self,
-        from: &'a Peer,
-        partition: PartitionId,
-        request: RaftRequest,
-    ) -> BoxFuture<'a, Option<RaftResponse>> {
-        Box::pin(async move { self.get()?.replica_set.raft(from, partition, request).await })
-    }
-
-    fn snapshot<'a>(
-        &'a self,
-        from: &'a Peer,
-        partition: PartitionId,
-        vote: crate::links::interface::LeaderVote,
-        snapshot: crate::links::interface::GroupSnapshot,
-    ) -> BoxFuture<'a, Option<crate::links::interface::GroupSnapshotResponse>> {
-        Box::pin(async move { self.get()?.replica_set.snapshot(from, partition, vote, snapshot).await })
-    }
-
-    fn control<'a>(&'a self, _: &'a Peer, _: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
-        Box::pin(std::future::ready(None))
-    }
-
-    fn join(&self, _: Vec<u8>) -> BoxFuture<'_, Option<Vec<u8>>> {
-        Box::pin(std::future::ready(None))
-    }
-
-    fn presence(&self) -> &Arc<dyn PresenceLane> {
-        &self.get().unwrap().lane
-    }
-}
-
 /// A node with its store and its groups, but without the controller that manages them.
 struct GroupNode {
     replica_set: Arc<ReplicaSet>,
@@ -118,7 +76,7 @@ struct GroupNode {
 
 impl GroupNode {
     /// Starts node `n` with the data in `path`.
-    async fn start(network: &Arc<InMemoryNetwork>, path: &Path, n: u64, partitions: u16, election_ms: u64) -> Self {
+    async fn start(group: &TestGroup, path: &Path, n: u64, partitions: u16) -> Self {
         let expected = ExpectedNode { node: name(n), partitions };
         let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
         let opened = data_dir::open(path, Box::new(sled), Some(&expected)).unwrap();
@@ -142,11 +100,9 @@ impl GroupNode {
         for (from, to) in dropped {
             delete_range(&writer, from, to).await.unwrap();
         }
-        let side: Arc<std::sync::OnceLock<AdmitsAll>> = Arc::default();
-        let peer = Peer { name: name(n), raft_id: n, generation };
-        let link = network.endpoint(peer, &format!("n{n}:1"), b"key", Arc::clone(&side) as Arc<dyn PeerHandler>);
+        let link = GroupLink::attach(&group.network, &group.hosts, Peer { name: name(n), raft_id: n, generation });
         let mut options = Options::new(path.to_owned(), name(n));
-        (options.heartbeat_ms, options.election_ms) = (50, election_ms);
+        (options.heartbeat_ms, options.election_ms) = (50, group.election_ms);
         let healthy = watch::Sender::new(true);
         let context = ReplicaContext {
             node: name(n),
@@ -166,8 +122,7 @@ impl GroupNode {
         };
         vote_promise::raise(&*disk, &writer, &context.config).await.unwrap();
         let replica_set = ReplicaSet::new(context, partitions, found);
-        let _ = side.set(AdmitsAll { replica_set: Arc::clone(&replica_set), lane: Arc::new(NoPresence) });
-        link.set_members("c", (1..=9).map(|n| PeerAddress { name: name(n), address: format!("n{n}:1") }).collect());
+        group.hosts.lock().insert(name(n), Arc::clone(&replica_set));
         replica_set.open_stored().await.unwrap();
         Self { replica_set, link, writer, disk, _healthy: healthy, _lock: lock }
     }
@@ -272,7 +227,8 @@ async fn wait_for_home(node: &GroupNode) {
 
 /// Three nodes. After [`spread`](Self::spread) all of them vote in one group, which the first one leads.
 struct TestGroup {
-    network: Arc<InMemoryNetwork>,
+    network: Arc<Network>,
+    hosts: Hosts,
     dirs: Vec<tempfile::TempDir>,
     nodes: BTreeMap<u64, GroupNode>,
     election_ms: u64,
@@ -285,7 +241,7 @@ impl TestGroup {
     /// Places for `count` nodes, of which none has started.
     fn with_capacity(count: usize, election_ms: u64) -> Self {
         let dirs = (0..count).map(|_| tempfile::tempdir().unwrap()).collect();
-        Self { network: InMemoryNetwork::new(), dirs, nodes: BTreeMap::new(), election_ms }
+        Self { network: Network::new(), hosts: Hosts::default(), dirs, nodes: BTreeMap::new(), election_ms }
     }
 
     async fn start() -> Self {
@@ -321,7 +277,7 @@ impl TestGroup {
 
     async fn start_node(&mut self, n: u64) {
         let path = self.dirs[n as usize - 1].path().join("data");
-        self.nodes.insert(n, GroupNode::start(&self.network, &path, n, 2, self.election_ms).await);
+        self.nodes.insert(n, GroupNode::start(self, &path, n, 2).await);
     }
 
     async fn stop_node(&mut self, n: u64) {

@@ -7,26 +7,15 @@
 //! sled with it.
 #![cfg_attr(not(test), deny(clippy::expect_used))]
 
-#[cfg(test)]
-extern crate self as rollcall_cluster;
-
 pub mod backup;
 mod cluster;
 mod cluster_time;
 pub mod compact;
-#[cfg(test)]
-#[allow(unreachable_pub, reason = "integration tests use it too")]
-#[path = "../tests/bench/endpoint.rs"]
-mod endpoint;
 #[cfg(any(test, fuzzing))]
 pub mod fuzzing;
 mod group_ids;
 #[cfg(test)]
 mod groups_tests;
-#[cfg(test)]
-#[allow(unreachable_pub, reason = "integration tests use it too")]
-#[path = "../tests/bench/in_memory_network.rs"]
-mod in_memory_network;
 pub mod injected;
 mod limits;
 mod links;

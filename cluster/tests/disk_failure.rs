@@ -2,16 +2,14 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::bench::{self, DEADLINE, TestNode, put_status, user};
-use rollcall_cluster::{
-    Environment, ProposeError, Role, StartError,
-    disk::{Batch, Bytes, Disk, Scan, SledDisk},
-};
+use rollcall_cluster::{Environment, ProposeError, Role, StartError, disk::Disk};
 use rollcall_presence::PartitionId;
+use rollcall_testkit::disk::{self, DiskFaults, Stall};
 use std::{
     io,
     path::Path,
     sync::{
-        Arc, Condvar, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -22,62 +20,28 @@ use tokio::sync::mpsc;
 struct Trouble {
     failing: AtomicBool,
     unreadable: AtomicBool,
-    stalled: Mutex<bool>,
-    moved: Condvar,
+    stall: Stall,
 }
 
-impl Trouble {
-    fn stall(&self, stalled: bool) {
-        *self.stalled.lock().unwrap() = stalled;
-        self.moved.notify_all();
+impl DiskFaults for Trouble {
+    fn before_get(&self) -> io::Result<()> {
+        if self.unreadable.load(Ordering::Relaxed) { Err(io::Error::other("no such sector")) } else { Ok(()) }
     }
-}
 
-struct Troubled {
-    disk: SledDisk,
-    trouble: Arc<Trouble>,
-}
-
-impl Disk for Troubled {
-    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        if self.trouble.unreadable.load(Ordering::Relaxed) {
-            return Err(io::Error::other("no such sector"));
-        }
-        self.disk.get(key)
-    }
-    fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
-        self.disk.scan(from, to)
-    }
-    fn apply(&self, batch: Batch) -> io::Result<()> {
-        self.disk.apply(batch)
-    }
-    fn flush(&self) -> io::Result<()> {
-        self.disk.flush()
-    }
-    fn sync(&self) -> io::Result<()> {
-        if self.trouble.failing.load(Ordering::Relaxed) {
-            return Err(io::Error::other("no medium"));
-        }
-        let mut stalled = self.trouble.stalled.lock().unwrap();
-        while *stalled {
-            stalled = self.trouble.moved.wait(stalled).unwrap();
-        }
-        self.disk.sync()
-    }
-    fn close(&self) {
-        self.disk.close();
+    fn sync(&self, disk: &dyn Disk) -> io::Result<()> {
+        if self.failing.load(Ordering::Relaxed) { Err(io::Error::other("no medium")) } else { self.stall.sync(disk) }
     }
 }
 
 /// Surroundings with a disk that can be made to fail. The channel receives the reasons for which the node ends the process.
 fn environment(trouble: &Arc<Trouble>) -> (Environment, mpsc::UnboundedReceiver<String>) {
-    let trouble = Arc::clone(trouble);
-    let open = move |path: &Path| {
-        SledDisk::open(path, 1 << 24).map(|disk| Arc::new(Troubled { disk, trouble }) as Arc<dyn Disk>)
-    };
     let (fatal, reasons) = mpsc::unbounded_channel();
     let on_fatal = Arc::new(move |reason: &str| drop(fatal.send(reason.to_owned())));
-    let environment = Environment { disk: Some(Box::new(open)), on_fatal: Some(on_fatal), ..Environment::default() };
+    let environment = Environment {
+        disk: Some(disk::open_with(trouble.clone())),
+        on_fatal: Some(on_fatal),
+        ..Environment::default()
+    };
     (environment, reasons)
 }
 
@@ -147,7 +111,7 @@ async fn a_stalled_disk_gives_up_its_homes_until_it_answers_again() {
     bench.wait_for_all_homes(&cluster).await;
     let partition = Arc::clone(cluster.partition(bench.partition_of(&user(1))));
     let home = bench.home(&cluster, partition.id()).await;
-    trouble.stall(true);
+    trouble.stall.set(true);
     let mut command = bench.command(&user(1), put_status(1));
     command.term = home;
     let proposing = tokio::spawn({
@@ -161,7 +125,7 @@ async fn a_stalled_disk_gives_up_its_homes_until_it_answers_again() {
         assert!(cluster.partition(id).confirm().await.is_err());
     }
     assert!(!*cluster.healthy().borrow());
-    trouble.stall(false);
+    trouble.stall.set(false);
     bench.wait_for_all_homes(&cluster).await;
     assert!(matches!(proposing.await.unwrap(), Ok(_) | Err(ProposeError::Unknown)));
     bench.propose(&cluster, &user(1), put_status(2)).await.unwrap();

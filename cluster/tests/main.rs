@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-#[allow(unreachable_pub, reason = "also a module of the crate's own tests and of an example")]
+#[allow(unreachable_pub, reason = "also a module of examples")]
 mod bench;
 
 mod catching_up;

@@ -11,11 +11,9 @@ use crate::{
     volume::{Volume, not_run},
 };
 use futures::future::join_all;
-use rollcall_cluster::{
-    Cluster, CompactionStep, Environment, StartError,
-    disk::{Batch, Bytes, Disk, Scan, SledDisk},
-};
+use rollcall_cluster::{Cluster, CompactionStep, Environment, StartError, disk::Disk};
 use rollcall_presence::{Intent, ListKind, ManualStatus, Meta};
+use rollcall_testkit::disk::{self, DiskFaults};
 use std::{
     collections::BTreeMap,
     io::{self, BufRead, BufReader, Write},
@@ -31,27 +29,12 @@ const LAST_STEP: &str = "ROLLCALL_TEST_POWER_CUT_LAST_STEP";
 const LONE: u64 = 8;
 const CROWD: u64 = 50;
 
-/// A [`SledDisk`] without its sync. sled's own flush does not survive a power cut.
-struct Unsynced(SledDisk);
+/// Skips every sync. sled's own flush does not survive a power cut.
+struct Unsynced;
 
-impl Disk for Unsynced {
-    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.0.get(key)
-    }
-    fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
-        self.0.scan(from, to)
-    }
-    fn apply(&self, batch: Batch) -> io::Result<()> {
-        self.0.apply(batch)
-    }
-    fn flush(&self) -> io::Result<()> {
-        self.0.flush()
-    }
-    fn sync(&self) -> io::Result<()> {
+impl DiskFaults for Unsynced {
+    fn sync(&self, _: &dyn Disk) -> io::Result<()> {
         Ok(())
-    }
-    fn close(&self) {
-        self.0.close();
     }
 }
 
@@ -80,8 +63,7 @@ async fn write_for_ever(directory: PathBuf, synced: bool) {
     options.data_dir = directory;
     let mut environment = Environment::default();
     if !synced {
-        environment.disk =
-            Some(Box::new(|path| SledDisk::open(path, 1 << 24).map(|disk| Arc::new(Unsynced(disk)) as Arc<dyn Disk>)));
+        environment.disk = Some(disk::open_with(Arc::new(Unsynced)));
     }
     let cluster = bench.start_with(options, environment).await.unwrap();
     bench.wait_for_all_homes(&cluster).await;

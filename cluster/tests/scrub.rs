@@ -4,9 +4,10 @@
 use crate::bench::{DEADLINE, TestNode, add_contacts, open_session, put_status, until, user};
 use rollcall_cluster::{
     Environment, StartError, compact,
-    disk::{Batch, Bytes, Disk, Scan, SledDisk},
+    disk::{Batch, Bytes, Disk, SledDisk},
     recover,
 };
+use rollcall_testkit::disk::{self, DiskFaults};
 use std::{
     fs::File,
     io,
@@ -74,40 +75,22 @@ async fn rejection(bench: &TestNode, environment: Environment) -> String {
 }
 
 /// A disk on which the first reads of a whole epoch of partition 1 fail with this error. Only the scrub reads such a range.
-struct Interrupting(SledDisk, io::ErrorKind, AtomicU32);
+struct Interrupting(io::ErrorKind, AtomicU32);
 
 impl Interrupting {
     fn open(environment: Environment, kind: io::ErrorKind, times: u32) -> Environment {
-        let open = move |path: &Path| {
-            Ok(Arc::new(Self(SledDisk::open(path, 1 << 22)?, kind, AtomicU32::new(times))) as Arc<dyn Disk>)
-        };
-        Environment { disk: Some(Box::new(open)), ..environment }
+        Environment { disk: Some(disk::open_with(Arc::new(Self(kind, AtomicU32::new(times))))), ..environment }
     }
 }
 
-impl Disk for Interrupting {
-    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.0.get(key)
-    }
-    fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
+impl DiskFaults for Interrupting {
+    fn before_scan(&self, from: &[u8], to: &[u8]) -> io::Result<()> {
         let is_scrub = from.starts_with(&STATE_1) && (from.len(), to.len()) == (7, 7);
-        if is_scrub && self.2.load(Ordering::Relaxed) > 0 {
-            self.2.fetch_sub(1, Ordering::Relaxed);
-            return Box::new(std::iter::once(Err(self.1.into())));
+        if is_scrub && self.1.load(Ordering::Relaxed) > 0 {
+            self.1.fetch_sub(1, Ordering::Relaxed);
+            return Err(self.0.into());
         }
-        self.0.scan(from, to)
-    }
-    fn apply(&self, batch: Batch) -> io::Result<()> {
-        self.0.apply(batch)
-    }
-    fn flush(&self) -> io::Result<()> {
-        self.0.flush()
-    }
-    fn sync(&self) -> io::Result<()> {
-        self.0.sync()
-    }
-    fn close(&self) {
-        self.0.close();
+        Ok(())
     }
 }
 

@@ -6,10 +6,7 @@ use crate::alone::{NoLinks, OnlyNode};
 use rollcall_api::service::{
     ConnectRequest, Connection, HistoryQuery, NewSession, PresenceService, ServiceError, Welcome,
 };
-use rollcall_cluster::{
-    Cluster, Environment, NoPresence, Observer, Options, Role,
-    disk::{Batch, Bytes, Disk, Scan, SledDisk},
-};
+use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, Role};
 use rollcall_config::Settings;
 use rollcall_node::{
     clock::{Clock, SystemClock},
@@ -23,65 +20,13 @@ use rollcall_presence::{
     Activity, Device, Intent, NodeInstance, NodeName, Outcome, PartitionId, Reason, SessionId, SessionKind, UserId,
     Viewer, Visibility,
 };
-use std::{
-    io,
-    path::Path,
-    sync::{Arc, Condvar, Mutex},
-    time::Duration,
-};
+use rollcall_testkit::disk::{self, Stall};
+use std::{sync::Arc, time::Duration};
 use tokio::{sync::watch, time::timeout};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 /// Longer than the client's own retry takes on a busy machine.
 const GRACE_MS: u64 = 3_000;
-
-/// Whether the disk is blocked, or anything else that a test holds up.
-#[derive(Default)]
-struct Stall(Mutex<bool>, Condvar);
-
-impl Stall {
-    fn set(&self, stalled: bool) {
-        *self.0.lock().unwrap() = stalled;
-        self.1.notify_all();
-    }
-
-    /// Waits until it is no longer blocked.
-    fn pass(&self) {
-        let mut stalled = self.0.lock().unwrap();
-        while *stalled {
-            stalled = self.1.wait(stalled).unwrap();
-        }
-    }
-}
-
-struct Stalling(SledDisk, Arc<Stall>);
-
-impl Disk for Stalling {
-    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        self.0.get(key)
-    }
-
-    fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
-        self.0.scan(from, to)
-    }
-
-    fn apply(&self, batch: Batch) -> io::Result<()> {
-        self.0.apply(batch)
-    }
-
-    fn flush(&self) -> io::Result<()> {
-        self.0.flush()
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.1.pass();
-        self.0.sync()
-    }
-
-    fn close(&self) {
-        self.0.close();
-    }
-}
 
 /// Counts the applied entries, and can hold them up.
 struct Counted {
@@ -116,10 +61,7 @@ impl Stage {
         let slow = Arc::new(Stall::default());
         let name = NodeName::new("n1").unwrap();
         let options = Options { partitions: 1, ..Options::new(folder.path().join("data"), name.clone()) };
-        let stalls = stall.clone();
-        let open =
-            move |path: &Path| SledDisk::open(path, 1 << 24).map(|d| Arc::new(Stalling(d, stalls)) as Arc<dyn Disk>);
-        let surroundings = Environment { disk: Some(Box::new(open)), ..Environment::default() };
+        let surroundings = Environment { disk: Some(disk::open_with(stall.clone())), ..Environment::default() };
         let fanout = Arc::new(Fanout::default());
         let applied = watch::Sender::new(0);
         let counted = Arc::new(Counted { fanout: fanout.clone(), applied: applied.clone(), slow: slow.clone() });

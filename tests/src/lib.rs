@@ -24,7 +24,6 @@ mod ports;
 mod processor_time;
 mod program;
 mod raw;
-pub mod reach;
 mod reaper;
 mod receiver;
 mod roll;

@@ -22,8 +22,8 @@ struct Rule {
 }
 
 /// The allowed direction of dependencies: `presence ← config ← {cluster, api} ← node ← {cli, tests}`, and
-/// `presence ← clients/rust ← {cli, tests}`.
-const RULES: [Rule; 8] = [
+/// `presence ← clients/rust ← {cli, tests}`. Any crate's tests may also use [`TESTKIT`].
+const RULES: [Rule; 9] = [
     Rule {
         folder: "presence",
         package: "rollcall-presence",
@@ -74,6 +74,12 @@ const RULES: [Rule; 8] = [
         never: &["axum", "openraft", "ractor", "sled"],
     },
     Rule {
+        folder: "testkit",
+        package: TESTKIT,
+        ours: &["rollcall-presence", "rollcall-config", "rollcall-cluster", "rollcall-api", "rollcall-node"],
+        never: &["axum", "ractor", "sled"],
+    },
+    Rule {
         folder: "tests",
         package: "rollcall-tests",
         ours: &[
@@ -83,10 +89,14 @@ const RULES: [Rule; 8] = [
             "rollcall-api",
             "rollcall-node",
             "rollcall-client",
+            TESTKIT,
         ],
         never: &[],
     },
 ];
+
+/// The crate that supports tests. It is not published, so published crates may have it only as a dev-dependency.
+const TESTKIT: &str = "rollcall-testkit";
 
 /// The files of `cli/` that may use a crate of the server, each with its reason. All other commands use only the public API.
 const OF_THE_SERVER: [(&str, &str); 5] = [
@@ -159,7 +169,9 @@ fn no_manifest_names_what_its_crate_must_never_use() {
     for Rule { folder, ours, never, .. } in &RULES {
         for table in ["dependencies", "build-dependencies", "dev-dependencies"] {
             for dependency in dependencies(folder, table) {
-                let allowed = !dependency.starts_with("rollcall") || ours.contains(&dependency.as_str());
+                let is_for_tests = table == "dev-dependencies" && dependency == TESTKIT;
+                let allowed =
+                    !dependency.starts_with("rollcall") || is_for_tests || ours.contains(&dependency.as_str());
                 assert!(allowed, "{folder} must not depend on {dependency}");
                 assert!(!never.contains(&dependency.as_str()), "{folder} must never use {dependency}");
             }
@@ -171,6 +183,8 @@ fn no_manifest_names_what_its_crate_must_never_use() {
 fn no_line_names_what_its_crate_must_never_use() {
     for Rule { folder, package, ours, never } in &RULES {
         let foreign = RULES.iter().map(|rule| &rule.package).filter(|name| *name != package && !ours.contains(name));
+        // Unit tests may name it. Other code could not: it is only a dev-dependency.
+        let foreign = foreign.filter(|name| **name != TESTKIT);
         let forbidden: Vec<String> = never.iter().chain(foreign).map(|name| name.replace('-', "_")).collect();
         for file in sources(&root().join(folder).join("src")) {
             for (number, line) in read(&file).lines().enumerate() {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::state::stream::ChunkSource;
+use futures::future::BoxFuture;
 
 /// Drops the replica on node `n` as the controller does: after the group has removed it.
 async fn remove_replica(three: &TestGroup, n: u64, rest: &[u64]) {

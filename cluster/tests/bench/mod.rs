@@ -1,8 +1,6 @@
 //! Test helpers: a node with a few partitions in its own directory, and commands for it.
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
-pub mod endpoint;
-pub mod in_memory_network;
 pub mod test_cluster;
 
 use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, ProposeError, Role, StartError};

@@ -1,9 +1,10 @@
-//! Test helpers: several nodes of one cluster in one process, linked by a switchboard or by sockets.
+//! Test helpers: several nodes of one cluster in one process, linked by the in-memory network or by sockets.
 #![allow(dead_code, unreachable_pub, reason = "each test file uses a part of it")]
 
-use super::{DEADLINE, in_memory_network::InMemoryNetwork, until};
+use super::{DEADLINE, until};
 use rollcall_cluster::{Cluster, Environment, NoObserver, NoPresence, Options, Role, StartError, WallClock};
 use rollcall_presence::{Command, Intent, MemberState, NodeName, PartitionId, Placement, UserId, partition_of};
+use rollcall_testkit::network::Network;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -27,7 +28,7 @@ fn unix_ms() -> u64 {
 
 /// The nodes by number. Node 1 bootstraps the cluster.
 pub struct TestCluster {
-    pub network: Arc<InMemoryNetwork>,
+    pub network: Arc<Network>,
     pub dir: tempfile::TempDir,
     pub partitions: u16,
     pub nodes: Mutex<BTreeMap<u64, Arc<Cluster>>>,
@@ -50,7 +51,7 @@ impl TestCluster {
             .with_test_writer()
             .try_init();
         Self {
-            network: InMemoryNetwork::new(),
+            network: Network::new(),
             dir: tempfile::tempdir().unwrap(),
             partitions,
             nodes: Mutex::default(),
@@ -105,7 +106,7 @@ impl TestCluster {
     }
 
     pub async fn try_start(&self, n: u64, options: Options, key: &[u8]) -> Result<Arc<Cluster>, StartError> {
-        let link = self.ports.is_none().then(|| self.network.make_link(&address(n), key));
+        let link = self.ports.is_none().then(|| self.network.link_factory(&address(n), key));
         let clock_jump_ms = Arc::clone(&self.clock_jump_ms);
         let wall_clock: WallClock = Arc::new(move || unix_ms() + clock_jump_ms.load(Ordering::SeqCst));
         let environment = Environment {
@@ -135,9 +136,9 @@ impl TestCluster {
         self.nodes.lock().unwrap().values().cloned().collect()
     }
 
-    /// Unplugs a node at once, as if it were killed, and then stops it.
+    /// Detaches a node at once, as if it were killed, and then stops it.
     pub async fn kill(&self, n: u64) {
-        self.network.remove_endpoint(&node(n));
+        self.network.detach(&node(n));
         self.stop(n).await;
     }
 

@@ -33,7 +33,7 @@ async fn catch_up(stage: &Stage, from: FeedStart) -> (FeedPosition, BTreeMap<Use
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_that_falls_behind_gets_the_changed_users_without_a_scan() {
     let stage = Stage::new().await;
-    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
+    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     let users = (0..).map(|n| UserId::new(&format!("user{n}")).unwrap());
     let users: Vec<_> = users.filter(|user| partition_of(user, PARTITIONS) == PARTITION).take(BUSY_USERS + 2).collect();
     let (quiet, deleted, busy) = (&users[0], &users[1], &users[2..]);

@@ -109,7 +109,7 @@ async fn a_session_that_ended_while_its_node_was_out_of_reach_is_not_revived() {
     let session = online.welcome.session.clone().unwrap();
     let cause = EndCause::Closed;
     stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, last_contact: 0 }).await.unwrap();
-    stage.net.heal();
+    stage.net.heal_all();
     online.until("revoked", |c| c.goodbye == Some(GoodbyeReason::Revoked)).await;
     assert_eq!(stage.reasons(0, &alice).await, [Reason::Connected, Reason::Disconnected]);
     drop(online);
@@ -129,7 +129,7 @@ async fn who_was_lost_with_a_node_that_was_taken_for_dead_comes_back_whatever_th
     stage.write(0, &alice, Intent::EndSession { session, attachment: None, cause, last_contact: 0 }).await.unwrap();
     // The death is committed, but the node has not learned of it when its links are back. By its own clocks it was never away.
     stage.nodes[2].links.deaths[0].store(1, Ordering::SeqCst);
-    stage.net.heal();
+    stage.net.heal_all();
     online.until("instructed to reconnect", |c| c.goodbye == Some(GoodbyeReason::Isolated)).await;
     drop(online);
     stage.end().await;
@@ -151,7 +151,7 @@ async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_i
     };
     assert_eq!(reported(0, EndCause::Closed).await, GoodbyeReason::Revoked);
     assert_eq!(reported(1, EndCause::NodeLost).await, GoodbyeReason::Revoked, "some node may not know more");
-    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
+    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     assert_eq!(reported(2, EndCause::Closed).await, GoodbyeReason::Revoked);
     assert_eq!(reported(3, EndCause::NodeLost).await, GoodbyeReason::Isolated);
     stage.end().await;
@@ -167,7 +167,7 @@ async fn a_user_who_was_deleted_while_a_node_was_taken_for_dead_is_not_told_to_c
     stage.net.cut(&names[1], &names[0]);
     stage.write(0, &alice, Intent::DeleteUser).await.unwrap();
     stage.nodes[2].links.deaths[0].store(1, Ordering::SeqCst);
-    stage.net.heal();
+    stage.net.heal_all();
     online.until("revoked", |c| c.goodbye == Some(GoodbyeReason::Revoked)).await;
     drop(online);
     stage.end().await;
@@ -207,7 +207,7 @@ async fn a_new_home_does_not_end_what_a_live_node_has_not_announced_yet() {
     stage.net.cut(&two, &one);
     stage.make_home(partition_of(&alice, PARTITIONS), 1);
     graces(&stage, 3).await; // nothing must happen during this time
-    stage.net.heal();
+    stage.net.heal_all();
     stage.put(0, &alice, "alive").await;
     friend.until("the text", |c| c.sees(&alice, "text", "alive")).await;
     assert_eq!(friend.offlines(), 0, "{:?}", friend.reported);

@@ -126,7 +126,7 @@ async fn a_write_whose_answer_is_lost_is_not_sent_again() {
     let stage = Stage::new().await;
     let user = Stage::user_at(0, 0);
     let (home, other) = (stage.nodes[0].instance.node.clone(), stage.nodes[2].instance.node.clone());
-    stage.net.cut(&home, &other); // requests arrive, but responses do not
+    stage.net.lose_responses(&home, &other);
     let unknown = stage.write(2, &user, status("once")).await;
     assert!(matches!(unknown, Err(ServiceError::Unavailable { .. })), "{unknown:?}");
     let reasons = stage.reasons(0, &user).await;

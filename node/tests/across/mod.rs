@@ -6,13 +6,9 @@ mod change_feed;
 mod client;
 mod clustered;
 mod ending;
-#[path = "../../../cluster/tests/bench/endpoint.rs"]
-mod endpoint;
 mod failing;
 mod forwarding;
-#[path = "../../../cluster/tests/bench/in_memory_network.rs"]
-mod in_memory_network;
-mod net;
+mod links;
 mod operating;
 mod real;
 mod room_grace;

@@ -31,7 +31,7 @@ async fn a_node_that_loses_the_cluster_says_stale_then_isolated_and_takes_client
     let rejected = Client::try_connect(&stage, 2, &bob, None).await.map(|_| ());
     assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     assert!(stage.nodes[2].service.ready().await.is_err());
-    stage.net.heal();
+    stage.net.heal_all();
     stage.nodes[2].links.confirmed.send_replace(true);
     let back = async {
         while Client::try_connect(&stage, 2, &bob, None).await.is_err() {
@@ -93,7 +93,7 @@ async fn a_removed_node_takes_no_connections() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let mut online = Client::connect(&stage, 2, &alice).await;
-    stage.net.placement.send_modify(|placement| {
+    stage.placement.send_modify(|placement| {
         let mut changed = rollcall_presence::Placement::clone(placement);
         changed.epoch += 1;
         changed.members.remove(&node_name(2));

@@ -2,7 +2,6 @@
 
 use super::{
     client::Services,
-    in_memory_network::InMemoryNetwork,
     stage::{DEADLINE, node_name},
 };
 use rollcall_cluster::{Cluster, Environment, Options, Role};
@@ -18,6 +17,7 @@ use rollcall_node::{
     status::ClusterView,
 };
 use rollcall_presence::{MemberState, NodeInstance, PartitionId, UserId, partition_of};
+use rollcall_testkit::network::Network;
 use std::{sync::Arc, time::Duration};
 
 pub const PARTITIONS: u16 = 6;
@@ -29,7 +29,7 @@ pub struct RealNode {
 }
 
 pub struct RealCluster {
-    pub board: Arc<InMemoryNetwork>,
+    pub board: Arc<Network>,
     pub nodes: Vec<Option<RealNode>>,
     dir: tempfile::TempDir,
     settings: Settings,
@@ -44,8 +44,7 @@ impl RealCluster {
     pub async fn with_grace(grace_ms: u64) -> Self {
         let mut settings = Settings::default();
         settings.presence.grace_ms = grace_ms;
-        let mut real =
-            Self { board: InMemoryNetwork::new(), nodes: Vec::new(), dir: tempfile::tempdir().unwrap(), settings };
+        let mut real = Self { board: Network::new(), nodes: Vec::new(), dir: tempfile::tempdir().unwrap(), settings };
         for index in 0..3 {
             let node = real.start(index).await;
             real.nodes.push(Some(node));
@@ -67,7 +66,7 @@ impl RealCluster {
         };
         let (lane, fanout) = (Arc::<LaneServer>::default(), Arc::<Fanout>::default());
         let surroundings = Environment {
-            link: Some(self.board.make_link(&address(index), b"key")),
+            link: Some(self.board.link_factory(&address(index), b"key")),
             before_transfer: Some(lane.transfer_hook()),
             ..Environment::default()
         };
@@ -149,7 +148,7 @@ impl RealCluster {
 
     /// Ends a node without notifying the others.
     pub async fn kill(&mut self, index: usize) {
-        self.board.remove_endpoint(&node_name(index));
+        self.board.detach(&node_name(index));
         let gone = self.nodes[index].take().unwrap();
         gone.assembled.stop();
         gone.cluster.stop().await;

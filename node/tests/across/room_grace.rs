@@ -20,7 +20,7 @@ const LONG_GRACE_MS: u64 = 600_000;
 /// Three nodes at a protocol version, and a room whose home is node `home`.
 async fn stage(rules: u16, grace_ms: u64, home: usize) -> (Stage, RoomId) {
     let stage = Stage::with(|settings| settings.presence.grace_ms = grace_ms).await;
-    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = rules);
+    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = rules);
     // New leader terms, to which the nodes announce their rooms.
     (0..PARTITIONS).for_each(|p| stage.make_home(PartitionId(p), usize::from(p) % 3));
     let mut rooms = (0..).map(|n| RoomId::new(&format!("room{n}")).unwrap());

@@ -24,7 +24,7 @@ async fn until_members(stage: &Stage, room: &RoomId, count: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_invisible_user_is_in_no_list_whatever_the_client_says_meanwhile() {
     let stage = Stage::new().await;
-    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
+    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     let alice = Stage::user_at(0, 0);
     let mut rooms = (0..).map(|n| RoomId::new(&format!("room{n}")).unwrap());
     let room = rooms.find(|room| partition_of_room(room, PARTITIONS).0 % 3 == 1).unwrap();

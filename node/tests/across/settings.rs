@@ -40,7 +40,7 @@ async fn a_setting_whose_batch_was_lost_is_told_once_that_shows() {
     let mut picker = Client::picker(&stage, 2, &alice).await;
     stage.put(0, &alice, "before").await;
     picker.until("the first change", |c| last_is(c, "before")).await;
-    stage.net.lose(&node_name(0), &node_name(2), 1);
+    stage.net.lose_notifications(&node_name(0), &node_name(2), 1);
     stage.put(0, &alice, "lost").await;
     stage.nodes[2].assembled.home_sync.compare_soon();
     picker.until("what was lost", |c| last_is(c, "lost")).await;

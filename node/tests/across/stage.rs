@@ -1,10 +1,10 @@
 //! Three nodes over one store, as if replication took no time. The test decides which node is the home of a partition.
 
-use super::net::{Net, NetLinks};
+use super::links::StagedLinks;
 use crate::alone::OnlyNode;
 use futures::future::BoxFuture;
 use rollcall_cluster::{
-    Cluster, NotHosted, NotLeader, Observer, Options, Partition, PartitionReport, ProposeError, Role, View,
+    Cluster, NotHosted, NotLeader, Observer, Options, Partition, PartitionReport, Peer, ProposeError, Role, View,
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
 use rollcall_config::Settings;
@@ -21,6 +21,7 @@ use rollcall_presence::{
     Assignment, Command, Member, MemberState, NodeInstance, NodeName, Outcome, PartitionId, Placement, UnixMs, UserId,
     partition_of,
 };
+use rollcall_testkit::network::Network;
 use std::{
     collections::BTreeMap,
     sync::{
@@ -163,7 +164,7 @@ impl Observer for AllFanouts {
 pub struct StagedNode {
     pub instance: NodeInstance,
     pub groups: Vec<Arc<SharedGroup>>,
-    pub links: Arc<NetLinks>,
+    pub links: Arc<StagedLinks>,
     pub assembled: AssembledNode,
     pub lane: Arc<LaneServer>,
     pub service: Arc<NodeService>,
@@ -173,7 +174,8 @@ pub struct StagedNode {
 }
 
 pub struct Stage {
-    pub net: Arc<Net>,
+    pub net: Arc<Network>,
+    pub placement: watch::Sender<Arc<Placement>>,
     pub nodes: Vec<StagedNode>,
     cluster: Arc<Cluster>,
     term: AtomicU64,
@@ -197,7 +199,7 @@ impl Stage {
         let mut settings = Settings::default();
         settings.presence.grace_ms = 1_000;
         change(&mut settings);
-        let net = Arc::new(Net::default());
+        let net = Network::new();
         let members = (0..3).map(|i| (node_name(i), member())).collect();
         let everywhere = Assignment { voters: (0..3).map(node_name).collect(), ..Assignment::default() };
         let placement = Placement {
@@ -209,12 +211,12 @@ impl Stage {
             partitions: vec![everywhere; usize::from(PARTITIONS)],
             ..Placement::default()
         };
-        net.placement.send_replace(Arc::new(placement));
+        let placement = watch::Sender::new(Arc::new(placement));
         let mut nodes = Vec::new();
         for (index, fanout) in fanouts.into_iter().enumerate() {
-            nodes.push(node(index, fanout, &cluster, &net, &settings).await);
+            nodes.push(node(index, fanout, &cluster, &net, &placement, &settings).await);
         }
-        let stage = Self { net, nodes, cluster, term: AtomicU64::new(10), _folder: folder };
+        let stage = Self { net, placement, nodes, cluster, term: AtomicU64::new(10), _folder: folder };
         for p in 0..PARTITIONS {
             let mut role = stage.cluster.partition(PartitionId(p)).role();
             let home = role.wait_for(|role| matches!(role, Role::Leader { .. }));
@@ -262,7 +264,7 @@ impl Stage {
 
     /// Changes a member of the cluster.
     pub fn member(&self, index: usize, change: impl FnOnce(&mut Member)) {
-        self.net.placement.send_modify(|placement| {
+        self.placement.send_modify(|placement| {
             let mut changed = Placement::clone(placement);
             changed.epoch += 1;
             change(changed.members.get_mut(&node_name(index)).unwrap());
@@ -298,7 +300,14 @@ fn member() -> Member {
     Member { raft_id: 0, generation: 1, http, peer, version, protocol_version: 1, state: MemberState::Up }
 }
 
-async fn node(index: usize, fanout: Arc<Fanout>, cluster: &Cluster, net: &Arc<Net>, settings: &Settings) -> StagedNode {
+async fn node(
+    index: usize,
+    fanout: Arc<Fanout>,
+    cluster: &Cluster,
+    net: &Arc<Network>,
+    placement: &watch::Sender<Arc<Placement>>,
+    settings: &Settings,
+) -> StagedNode {
     let instance = NodeInstance { node: node_name(index), generation: 1 };
     let groups: Vec<Arc<SharedGroup>> = (0..PARTITIONS)
         .map(|p| {
@@ -317,9 +326,9 @@ async fn node(index: usize, fanout: Arc<Fanout>, cluster: &Cluster, net: &Arc<Ne
         })
         .collect();
     let lane = Arc::<LaneServer>::default();
-    net.add(instance.clone(), lane.clone());
+    let link = net.attach_lane(Peer { name: node_name(index), raft_id: 0, generation: 1 }, lane.clone());
     let (confirmed, deaths) = (watch::Sender::new(true), Default::default());
-    let links = Arc::new(NetLinks { net: net.clone(), this: instance.clone(), confirmed, deaths });
+    let links = Arc::new(StagedLinks { link, placement: placement.clone(), confirmed, deaths });
     let (clock, fatal) = (Arc::<NodeClock>::default(), Arc::<Mutex<Vec<String>>>::default());
     let reasons = fatal.clone();
     let assembled = AssembledNode::new(NodeParts {

@@ -22,7 +22,7 @@ async fn users_are_not_listed_while_the_home_of_some_cannot_answer() {
     };
     let rejected = |page: Result<Page<_, _>, ServiceError>| matches!(page, Err(ServiceError::Unavailable { .. }));
     assert!(rejected(page(100).await), "some node does not know this request");
-    stage.net.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
+    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     let all = page(100).await.unwrap();
     assert_eq!((all.items.into_iter().map(|p| p.user).collect::<BTreeSet<_>>(), all.next), (users, None));
     let last = PartitionId(PARTITIONS - 1);

@@ -90,7 +90,7 @@ async fn after_a_cut_heals_a_watcher_holds_what_the_home_holds() {
     stage.put(0, &alice, "meanwhile").await;
     stage.list(0, &dave, ListKind::Contacts, &[], &[&bob]).await;
     friend.until("stale", |c| c.sees(&alice, "stale", true) && c.sees(&dave, "stale", true)).await;
-    stage.net.heal();
+    stage.net.heal_all();
     friend.until("the text", |c| c.sees(&alice, "text", "meanwhile") && c.sees(&alice, "stale", false)).await;
     friend.until("never seen", |c| c.sees(&dave, "version", 0) && c.sees(&dave, "stale", false)).await;
     assert_eq!(friend.offlines(), 0, "{:?}", friend.reported);
@@ -135,7 +135,7 @@ async fn a_lost_note_is_mended_when_the_next_one_shows_the_gap() {
     friend.watch(&[&alice, &erin]).await;
     let online = Client::connect(&stage, 0, &alice).await;
     friend.until("online", |c| c.sees(&alice, "status", "online")).await;
-    stage.net.lose(&node_name(0), &node_name(2), 1);
+    stage.net.lose_notifications(&node_name(0), &node_name(2), 1);
     stage.put(0, &alice, "lost").await;
     let also = Client::connect(&stage, 0, &erin).await;
     friend.until("what was lost", |c| c.sees(&alice, "text", "lost") && c.sees(&erin, "status", "online")).await;
@@ -151,7 +151,7 @@ async fn who_missed_the_end_of_a_permission_is_not_shown_what_came_after() {
     friend.watch(&[&alice]).await;
     let online = Client::connect(&stage, 0, &alice).await;
     friend.until("online", |c| c.sees(&alice, "status", "online")).await;
-    stage.net.lose(&node_name(0), &node_name(2), 1);
+    stage.net.lose_notifications(&node_name(0), &node_name(2), 1);
     stage.list(0, &alice, ListKind::Contacts, &[], &[&bob]).await;
     stage.put(0, &alice, "not for bob").await;
     friend.until("the never-seen user", |c| c.sees(&alice, "version", 0)).await;
@@ -178,7 +178,7 @@ async fn nor_is_it_shown_what_others_on_its_node_ask_for() {
     other.watch(&[&alice]).await;
     assert!(other.sees(&alice, "text", "not for bob"), "by way of the third node: {:?}", other.held);
     friend.until("that the home is lost", |c| c.sees(&alice, "stale", true)).await;
-    stage.net.heal();
+    stage.net.heal_all();
     friend.until("the never-seen user", |c| c.sees(&alice, "version", 0)).await;
     assert!(friend.reported.iter().all(|p| p["text"] != "not for bob"), "{:?}", friend.reported);
     stage.put(0, &alice, "for carol").await;
@@ -195,7 +195,7 @@ async fn a_lost_last_note_is_mended_when_digests_are_compared() {
     friend.watch(&[&alice]).await;
     let online = Client::connect(&stage, 0, &alice).await;
     friend.until("online", |c| c.sees(&alice, "status", "online")).await;
-    stage.net.lose(&node_name(0), &node_name(2), 1);
+    stage.net.lose_notifications(&node_name(0), &node_name(2), 1);
     stage.put(0, &alice, "lost").await;
     stage.nodes[2].assembled.home_sync.compare_soon();
     friend.until("what was lost", |c| c.sees(&alice, "text", "lost")).await;

@@ -1,14 +1,11 @@
 //! A fault that cuts single links between nodes and may stop one node. Nodes that still reach a majority must go on serving.
 
 use super::members::ClusterMembers;
-use crate::{
-    history::Promises,
-    reach::{READY_WITHIN, Reach, SERVES_WITHIN},
-    wait::looked_for,
-};
+use crate::{history::Promises, wait::looked_for};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rollcall_presence::{PartitionId, UserId, partition_of};
+use rollcall_testkit::reach::{READY_WITHIN, Reach, SERVES_WITHIN};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};

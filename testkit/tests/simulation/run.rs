@@ -5,7 +5,7 @@ use super::{
     clients::{self, Client},
     cuts, faults,
     history::{self, WriteOutcome},
-    lock, repairs, rng, timeouts,
+    lock, repairs, runtime, timeouts,
     world::{World, name},
 };
 use rollcall_cluster::{Cluster, Role};
@@ -49,7 +49,7 @@ pub(crate) struct Report {
 /// # Errors
 /// If the async runtime cannot be created.
 pub(crate) fn run_here(seed: u64, root: &Path, verbose: bool) -> std::io::Result<Report> {
-    rng::seed_the_system(seed);
+    runtime::seed_the_system(seed);
     let panicked = Arc::new(Mutex::new(Vec::new()));
     let response = Arc::clone(&panicked);
     std::panic::set_hook(Box::new(move |panic| lock(&response).push(panic.to_string())));

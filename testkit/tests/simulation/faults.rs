@@ -2,11 +2,11 @@
 
 use super::{
     incarnation::CrashPoint,
-    net::LinkFault,
     world::{World, name},
 };
 use rollcall_cluster::{AdminError, BatchPhase, Role};
 use rollcall_presence::PartitionId;
+use rollcall_testkit::network::LinkFault;
 use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -110,15 +110,14 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
         _ => n,
     };
     world.note(format_args!("fault {number}: {fault:?} of n{victim} for {} ms", lasts.as_millis()));
-    let cut = LinkFault { lost_percent: 100, ..LinkFault::default() };
     let (mut took_effect, doomed) = (true, world.incarnation(victim));
     match fault {
         Fault::CutOneWay => {
             if let Some(other) = world.rng.one(&others(&all, victim)) {
-                world.net.inject(number, (name(victim), name(other)), cut);
+                world.net.inject(number, (name(victim), name(other)), LinkFault::CUT);
             }
         }
-        Fault::CutOffHome | Fault::CutOffOne => degrade_links(world, number, &all, victim, cut),
+        Fault::CutOffHome | Fault::CutOffOne => degrade_links(world, number, &all, victim, LinkFault::CUT),
         Fault::Lossy => {
             let lost_percent = world.rng.within(5..60);
             degrade_links(world, number, &all, victim, LinkFault { lost_percent, ..LinkFault::default() });
@@ -150,7 +149,7 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
         Fault::Remove => took_effect = remove(world, &all).await,
         Fault::Drain => took_effect = drain(world, victim).await,
         Fault::Suspend => {
-            degrade_links(world, number, &all, victim, cut);
+            degrade_links(world, number, &all, victim, LinkFault::CUT);
             took_effect = suspend(world, victim, lasts).await;
         }
     }

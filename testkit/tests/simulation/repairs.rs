@@ -10,13 +10,12 @@ use super::{
     clients::Client,
     cuts::is_served,
     incarnation::CrashPoint,
-    net::LinkFault,
-    rng::SeededRng,
     run::{SETTLING_MAX, check_final_state, differences, is_settled, pending_changes, placement, within},
     world::{World, name},
 };
 use rollcall_cluster::{BatchPhase, Cluster, repair::RepairStage};
 use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, limits::RESTORED_VERSION_GAP, partition_of};
+use rollcall_testkit::{network::LinkFault, rng::SeededRng};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -89,7 +88,7 @@ impl Scenario<'_> {
     fn cut(&self, one: u64, others: &[u64]) {
         for other in others {
             for way in [(name(one), name(*other)), (name(*other), name(one))] {
-                self.world.net.inject(FAULT, way, LinkFault { lost_percent: 100, ..LinkFault::default() });
+                self.world.net.inject(FAULT, way, LinkFault::CUT);
             }
         }
     }

@@ -56,7 +56,7 @@ pub(crate) fn seed_base() -> u64 {
 /// The command that repeats one seed.
 pub(crate) fn replay_command(seed: u64, bug: Option<&str>) -> String {
     let bug = bug.map_or_else(String::new, |bug| format!(" --plant {bug}"));
-    format!("cargo test -p rollcall-cluster --test simulation -- --seed {seed} --verbose{bug}")
+    format!("cargo test -p rollcall-testkit --test simulation -- --seed {seed} --verbose{bug}")
 }
 
 /// Runs each of `seeds` with the executable at `executable`, until `enough` of them have failed.

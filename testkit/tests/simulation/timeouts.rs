@@ -6,11 +6,10 @@
 use super::{
     clients::Client,
     faults::{degrade_links, home},
-    net::LinkFault,
-    rng::SeededRng,
     world::World,
 };
 use rollcall_presence::UserId;
+use rollcall_testkit::{network::LinkFault, rng::SeededRng};
 use std::{
     sync::{
         Arc,
@@ -114,7 +113,7 @@ pub(crate) async fn test_leases(world: &Arc<World>, users: &[UserId]) -> Readers
     let Some(leader) = leader else { return readers };
     let all = world.all();
     world.note(format_args!("n{leader} is isolated for longer than any lease"));
-    degrade_links(world, FAULT, &all, leader, LinkFault { lost_percent: 100, ..LinkFault::default() });
+    degrade_links(world, FAULT, &all, leader, LinkFault::CUT);
     if timeouts.initial == Initial::AllLong || timeouts.rng.percent(30) {
         for n in all.into_iter().filter(|n| *n != leader) {
             world.kill(n, timeouts.rng.percent(50));

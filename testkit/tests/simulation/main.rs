@@ -14,19 +14,12 @@ mod cli;
 mod clients;
 mod cuts;
 mod disk;
-#[path = "../bench/endpoint.rs"]
-#[allow(unreachable_pub, reason = "shared with the tests of whole nodes")]
-mod endpoint;
 mod faults;
 mod history;
 mod incarnation;
-mod net;
-#[path = "../../../tests/src/reach.rs"]
-#[allow(dead_code, unreachable_pub, reason = "shared with the checker for real processes")]
-mod reach;
 mod repairs;
-mod rng;
 mod run;
+mod runtime;
 mod timeouts;
 mod world;
 

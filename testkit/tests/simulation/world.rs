@@ -6,12 +6,11 @@ use super::{
     disk::{DiskImage, SimDisk},
     incarnation::{CrashPoint, Incarnation},
     lock,
-    net::Net,
-    rng::SeededRng,
     timeouts::Timeouts,
 };
 use rollcall_cluster::{Cluster, Environment, NoPresence, Options, StartError};
 use rollcall_presence::NodeName;
+use rollcall_testkit::{network::Network, rng::SeededRng};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -46,7 +45,7 @@ struct Host {
 /// All nodes of a run, and everything that they share.
 pub(crate) struct World {
     pub(crate) rng: Arc<SeededRng>,
-    pub(crate) net: Arc<Net>,
+    pub(crate) net: Arc<Network>,
     pub(crate) seen: Arc<Mutex<RunRecord>>,
     pub(crate) partitions: u16,
     pub(crate) nodes_at_first: u64,
@@ -92,7 +91,7 @@ impl World {
         let partitions = u16::try_from(rng.within(1..5)).unwrap_or(1);
         let snapshot_entries = rng.within(SNAPSHOT_ENTRIES);
         Arc::new(Self {
-            net: Net::new(Arc::clone(&rng)),
+            net: Network::simulated(Arc::clone(&rng)),
             rng,
             seen: Arc::new(Mutex::new(seen)),
             partitions,
@@ -277,7 +276,6 @@ impl World {
 
     fn environment(self: &Arc<Self>, incarnation: &Arc<Incarnation>) -> Environment {
         let n = incarnation.number;
-        let net = Arc::clone(&self.net);
         let disk = Arc::clone(&incarnation.disk);
         let (world, own) = (Arc::clone(self), Arc::clone(incarnation));
         let pace = move |part| {
@@ -296,7 +294,7 @@ impl World {
             }
         };
         Environment {
-            link: Some(Box::new(move |peer, side| net.endpoint(peer, address(n), side))),
+            link: Some(self.net.link_factory(&address(n), &[])),
             disk: Some(Box::new(move |path| {
                 if !path.join("db").exists() {
                     // The store is new, or the start has removed one that was never in use.
@@ -327,7 +325,7 @@ impl World {
         if !incarnation.alive.swap(false, Ordering::SeqCst) {
             return;
         }
-        self.net.remove_endpoint(&name(n));
+        self.net.detach(&name(n));
         let unsynced = incarnation.disk.unsynced();
         let kept = self.rng.within(0..unsynced as u64 + 1);
         let disk_image = match power {

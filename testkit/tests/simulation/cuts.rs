@@ -2,13 +2,15 @@
 //!
 //! There are no other faults meanwhile, so it is known which partitions must serve, and by when.
 
-use super::reach::{READY_WITHIN, Reach, SERVES_WITHIN};
 use super::{
-    net::LinkFault,
     run::{placement, within},
     world::{World, name},
 };
 use rollcall_presence::{MemberState, NodeName, PartitionId};
+use rollcall_testkit::{
+    network::LinkFault,
+    reach::{READY_WITHIN, Reach, SERVES_WITHIN},
+};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -41,10 +43,9 @@ async fn one(world: &Arc<World>, number: u64) -> u64 {
     }
     let reach = Reach::draw(&all, dead, |below| world.rng.within(0..below));
     world.note(format_args!("cut {number}: {reach:?}"));
-    let ill = LinkFault { lost_percent: 100, ..LinkFault::default() };
     for (one, other) in &reach.cut {
-        world.net.inject(number, (name(*one), name(*other)), ill);
-        world.net.inject(number, (name(*other), name(*one)), ill);
+        world.net.inject(number, (name(*one), name(*other)), LinkFault::CUT);
+        world.net.inject(number, (name(*other), name(*one)), LinkFault::CUT);
     }
     sleep(SERVES_WITHIN).await;
     check_availability(world, &reach).await;

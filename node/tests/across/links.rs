@@ -1,0 +1,55 @@
+//! The links of a staged node. Messages cross the in-memory network, and the test decides what the node knows about the cluster.
+
+use futures::future::BoxFuture;
+use rollcall_cluster::{LinkError, PeerLink};
+use rollcall_node::peers::PeerLinks;
+use rollcall_presence::{NodeName, Placement};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::sync::watch;
+
+/// The links of one node.
+pub struct StagedLinks {
+    pub link: Arc<dyn PeerLink>,
+    pub placement: watch::Sender<Arc<Placement>>,
+    pub confirmed: watch::Sender<bool>,
+    /// How often the placement has declared this node dead, and how many of these deaths the node knows of.
+    pub deaths: [AtomicU64; 2],
+}
+
+impl PeerLinks for StagedLinks {
+    fn request<'a>(
+        &'a self,
+        to: &'a NodeName,
+        request: Vec<u8>,
+        wait: Duration,
+    ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
+        self.link.request_presence(to, request, wait)
+    }
+
+    fn send(&self, to: &NodeName, message: Vec<u8>) -> bool {
+        self.link.notify_presence(to, message)
+    }
+
+    fn placement(&self) -> watch::Receiver<Arc<Placement>> {
+        self.placement.subscribe()
+    }
+
+    fn reaches_majority(&self) -> watch::Receiver<bool> {
+        self.confirmed.subscribe()
+    }
+
+    fn deaths(&self) -> u64 {
+        self.deaths[1].load(Ordering::SeqCst)
+    }
+
+    fn catch_up(&self) -> BoxFuture<'_, bool> {
+        self.deaths[1].store(self.deaths[0].load(Ordering::SeqCst), Ordering::SeqCst);
+        Box::pin(std::future::ready(true))
+    }
+}

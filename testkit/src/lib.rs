@@ -1,0 +1,8 @@
+//! Support for the tests of several crates: an in-memory network, a disk with injected faults, and seeded random numbers.
+//!
+//! The deterministic simulation in `tests/simulation/` is built on these.
+
+pub mod disk;
+pub mod network;
+pub mod reach;
+pub mod rng;
