@@ -1,6 +1,8 @@
 //! Injected bugs, which prove that the tests detect such bugs.
 //!
-//! They exist only in builds with the feature `planted-faults`, and there only the named one is active.
+//! They exist only in builds with debug assertions or the feature `planted-faults`, so no release contains them. Only tests inject one.
+
+use std::sync::atomic::{AtomicU8, Ordering};
 
 /// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,11 +35,12 @@ pub const ALL: [(&str, InjectedBug); 7] = [
 ];
 
 /// Whether bugs can be injected in this build.
-pub const IS_BUILT_IN: bool = cfg!(feature = "planted-faults");
+pub const IS_BUILT_IN: bool = cfg!(any(debug_assertions, feature = "planted-faults"));
+
+const NONE: u8 = u8::MAX;
 
 /// The active bug, for all nodes of this process.
-#[cfg(feature = "planted-faults")]
-static ACTIVE_BUG: parking_lot::Mutex<Option<InjectedBug>> = parking_lot::Mutex::new(None);
+static ACTIVE_BUG: AtomicU8 = AtomicU8::new(NONE);
 
 /// Keeps a bug active until it is dropped.
 #[derive(Debug)]
@@ -46,36 +49,18 @@ pub struct InjectedBugGuard(());
 /// Activates the bug with this name. Returns `None` if there is no such bug, if another one is active, or if bugs are not built in.
 #[must_use]
 pub fn inject(name: &str) -> Option<InjectedBugGuard> {
-    let (_, bug) = ALL.iter().find(|(known, _)| *known == name)?;
-    activate(*bug).then_some(InjectedBugGuard(()))
-}
-
-#[cfg(feature = "planted-faults")]
-fn activate(bug: InjectedBug) -> bool {
-    let mut active = ACTIVE_BUG.lock();
-    active.is_none() && active.insert(bug) == &bug
-}
-
-#[cfg(not(feature = "planted-faults"))]
-const fn activate(_: InjectedBug) -> bool {
-    false
+    let (_, bug) = ALL.iter().find(|(known, _)| IS_BUILT_IN && *known == name)?;
+    ACTIVE_BUG.compare_exchange(NONE, *bug as u8, Ordering::SeqCst, Ordering::SeqCst).ok()?;
+    Some(InjectedBugGuard(()))
 }
 
 impl Drop for InjectedBugGuard {
     fn drop(&mut self) {
-        #[cfg(feature = "planted-faults")]
-        ACTIVE_BUG.lock().take();
+        ACTIVE_BUG.store(NONE, Ordering::SeqCst);
     }
 }
 
-/// Whether this bug is active.
-#[cfg(feature = "planted-faults")]
+/// Whether this bug is active. In a release this is the constant `false`.
 pub(crate) fn is_active(bug: InjectedBug) -> bool {
-    *ACTIVE_BUG.lock() == Some(bug)
-}
-
-/// Whether this bug is active: never in this build.
-#[cfg(not(feature = "planted-faults"))]
-pub(crate) const fn is_active(_: InjectedBug) -> bool {
-    false
+    IS_BUILT_IN && ACTIVE_BUG.load(Ordering::SeqCst) == bug as u8
 }
