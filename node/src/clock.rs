@@ -44,17 +44,21 @@ impl Clock for SystemClock {
     }
 }
 
+/// Reads a monotonic clock, ms.
+pub type MonotonicClock = Arc<dyn Fn() -> u64 + Send + Sync>;
+
 /// The clocks of a cluster node. The wall clock is this machine's, unless a majority of the cluster's clocks says that it is wrong.
 pub struct ClusterClock {
     cluster: Arc<Cluster>,
     machine: SystemClock,
+    simulated: Option<MonotonicClock>,
 }
 
 impl ClusterClock {
-    /// The clock of a node of `cluster`.
+    /// The clock of a node of `cluster`. `simulated` replaces the machine's monotonic clock.
     #[must_use]
-    pub fn new(cluster: Arc<Cluster>) -> Self {
-        Self { cluster, machine: SystemClock::default() }
+    pub fn new(cluster: Arc<Cluster>, simulated: Option<MonotonicClock>) -> Self {
+        Self { cluster, machine: SystemClock::default(), simulated }
     }
 }
 
@@ -68,7 +72,7 @@ impl Clock for ClusterClock {
     }
 
     fn monotonic_ms(&self) -> u64 {
-        self.machine.monotonic_ms()
+        self.simulated.as_ref().map_or_else(|| self.machine.monotonic_ms(), |clock| clock())
     }
 }
 

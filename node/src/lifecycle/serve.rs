@@ -1,109 +1,33 @@
 //! Starts a node in the order keys, store, groups, actors and API, and serves until it is stopped.
 
+mod error;
+mod node_core;
 mod shutdown;
 
+pub use error::ServeError;
+pub use node_core::{Instruments, NodeCore};
+
 use super::{
-    alive,
-    assembly::{AssembledNode, NodeParts},
-    certificate_validity::InvalidCertificate,
     certificates::{self, CertificatesInUse},
-    cluster_key::{self, ClusterKeyError, ClusterSecrets},
-    data_dir,
-    key_file::{self, KeyFileError},
-    last_seen_file, open_files,
+    cluster_key::{self, ClusterSecrets},
+    data_dir, key_file, open_files,
     reload::{FileStamps, Reloader, SettingsSource},
     secret_files::{self, local_key},
     signals,
     welcome::WelcomeText,
 };
 use crate::{
-    clock::{Clock, ClusterClock},
-    cluster_settings::{self, ClusterSettings, ClusterSettingsParts, LocalSettings},
     disk_space,
-    home::{effective_settings::EffectiveSettings, fanout::Fanout, group::RaftGroup},
-    lane::LaneServer,
     node::Node,
-    peers::cluster_links::ClusterLinks,
     service::NodeService,
-    status::ClusterView,
-    webhooks::{self, WebhookError, Webhooks},
+    webhooks::{self, Webhooks},
 };
-use rollcall_api::{Api, ApiOptions, Certificates, CertificatesError, Connections, Keys, TokenClock, keys::KeysError};
-use rollcall_cluster::{
-    Cluster, Environment, Options, Role, StartError, TlsPem, exit_process, spawn_critical, spawn_supervised,
-};
+use rollcall_api::{Api, ApiOptions, Certificates, Connections, Keys};
+use rollcall_cluster::{Cluster, Environment, Options, TlsPem, spawn_critical, spawn_supervised};
 use rollcall_config::Settings;
-use rollcall_presence::{InvalidId, NodeInstance, NodeName, PartitionId, ZoneName};
-use std::{convert::Infallible, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use rollcall_presence::{NodeName, ZoneName};
+use std::{convert::Infallible, io, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
-
-/// How long a starting node waits for its partitions to have homes before it reports that it is ready, ms: a few elections.
-const HOMES_WAIT_MS: u64 = 10_000;
-
-/// Why a node does not serve. Data that was acknowledged earlier is not affected.
-#[derive(Debug, thiserror::Error)]
-pub enum ServeError {
-    /// The name in the settings is not a valid node name.
-    #[error("node.name: {0}")]
-    Name(#[from] InvalidId),
-    /// Webhooks cannot be sent.
-    #[error(transparent)]
-    Webhook(#[from] WebhookError),
-    /// The data directory cannot be created.
-    #[error("data directory {path}: {source}")]
-    DataDir {
-        /// The directory.
-        path: String,
-        /// The cause.
-        source: io::Error,
-    },
-    /// A key file cannot be read or created.
-    #[error(transparent)]
-    KeyFile(#[from] KeyFileError),
-    /// The cluster key cannot be used.
-    #[error(transparent)]
-    ClusterKey(#[from] ClusterKeyError),
-    /// The keys for tokens cannot be used.
-    #[error(transparent)]
-    Keys(#[from] KeysError),
-    /// A certificate cannot be used.
-    #[error(transparent)]
-    Certificates(#[from] CertificatesError),
-    /// A certificate is expired or not valid yet. Only `config --check` reports this; a node starts with a warning.
-    #[error(transparent)]
-    Validity(#[from] InvalidCertificate),
-    /// The store or the Raft groups do not start.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// The node cannot listen on an address.
-    #[error("cannot listen on {address}: {source}; is another process using it?")]
-    Listen {
-        /// The address.
-        address: String,
-        /// The cause.
-        source: io::Error,
-    },
-    /// The actors do not start.
-    #[error("cannot start the actors: {0}")]
-    Actors(#[from] ractor::SpawnErr),
-    /// The process cannot receive signals.
-    #[error("cannot install signal handlers: {0}")]
-    Signals(io::Error),
-}
-
-impl ServeError {
-    /// Whether the settings are wrong. The process then exits with 2.
-    #[must_use]
-    pub fn is_configuration(&self) -> bool {
-        match self {
-            Self::Name(_) | Self::Keys(_) | Self::ClusterKey(ClusterKeyError::Empty(_)) => true,
-            Self::Certificates(error) => !error.is_transient(),
-            Self::Webhook(error) => error.is_configuration(),
-            Self::KeyFile(error) | Self::ClusterKey(ClusterKeyError::File(error)) => error.is_missing(),
-            _ => false,
-        }
-    }
-}
 
 /// Serves until it receives a stop signal, and prints where it listens. SIGHUP makes it read `source` again.
 ///
@@ -129,18 +53,13 @@ pub async fn run(settings: Settings, source: SettingsSource) -> Result<(), Serve
 /// A node that serves.
 pub struct RunningNode {
     http: String,
-    node: Arc<Node>,
-    cluster: Arc<Cluster>,
-    assembled: AssembledNode,
+    core: NodeCore,
     api: Api,
     /// How long load balancers have to notice that it stops.
     shutdown_delay: Duration,
     stopping: watch::Sender<bool>,
-    /// The file for the times when sessions were last seen.
-    seen_file: PathBuf,
     /// The tasks that serve clients and operators. Each ends once it has served its last request.
     serving: Vec<JoinHandle<()>>,
-    tasks: Vec<JoinHandle<()>>,
 }
 
 /// Starts a node. It serves when this returns.
@@ -250,25 +169,19 @@ async fn start_from(
         Secrets::read_or_create(&settings, &source)?;
     let (listener, http, ops) = listeners(&settings).await?;
     let advertised = settings.http.advertise.clone().unwrap_or_else(|| http.clone());
-    let options = options(&settings, name.clone(), advertised.clone(), &cluster_keys, peer_tls).await?;
+    let options = options(&settings, name.clone(), advertised, &cluster_keys, peer_tls).await?;
     for weakness in cluster_key::weaknesses(&settings, &cluster_keys, options.peer_listen) {
         tracing::warn!("{weakness}");
     }
     let starting = serve_while_starting(&listener, ops.as_ref(), certificates.as_ref(), &settings.http.allowed_origins);
-    let (cluster, assembled, keys, cluster_settings) = tokio::select! {
-        assembled = assemble(&settings, options, keys, surroundings) => assembled?,
+    let core = tokio::select! {
+        core = NodeCore::start(&settings, options, keys, surroundings, Instruments::default()) => core?,
         never = starting => match never {},
     };
-    let node = assembled.node.clone();
-    node.admission.set_drain_delay_ms(settings.http.shutdown_delay_ms);
-    let peer = settings.peer.advertise.clone().unwrap_or_else(|| cluster.peer_addr().to_string());
-    let view =
-        ClusterView::new(cluster.identity().cluster_id.clone(), advertised, peer).with_data_dir(data_dir.clone());
-    let service = NodeService::new(node.clone(), view, cluster.clone()).with_webhooks(webhooks.clone());
-    let api = api(&settings, sockets_max, service.with_certificates(in_use.clone()), &keys, certificates.clone());
-    node.admission.set_starting(true);
+    let service = core.service().with_webhooks(webhooks.clone()).with_certificates(in_use.clone());
+    let api = api(&settings, sockets_max, service, &core.keys, certificates.clone());
     let (stopping, stopped) = watch::channel(false);
-    let (mut serving, vital) = (Vec::new(), &assembled.on_fatal);
+    let (mut serving, vital) = (Vec::new(), &core.assembled.on_fatal);
     if let Some(ops) = ops {
         let server = rollcall_api::serve_ops(ops, api.clone(), until(stopped.clone()));
         serving.push(spawn_critical("serving health checks and metrics", vital, server));
@@ -277,46 +190,28 @@ async fn start_from(
     let config = source.file().map(ToOwned::to_owned);
     let reloading = Reloader {
         source,
-        keys,
+        keys: core.keys.clone(),
         certificates,
         in_use,
         retry_at_s: None,
-        cluster: cluster.clone(),
-        cluster_settings: cluster_settings.clone(),
+        cluster: core.cluster.clone(),
+        cluster_settings: core.cluster_settings.clone(),
         cluster_keys,
         started,
         settings: settings.clone(),
         seen,
-        warnings: node.warnings.clone(),
+        warnings: core.node().warnings.clone(),
     };
-    let mut tasks = vec![spawn_supervised("reloading keys and certificates", move || reloading.clone().run())];
-    tasks.push(cluster_settings.spawn());
-    if !wait_ready(&node, &cluster, &cluster_settings).await {
-        tasks.iter().for_each(JoinHandle::abort);
-        assembled.stop();
-        cluster.stop().await;
-        return Err(StartError::Removed(data_dir).into());
-    }
-    tasks.extend(webhooks.start(&node).await);
-    node.admission.set_starting(false);
+    core.adopt([spawn_supervised("reloading keys and certificates", move || reloading.clone().run())]);
+    core.wait_ready().await?;
+    core.adopt(webhooks.start(core.node()).await);
+    core.admit_clients();
     WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
-    tasks.extend(spawn_disk_tasks(&data_dir, &node, &cluster));
-    let seen_file = data_dir.join(last_seen_file::FILE);
-    last_seen_file::remove(&seen_file);
+    let (warnings, advice) = (core.node().warnings.clone(), core.cluster.compaction_advice());
+    let monitor = move || disk_space::monitor(data_dir.clone(), advice.clone(), warnings.clone());
+    core.adopt([spawn_supervised("monitoring disk space", monitor)]);
     let shutdown_delay = Duration::from_millis(settings.http.shutdown_delay_ms);
-    Ok(RunningNode { http, node, cluster, assembled, api, shutdown_delay, stopping, seen_file, serving, tasks })
-}
-
-/// Starts the tasks that maintain the data directory.
-fn spawn_disk_tasks(data_dir: &std::path::Path, node: &Node, cluster: &Cluster) -> [JoinHandle<()>; 2] {
-    let (alive, homes) = (data_dir.join(alive::FILE), node.homes.clone());
-    let (data_dir, warnings, advice) = (data_dir.to_owned(), node.warnings.clone(), cluster.compaction_advice());
-    [
-        spawn_supervised("updating the alive-until file", move || alive::run(alive.clone(), homes.clone())),
-        spawn_supervised("monitoring disk space", move || {
-            disk_space::monitor(data_dir.clone(), advice.clone(), warnings.clone())
-        }),
-    ]
+    Ok(RunningNode { http, core, api, shutdown_delay, stopping, serving })
 }
 
 fn api(
@@ -357,48 +252,6 @@ async fn serve_while_starting(
     }
 }
 
-/// Starts the cluster with the Raft groups of this node, and builds the node on top of them.
-async fn assemble(
-    settings: &Settings,
-    options: Options,
-    keys: Keys,
-    surroundings: Environment,
-) -> Result<(Arc<Cluster>, AssembledNode, Arc<Keys>, Arc<ClusterSettings>), ServeError> {
-    let policy = watch::Sender::new(cluster_settings::initial_policy(&settings.limits));
-    let cluster_keys = options.cluster_keys.clone();
-    let options = Options { policy: policy.subscribe(), ..options };
-    let (fanout, lane) = (Arc::new(Fanout::default()), Arc::new(LaneServer::default()));
-    let on_fatal = surroundings.on_fatal.clone().unwrap_or_else(exit_process);
-    let (before_transfer, fatal) = (Some(lane.transfer_hook()), Some(on_fatal.clone()));
-    let surroundings = Environment { before_transfer, on_fatal: fatal, ..surroundings };
-    let cluster = Cluster::start_with(options, fanout.clone(), lane.clone(), surroundings).await?;
-    let clock: Arc<dyn Clock> = Arc::new(ClusterClock::new(cluster.clone()));
-    let identity = cluster.identity();
-    let groups = (0..cluster.partitions()).map(|p| cluster.partition(PartitionId(p)).clone() as Arc<dyn RaftGroup>);
-    let parts = NodeParts {
-        instance: NodeInstance { node: identity.node.clone(), generation: identity.generation },
-        groups: groups.collect(),
-        fanout,
-        lane: lane.clone(),
-        links: ClusterLinks::new(cluster.clone()),
-        clock,
-        presence: settings.presence.clone(),
-        limits: settings.limits.clone(),
-        effective: EffectiveSettings::initial(settings.presence.visibility),
-        last_seen: last_seen_file::read(&settings.node.data_dir.join(last_seen_file::FILE)),
-        on_fatal,
-        alive_until: alive::read(&settings.node.data_dir.join(alive::FILE)),
-    };
-    let assembled = AssembledNode::new(parts).await?;
-    let present = cluster.clone();
-    let keys = Arc::new(keys.with_clock(TokenClock::new(move || present.steady_unix_ms())));
-    let local = LocalSettings::new(settings.clone(), identity.clone(), keys.clone(), cluster_keys);
-    let (node, home_sync) = (assembled.node.clone(), assembled.home_sync.clone());
-    let cluster_settings = ClusterSettings::new(ClusterSettingsParts { local, node, home_sync, policy });
-    lane.begin_settings(&cluster_settings);
-    Ok((cluster, assembled, keys, cluster_settings))
-}
-
 impl RunningNode {
     /// The address for clients.
     #[must_use]
@@ -409,13 +262,13 @@ impl RunningNode {
     /// The node's cluster.
     #[must_use]
     pub fn cluster(&self) -> &Arc<Cluster> {
-        &self.cluster
+        self.core.cluster()
     }
 
     /// The node.
     #[must_use]
     pub fn node(&self) -> &Arc<Node> {
-        &self.node
+        self.core.node()
     }
 }
 
@@ -468,29 +321,6 @@ async fn options(
         peer_tls,
         ..Options::new(settings.node.data_dir.clone(), node)
     })
-}
-
-/// Waits until every partition has a home and the placement has a leader, so that the commands in the welcome text work and the first
-/// status is correct. The wait is limited: a node that waits for others still reports where it listens. Returns `false` if the cluster
-/// says that this node was removed.
-async fn wait_ready(node: &Node, cluster: &Cluster, cluster_settings: &ClusterSettings) -> bool {
-    let mut removal = cluster.removal();
-    let found = async {
-        for partition in node.homes.partitions() {
-            let known = |role: &Role| !matches!(role, Role::Follower { leader: None });
-            // A group that has ended will not get a home.
-            let _ = partition.group().role().wait_for(known).await;
-        }
-        let _ = cluster.quorum_contact().wait_for(|quorum_contact| quorum_contact.confirmed).await;
-        cluster_settings.exchanged().await;
-    };
-    tokio::select! {
-        _ = removal.wait_for(|removed| *removed) => return false,
-        found = tokio::time::timeout(Duration::from_millis(HOMES_WAIT_MS), found) => if found.is_err() {
-            tracing::warn!("some partitions or the placement group have no leader yet");
-        },
-    }
-    true
 }
 
 async fn until(mut stopped: watch::Receiver<bool>) {
