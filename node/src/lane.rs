@@ -11,7 +11,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use rollcall_cluster::{BeforeTransfer, Peer, PresenceLane};
-use rollcall_presence::{NodeName, PartitionId};
+use rollcall_presence::{NodeInstance, NodeName, PartitionId};
 use std::{
     sync::{Arc, OnceLock, Weak},
     time::{Duration, Instant},
@@ -122,7 +122,10 @@ impl PresenceLane for LaneServer {
                     home.merge_last_seen(last_seen, false);
                 }
             }
-            Some(PeerMessage::SessionMoved { room, session }) => parts.node.release_moved_session(&room, &session),
+            Some(PeerMessage::SessionMoved { room, session }) => {
+                let holder = NodeInstance { node: from.name.clone(), generation: from.generation };
+                parts.node.release_moved_session(&room, &session, &holder);
+            }
             Some(PeerMessage::Failed { partition, request_id, code }) => {
                 // The other node writes no more than 30 of these lines in ten seconds, and sends no more.
                 let is_home = parts.homes.partition(partition).is_some_and(|home| home.leader_term().is_some());

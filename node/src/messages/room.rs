@@ -3,10 +3,26 @@
 
 use super::{announcement::HeldSession, leader_term::LeaderTerm};
 use bincode::{Decode, Encode};
-use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, UnixMs, UserId};
+use rollcall_presence::{Device, MemberId, Meta, NodeInstance, RoomId, SessionId, UnixMs, UserId};
+use sha2::{Digest, Sha256};
 
 /// What a message about a room takes beside its members, bytes: ids of up to 128 bytes.
 const UPDATE_BYTES: usize = 512;
+
+/// Bytes of the hash in a member's id: too many for two members to share one.
+const MEMBER_ID_BYTES: usize = 12;
+
+/// The id of a session's membership in a room. It can be computed only from the session's id, by which a new home recognizes the member.
+pub(crate) fn member_id(session: &SessionId, room: &RoomId, since: UnixMs) -> MemberId {
+    let mut hash = Sha256::new();
+    for part in [session.as_bytes(), room.as_bytes(), &since.to_le_bytes()] {
+        hash.update((part.len() as u64).to_le_bytes());
+        hash.update(part);
+    }
+    let mut id = [0; MEMBER_ID_BYTES];
+    id.copy_from_slice(&hash.finalize()[..MEMBER_ID_BYTES]);
+    MemberId::from_hash(id)
+}
 
 /// A listed member, as every node of the room knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -26,6 +42,11 @@ pub struct RoomMember {
 }
 
 impl RoomMember {
+    /// Whether this is the member of `session`.
+    pub(crate) fn belongs_to(&self, session: &SessionId, room: &RoomId) -> bool {
+        member_id(session, room, self.since) == self.member
+    }
+
     /// About how many bytes a member takes in a message.
     #[must_use]
     pub fn size(&self) -> usize {

@@ -132,6 +132,24 @@ async fn a_session_that_resumes_on_another_node_is_in_the_room_once() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_resumed_on_the_home_keeps_its_grace_period_when_the_home_dies() {
+    let (stage, room) = stage(PROTOCOL_VERSION, LONG_GRACE_MS, 2).await;
+    let alice = Stage::user_at(0, 0);
+    let first = member(&stage, 1, &alice, &room, true).await;
+    let mut observer = Client::picker(&stage, 0, &Stage::user_at(0, 1)).await;
+    observer.connection.join_room(room.clone(), None).await.unwrap();
+    let mut second = first.resume(&stage, 2, &alice).await;
+    join(&mut second, &room, true).await;
+    // These requests arrive after everything that node 2 sent before.
+    for home in [0, 1] {
+        stage.put(2, &Stage::user_at(home, 2), "sent later").await;
+    }
+    lose_node_2(&stage);
+    assert_eq!(until(&stage, &room, "the new home serves", |_| true).await.members.len(), 1);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_room_is_stale_while_a_member_that_died_with_its_home_can_resume() {
     let (stage, room) = stage(PROTOCOL_VERSION, 1_000, 2).await;
     let alice = Stage::user_at(0, 0);

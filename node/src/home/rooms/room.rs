@@ -9,17 +9,13 @@ use crate::{
         announcement::HeldSession,
         room::{
             AnnouncedMember, AnnouncedRoom, ChangedState, JoiningSession, Membership, RoomDelta, RoomMember,
-            RoomSnapshot, RoomUpdate, RoomVersion,
+            RoomSnapshot, RoomUpdate, RoomVersion, member_id,
         },
     },
 };
 pub(crate) use orphans::Orphan;
 use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId, ledger::is_ahead};
-use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, HashMap, VecDeque};
-
-/// Bytes of the hash in a member's id: too many for two members to share one.
-const MEMBER_ID_BYTES: usize = 12;
 
 /// A listed member at the room's home.
 #[derive(Debug)]
@@ -92,18 +88,6 @@ pub(super) struct HomeRoom {
     sent_at: u64,
 }
 
-/// The id of a session's membership in a room. It can be computed only from the session's id, by which a new home recognizes the member.
-fn member_id(session: &SessionId, room: &RoomId, since: UnixMs) -> MemberId {
-    let mut hash = Sha256::new();
-    for part in [session.as_bytes(), room.as_bytes(), &since.to_le_bytes()] {
-        hash.update((part.len() as u64).to_le_bytes());
-        hash.update(part);
-    }
-    let mut id = [0; MEMBER_ID_BYTES];
-    id.copy_from_slice(&hash.finalize()[..MEMBER_ID_BYTES]);
-    MemberId::from_hash(id)
-}
-
 /// The start of a membership that replaces one that started at `before`. It must differ, or both would have the same id.
 fn next_since(before: UnixMs, now: UnixMs) -> UnixMs {
     if is_ahead(before, now) { now } else { now.max(before + 1) }
@@ -112,7 +96,7 @@ fn next_since(before: UnixMs, now: UnixMs) -> UnixMs {
 impl HomeMember {
     /// Whether this is the member of `session`. Works even if only other nodes have reported the member.
     fn belongs_to(&self, session: &SessionId, room: &RoomId) -> bool {
-        member_id(session, room, self.shown.since) == self.shown.member
+        self.shown.belongs_to(session, room)
     }
 }
 

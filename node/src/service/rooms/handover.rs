@@ -9,7 +9,7 @@ use crate::{
     subscriptions::rooms::room::{Departure, LocalRoom},
 };
 use futures::future::join_all;
-use rollcall_presence::RoomId;
+use rollcall_presence::{NodeInstance, RoomId};
 use std::{sync::Arc, time::Duration};
 
 impl Node {
@@ -26,9 +26,10 @@ impl Node {
         }
     }
 
-    /// Discards the member of an older connection of a session that another node holds now.
-    pub(crate) fn release_moved_session(self: &Arc<Self>, id: &RoomId, session: &HeldSession) {
+    /// Records that the node `holder` has a session now, and discards the member of an older connection of it.
+    pub(crate) fn release_moved_session(self: &Arc<Self>, id: &RoomId, session: &HeldSession, holder: &NodeInstance) {
         let Some(room) = self.registry.rooms().get(id) else { return };
+        room.relocate(&session.id, holder);
         let Some(number) = room.predecessor(session) else { return };
         let node = self.clone();
         tokio::spawn(async move { node.discard_member(&room, number).await });

@@ -9,7 +9,7 @@ use crate::{
     messages::room::{ChangedState, RoomDelta, RoomMember, RoomSnapshot, RoomUpdate, RoomVersion},
 };
 use rollcall_api::rooms::{EncodedMember, RoomChanges};
-use rollcall_presence::{MemberId, NodeInstance, RoomId};
+use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -118,6 +118,15 @@ impl Mirror {
     pub(super) fn others(&self, this: &NodeInstance) -> Vec<RoomMember> {
         let others = self.members.values().filter(|member| member.shown.node != *this);
         others.map(|member| member.shown.clone()).collect()
+    }
+
+    /// Records that `node` holds the member of `session` now. The home sends no update for that, since clients see no change. But the next
+    /// home would drop a member that is listed for a node which no longer announces it.
+    pub(super) fn relocate(&mut self, session: &SessionId, node: &NodeInstance) {
+        let mut elsewhere = self.members.values_mut().map(|held| &mut held.shown).filter(|shown| shown.node != *node);
+        if let Some(shown) = elsewhere.find(|shown| shown.belongs_to(session, &self.room)) {
+            shown.node = node.clone();
+        }
     }
 
     /// Applies a response of the home to a node that knew the room at version `known`. Its total counts only if no later update has come

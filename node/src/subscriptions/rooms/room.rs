@@ -211,6 +211,11 @@ impl LocalRoom {
         (state.locals.get(&number)?.session.as_ref()?.attachment < session.attachment).then_some(number)
     }
 
+    /// Records that `node` holds the member of `session` now.
+    pub(crate) fn relocate(&self, session: &SessionId, node: &NodeInstance) {
+        self.state.lock().mirror.relocate(session, node);
+    }
+
     /// The numbers of all connections of a user here, lost ones included.
     pub(crate) fn numbers_of(&self, user: &UserId) -> Vec<u64> {
         let state = self.state.lock();
