@@ -3,6 +3,7 @@
 //! A run exits with 0 if all is well and with 1 if it found a fault. Its last line has its statistics. A run that does not end in time is
 //! stuck.
 
+use super::world::Scope;
 use std::{
     io::{self, Read},
     path::{Path, PathBuf},
@@ -15,9 +16,24 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
-/// A run takes a second or two. After this time it is stuck.
+/// A run takes a few seconds. After this time it is stuck.
 const RUN_MAX: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// What is simulated with a seed.
+#[derive(Clone, Copy)]
+pub(crate) struct Variant<'a> {
+    pub(crate) scope: Scope,
+    pub(crate) bug: Option<&'a str>,
+}
+
+impl Variant<'_> {
+    /// The options that select it.
+    fn arguments(&self) -> Vec<&str> {
+        let scope = (self.scope == Scope::WholeNodes).then_some("--whole-nodes");
+        scope.into_iter().chain(self.bug.into_iter().flat_map(|bug| ["--plant", bug])).collect()
+    }
+}
 
 /// The results of several seeds.
 #[derive(Default)]
@@ -37,8 +53,9 @@ pub(crate) struct Batch {
 ///
 /// # Errors
 /// If the file cannot be read, or a line does not begin with a number.
-pub(crate) fn regression_seeds() -> io::Result<Vec<u64>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation/kept_seeds.txt");
+pub(crate) fn regression_seeds(scope: Scope) -> io::Result<Vec<u64>> {
+    let file = if scope == Scope::WholeNodes { "nodes/kept_seeds.txt" } else { "kept_seeds.txt" };
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulation").join(file);
     let text = std::fs::read_to_string(&path)?;
     let lines = text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty());
     let number = |line: &str| line.split_whitespace().next().and_then(|word| word.parse().ok());
@@ -54,16 +71,16 @@ pub(crate) fn seed_base() -> u64 {
 }
 
 /// The command that repeats one seed.
-pub(crate) fn replay_command(seed: u64, bug: Option<&str>) -> String {
-    let bug = bug.map_or_else(String::new, |bug| format!(" --plant {bug}"));
-    format!("cargo test -p rollcall-testkit --test simulation -- --seed {seed} --verbose{bug}")
+pub(crate) fn replay_command(seed: u64, variant: Variant<'_>) -> String {
+    let options: String = variant.arguments().iter().map(|word| format!(" {word}")).collect();
+    format!("cargo test -p rollcall-testkit --test simulation -- --seed {seed} --verbose{options}")
 }
 
 /// Runs each of `seeds` with the executable at `executable`, until `enough` of them have failed.
 ///
 /// # Errors
 /// If the executable cannot be run.
-pub(crate) fn batch(executable: &Path, seeds: &[u64], bug: Option<&str>, enough: usize) -> io::Result<Batch> {
+pub(crate) fn batch(executable: &Path, seeds: &[u64], variant: Variant<'_>, enough: usize) -> io::Result<Batch> {
     let (next, done) = (AtomicU64::new(0), Mutex::new(Batch::default()));
     let failure: Mutex<Option<io::Error>> = Mutex::default();
     let workers = thread::available_parallelism().map_or(1, usize::from);
@@ -73,7 +90,7 @@ pub(crate) fn batch(executable: &Path, seeds: &[u64], bug: Option<&str>, enough:
                 while super::lock(&done).failed.len() < enough && super::lock(&failure).is_none() {
                     let at = usize::try_from(next.fetch_add(1, Ordering::SeqCst)).unwrap_or(usize::MAX);
                     let Some(seed) = seeds.get(at) else { return };
-                    match run_in_subprocess(executable, *seed, bug) {
+                    match run_in_subprocess(executable, *seed, variant) {
                         Ok((passed, output_text)) => super::lock(&done).add(*seed, passed, output_text),
                         Err(error) => *super::lock(&failure) = Some(error),
                     }
@@ -100,6 +117,9 @@ impl Batch {
             if name == "healed_ms" {
                 self.worst_healed_ms = self.worst_healed_ms.max(number);
             }
+            if matches!(name, "seed" | "digest") {
+                continue;
+            }
             *self.sums.entry(name.to_owned()).or_default() += number;
         }
         if !passed {
@@ -118,11 +138,11 @@ fn scratch() -> PathBuf {
 ///
 /// # Errors
 /// If the executable cannot be run.
-pub(crate) fn run_in_subprocess(executable: &Path, seed: u64, bug: Option<&str>) -> io::Result<(bool, String)> {
+pub(crate) fn run_in_subprocess(executable: &Path, seed: u64, variant: Variant<'_>) -> io::Result<(bool, String)> {
     let root = tempfile::tempdir_in(scratch())?;
     let mut command = Command::new(executable);
     command.arg("--here").arg(root.path()).arg("--seed").arg(seed.to_string());
-    command.args(bug.iter().flat_map(|bug| ["--plant", bug]));
+    command.args(variant.arguments());
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let mut output = child.stdout.take().ok_or_else(|| io::Error::other("no output"))?;
     let reading = thread::spawn(move || {

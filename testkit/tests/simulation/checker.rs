@@ -1,6 +1,6 @@
 //! Records a run: the responses that clients got, and what every replica published.
 //!
-//! Each invariant has a named check. An injected bug must be caught by the right one.
+//! Each invariant has a named check; [`nodes`](super::nodes) has more for whole nodes. An injected bug must be caught by the right one.
 //! - `acknowledged-is-kept`: an acknowledged status or contact is still there at the end.
 //! - `once`: nothing is committed twice, without a request, or after a rejection. A write without a response has one effect or none.
 //! - `one-home`: only one node acknowledges writes in a term of a partition, and a status takes effect only in the term it was made in.
@@ -14,7 +14,10 @@
 //! - `serves-in-a-cut`: while single links are cut, every group with a majority has a leader, and each node knows whether it reaches one.
 //! - `runs-on`, `no-panic`, `forms`: no node ends itself, nothing panics, and undisturbed nodes form a cluster.
 
-use super::history::{Read, Violation, Write};
+use super::{
+    history::{Read, Violation, Write},
+    nodes::Commits,
+};
 use rollcall_cluster::Observer;
 use rollcall_presence::{CommandReply, Outcome, PartitionId, UserId, limits::RESTORED_VERSION_GAP};
 use std::{
@@ -112,6 +115,8 @@ fn term_of(text: &str) -> Option<u64> {
 pub(crate) struct RecordingObserver {
     pub(crate) node: u64,
     pub(crate) seen: Arc<Mutex<RunRecord>>,
+    /// Gets every outcome, in a run of whole nodes.
+    pub(crate) commits: Option<Arc<Mutex<Commits>>>,
     pub(crate) now: Arc<dyn Fn() -> u64 + Send + Sync>,
     /// Returns whether the node is still alive. It is called at each publication, and the call itself may be the moment at which the node
     /// dies.
@@ -128,6 +133,12 @@ impl Observer for RecordingObserver {
         let count = outcomes.len();
         seen.note(at, format_args!("n{} applies {count} commands to {id} in term {term}", self.node));
         for outcome in outcomes {
+            if let Some(commits) = &self.commits {
+                super::lock(commits).record(at, outcome);
+                for session in &outcome.ended {
+                    seen.note(at, format_args!("{session} has ended: {:?}", outcome.end_cause));
+                }
+            }
             if let Ok(CommandReply::Status { setting, .. }) = &outcome.reply
                 && let Some(made) = setting.text.as_deref().and_then(term_of).filter(|made| *made != term)
             {

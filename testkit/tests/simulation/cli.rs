@@ -1,20 +1,38 @@
 //! The command line of the simulation. Without options it is a test like others; with `--seeds N` or `--seed N` it runs these seeds.
+//! `--whole-nodes` selects whole nodes instead of the consensus layer.
 
-use super::{batch, history, regression_seeds, replay_command, run_here, run_in_subprocess, seed_base, temp_dir};
+use super::{
+    batch::{Variant, batch, regression_seeds, replay_command, run_in_subprocess, seed_base, temp_dir},
+    history, nodes,
+    run::run_here,
+    world::Scope,
+};
+use rollcall_node::injected_bugs;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
 
+/// How many new seeds of the consensus layer each test run has.
+const FRESH_SEEDS: u64 = 100;
+/// How many seeds of whole nodes each test run has. They start at 1, so a test run fails only after a change of the code.
+const WHOLE_NODE_SEEDS: u64 = 40;
 /// At most one in this many seeds may have no fault that took effect.
 const IDLE_SHARE: u64 = 20;
 
 /// The options of the command line.
 #[derive(Default)]
 struct Args {
+    scope: Scope,
     seeds: Option<u64>,
     from: Option<u64>,
     seed: Option<u64>,
     bug: Option<String>,
     here: Option<PathBuf>,
     verbose: bool,
+}
+
+impl Args {
+    fn variant(&self) -> Variant<'_> {
+        Variant { scope: self.scope, bug: self.bug.as_deref() }
+    }
 }
 
 fn args() -> Result<Args, String> {
@@ -28,6 +46,7 @@ fn args() -> Result<Args, String> {
             "--seed" => args.seed = Some(number(value()?)?),
             "--plant" => args.bug = Some(value()?),
             "--here" => args.here = Some(value()?.into()),
+            "--whole-nodes" => args.scope = Scope::WholeNodes,
             "--verbose" => args.verbose = true,
             // Ignores the options that cargo passes to every test binary.
             _ => {}
@@ -37,8 +56,8 @@ fn args() -> Result<Args, String> {
 }
 
 /// Runs the seeds that the command line selects.
-fn program(fresh: u64) -> ExitCode {
-    match args().and_then(|args| run_seeds(&args, fresh)) {
+fn program() -> ExitCode {
+    match args().and_then(|args| run_seeds(&args)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(reason) => {
@@ -48,28 +67,38 @@ fn program(fresh: u64) -> ExitCode {
     }
 }
 
-fn run_seeds(args: &Args, fresh: u64) -> Result<bool, String> {
-    history::self_test().map_err(|reason| format!("checker self-test failed: {reason}"))?;
+fn run_seeds(args: &Args) -> Result<bool, String> {
+    history::self_test()
+        .and_then(|()| nodes::self_test())
+        .map_err(|reason| format!("checker self-test failed: {reason}"))?;
     if let Some(seed) = args.seed {
         return one(args, seed);
     }
-    let from = args.from.unwrap_or_else(seed_base);
+    let (from, count) = match (args.scope, args.seeds) {
+        (_, Some(count)) => (seed_base(), count),
+        (Scope::Consensus, None) => (seed_base(), FRESH_SEEDS),
+        (Scope::WholeNodes, None) => (1, WHOLE_NODE_SEEDS),
+    };
+    let from = args.from.unwrap_or(from);
     let mut seeds: Vec<u64> = match args.seeds {
         Some(_) => Vec::new(),
-        None => regression_seeds().map_err(|error| error.to_string())?,
+        None => regression_seeds(args.scope).map_err(|error| error.to_string())?,
     };
-    let count = args.seeds.unwrap_or(fresh);
-    println!("{} regression seeds, and {count} new seeds starting at {from}", seeds.len());
+    println!("{} regression seeds, and {count} seeds starting at {from}", seeds.len());
     seeds.extend((0..count).map(|n| from.wrapping_add(n)));
     many(args, &seeds)
 }
 
 /// Runs one seed in this process.
 fn one(args: &Args, seed: u64) -> Result<bool, String> {
+    let node_bug = args.bug.as_deref().filter(|_| args.scope == Scope::WholeNodes).and_then(injected_bugs::inject);
     if let Some(bug) = &args.bug
+        && node_bug.is_none()
         && !rollcall_cluster::injected::inject(bug)
     {
-        return Err(format!("cannot inject {bug}: unknown bug, or not a debug build"));
+        return Err(format!(
+            "cannot inject {bug}: it is unknown, it needs --whole-nodes, or this is not a debug build"
+        ));
     }
     if args.verbose && std::env::var_os("RUST_LOG").is_some() {
         // Prints the nodes' logs between the lines of the run. They have no time, since only the simulated time would make sense.
@@ -78,7 +107,7 @@ fn one(args: &Args, seed: u64) -> Result<bool, String> {
     }
     let own = temp_dir().map_err(|error| error.to_string())?;
     let root = args.here.as_deref().unwrap_or(own.path());
-    let report = run_here(seed, root, args.verbose).map_err(|error| error.to_string())?;
+    let report = run_here(seed, args.scope, root, args.verbose).map_err(|error| error.to_string())?;
     for (check, reason) in &report.violations {
         println!("{check}: {reason}");
     }
@@ -86,8 +115,20 @@ fn one(args: &Args, seed: u64) -> Result<bool, String> {
     Ok(report.violations.is_empty())
 }
 
-/// Each injected bug, the checks that may catch it, and the number of seeds within which one of them must.
-const INJECTED_BUGS: [(&str, &[&str], u64); 11] = [
+/// An injected bug, the checks that may catch it, and the number of seeds within which one of them must.
+type Expectation = (&'static str, &'static [&'static str], u64);
+
+const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
+    ("ttl-not-restarted-at-takeover", &["no-false-offline"], 50),
+    ("re-announce-dropped", &["watchers-converge"], 50),
+    ("late-frame-after-revoke", &["no-revived-view"], 50),
+    ("attachment-number-ignored", &["no-false-offline"], 50),
+    ("leaving-untold", &["room-lists"], 50),
+    ("rooms-not-announced", &["members-stay", "room-lists"], 50),
+    ("dead-stay-in-rooms", &["room-lists"], 50),
+];
+
+const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"], 100),
     ("no-term-fence", &["one-home"], 100),
     ("lease-reads-while-paused", &["linearizable"], 100),
@@ -101,35 +142,35 @@ const INJECTED_BUGS: [(&str, &[&str], u64); 11] = [
     ("fence-never-checked", &["lost-stay-fenced"], 200),
 ];
 
-/// The test binary. It runs the kept seeds and `fresh` new ones, runs one seed twice, and checks the injected bugs if they are built in.
-/// Its output has the form of cargo's own tests.
-pub(crate) fn test(fresh: u64) -> ExitCode {
-    const NAMES: [&str; 3] = [
-        "kept_and_fresh_seeds_break_no_promise",
-        "a_seed_gives_the_same_run_in_another_process",
-        "every_planted_fault_is_caught",
-    ];
+/// A test's name, whether it needs a debug build, and the function that returns whether it passes.
+type Test = (&'static str, bool, fn() -> Result<bool, String>);
+
+const TESTS: [Test; 6] = [
+    ("kept_and_fresh_seeds_break_no_promise", false, || run_seeds(&Args::default())),
+    ("a_seed_gives_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::Consensus)),
+    ("every_planted_fault_is_caught", true, || are_caught(&CONSENSUS_BUGS, Scope::Consensus)),
+    ("whole_nodes_violate_no_invariant", false, || run_seeds(&Args { scope: Scope::WholeNodes, ..Args::default() })),
+    ("whole_nodes_give_the_same_run_in_another_process", false, || is_deterministic(seed_base(), Scope::WholeNodes)),
+    ("whole_nodes_expose_every_planted_fault", true, || are_caught(&NODE_BUGS, Scope::WholeNodes)),
+];
+
+/// Runs the seeds that the command line selects, or else the tests. Their output has the form of cargo's own tests.
+pub(crate) fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
-    if words.iter().any(|word| word.starts_with("--seed")) {
-        return program(fresh);
+    if words.iter().any(|word| word.starts_with("--seed") || word == "--whole-nodes") {
+        return program();
     }
     let filters: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();
     let wanted = |name: &str| filters.is_empty() || filters.iter().any(|filter| name.contains(filter.as_str()));
-    // The last test needs a debug build.
-    let there = if rollcall_cluster::injected::IS_BUILT_IN { NAMES.len() } else { NAMES.len() - 1 };
-    let named = NAMES.into_iter().take(there).filter(|name| wanted(name));
+    let can_run = |needs_bugs: bool| !needs_bugs || rollcall_cluster::injected::IS_BUILT_IN;
+    let named = TESTS.into_iter().filter(|(name, needs_bugs, _)| wanted(name) && can_run(*needs_bugs));
     if words.iter().any(|word| word == "--list") {
-        named.for_each(|name| println!("{name}: test"));
+        named.for_each(|(name, ..)| println!("{name}: test"));
         return ExitCode::SUCCESS;
     }
     let (mut passed, mut failed) = (0, 0);
-    for name in named {
-        let done = match name {
-            "kept_and_fresh_seeds_break_no_promise" => run_seeds(&Args::default(), fresh),
-            "a_seed_gives_the_same_run_in_another_process" => is_deterministic(seed_base()),
-            _ => INJECTED_BUGS.iter().try_fold(true, |all, planted| Ok(is_caught(planted)? && all)),
-        };
-        let succeeded = done.unwrap_or_else(|reason| {
+    for (name, _, test) in named {
+        let succeeded = test().unwrap_or_else(|reason| {
             println!("{reason}");
             false
         });
@@ -142,9 +183,9 @@ pub(crate) fn test(fresh: u64) -> ExitCode {
 }
 
 /// Whether a seed gives the same run in two processes.
-fn is_deterministic(seed: u64) -> Result<bool, String> {
+fn is_deterministic(seed: u64, scope: Scope) -> Result<bool, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
-    let run = || run_in_subprocess(&program, seed, None).map_err(|error| error.to_string());
+    let run = || run_in_subprocess(&program, seed, Variant { scope, bug: None }).map_err(|error| error.to_string());
     let (first, second) = (run()?, run()?);
     if first != second {
         println!("seed {seed} is not deterministic:\n{}\n{}", first.1, second.1);
@@ -152,31 +193,43 @@ fn is_deterministic(seed: u64) -> Result<bool, String> {
     Ok(first == second)
 }
 
+fn are_caught(bugs: &[Expectation], scope: Scope) -> Result<bool, String> {
+    bugs.iter().try_fold(true, |all, bug| Ok(is_caught(bug, scope)? && all))
+}
+
 /// Whether an injected bug is caught by one of its checks.
-fn is_caught((bug, checks, seeds_max): &(&str, &[&str], u64)) -> Result<bool, String> {
+fn is_caught((bug, checks, seeds_max): &Expectation, scope: Scope) -> Result<bool, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     // Only a seed with a repair can catch a bug in the repair.
     let needs_repair = bug.starts_with("repair-") || bug.starts_with("fence-");
     let seeds: Vec<u64> = (1..=*seeds_max).filter(|seed| !needs_repair || super::repairs::is_drawn(*seed)).collect();
-    let done = batch(&program, &seeds, Some(bug), 1).map_err(|error| error.to_string())?;
-    let Some((seed, output)) = done.failed.iter().min_by_key(|(seed, _)| *seed) else {
-        println!("{bug}: not caught within {seeds_max} seeds");
-        return Ok(false);
-    };
-    let found = checks.iter().find(|check| output.lines().any(|line| line.starts_with(&format!("{check}: "))));
-    println!("{bug}: caught by {found:?} after {seed} seeds");
-    Ok(found.is_some())
+    let check_in =
+        |output: &str| checks.iter().find(|check| output.lines().any(|line| line.starts_with(&format!("{check}: "))));
+    let mut seeds = &seeds[..];
+    // A bug may violate other invariants in earlier seeds.
+    while !seeds.is_empty() {
+        let done = batch(&program, seeds, Variant { scope, bug: Some(bug) }, 1).map_err(|error| error.to_string())?;
+        if let Some((seed, check)) =
+            done.failed.iter().filter_map(|(seed, output)| Some((seed, check_in(output)?))).min()
+        {
+            println!("{bug}: caught by {check} with seed {seed}");
+            return Ok(true);
+        }
+        seeds = &seeds[done.run as usize..];
+    }
+    println!("{bug}: not caught by {checks:?} within {seeds_max} seeds");
+    Ok(false)
 }
 
 fn many(args: &Args, seeds: &[u64]) -> Result<bool, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
-    let bug = args.bug.as_deref();
+    let variant = args.variant();
     let began = Instant::now();
     // One failure is enough for an injected bug. Without one, a few failures are enough to start with.
-    let enough = if bug.is_some() { 1 } else { 5 };
-    let done = batch(&program, seeds, bug, enough).map_err(|error| error.to_string())?;
+    let enough = if variant.bug.is_some() { 1 } else { 5 };
+    let done = batch(&program, seeds, variant, enough).map_err(|error| error.to_string())?;
     for (seed, output) in &done.failed {
-        println!("seed {seed} failed:\n{output}\nreplay: {}", replay_command(*seed, bug));
+        println!("seed {seed} failed:\n{output}\nreplay: {}", replay_command(*seed, variant));
     }
     let (run, failed, took) = (done.run, done.failed.len(), began.elapsed().as_secs_f64());
     println!("{run} seeds, {failed} failed, {took:.1} s, {:.2} s per seed", took / run.max(1) as f64);

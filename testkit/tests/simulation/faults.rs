@@ -1,8 +1,8 @@
 //! Injects random faults. They start one after the other and each lasts for a while.
 
 use super::{
-    incarnation::CrashPoint,
-    world::{World, name},
+    incarnation::{CrashPoint, Pause},
+    world::{Scope, World, name},
 };
 use rollcall_cluster::{AdminError, BatchPhase, Role};
 use rollcall_presence::PartitionId;
@@ -12,6 +12,9 @@ use tokio::time::sleep;
 
 /// How long a fault lasts, in milliseconds.
 const LASTS_MS: std::ops::Range<u64> = 300..7_000;
+/// How long a quarter of the cuts and kills of whole nodes last, in milliseconds: until the node is declared dead, sends its clients away,
+/// or outlasts their grace period.
+const LONG_MS: std::ops::Range<u64> = 7_000..25_000;
 /// The pause before the next fault starts, in milliseconds. It is shorter than most faults, so they overlap.
 const PAUSE_MS: std::ops::Range<u64> = 500..4_000;
 /// How far a wrong clock is off, in milliseconds. Nodes with such clocks are given no partitions to lead. A clock that is an hour ahead can
@@ -38,7 +41,9 @@ enum Fault {
     Join,
     Remove,
     Drain,
-    Suspend,
+    Pause(Pause),
+    ShutDown,
+    ResetLanes,
 }
 
 const ALL: [Fault; 20] = [
@@ -64,6 +69,17 @@ const ALL: [Fault; 20] = [
     Fault::Drain,
 ];
 
+/// Faults that matter only above the cluster layer, and one more chance of those that cost a node its clients.
+const OF_WHOLE_NODES: [Fault; 7] = [
+    Fault::Pause(Pause::Process),
+    Fault::Pause(Pause::Machine),
+    Fault::ShutDown,
+    Fault::ShutDown,
+    Fault::ResetLanes,
+    Fault::Kill,
+    Fault::CutOffHome,
+];
+
 /// The moments at which a node can be made to die.
 const CRASH_POINTS: [CrashPoint; 5] = [
     CrashPoint::Batch(BatchPhase::Apply),
@@ -79,9 +95,7 @@ pub(crate) async fn inject(world: &Arc<World>) -> u64 {
     let mut under_way = Vec::new();
     for number in 0..count {
         sleep(Duration::from_millis(world.rng.within(PAUSE_MS))).await;
-        let suspends = world.suspends && world.rng.percent(50);
-        if let Some(fault) = if suspends { Some(Fault::Suspend) } else { world.rng.one(&ALL) } {
-            let lasts = Duration::from_millis(world.rng.within(LASTS_MS));
+        if let Some((fault, lasts)) = draw(world) {
             let world = Arc::clone(world);
             under_way.push(tokio::spawn(async move { one(&world, number, fault, lasts).await }));
         }
@@ -101,12 +115,28 @@ pub(crate) async fn inject(world: &Arc<World>) -> u64 {
     took_effect
 }
 
+/// Draws a fault and its duration.
+fn draw(world: &World) -> Option<(Fault, Duration)> {
+    let (rng, is_whole) = (&world.rng, world.scope == Scope::WholeNodes);
+    let fault = if world.suspends && rng.percent(50) {
+        Fault::Pause(Pause::Machine)
+    } else if is_whole && rng.percent(35) {
+        rng.one(&OF_WHOLE_NODES)?
+    } else {
+        rng.one(&ALL)?
+    };
+    let may_last =
+        matches!(fault, Fault::CutOneWay | Fault::CutOffHome | Fault::CutOffOne | Fault::Kill | Fault::PowerCut);
+    let lasts_ms = rng.within(if is_whole && may_last && rng.percent(25) { LONG_MS } else { LASTS_MS });
+    Some((fault, Duration::from_millis(lasts_ms)))
+}
+
 /// Injects one fault and ends it. Returns whether it took effect.
 async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> bool {
     let all = world.all();
     let Some(n) = world.rng.one(&all) else { return false };
     let victim = match fault {
-        Fault::CutOffHome | Fault::Hold | Fault::Suspend => home(world).unwrap_or(n),
+        Fault::CutOffHome | Fault::Hold | Fault::Pause(_) => home(world).unwrap_or(n),
         _ => n,
     };
     world.note(format_args!("fault {number}: {fault:?} of n{victim} for {} ms", lasts.as_millis()));
@@ -148,17 +178,25 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
         Fault::Join => took_effect = world.join(),
         Fault::Remove => took_effect = remove(world, &all).await,
         Fault::Drain => took_effect = drain(world, victim).await,
-        Fault::Suspend => {
+        Fault::ShutDown => took_effect = world.shut_down(victim).await,
+        Fault::ResetLanes => world.net.reset_lanes(&name(victim)),
+        Fault::Pause(kind) => {
             degrade_links(world, number, &all, victim, LinkFault::CUT);
-            took_effect = suspend(world, victim, lasts).await;
+            took_effect = pause(world, victim, kind, lasts).await;
         }
     }
-    // After a suspended machine resumes, its links stay down a little longer.
-    sleep(if matches!(fault, Fault::Suspend) { Duration::from_millis(world.rng.within(RELINK_MS)) } else { lasts })
+    // After a paused node resumes, its links stay down a little longer.
+    sleep(if matches!(fault, Fault::Pause(_)) { Duration::from_millis(world.rng.within(RELINK_MS)) } else { lasts })
         .await;
     if let (Fault::CrashAtPoint, Some(incarnation)) = (fault, doomed) {
         took_effect = incarnation.crashed_as_planned();
     }
+    end(world, number, fault, victim, all).await;
+    took_effect
+}
+
+/// Undoes a fault, and starts the nodes that it has killed. `all` are the nodes from when it began.
+async fn end(world: &Arc<World>, number: u64, fault: Fault, victim: u64, all: Vec<u64>) {
     world.net.heal(number);
     world.skew(victim, 0);
     if matches!(fault, Fault::PowerCutOfAll) {
@@ -170,7 +208,6 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
         world.start(victim);
     }
     world.note(format_args!("fault {number} ended"));
-    took_effect
 }
 
 fn others(all: &[u64], but: u64) -> Vec<u64> {
@@ -193,13 +230,13 @@ pub(crate) fn home(world: &Arc<World>) -> Option<u64> {
     world.running().into_iter().find(|(_, _, cluster)| is_home(cluster)).map(|(n, ..)| n)
 }
 
-/// Suspends a machine for a while, including its monotonic clock.
-async fn suspend(world: &Arc<World>, victim: u64, lasts: Duration) -> bool {
+/// Pauses a node for a while.
+async fn pause(world: &Arc<World>, victim: u64, kind: Pause, lasts: Duration) -> bool {
     let Some(incarnation) = world.incarnation(victim) else { return false };
     incarnation.stall(world.now() + lasts.as_micros() as u64);
-    incarnation.suspend(true);
+    incarnation.set_pause(Some(kind), world.now());
     sleep(lasts).await;
-    incarnation.suspend(false);
+    incarnation.set_pause(None, world.now());
     world.note(format_args!("n{victim} resumes"));
     true
 }

@@ -1,10 +1,12 @@
 //! Simulates a whole cluster in one process and one thread, with simulated time, links and disks. Each run belongs to one seed.
 //!
 //! Everything in the crate `cluster` is real: the log, the state machine, proposals, leases, the placement, and the opening of the store.
+//! A run of [whole nodes](nodes) adds the crate `node`.
+//!
 //! Each run has its own process and draws everything from its seed. `docs/reliability.md` explains how to repeat a seed, and
 //! `docs/decisions/0011-simulation.md` what is not simulated.
 //!
-//! A seed is only valid for the code that it was run with. Changes here, or to the use of random numbers in `cluster`, give it another
+//! A seed is only valid for the code that it was run with. Changes here, or to the use of random numbers in those crates, give it another
 //! schedule.
 #![allow(clippy::print_stdout, reason = "the simulation prints its results")]
 
@@ -17,14 +19,12 @@ mod disk;
 mod faults;
 mod history;
 mod incarnation;
+mod nodes;
 mod repairs;
 mod run;
 mod runtime;
 mod timeouts;
 mod world;
-
-use batch::{batch, regression_seeds, replay_command, run_in_subprocess, seed_base, temp_dir};
-use run::run_here;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -33,9 +33,6 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// How many new seeds each test run has.
-const FRESH: u64 = 100;
-
 fn main() -> std::process::ExitCode {
-    cli::test(FRESH)
+    cli::main()
 }

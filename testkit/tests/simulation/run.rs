@@ -5,15 +5,15 @@ use super::{
     clients::{self, Client},
     cuts, faults,
     history::{self, WriteOutcome},
-    lock, repairs, runtime, timeouts,
-    world::{World, name},
+    lock, nodes, repairs, runtime, timeouts,
+    world::{Scope, World, name},
 };
 use rollcall_cluster::{Cluster, Role};
 use rollcall_presence::{
     ListKind, MemberState, NodeName, PartitionId, Placement, UserId, limits::AHEAD_MAX_MS, partition_of,
 };
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
     path::Path,
     sync::{Arc, Mutex},
@@ -44,17 +44,25 @@ pub(crate) struct Report {
     pub(crate) violations: Vec<history::Violation>,
 }
 
+/// What happened in a run after its cluster had formed.
+#[derive(Default)]
+pub(crate) struct RunStats {
+    /// The faults that took effect.
+    pub(crate) faults: u64,
+    pub(crate) healed_ms: u128,
+    pub(crate) counts: BTreeMap<&'static str, u64>,
+}
+
 /// Runs `seed` in this process, which must not have used random numbers before. Files are created in `root`.
 ///
 /// # Errors
 /// If the async runtime cannot be created.
-pub(crate) fn run_here(seed: u64, root: &Path, verbose: bool) -> std::io::Result<Report> {
-    runtime::seed_the_system(seed);
+pub(crate) fn run_here(seed: u64, scope: Scope, root: &Path, verbose: bool) -> std::io::Result<Report> {
+    let runtime = runtime::deterministic(seed)?;
     let panicked = Arc::new(Mutex::new(Vec::new()));
     let response = Arc::clone(&panicked);
     std::panic::set_hook(Box::new(move |panic| lock(&response).push(panic.to_string())));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build()?;
-    let mut report = runtime.block_on(one(seed, root, verbose));
+    let mut report = runtime.block_on(one(seed, scope, root, verbose));
     let _ = std::panic::take_hook();
     report.violations.extend(lock(&panicked).drain(..).map(|panic| ("no-panic", panic)));
     // Tasks of killed nodes may never end, so do not wait for them.
@@ -62,62 +70,81 @@ pub(crate) fn run_here(seed: u64, root: &Path, verbose: bool) -> std::io::Result
     Ok(report)
 }
 
-async fn one(seed: u64, root: &Path, verbose: bool) -> Report {
-    let world = World::new(seed, root, RunRecord::verbose(verbose));
-    let users = clients::users(world.partitions);
+async fn one(seed: u64, scope: Scope, root: &Path, verbose: bool) -> Report {
+    let world = World::new(seed, scope, root, RunRecord::verbose(verbose));
     let (partitions, nodes) = (world.partitions, world.nodes_at_first);
     world.note(format_args!("seed {seed}: {nodes} nodes, {partitions} partitions"));
     (1..=nodes).for_each(|n| world.start(n));
-    let mut healed_ms = 0;
-    let mut faults = 0;
-    if within(FORMING_MAX, || is_settled(&world)).await.is_none() {
-        world.record_violation("forms", format!("{:?}", pending_changes(&world)));
-    } else {
-        if !Client::new(&world, 0, users.clone()).settle().await {
-            world.record_violation("forms", "a write was not acknowledged before any fault was injected".into());
-        }
-        let readers = timeouts::test_leases(&world, &users).await;
-        let working: Vec<_> =
-            (1..=CLIENTS).map(|n| tokio::spawn(Client::new(&world, n, users.clone()).work(OPERATIONS))).collect();
-        faults = if world.cuts_links { cuts::inject(&world).await } else { faults::inject(&world).await };
-        let ended = Instant::now();
-        heal(&world).await;
-        healed_ms = ended.elapsed().as_millis();
-        readers.finish().await;
-        for client in working {
-            // If the client panicked, the panic hook has already recorded it.
-            let _ = client.await;
-        }
-        if within(SETTLING_MAX, || is_settled(&world) && differences(&world, &users).is_none()).await.is_none() {
-            let (pending_changes, differ) = (pending_changes(&world), differences(&world, &users));
-            let check = if differ.is_some() { "replicas-equal" } else { "heals-without-help" };
-            world.record_violation(check, format!("{pending_changes:?} {differ:?}"));
-        }
-        check_time(&world, &users).await;
-        check_final_state(&world, &users);
-        if repairs::is_drawn(seed) {
-            repairs::lose_and_repair(&world, seed, &users).await;
-        }
+    if scope == Scope::WholeNodes {
+        tokio::spawn(Arc::clone(&world.net).maintain_lanes());
     }
-    let simulated_ms = world.now() / 1_000;
-    let seen = lock(&world.seen);
-    let (writes, reads) = (seen.writes.values().flatten(), seen.reads.values().flatten().count());
-    let (mut acknowledged, mut unknown) = (0, 0);
-    for write in writes {
-        match write.outcome {
-            WriteOutcome::Acknowledged(_) => acknowledged += 1,
-            WriteOutcome::Unknown => unknown += 1,
-            WriteOutcome::Rejected => {}
+    let RunStats { faults, healed_ms, counts } = match (within(FORMING_MAX, || is_settled(&world)).await, scope) {
+        (Some(_), Scope::Consensus) => run_consensus(&world, seed).await,
+        (Some(_), Scope::WholeNodes) => nodes::run(&world).await,
+        (None, _) => {
+            world.record_violation("forms", format!("{:?}", pending_changes(&world)));
+            RunStats::default()
         }
-    }
+    };
+    let counts: Vec<String> = counts.iter().map(|(name, count)| format!("{name}={count}")).collect();
+    let (simulated_ms, seen) = (world.now() / 1_000, lock(&world.seen));
     let line = format!(
-        "seed={seed} digest={:016x} simulated_ms={simulated_ms} nodes={nodes} partitions={partitions} faults={faults} \
-         acknowledged={acknowledged} unknown={unknown} reads={reads} healed_ms={healed_ms} repairs={} wrong={}",
+        "seed={seed} digest={:016x} simulated_ms={simulated_ms} nodes={nodes} partitions={partitions} faults={faults} {} \
+         healed_ms={healed_ms} wrong={}",
         seen.digest(),
-        u8::from(repairs::is_drawn(seed)),
+        counts.join(" "),
         seen.violations.len()
     );
     Report { line, violations: seen.violations.clone() }
+}
+
+/// Uses a formed cluster of consensus layers while faults happen, lets it recover, and checks it.
+async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
+    let users = clients::users(world.partitions);
+    if !Client::new(world, 0, users.clone()).settle().await {
+        world.record_violation("forms", "a write was not acknowledged before any fault was injected".into());
+    }
+    let readers = timeouts::test_leases(world, &users).await;
+    let working: Vec<_> =
+        (1..=CLIENTS).map(|n| tokio::spawn(Client::new(world, n, users.clone()).work(OPERATIONS))).collect();
+    let faults = inject_faults(world).await;
+    let healed_ms = heal(world).await;
+    readers.finish().await;
+    for client in working {
+        // If the client panicked, the panic hook has already recorded it.
+        let _ = client.await;
+    }
+    settle(world, &users).await;
+    check_time(world, &users).await;
+    check_final_state(world, &users);
+    if repairs::is_drawn(seed) {
+        repairs::lose_and_repair(world, seed, &users).await;
+    }
+    let seen = lock(&world.seen);
+    let writes = |wanted: fn(WriteOutcome) -> bool| {
+        seen.writes.values().flatten().filter(|write| wanted(write.outcome)).count() as u64
+    };
+    let counts = [
+        ("acknowledged", writes(|outcome| matches!(outcome, WriteOutcome::Acknowledged(_)))),
+        ("unknown", writes(|outcome| outcome == WriteOutcome::Unknown)),
+        ("reads", seen.reads.values().flatten().count() as u64),
+        ("repairs", u64::from(repairs::is_drawn(seed))),
+    ];
+    RunStats { faults, healed_ms, counts: counts.into() }
+}
+
+/// Injects the faults of the seed, and waits until they are over. Returns how many took effect.
+pub(crate) async fn inject_faults(world: &Arc<World>) -> u64 {
+    if world.cuts_links { cuts::inject(world).await } else { faults::inject(world).await }
+}
+
+/// Waits until every replica is in its place, and all have the same content.
+pub(crate) async fn settle(world: &World, users: &[UserId]) {
+    if within(SETTLING_MAX, || is_settled(world) && differences(world, users).is_none()).await.is_none() {
+        let (pending_changes, differ) = (pending_changes(world), differences(world, users));
+        let check = if differ.is_some() { "replicas-equal" } else { "heals-without-help" };
+        world.record_violation(check, format!("{pending_changes:?} {differ:?}"));
+    }
 }
 
 /// Waits until `condition` holds. Returns how long that took, or `None` if it took longer than `most`.
@@ -175,8 +202,8 @@ fn homes(world: &World, id: PartitionId) -> Vec<u64> {
     world.running().into_iter().filter(|(_, _, cluster)| is_home(cluster)).map(|(n, ..)| n).collect()
 }
 
-/// Waits until every partition has a home that can confirm that it leads.
-async fn heal(world: &World) {
+/// Waits until every partition has a home that can confirm that it leads. Returns how long that took, in milliseconds.
+pub(crate) async fn heal(world: &World) -> u128 {
     let began = Instant::now();
     for id in (0..world.partitions).map(PartitionId) {
         loop {
@@ -193,11 +220,12 @@ async fn heal(world: &World) {
                     "heals-without-help",
                     format!("{id} has no home after {} s", HEALING_MAX.as_secs()),
                 );
-                return;
+                return began.elapsed().as_millis();
             }
             sleep(POLL_INTERVAL).await;
         }
     }
+    began.elapsed().as_millis()
 }
 
 /// The whole content of a replica as text.

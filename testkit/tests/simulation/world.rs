@@ -6,9 +6,11 @@ use super::{
     disk::{DiskImage, SimDisk},
     incarnation::{CrashPoint, Incarnation},
     lock,
+    nodes::{self, Commits},
     timeouts::Timeouts,
 };
 use rollcall_cluster::{Cluster, Environment, NoPresence, Options, StartError};
+use rollcall_node::lifecycle::serve::ServeError;
 use rollcall_presence::NodeName;
 use rollcall_testkit::{network::Network, rng::SeededRng};
 use std::{
@@ -17,14 +19,14 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 use tokio::time::{Instant, sleep};
 
 /// The wall clocks' time at the start of a run, in Unix milliseconds.
-const EPOCH_MS: u64 = 1_700_000_000_000;
+pub(crate) const EPOCH_MS: u64 = 1_700_000_000_000;
 /// How many log entries lead to a snapshot. There are few, so that every run takes and installs snapshots and purges logs.
 const SNAPSHOT_ENTRIES: std::ops::Range<u64> = 20..400;
 /// The bytes of log that a node retains for replicas that are behind. The seed selects one. With the first two, a replica that was away
@@ -32,6 +34,16 @@ const SNAPSHOT_ENTRIES: std::ops::Range<u64> = 20..400;
 const RETAINED_LOG_BYTES: [u64; 3] = [0, 8 * 1_024, 1_024 * 1_024];
 /// How long each part of a writer's batch takes, in microseconds.
 const PART_US: std::ops::Range<u64> = 20..2_500;
+
+/// How much of each node a run includes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The crate `cluster`. Clients propose commands to its partitions.
+    #[default]
+    Consensus,
+    /// Everything below HTTP. Clients use the presence service.
+    WholeNodes,
+}
 
 /// A node, running or not.
 struct Host {
@@ -44,9 +56,12 @@ struct Host {
 
 /// All nodes of a run, and everything that they share.
 pub(crate) struct World {
+    pub(crate) scope: Scope,
     pub(crate) rng: Arc<SeededRng>,
     pub(crate) net: Arc<Network>,
     pub(crate) seen: Arc<Mutex<RunRecord>>,
+    /// Recorded only for whole nodes.
+    pub(crate) commits: Arc<Mutex<Commits>>,
     pub(crate) partitions: u16,
     pub(crate) nodes_at_first: u64,
     /// Whether the only faults of this run are cuts of single links and a dead node.
@@ -79,8 +94,17 @@ fn address(n: u64) -> String {
     format!("n{n}:7701")
 }
 
+/// Copies the small files that a whole node keeps beside its store.
+fn copy_files(from: &Path, to: &Path) {
+    for file in std::fs::read_dir(from).into_iter().flatten().flatten().filter(|entry| entry.path().is_file()) {
+        if let Err(error) = std::fs::copy(file.path(), to.join(file.file_name())) {
+            panic!("cannot copy {}: {error}", file.path().display());
+        }
+    }
+}
+
 impl World {
-    pub(crate) fn new(seed: u64, root: &Path, seen: RunRecord) -> Arc<Self> {
+    pub(crate) fn new(seed: u64, scope: Scope, root: &Path, seen: RunRecord) -> Arc<Self> {
         let rng = Arc::new(SeededRng::new(seed));
         // Only one seed in eight cuts single links. These runs take ten times as long, since they have more nodes for a longer time.
         let cuts_links = seed % 8 == 2;
@@ -91,6 +115,8 @@ impl World {
         let partitions = u16::try_from(rng.within(1..5)).unwrap_or(1);
         let snapshot_entries = rng.within(SNAPSHOT_ENTRIES);
         Arc::new(Self {
+            scope,
+            commits: Arc::default(),
             net: Network::simulated(Arc::clone(&rng)),
             rng,
             seen: Arc::new(Mutex::new(seen)),
@@ -142,8 +168,12 @@ impl World {
 
     /// The wall clock of node `n` in Unix milliseconds, including its error.
     pub(crate) fn clock(&self, n: u64) -> u64 {
+        self.clock_at(n, self.now())
+    }
+
+    fn clock_at(&self, n: u64, now: u64) -> u64 {
         let skew_ms = lock(&self.hosts).get(&n).map_or(0, |host| host.skew_ms);
-        (EPOCH_MS + self.now() / 1_000).saturating_add_signed(skew_ms)
+        (EPOCH_MS + now / 1_000).saturating_add_signed(skew_ms)
     }
 
     pub(crate) fn skew(&self, n: u64, skew_ms: i64) {
@@ -184,9 +214,13 @@ impl World {
         tokio::spawn(async move {
             world.note(format_args!("n{n} starts"));
             let options = world.options(n, &incarnation.dir);
-            let witness = world.witness(&incarnation);
-            let started =
-                Cluster::start_with(options, witness, Arc::new(NoPresence), world.environment(&incarnation)).await;
+            let (observer, environment) = (world.witness(&incarnation), world.environment(&incarnation));
+            let started = match world.scope {
+                Scope::Consensus => {
+                    Cluster::start_with(options, observer, Arc::new(NoPresence), environment).await.map_err(Into::into)
+                }
+                Scope::WholeNodes => nodes::start(&world, &incarnation, options, observer, environment).await,
+            };
             match started {
                 Ok(cluster) if incarnation.is_alive() => {
                     world.note(format_args!("n{n} is running"));
@@ -194,10 +228,10 @@ impl World {
                         host.cluster = Some(cluster);
                     }
                 }
-                Ok(cluster) => cluster.stop().await,
+                Ok(cluster) => incarnation.stop(&cluster).await,
                 Err(_) if !incarnation.is_alive() => {}
                 Err(error) => {
-                    let is_expected = matches!(error, StartError::JoinTimedOut { .. });
+                    let is_expected = matches!(error, ServeError::Start(StartError::JoinTimedOut { .. }));
                     // A node that is being removed may be rejected when it starts.
                     if !is_expected && !lock(&world.leaving).contains(&n) {
                         world.record_violation("starts-again", format!("n{n} failed to start: {error}"));
@@ -222,16 +256,7 @@ impl World {
         }
         let dir = self.dir(n, host.incarnations);
         let disk = SimDisk::new(host.disk_image.clone());
-        let incarnation = Arc::new(Incarnation {
-            number: n,
-            alive: AtomicBool::new(true),
-            disk,
-            dir,
-            crash_plan: Mutex::default(),
-            stalled_until: AtomicU64::new(0),
-            clock: Box::leak(Box::default()),
-            asleep: AtomicBool::new(false),
-        });
+        let incarnation = Incarnation::new(n, disk, dir);
         host.incarnation = Some(Arc::clone(&incarnation));
         Some(incarnation)
     }
@@ -260,7 +285,8 @@ impl World {
         let now = Arc::new(move || world.now());
         let (world, own) = (Arc::clone(self), Arc::clone(incarnation));
         let alive = Arc::new(move || world.survives(&own, CrashPoint::Publish));
-        Arc::new(RecordingObserver { node, seen, now, alive, versions: Mutex::default() })
+        let commits = (self.scope == Scope::WholeNodes).then(|| Arc::clone(&self.commits));
+        Arc::new(RecordingObserver { node, seen, commits, now, alive, versions: Mutex::default() })
     }
 
     /// Whether the node survives this moment.
@@ -285,8 +311,13 @@ impl World {
             let stall = own.stalled_until.load(Ordering::SeqCst).saturating_sub(world.now());
             Ok(Duration::from_micros(stall.max(world.rng.within(PART_US))))
         };
-        let (clock, dying) = (Arc::clone(self), Arc::clone(self));
-        let own = Arc::clone(incarnation);
+        let (world, own) = (Arc::clone(self), Arc::clone(incarnation));
+        // A whole node's timers run on during a pause. They must see the time jump when it ends.
+        let wall_clock = move || match world.scope {
+            Scope::Consensus => world.clock(n),
+            Scope::WholeNodes => world.clock_at(n, own.awake_until(world.now())),
+        };
+        let (dying, own) = (Arc::clone(self), Arc::clone(incarnation));
         let on_fatal = move |reason: &str| {
             if own.is_alive() {
                 dying.record_violation("runs-on", format!("n{n} exited with a fatal error: {reason}"));
@@ -305,7 +336,7 @@ impl World {
                 Ok(disk as Arc<dyn rollcall_cluster::disk::Disk>)
             })),
             pace: Some(Arc::new(pace)),
-            wall_clock: Some(Arc::new(move || clock.clock(n))),
+            wall_clock: Some(Arc::new(wall_clock)),
             machine: Some(incarnation.clock),
             snapshot_entries: Some(self.snapshot_entries),
             retained_log_bytes: Some(self.retained_log_bytes),
@@ -320,9 +351,24 @@ impl World {
         self.incarnation(n).map(|incarnation| self.end(n, &incarnation, Some(power))).is_some()
     }
 
+    /// Stops a whole node as SIGTERM does. Returns whether it was running.
+    pub(crate) async fn shut_down(&self, n: u64) -> bool {
+        let Some(incarnation) = self.incarnation(n) else { return false };
+        let Some(node) = incarnation.node.get() else { return false };
+        let stopping = async {
+            node.core.transfer_leadership().await;
+            node.core.shut_down(std::future::ready(())).await;
+        };
+        tokio::select! {
+            () = incarnation.ended() => {}
+            () = stopping => self.end(n, &incarnation, None),
+        }
+        true
+    }
+
     /// Ends one start of a node. `power` is `None` if the node ended by itself.
     fn end(&self, n: u64, incarnation: &Arc<Incarnation>, power: Option<bool>) {
-        if !incarnation.alive.swap(false, Ordering::SeqCst) {
+        if !incarnation.end() {
             return;
         }
         self.net.detach(&name(n));
@@ -345,6 +391,7 @@ impl World {
                 .and_then(|()| std::fs::write(next.join("store").join("db"), []))
                 .and_then(|()| std::fs::copy(incarnation.dir.join("watermark"), next.join("watermark")));
             match copied {
+                Ok(_) if self.scope == Scope::WholeNodes => copy_files(&incarnation.dir, &next),
                 Ok(_) => {}
                 // It died before the file existed.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => drop(std::fs::remove_dir_all(&next)),
@@ -353,8 +400,8 @@ impl World {
             host.cluster.take()
         };
         if let Some(gone) = gone {
-            // The killed node's tasks in this process end later. They can no longer reach anything.
-            tokio::spawn(async move { gone.stop().await });
+            let incarnation = Arc::clone(incarnation);
+            tokio::spawn(async move { incarnation.stop(&gone).await });
         }
     }
 }

@@ -1,0 +1,213 @@
+//! A run of whole nodes: homes, actors, timers, subscriptions and rooms on top of the cluster, with clients at the `PresenceService`.
+//!
+//! The checks that concern replicas apply as in every run. These come on top, and an injected bug must be caught by the right one:
+//! - `no-false-offline`: a session ends only after its client closed it, or after a TTL or grace period without evidence of it. No client
+//!   is told to stay away, and no user is hidden from a viewer who was always allowed.
+//! - `no-ghosts`: soon after the last fault, the live sessions are exactly those that clients use.
+//! - `no-revived-view`: a viewer is never shown what a user wrote after revoking access, and a hidden user reappears only after a grant.
+//! - `watchers-converge`: soon after the last fault, every watcher has the committed presences, none of them stale, and gets new changes.
+//! - `members-stay`: a member leaves a room only on request, or after a grace period without evidence of it. [`liveness`] has the exception.
+//! - `room-lists`: changes fit a client's list. In the end, all lists and reads show exactly the connected members and their states.
+//! - `published-is-committed`, `versions-rise`, `linearizable`: clients see only committed presences, each watcher in order, and a fresh
+//!   read includes every acknowledged write.
+
+mod commits;
+mod connection;
+mod http_client;
+mod liveness;
+mod process;
+mod socket_client;
+mod view;
+mod watch;
+mod workload;
+
+pub(crate) use commits::Commits;
+pub(crate) use liveness::self_test;
+pub(crate) use process::{WholeNode, start};
+
+use super::{
+    lock,
+    run::{self, RunStats, within},
+    world::World,
+};
+use rollcall_presence::{EndCause, Intent, ListChanges, ListKind, SessionId};
+use socket_client::SocketClient;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep};
+use view::{View, expected_members, members_of};
+use workload::{ClientState, Workload};
+
+/// The default grace period. With a shorter one, clients of an isolated node could not resume in time.
+const GRACE_MS: u64 = 15_000;
+/// The TTL of HTTP sessions. It is shorter than the default, so that sessions outlive it in every run.
+const TTL_MS: u64 = 15_000;
+/// How many users have a WebSocket session. The first one has two.
+const SOCKET_USERS: usize = 6;
+/// How many users have an HTTP session. One of them has both kinds.
+const HTTP_USERS: usize = 3;
+/// How long clients work before the first fault.
+const WARM_UP: Duration = Duration::from_secs(4);
+/// How long watchers may take to converge after the cluster has settled. It is shorter than the interval at which digests are compared.
+const CONVERGENCE_MAX: Duration = Duration::from_secs(15);
+/// How long dead sessions and members may stay after that: two grace periods or TTLs.
+const GHOSTS_MAX: Duration = Duration::from_millis(2 * GRACE_MS);
+/// How long a change may take to reach its watchers in a healthy cluster.
+const DELIVERY_MAX: Duration = Duration::from_secs(2);
+/// The pause before a final read is repeated.
+const RETRY: Duration = Duration::from_millis(200);
+
+/// Uses a formed cluster while faults happen, lets it recover, and checks it.
+pub(crate) async fn run(world: &Arc<World>) -> RunStats {
+    let workload = Workload::new(world);
+    let users = &workload.users;
+    start_clients(&workload).await;
+    sleep(WARM_UP).await;
+    let faults = run::inject_faults(world).await;
+    let healed_ms = run::heal(world).await;
+    workload.set_quiet();
+    run::settle(world, users).await;
+    expect(&workload, "watchers-converge", CONVERGENCE_MAX, wrong_presence).await;
+    let has_ghosts = || find_ghost(&workload).is_some() || wrong_list(&workload).is_some();
+    within(GHOSTS_MAX, || !has_ghosts()).await;
+    expect(&workload, "no-ghosts", Duration::ZERO, find_ghost).await;
+    expect(&workload, "room-lists", Duration::ZERO, wrong_list).await;
+    // A watch that its home has lost looks right until the user changes.
+    for user in users {
+        if !workload.write_with_retry(user, workload.new_status()).await {
+            world.record_violation("heals-without-help", format!("{user} cannot write"));
+        }
+    }
+    expect(&workload, "watchers-converge", DELIVERY_MAX, wrong_presence).await;
+    check_reads(&workload).await;
+    check_endings(&workload);
+    RunStats { faults, healed_ms, counts: counts(&workload) }
+}
+
+/// Creates the users, each with a presence and with all others as contacts, and then starts their clients.
+async fn start_clients(workload: &Arc<Workload>) {
+    let (world, users) = (&workload.world, &workload.users);
+    for user in users {
+        let add = users.iter().filter(|other| *other != user).cloned().collect();
+        let contacts = Intent::ChangeList(ListChanges { list: ListKind::Contacts, add, remove: Vec::new() });
+        let (session, open) = http_client::new_session(workload);
+        let close = Intent::EndSession { session, attachment: None, cause: EndCause::Closed, last_contact: 0 };
+        for intent in [contacts, open, close] {
+            if !workload.write_with_retry(user, intent).await {
+                world.record_violation("forms", "a write was not acknowledged before any fault was injected".into());
+            }
+        }
+    }
+    run::settle(world, users).await;
+    workload.set_populated();
+    tokio::spawn(Arc::clone(workload).sample_liveness());
+    for (number, user) in users[..SOCKET_USERS].iter().chain(&users[..1]).enumerate() {
+        tokio::spawn(SocketClient::new(Arc::clone(workload), number, user.clone()).run());
+    }
+    for (number, user) in (SOCKET_USERS + 1..).zip(&users[users.len() - HTTP_USERS..]) {
+        tokio::spawn(http_client::run(Arc::clone(workload), number, user.clone()));
+    }
+}
+
+/// Records a violation of `check` unless `difference` disappears in time.
+async fn expect(workload: &Workload, check: &'static str, most: Duration, difference: fn(&Workload) -> Option<String>) {
+    if !most.is_zero() {
+        within(most, || difference(workload).is_none()).await;
+    }
+    if let Some(difference) = difference(workload) {
+        workload.world.record_violation(check, difference);
+    }
+}
+
+fn views(clients: &BTreeMap<usize, ClientState>) -> impl Iterator<Item = &View> {
+    clients.values().filter_map(|client| if let ClientState::Connected(view) = client { Some(view) } else { None })
+}
+
+fn wrong_presence(workload: &Workload) -> Option<String> {
+    lock(&workload.clients).iter().find_map(|(number, client)| match client {
+        ClientState::Connected(view) if view.is_complete => view.wrong_presence(&workload.commits(), &workload.users),
+        ClientState::Connected(_) => Some(format!("c{number} cannot restore its watches or rooms")),
+        ClientState::Connecting => Some(format!("c{number} has no session")),
+        ClientState::Heartbeating(_) | ClientState::Gone => None,
+    })
+}
+
+fn find_ghost(workload: &Workload) -> Option<String> {
+    let session = |client: &ClientState| match client {
+        ClientState::Connected(View { session, .. }) | ClientState::Heartbeating(session) => Some(session.clone()),
+        ClientState::Connecting | ClientState::Gone => None,
+    };
+    let in_use: Vec<SessionId> = lock(&workload.clients).values().filter_map(session).collect();
+    liveness::find_ghost(&workload.commits(), &in_use)
+}
+
+fn wrong_list(workload: &Workload) -> Option<String> {
+    let clients = lock(&workload.clients);
+    workload.rooms.iter().find_map(|id| {
+        let expected = expected_members(views(&clients), id);
+        let mut lists = views(&clients).filter_map(|view| Some((&view.user, view.rooms.get(id)?)));
+        let (user, room) = lists.find(|(_, room)| room.members != expected || room.total != expected.len() as u64)?;
+        Some(format!("{user} has {:?} and a total of {} in {id}, not {expected:?}", room.members, room.total))
+    })
+}
+
+/// Reads every user and every room at every node. Leaderships may still be moving, so a stale or failed read is repeated.
+async fn check_reads(workload: &Workload) {
+    let (world, users) = (&workload.world, &workload.users);
+    for server in workload.servers() {
+        let n = server.incarnation.number;
+        for (viewer, subject) in users.iter().cycle().skip(1).zip(users) {
+            let deadline = Instant::now() + DELIVERY_MAX;
+            while !workload.read(&server, viewer, subject).await {
+                if Instant::now() >= deadline {
+                    return world.record_violation("watchers-converge", format!("n{n} reads {subject} only as stale"));
+                }
+                sleep(RETRY).await;
+            }
+        }
+        for id in &workload.rooms {
+            let expected = expected_members(views(&lock(&workload.clients)), id);
+            let expected = Ok((expected.len() as u64, expected));
+            // No client has seen whether the ghosts of an empty room have left, so they get their time here.
+            let deadline = Instant::now() + if matches!(expected, Ok((0, _))) { GHOSTS_MAX } else { DELIVERY_MAX };
+            loop {
+                let page = server.service().room_members(id, None, 100).await;
+                let found = page.map(|page| (page.total, members_of(&page.members)));
+                if found == expected {
+                    break;
+                }
+                if Instant::now() >= deadline {
+                    return world
+                        .record_violation("room-lists", format!("n{n} reads {found:?} in {id}, not {expected:?}"));
+                }
+                sleep(RETRY).await;
+            }
+        }
+    }
+}
+
+/// Checks that no live session has ended, and that no live member has left.
+fn check_endings(workload: &Workload) {
+    let (world, liveness) = (&workload.world, lock(&workload.liveness));
+    let early_endings = liveness.early_endings(&workload.commits());
+    early_endings.into_iter().for_each(|(check, reason)| world.record_violation(check, reason));
+    for (reason, is_known_limit) in liveness.early_departures() {
+        if is_known_limit {
+            world.note(format_args!("KNOWN LIMIT: {reason}"));
+            workload.count("early_departures");
+        } else {
+            world.record_violation("members-stay", reason);
+        }
+    }
+}
+
+fn counts(workload: &Workload) -> BTreeMap<&'static str, u64> {
+    let (mut counts, commits) = (lock(&workload.counts).clone(), workload.commits());
+    let ended_by = |wanted| commits.ended.values().filter(|(_, cause)| *cause == wanted).count() as u64;
+    counts.extend([
+        ("sessions", commits.opened.len() as u64),
+        ("expired", ended_by(EndCause::Expired)),
+        ("lost_with_node", ended_by(EndCause::NodeLost)),
+        ("departures", lock(&workload.liveness).departures() as u64),
+    ]);
+    counts
+}

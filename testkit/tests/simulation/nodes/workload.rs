@@ -1,0 +1,262 @@
+//! The users of a run, what their clients share, and the requests that need no connection.
+
+use super::{
+    commits::Commits,
+    liveness::{Liveness, Sample},
+    process::WholeNode,
+    view::View,
+    watch::Sighting,
+};
+use crate::{
+    history::Violation,
+    incarnation::Incarnation,
+    lock,
+    world::{World, name},
+};
+use rollcall_api::{service::PresenceService, wire::EncodedPresence};
+use rollcall_cluster::Role;
+use rollcall_presence::{
+    CommandReply, Intent, ListChanges, ListKind, ManualStatus, Meta, PartitionId, Placement, RoomId, SessionId, UserId,
+    Viewer, partition_of_room,
+};
+use std::{
+    collections::BTreeMap,
+    ops::Range,
+    sync::{
+        Arc, Mutex, MutexGuard, OnceLock,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+use tokio::time::sleep;
+
+const USERS: usize = 8;
+const ROOMS: usize = 3;
+/// How often evidence for connections is sampled.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a new home takes to collect announcements, µs: one that times out, and the next.
+const TAKEOVER_US: u64 = 4_000_000;
+/// How often a write that must succeed is tried.
+const ATTEMPTS: usize = 20;
+
+/// A node as a client sees it.
+#[derive(Clone)]
+pub(super) struct Server {
+    pub(super) incarnation: Arc<Incarnation>,
+    node: Arc<WholeNode>,
+}
+
+impl Server {
+    pub(super) fn service(&self) -> &dyn PresenceService {
+        &self.node.service
+    }
+
+    /// Runs a call to this node. A paused node neither starts it nor responds. `None` if the node dies first.
+    pub(super) async fn call<T>(&self, call: impl Future<Output = T>) -> Option<T> {
+        let responding = async {
+            self.incarnation.awake().await;
+            let response = call.await;
+            self.incarnation.awake().await;
+            response
+        };
+        tokio::select! {
+            biased;
+            () = self.incarnation.ended() => None,
+            response = responding => self.incarnation.is_alive().then_some(response),
+        }
+    }
+}
+
+/// What a client is doing.
+pub(super) enum ClientState {
+    /// It has no session at the moment, but wants one.
+    Connecting,
+    Connected(View),
+    Heartbeating(SessionId),
+    /// It has left and does not come back.
+    Gone,
+}
+
+/// The shared state of all clients.
+pub(super) struct Workload {
+    pub(super) world: Arc<World>,
+    pub(super) users: Vec<UserId>,
+    pub(super) rooms: Vec<RoomId>,
+    pub(super) liveness: Mutex<Liveness>,
+    /// By the number of the client.
+    pub(super) clients: Mutex<BTreeMap<usize, ClientState>>,
+    /// Counters for the statistics of the run.
+    pub(super) counts: Mutex<BTreeMap<&'static str, u64>>,
+    /// The highest acknowledged version of each user.
+    acknowledged: Mutex<BTreeMap<UserId, u64>>,
+    populated_at: OnceLock<u64>,
+    is_quiet: AtomicBool,
+    next_number: AtomicU64,
+}
+
+impl Workload {
+    pub(super) fn new(world: &Arc<World>) -> Arc<Self> {
+        let counters = ["early_departures", "presences", "reads", "resumed", "room_changes", "writes"];
+        Arc::new(Self {
+            world: Arc::clone(world),
+            users: (0..USERS).filter_map(|n| UserId::new(&format!("user{n}")).ok()).collect(),
+            rooms: (0..ROOMS).filter_map(|n| RoomId::new(&format!("room{n}")).ok()).collect(),
+            liveness: Mutex::default(),
+            clients: Mutex::default(),
+            counts: Mutex::new(counters.into_iter().map(|name| (name, 0)).collect()),
+            acknowledged: Mutex::default(),
+            populated_at: OnceLock::new(),
+            is_quiet: AtomicBool::new(false),
+            next_number: AtomicU64::new(0),
+        })
+    }
+
+    /// From now on every replica has all users, each with a presence and with the others as contacts.
+    pub(super) fn set_populated(&self) {
+        self.populated_at.get_or_init(|| self.world.now());
+    }
+
+    /// From now on clients only keep their sessions, watches and rooms.
+    pub(super) fn set_quiet(&self) {
+        self.is_quiet.store(true, Ordering::SeqCst);
+    }
+
+    pub(super) fn is_quiet(&self) -> bool {
+        self.is_quiet.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn commits(&self) -> MutexGuard<'_, Commits> {
+        lock(&self.world.commits)
+    }
+
+    pub(super) fn set_state(&self, client: usize, state: ClientState) -> Option<ClientState> {
+        lock(&self.clients).insert(client, state)
+    }
+
+    pub(super) fn count(&self, counter: &'static str) {
+        *lock(&self.counts).entry(counter).or_default() += 1;
+    }
+
+    /// A number that is unique in the run.
+    pub(super) fn unique(&self) -> u64 {
+        self.next_number.fetch_add(1, Ordering::SeqCst)
+    }
+
+    pub(super) async fn pause(&self, ms: Range<u64>) {
+        sleep(Duration::from_millis(self.world.rng.within(ms))).await;
+    }
+
+    /// Runs a check of what `viewer` is shown now, and records its violation.
+    pub(super) fn check(&self, viewer: &UserId, check: impl FnOnce(&Sighting<'_>) -> Option<Violation>) {
+        let (populated_at, now) = (self.populated_at.get().copied().unwrap_or_default(), self.world.now());
+        let violation = check(&Sighting { commits: &self.commits(), viewer, populated_at, now });
+        if let Some((check, reason)) = violation {
+            self.world.record_violation(check, reason);
+        }
+    }
+
+    /// The nodes that accept TCP connections. They may be starting, draining or cut off.
+    pub(super) fn servers(&self) -> Vec<Server> {
+        let awake = self.world.running().into_iter().filter(|(_, incarnation, _)| !incarnation.is_asleep());
+        awake
+            .filter_map(|(_, incarnation, _)| Some(Server { node: Arc::clone(incarnation.node.get()?), incarnation }))
+            .collect()
+    }
+
+    pub(super) fn any_server(&self) -> Option<Server> {
+        self.world.rng.one(&self.servers())
+    }
+
+    /// Sends a write to any node. Returns whether it was acknowledged.
+    pub(super) async fn write(&self, user: &UserId, intent: Intent) -> bool {
+        let Some(server) = self.any_server() else { return false };
+        self.world.note(format_args!("{user} writes at n{}: {intent:?}", server.incarnation.number));
+        let Some(Ok(reply)) = server.call(server.service().write(user, intent, None)).await else { return false };
+        if let CommandReply::Status { presence, .. } = reply {
+            let mut acknowledged = lock(&self.acknowledged);
+            let highest = acknowledged.entry(user.clone()).or_default();
+            *highest = presence.version.max(*highest);
+        }
+        self.count("writes");
+        true
+    }
+
+    /// Repeats a write until it is acknowledged. Returns `false` if it never is.
+    pub(super) async fn write_with_retry(&self, user: &UserId, intent: Intent) -> bool {
+        for _ in 0..ATTEMPTS {
+            if self.write(user, intent.clone()).await {
+                return true;
+            }
+            self.pause(200..500).await;
+        }
+        false
+    }
+
+    /// A manual status with a unique text.
+    pub(super) fn new_status(&self) -> Intent {
+        let text = Some(format!("text{}", self.unique()).into());
+        Intent::PutStatus { status: ManualStatus::Online, text, meta: Meta::empty(), expires_in_s: None }
+    }
+
+    /// The users whose permission for `viewer` changes during the run. All others are always visible to it.
+    pub(super) fn changing_subjects(&self, viewer: &UserId) -> Vec<UserId> {
+        let after_viewer = self.users.iter().cycle().skip_while(|user| *user != viewer);
+        after_viewer.skip(1).take(3).cloned().collect()
+    }
+
+    /// Grants or revokes the permission of `viewer` to see `subject`. Each pair of users has one of the three ways to do so.
+    pub(super) async fn set_permission(&self, viewer: &UserId, subject: &UserId, is_allowed: bool) {
+        let (owner, list, other, adds) = match self.changing_subjects(viewer).iter().position(|user| user == subject) {
+            Some(0) => (subject, ListKind::Contacts, viewer, is_allowed),
+            Some(1) => (subject, ListKind::Blocks, viewer, !is_allowed),
+            _ => (viewer, ListKind::Blocks, subject, !is_allowed),
+        };
+        let (add, remove) = if adds { (vec![other.clone()], Vec::new()) } else { (Vec::new(), vec![other.clone()]) };
+        self.write(owner, Intent::ChangeList(ListChanges { list, add, remove })).await;
+    }
+
+    /// Reads the presence of `subject` at `server`, and checks it. Returns whether it was fresh.
+    pub(super) async fn read(&self, server: &Server, viewer: &UserId, subject: &UserId) -> bool {
+        let (began, at_least) = (self.world.now(), lock(&self.acknowledged).get(subject).copied().unwrap_or(0));
+        let (reader, subjects) = (Viewer { user: viewer.clone(), service: false }, [subject.clone()]);
+        let response = server.call(server.service().presences(&reader, &subjects)).await;
+        let Some(seen) = response.and_then(Result::ok).and_then(|mut all| all.pop()) else { return false };
+        let presence = EncodedPresence::new(&seen.presence, seen.stale);
+        self.world.note(format_args!("{viewer} reads at n{}: {}", server.incarnation.number, presence.json));
+        self.count("reads");
+        self.check(viewer, |sighting| {
+            let is_outdated = !presence.stale && (1..at_least).contains(&presence.version);
+            let reason = || format!("{viewer} read {} after version {at_least} was acknowledged", presence.json);
+            sighting.check(&presence, began).or_else(|| is_outdated.then(|| ("linearizable", reason())))
+        });
+        !seen.stale
+    }
+
+    /// Samples the evidence for all connections. Never returns.
+    pub(super) async fn sample_liveness(self: Arc<Self>) {
+        let world = &self.world;
+        let mut first_seen: BTreeMap<(PartitionId, u64), u64> = BTreeMap::new();
+        loop {
+            sleep(SAMPLE_INTERVAL).await;
+            let (running, now) = (world.running(), world.now());
+            let is_member = |n: u64| {
+                let is_up = |placement: &Placement| placement.members.get(&name(n)).is_some_and(|it| !it.is_down());
+                running.iter().all(|(_, _, cluster)| is_up(&cluster.placement().borrow()))
+            };
+            let live = running.iter().filter(|(n, ..)| is_member(*n)).map(|(_, node, _)| Arc::clone(node)).collect();
+            let home = |room: &RoomId| {
+                let id = partition_of_room(room, world.partitions);
+                let leaders =
+                    running.iter().filter_map(|(n, _, cluster)| match *cluster.partition(id).role().borrow() {
+                        Role::Leader { term } => Some((term, *n)),
+                        Role::Follower { .. } => None,
+                    });
+                let (term, n) = leaders.max()?;
+                Some((room.clone(), (n, now - *first_seen.entry((id, term)).or_insert(now) < TAKEOVER_US)))
+            };
+            let homes = self.rooms.iter().filter_map(home).collect();
+            let is_cut = |one, other| world.net.is_cut_between(&name(one), &name(other));
+            lock(&self.liveness).sample(Sample { now, live, homes, is_cut: &is_cut });
+        }
+    }
+}
