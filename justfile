@@ -27,6 +27,10 @@ advisories:
 test:
     .ci/run test
 
+# Run the simulation's tests, or the seeds that the arguments select: docs/reliability.md
+simulate *args:
+    cargo test --workspace --test simulation -- {{args}}
+
 # Check that the simulation catches its injected bugs
 planted:
     cargo test --workspace --test simulation planted
