@@ -18,7 +18,7 @@ const FRAME_MAX: usize = 500;
 #[derive(Debug, Default)]
 pub(crate) struct Judge {
     held: HashMap<String, Value>,
-    /// Users named in an `unwatched` frame. If one becomes a contact again, its presence is sent even if it has not changed.
+    /// Users that are no longer watched. If one becomes a contact again, its presence is sent even if it has not changed.
     unwatched: BTreeSet<String>,
     /// The rooms that the connection is in.
     pub(crate) rooms: RoomJudge,
@@ -30,12 +30,17 @@ impl Judge {
         self.held.get(user)
     }
 
+    /// Ends the watches of the users in an `unwatch` or `unwatched` frame.
+    pub(crate) fn unwatch(&mut self, frame: &Value) {
+        let users = frame["users"].as_array().into_iter().flatten();
+        self.unwatched.extend(users.filter_map(Value::as_str).map(str::to_owned));
+    }
+
     /// Applies a frame, or returns the promise that it breaks.
     pub(crate) fn take(&mut self, frame: &Value) -> Result<(), String> {
         let kind = frame["type"].as_str().ok_or_else(|| format!("no type in {frame}"))?;
         if kind == "unwatched" {
-            let users = frame["users"].as_array().ok_or_else(|| format!("no users in {frame}"))?;
-            self.unwatched.extend(users.iter().filter_map(Value::as_str).map(str::to_owned));
+            self.unwatch(frame);
         }
         if !matches!(kind, "snapshot" | "presence") {
             return self.rooms.take(frame);

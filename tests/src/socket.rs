@@ -337,6 +337,9 @@ impl Socket {
             if answer["type"] == "members" && answer["more"] == true {
                 continue;
             }
+            if frame["type"] == "unwatch" && answer["type"] == "ok" {
+                self.judge.unwatch(&frame);
+            }
             if answer["type"] != "snapshot" {
                 return answer;
             }
