@@ -7,7 +7,10 @@ use crate::{
     clock::Clock,
     home_sync::delivery::AllNodes,
     limits::{GRANT_RENEWALS_MAX, RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
-    messages::request::{CheckedUser, HomeError, HomeReply, HomeRequest},
+    messages::{
+        call::{self, AtRevision, Call},
+        request::{CheckedUser, Grant, HomeError, HomeRequest},
+    },
     recent_stats::RecentPoints,
     routing::homes::Homes,
     subscriptions::{
@@ -77,14 +80,13 @@ impl Node {
             let subjects = subjects.into_iter().map(|user| CheckedUser { user, blocked: false }).collect();
             return Ok(CheckedSubjects { subjects, revision: 0, stale: false });
         }
-        let request = HomeRequest::CheckBlocks { viewer: viewer.user.clone(), subjects: subjects.clone() };
-        match self.homes.request(&viewer.user, request).await? {
-            HomeReply::BlocksChecked { blocked, revision, stale } if blocked.len() == subjects.len() => {
-                let subjects = subjects.into_iter().zip(blocked).map(|(user, blocked)| CheckedUser { user, blocked });
-                Ok(CheckedSubjects { subjects: subjects.collect(), revision, stale })
-            }
-            _ => Err(ServiceError::Internal),
+        let call = call::check_blocks(viewer.user.clone(), subjects.clone());
+        let AtRevision { value: blocked, revision, stale } = self.homes.request(&viewer.user, call).await?;
+        if blocked.len() != subjects.len() {
+            return Err(ServiceError::Internal);
         }
+        let subjects = subjects.into_iter().zip(blocked).map(|(user, blocked)| CheckedUser { user, blocked });
+        Ok(CheckedSubjects { subjects: subjects.collect(), revision, stale })
     }
 
     /// Watches subjects that the viewer's home checked at `revision`. Either all of them are watched or none. The client is sent nothing
@@ -162,7 +164,7 @@ impl Node {
         for of in by_partition.values().flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)) {
             let (subscription, request) = self.subscription(outbox, of);
             match self.homes.read_now(&of[0].user, &request) {
-                Some(Ok(reply)) => self.subscribed(outbox, &subscription, reply, revision)?,
+                Some(Ok(reply)) => self.subscribed(outbox, &subscription, reply, revision),
                 // A failed read is retried on the normal path, which records the failure for the log.
                 Some(Err(_)) | None => waiting.push((subscription, request)),
             }
@@ -171,21 +173,25 @@ impl Node {
         }
         let requests = waiting.into_iter().map(|(subscription, request)| async move {
             let reply = self.homes.request(&subscription.of[0].user, request).await?;
-            self.subscribed(outbox, &subscription, reply, revision)
+            self.subscribed(outbox, &subscription, reply, revision);
+            Ok::<_, HomeError>(())
         });
         try_join_all(requests).await?;
         Ok(())
     }
 
     /// The request to the home of the subjects `of`, which all belong to the same partition.
-    fn subscription<'a>(&self, outbox: &Outbox, of: &'a [CheckedUser]) -> (Subscription<'a>, HomeRequest) {
+    fn subscription<'a>(
+        &self,
+        outbox: &Outbox,
+        of: &'a [CheckedUser],
+    ) -> (Subscription<'a>, Call<AtRevision<Vec<Grant>>>) {
         let held = of.iter().map(|subject| self.registry.subjects().get(&subject.user)).collect();
-        let request = HomeRequest::Subscribe {
-            instance: self.registry.instance().clone(),
-            viewer: outbox.viewer().clone(),
-            subjects: of.iter().map(|subject| subject.user.clone()).collect(),
-        };
-        (Subscription { of, held }, request)
+        let subjects = of.iter().map(|subject| subject.user.clone()).collect();
+        (
+            Subscription { of, held },
+            call::subscribe(self.registry.instance().clone(), outbox.viewer().clone(), subjects),
+        )
     }
 
     /// Stores a home's response. The viewer's home checked the subjects at `checked_at`.
@@ -193,10 +199,9 @@ impl Node {
         &self,
         outbox: &Outbox,
         Subscription { of, held }: &Subscription<'_>,
-        reply: HomeReply,
+        AtRevision { value: grants, revision, stale }: AtRevision<Vec<Grant>>,
         checked_at: u64,
-    ) -> Result<(), ServiceError> {
-        let HomeReply::Subscribed { grants, revision, stale } = reply else { return Err(ServiceError::Internal) };
+    ) {
         for ((CheckedUser { user, blocked }, granted), subject) in of.iter().zip(grants).zip(held) {
             if let Some(subject) = subject {
                 subject.set_presence(&granted.presence, revision, stale, KnownDecisions::Ahead);
@@ -210,7 +215,6 @@ impl Node {
             // Only after the presences are stored: the announcement that clears the doubt also makes them fresh again.
             self.registry.flag_unconfirmed(self.homes.partition_of(&of[0].user));
         }
-        Ok(())
     }
 
     /// Removes the reasons `reason` for watching `user`. Returns `true` if the user is no longer watched.

@@ -13,7 +13,8 @@ use crate::{
     limits::{RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
     messages::{
         announcement::HeldSession,
-        request::{HomeError, HomeReply, HomeRequest, ListedSession, RequestedSession},
+        call::{self, Call},
+        request::{HomeError, HomeRequest, ListedSession, RequestedSession},
     },
     node::Node,
     status::ClusterView,
@@ -80,9 +81,9 @@ impl NodeService {
         Self { certificates, ..self }
     }
 
-    async fn request(&self, user: &UserId, request: HomeRequest) -> Result<HomeReply, ServiceError> {
+    async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, ServiceError> {
         self.node.admission.admit_request()?;
-        Ok(self.node.homes.request(user, request).await?)
+        Ok(self.node.homes.request(user, call).await?)
     }
 
     /// The presences that the subjects' homes allow, in the order of `users`. The viewer's own blocks are not applied yet.
@@ -115,12 +116,8 @@ impl NodeService {
         subjects: Vec<UserId>,
     ) -> Result<Vec<VisiblePresence>, ServiceError> {
         let Some(first) = subjects.first().cloned() else { return Ok(Vec::new()) };
-        match self.request(&first, HomeRequest::Presences { viewer: viewer.clone(), subjects }).await? {
-            HomeReply::Presences { presences, stale } => {
-                Ok(presences.into_iter().map(|presence| VisiblePresence { presence, stale }).collect())
-            }
-            _ => Err(ServiceError::Internal),
-        }
+        let (presences, stale) = self.request(&first, call::presences(viewer.clone(), subjects)).await?;
+        Ok(presences.into_iter().map(|presence| VisiblePresence { presence, stale }).collect())
     }
 }
 
@@ -161,16 +158,12 @@ impl PresenceService for NodeService {
     ) -> Result<CommandReply, ServiceError> {
         tracing::trace!(target: "rollcall::path", hop = "NodeService::write");
         let is_privacy = matches!(intent, Intent::PutPrivacy(_));
-        match self.request(user, HomeRequest::Write { user: user.clone(), intent, key }).await? {
-            HomeReply::Written(response) => {
-                if is_privacy {
-                    let (node, user) = (self.node.clone(), user.clone());
-                    tokio::spawn(async move { node.refresh_devices_everywhere(&user).await });
-                }
-                Ok(response)
-            }
-            _ => Err(ServiceError::Internal),
+        let response = self.request(user, call::write(user.clone(), intent, key)).await?;
+        if is_privacy {
+            let (node, user) = (self.node.clone(), user.clone());
+            tokio::spawn(async move { node.refresh_devices_everywhere(&user).await });
         }
+        Ok(response)
     }
 
     async fn heartbeat(
@@ -181,19 +174,11 @@ impl PresenceService for NodeService {
         session_status: Option<SessionStatus>,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
-        let (home, user, session) = (user, user.clone(), session.clone());
-        let request = match session_status {
-            Some(session_status) => HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key },
-            None => HomeRequest::Heartbeat { user, session, activity, key },
-        };
-        self.request(home, request).await?;
-        Ok(())
+        self.request(user, call::heartbeat(user.clone(), session.clone(), activity, session_status, key)).await
     }
 
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
-        let HomeReply::Sessions(sessions) = self.request(user, HomeRequest::Sessions(user.clone())).await? else {
-            return Err(ServiceError::Internal);
-        };
+        let sessions = self.request(user, call::sessions(user.clone())).await?;
         let live = |ListedSession { session, last_seen }| LiveSession {
             session: session.id,
             device: session.device,
@@ -207,10 +192,8 @@ impl PresenceService for NodeService {
     }
 
     async fn status(&self, user: &UserId) -> Result<(StatusSetting, VisiblePresence), ServiceError> {
-        match self.request(user, HomeRequest::Status(user.clone())).await? {
-            HomeReply::Status { setting, presence, stale } => Ok((setting, VisiblePresence { presence, stale })),
-            _ => Err(ServiceError::Internal),
-        }
+        let (setting, presence, stale) = self.request(user, call::status(user.clone())).await?;
+        Ok((setting, VisiblePresence { presence, stale }))
     }
 
     async fn list(
@@ -221,8 +204,7 @@ impl PresenceService for NodeService {
         limit: usize,
     ) -> Result<Page<(UserId, UnixMs), UserId>, ServiceError> {
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
-        let request = HomeRequest::List { user: user.clone(), list, after, limit: one_more };
-        let HomeReply::List(mut items) = self.request(user, request).await? else { return Err(ServiceError::Internal) };
+        let mut items = self.request(user, call::list(user.clone(), list, after, one_more)).await?;
         let more = items.len() > limit;
         items.truncate(limit);
         let next = if more { items.last().map(|(other, _)| other.clone()) } else { None };
@@ -230,10 +212,7 @@ impl PresenceService for NodeService {
     }
 
     async fn privacy(&self, user: &UserId) -> Result<Privacy, ServiceError> {
-        match self.request(user, HomeRequest::Privacy(user.clone())).await? {
-            HomeReply::Privacy(privacy) => Ok(privacy),
-            _ => Err(ServiceError::Internal),
-        }
+        self.request(user, call::privacy(user.clone())).await
     }
 
     async fn profile(&self, viewer: &Viewer, user: &UserId) -> Result<Profile, ServiceError> {
@@ -242,12 +221,8 @@ impl PresenceService for NodeService {
             return Err(HomeError::NoHome.into());
         }
         let blocked = checked.subjects.first().is_none_or(|subject| subject.blocked);
-        let request = HomeRequest::Profile { viewer: viewer.clone(), user: user.clone() };
-        match self.request(user, request).await? {
-            HomeReply::Profile(Some(profile)) if viewer_allows(user, viewer, blocked) => Ok(profile),
-            HomeReply::Profile(_) => Ok(Profile::empty()),
-            _ => Err(ServiceError::Internal),
-        }
+        let profile = self.request(user, call::profile(viewer.clone(), user.clone())).await?;
+        Ok(profile.filter(|_| viewer_allows(user, viewer, blocked)).unwrap_or_else(Profile::empty))
     }
 
     async fn presences(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError> {
@@ -276,16 +251,9 @@ impl PresenceService for NodeService {
     }
 
     async fn history(&self, user: &UserId, query: HistoryQuery) -> Result<Page<HistoryEntry, u64>, ServiceError> {
-        let request = HomeRequest::History {
-            user: user.clone(),
-            from: query.from,
-            to: query.to,
-            before: query.before,
-            limit: u32::try_from(query.limit + 1).unwrap_or(u32::MAX),
-        };
-        let HomeReply::History(mut items) = self.request(user, request).await? else {
-            return Err(ServiceError::Internal);
-        };
+        let one_more = u32::try_from(query.limit + 1).unwrap_or(u32::MAX);
+        let mut items =
+            self.request(user, call::history(user.clone(), query.from, query.to, query.before, one_more)).await?;
         let more = items.len() > query.limit;
         items.truncate(query.limit);
         let next = if more { items.last().map(|entry| entry.seq) } else { None };
@@ -438,10 +406,7 @@ async fn connect(
     let at = admitted.at.clone().ok_or(ServiceError::Internal)?;
     if watch_contacts && !node.registry.has_watch_capacity(&outbox, node.limits.contacts) {
         // Near the limit, the contacts are counted before the session opens, for the same reason as below.
-        let request = HomeRequest::Follow { user: user.clone(), at: at.clone() };
-        let HomeReply::Contacts { contacts, .. } = node.homes.request(&user, request).await? else {
-            return Err(ServiceError::Internal);
-        };
+        let (contacts, _) = node.homes.request(&user, call::follow(user.clone(), at.clone())).await?;
         node.registry.check_watch_limit(&outbox, contacts.iter().map(|contact| &contact.user))?;
     }
     if outbox.follows_manual_status() {
@@ -458,11 +423,10 @@ async fn connect(
         resume: new.resume.as_deref().map(token::hash),
     });
     let holds = wanted.is_some();
-    let request = HomeRequest::Connect { user: user.clone(), at: at.clone(), wanted };
+    let request = call::connect(user.clone(), at.clone(), wanted);
     let lost_at = node.clock.unix_ms();
     let (session, resumed) = match node.homes.request(&user, request).await {
-        Ok(HomeReply::Connected { session, resumed }) => (session, resumed),
-        Ok(_) => return Err(ServiceError::Internal),
+        Ok(connected) => connected,
         Err(HomeError::OutcomeUnknown) if holds => {
             tokio::spawn(end_session(node, user, LostSession::HeldBy(at), Disconnect::Lost { last_contact: lost_at }));
             let reason = "the outcome is unknown: if the session was opened, it will expire automatically";

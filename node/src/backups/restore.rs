@@ -5,7 +5,7 @@
 
 use crate::{
     limits::{RESTORE_CONCURRENCY, RETRY_AFTER_MS},
-    messages::request::{HomeError, HomeReply, HomeRequest},
+    messages::{call, request::HomeError},
     node::Node,
     routing::homes::Homes,
 };
@@ -13,8 +13,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::Item;
 use rollcall_presence::{
-    CommandReply, HistoryEntry, Intent, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS, Reason, RestoreOutcome,
-    RestorePart, UnixMs, UserId,
+    HistoryEntry, Intent, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS, Reason, RestoreOutcome, RestorePart,
+    UnixMs, UserId,
 };
 
 /// Restores the users in `body`, which contains items of a backup.
@@ -96,10 +96,9 @@ async fn restore_user(homes: &Homes, restored: RestoredUser) -> Result<Option<Re
     for part in parts {
         let is_last = part.last.is_some();
         let intent = Intent::Restore(Box::new(part));
-        let written = homes.request(&user, HomeRequest::Write { user: user.clone(), intent, key: None }).await;
+        let written = homes.request(&user, call::restore(user.clone(), intent)).await;
         match written {
-            Ok(HomeReply::Written(CommandReply::Restored(outcome))) => done = is_last.then_some(outcome),
-            Ok(_) => return Err(ServiceError::Internal),
+            Ok(outcome) => done = is_last.then_some(outcome),
             Err(HomeError::OutcomeUnknown) => {
                 let reason =
                     "a partition leader did not respond; some users may have been restored, and it is safe to retry";

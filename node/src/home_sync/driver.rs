@@ -16,9 +16,10 @@ use crate::{
     },
     messages::{
         announcement::{ConnectionCorrection, ConnectionFix},
+        call::{self, AtRevision},
         leader_term::LeaderTerm,
         peer::{AnnouncementStep, PeerReply, PeerRequest, UpdateBatch},
-        request::{HomeReply, HomeRequest},
+        request::HomeRequest,
     },
     routing::homes::Homes,
     subscriptions::{
@@ -351,11 +352,8 @@ impl HomeSync {
                 ConnectionFix::Follow => {
                     let user = outbox.viewer().user.clone();
                     let at = ConnectionRef { instance: self.registry.instance().clone(), number };
-                    let request = HomeRequest::Follow { user: user.clone(), at };
-                    let Ok(HomeReply::Contacts { contacts, revision }) = self.homes.request(&user, request).await
-                    else {
-                        return Err(HomeLost);
-                    };
+                    let following = self.homes.request(&user, call::follow(user.clone(), at));
+                    let (contacts, revision) = following.await.map_err(|_| HomeLost)?;
                     if !outbox.follow_all(contacts, revision) {
                         return Err(HomeLost); // a change has overtaken the response: announce everything again
                     }
@@ -373,10 +371,10 @@ impl HomeSync {
             return Ok(());
         }
         for subjects in outbox.watched().chunks(SUBJECTS_PER_REQUEST) {
-            let request = HomeRequest::CheckBlocks { viewer: viewer.user.clone(), subjects: subjects.to_vec() };
-            let response = self.homes.request(&viewer.user, request).await;
+            let response =
+                self.homes.request(&viewer.user, call::check_blocks(viewer.user.clone(), subjects.to_vec())).await;
             // A replica may not know of a block yet, so a stale response is not enough.
-            let Ok(HomeReply::BlocksChecked { blocked, revision, stale: false }) = response else {
+            let Ok(AtRevision { value: blocked, revision, stale: false }) = response else {
                 return Err(HomeLost);
             };
             for (subject, blocked) in subjects.iter().zip(blocked) {

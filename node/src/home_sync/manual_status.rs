@@ -1,7 +1,10 @@
 //! Subscribes to the manual statuses of connected users, which each client may be sent.
 
 use crate::{
-    messages::request::{ConnectedUser, HomeError, HomeReply, HomeRequest},
+    messages::{
+        call,
+        request::{ConnectedUser, HomeError},
+    },
     routing::homes::Homes,
     subscriptions::registry::{ConnectionOutbox, ConnectionRegistry},
 };
@@ -20,10 +23,8 @@ pub(crate) async fn follow_manual_statuses(
         .iter()
         .map(|of| ConnectedUser { user: of.outbox.viewer().user.clone(), number: of.number })
         .collect();
-    let request = HomeRequest::FollowManualStatuses { instance: registry.instance().clone(), connections: of };
-    let HomeReply::ManualStatuses { settings, revision } = homes.request(&first.viewer().user, request).await? else {
-        return Err(HomeError::OutcomeUnknown);
-    };
+    let call = call::follow_manual_statuses(registry.instance().clone(), of);
+    let (settings, revision) = homes.request(&first.viewer().user, call).await?;
     for (of, setting) in connections.iter().zip(settings) {
         registry.set_manual_status(of.number, setting, revision);
     }

@@ -9,8 +9,8 @@ use crate::{
     home::{backup_sections::BackupSections, partition::HomePartition, reads::may_be_stale},
     limits::{HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
     messages::{
+        call::{self, Call},
         change_feed::{ChangesReply, ChangesRequest},
-        grace::{GraceReply, GraceRequest},
         peer::{PeerMessage, PeerReply, PeerRequest},
         request::{HomeError, HomeReply, HomeRequest},
         room::{RoomReply, RoomRequest},
@@ -122,15 +122,24 @@ impl Homes {
     ///
     /// # Errors
     /// [`HomeError`]. A write may still take effect only after `OutcomeUnknown`.
-    pub async fn request(&self, user: &UserId, request: HomeRequest) -> Result<HomeReply, HomeError> {
+    pub async fn request<R>(&self, user: &UserId, call: Call<R>) -> Result<R, HomeError> {
         tracing::trace!(target: "rollcall::path", hop = "Homes::request");
-        self.request_home(self.of(user), request).await
+        call.reply.extract(self.request_home(self.of(user), call.request).await?)
     }
 
     /// Serves a read about `user` at once, if this node is surely the home. `None` means that [`request`](Self::request) has to be used.
     #[must_use]
-    pub fn read_now(&self, user: &UserId, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
-        self.of(user).read_now(request)
+    pub fn read_now<R>(&self, user: &UserId, call: &Call<R>) -> Option<Result<R, HomeError>> {
+        Some(self.of(user).read_now(&call.request)?.and_then(|reply| call.reply.extract(reply)))
+    }
+
+    /// Sends a request to the home of a partition. If there is no home, waits a little for one.
+    ///
+    /// # Errors
+    /// [`HomeError`]. A change may still take effect only after `OutcomeUnknown`.
+    pub async fn request_partition<R>(&self, partition: PartitionId, call: Call<R>) -> Result<R, HomeError> {
+        let home = self.partition(partition).ok_or(HomeError::NoHome)?;
+        call.reply.extract(self.request_home(home, call.request).await?)
     }
 
     /// The partition whose leader is the home of a room.
@@ -144,23 +153,7 @@ impl Homes {
     /// # Errors
     /// [`HomeError`]. A change may still take effect only after `OutcomeUnknown`.
     pub async fn request_room(&self, partition: PartitionId, request: RoomRequest) -> Result<RoomReply, HomeError> {
-        let home = self.partition(partition).ok_or(HomeError::NoHome)?;
-        match self.request_home(home, HomeRequest::Room(Box::new(request))).await? {
-            HomeReply::Room(reply) => Ok(*reply),
-            _ => Err(HomeError::OutcomeUnknown),
-        }
-    }
-
-    /// Sends a request about sessions in their grace period to the home of a partition.
-    ///
-    /// # Errors
-    /// [`HomeError`].
-    pub async fn request_grace(&self, partition: PartitionId, request: GraceRequest) -> Result<GraceReply, HomeError> {
-        let home = self.partition(partition).ok_or(HomeError::NoHome)?;
-        match self.request_home(home, HomeRequest::Grace(Box::new(request))).await? {
-            HomeReply::Grace(reply) => Ok(*reply),
-            _ => Err(HomeError::OutcomeUnknown),
-        }
+        self.request_partition(partition, call::room(request)).await
     }
 
     /// Sends a change feed request to the home of a partition.
@@ -172,19 +165,11 @@ impl Homes {
         partition: PartitionId,
         request: ChangesRequest,
     ) -> Result<ChangesReply, HomeError> {
-        let home = self.partition(partition).ok_or(HomeError::NoHome)?;
-        match self.request_home(home, HomeRequest::Changes(request)).await? {
-            HomeReply::Changes(reply) => Ok(*reply),
-            _ => Err(HomeError::OutcomeUnknown),
-        }
+        self.request_partition(partition, call::changes(request)).await
     }
 
-    /// Sends a request to the home of a partition. If there is no home, waits a little for one. A home that fails is noted for the log.
-    pub(super) async fn request_home(
-        &self,
-        partition: &Arc<HomePartition>,
-        request: HomeRequest,
-    ) -> Result<HomeReply, HomeError> {
+    /// Sends a request in its wire form. A home that fails is noted for the log.
+    async fn request_home(&self, partition: &Arc<HomePartition>, request: HomeRequest) -> Result<HomeReply, HomeError> {
         let reply = match partition.read_now(&request) {
             Some(reply) => reply,
             // Boxed, so that a read does not pay for the large future that other requests need.

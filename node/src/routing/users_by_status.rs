@@ -5,7 +5,7 @@
 use super::homes::Homes;
 use crate::{
     limits::{BY_STATUS_CONCURRENCY, BY_STATUS_ITERATIONS_MAX, RETRY_AFTER_MS},
-    messages::request::{HomeReply, HomeRequest},
+    messages::call,
 };
 use futures::future::try_join_all;
 use rollcall_api::service::{Page, ServiceError, StatusQuery, UserPosition};
@@ -80,11 +80,9 @@ impl Homes {
         let requests = self.partitions().get(from..end).unwrap_or_default().iter().map(|home| async move {
             let after = place.after.clone().filter(|_| home.id() == place.partition);
             let limit = u32::try_from(remaining).unwrap_or(u32::MAX);
-            let request = HomeRequest::UsersByStatus { statuses: statuses.to_vec(), after, limit };
-            match self.request_home(home, request).await? {
-                HomeReply::UsersByStatus { presences, last } => Ok(FoundUsers { presences, last }),
-                _ => Err(ServiceError::Internal),
-            }
+            let call = call::users_by_status(statuses.to_vec(), after, limit);
+            let (presences, last) = self.request_partition(home.id(), call).await?;
+            Ok(FoundUsers { presences, last })
         });
         try_join_all(requests).await
     }

@@ -5,7 +5,7 @@
 
 use crate::{
     limits::{CHANGES_AHEAD, RETRY_AFTER_MS},
-    messages::change_feed::{ChangesReply, ChangesRequest},
+    messages::call,
     node::Node,
     routing::changes::{ChangesFollower, PartitionEvent},
 };
@@ -111,12 +111,8 @@ impl Node {
 
     /// The present revision of each partition.
     async fn revisions(&self) -> Result<Vec<u64>, ServiceError> {
-        let requests = self.homes.partitions().iter().map(|home| async move {
-            match self.homes.request_changes(home.id(), ChangesRequest::Now).await? {
-                ChangesReply::At(revision) => Ok(revision),
-                _ => Err(ServiceError::Internal),
-            }
-        });
-        try_join_all(requests).await
+        let requests =
+            self.homes.partitions().iter().map(|home| self.homes.request_partition(home.id(), call::revision()));
+        Ok(try_join_all(requests).await?)
     }
 }

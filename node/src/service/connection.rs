@@ -9,6 +9,7 @@ use crate::{
     limits::END_RETRY_MS,
     messages::{
         announcement::HeldSession,
+        call,
         request::{CheckedUser, HomeError, HomeRequest},
     },
     node::Node,
@@ -155,8 +156,7 @@ pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession
             }
             LostSession::HeldBy(at) => Intent::EndByConnection { held_by: at.clone(), last_contact },
         };
-        let request = HomeRequest::Write { user: user.clone(), intent, key: None };
-        match node.homes.request(&user, request).await {
+        match node.homes.request(&user, call::write(user.clone(), intent, None)).await {
             // The home was in another term by then, and did nothing.
             Err(HomeError::Rejected(Rejection::Fenced { .. })) => {}
             Ok(_) | Err(HomeError::Rejected(_)) => return,
@@ -280,7 +280,7 @@ impl Connection for LiveConnection {
         let Some(held) = &self.session else { return Err(ServiceError::UnknownSession) };
         let user = self.user().clone();
         let Some(intent) = Intent::for_session_update(held.id.clone(), activity, session_status) else { return Ok(()) };
-        self.node.homes.request(&user, HomeRequest::Write { user: user.clone(), intent, key: None }).await?;
+        self.node.homes.request(&user, call::write(user.clone(), intent, None)).await?;
         Ok(())
     }
 

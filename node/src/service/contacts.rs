@@ -1,7 +1,7 @@
 //! Begins to follow the contacts of a connection's user: with the connection, or later for a client that knows some of them already.
 
 use super::connection::LiveConnection;
-use crate::messages::request::{HomeReply, HomeRequest};
+use crate::messages::call;
 use rollcall_api::service::{ServiceError, WatchedContacts};
 use rollcall_presence::UserId;
 use std::collections::HashMap;
@@ -13,10 +13,7 @@ impl LiveConnection {
     /// `LimitExceeded`, `Unavailable`. The home may keep sending contact changes to this connection.
     pub(super) async fn follow_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
         let user = self.user().clone();
-        let request = HomeRequest::Follow { user: user.clone(), at: self.at.clone() };
-        let HomeReply::Contacts { contacts, revision } = self.node.homes.request(&user, request).await? else {
-            return Err(ServiceError::Internal);
-        };
+        let (contacts, revision) = self.node.homes.request(&user, call::follow(user.clone(), self.at.clone())).await?;
         self.node.registry.check_watch_limit(&self.outbox, contacts.iter().map(|contact| &contact.user))?;
         self.node.registry.record_followed(self.at.number, true);
         self.node.watch(&self.outbox, &contacts, revision, false).await?;

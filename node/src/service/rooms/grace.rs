@@ -7,8 +7,8 @@ use crate::{
     home::{Orphan, partition::Nodes},
     limits::{GRACE_CHECK_MS, GRACE_USERS_PER_REQUEST, GRACE_USERS_UNBATCHED},
     messages::{
-        grace::{GraceReply, GraceRequest, PROTOCOL_WITH_GRACE_CHECKS, UserSnapshot},
-        request::{HomeReply, HomeRequest},
+        call,
+        grace::{PROTOCOL_WITH_GRACE_CHECKS, UserSnapshot},
     },
     node::Node,
     subscriptions::rooms::room::LocalRoom,
@@ -73,8 +73,8 @@ impl Node {
             return;
         }
         for users in users.chunks(GRACE_USERS_PER_REQUEST) {
-            let reply = self.homes.request_grace(partition, GraceRequest::Users(users.to_vec())).await;
-            let Ok(GraceReply::Users(snapshots)) = reply else { return };
+            let reply = self.homes.request_partition(partition, call::user_snapshots(users.to_vec())).await;
+            let Ok(snapshots) = reply else { return };
             for (user, snapshot) in users.iter().zip(snapshots) {
                 self.update_members(&members[user], &snapshot);
             }
@@ -84,15 +84,11 @@ impl Node {
 
     /// Reads a user with the requests of protocol version 4.
     async fn read_user(&self, user: &UserId) -> Option<UserSnapshot> {
-        let read = |request: fn(UserId) -> HomeRequest| self.homes.request(user, request(user.clone()));
-        match try_join3(read(HomeRequest::Status), read(HomeRequest::Privacy), read(HomeRequest::Sessions)).await {
-            Ok((
-                HomeReply::Status { setting, stale: false, .. },
-                HomeReply::Privacy(privacy),
-                HomeReply::Sessions(live),
-            )) => Some(UserSnapshot::new(&setting, privacy, live.iter().map(|live| &live.session))),
-            _ => None,
-        }
+        let status = self.homes.request(user, call::status(user.clone()));
+        let privacy = self.homes.request(user, call::privacy(user.clone()));
+        let sessions = self.homes.request(user, call::sessions(user.clone()));
+        let ((setting, _, stale), privacy, live) = try_join3(status, privacy, sessions).await.ok()?;
+        (!stale).then(|| UserSnapshot::new(&setting, privacy, live.iter().map(|live| &live.session)))
     }
 
     fn update_members(self: &Arc<Self>, members: &[GraceMember], user: &UserSnapshot) {

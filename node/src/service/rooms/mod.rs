@@ -11,9 +11,10 @@ use crate::{
     limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS, ROOM_REJOIN_MS},
     messages::{
         announcement::HeldSession,
+        call::{self, Call, ReportResult},
         grace::HIDDEN_DEVICE,
         peer::{PeerReply, PeerRequest},
-        request::{HomeError, HomeReply, HomeRequest},
+        request::HomeError,
         room::{Membership, RoomReply, RoomRequest},
     },
     node::Node,
@@ -52,11 +53,6 @@ struct AcceptedReport<'a> {
 
 fn unavailable(reason: &'static str) -> ServiceError {
     ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS }
-}
-
-fn unexpected(reply: &RoomReply) -> ServiceError {
-    tracing::error!(?reply, "unexpected response from a room's partition leader");
-    ServiceError::Internal
 }
 
 impl Node {
@@ -113,8 +109,7 @@ impl Node {
 
     /// The device as the user's privacy setting lets others see it.
     async fn permitted_device(&self, user: &UserId, device: &Device) -> Result<Device, ServiceError> {
-        let reply = self.homes.request(user, HomeRequest::Privacy(user.clone())).await?;
-        let HomeReply::Privacy(privacy) = reply else { return Err(ServiceError::Internal) };
+        let privacy = self.homes.request(user, call::privacy(user.clone())).await?;
         match privacy.devices {
             Audience::Contacts => Ok(device.clone()),
             Audience::Nobody => Device::new(HIDDEN_DEVICE).map_err(|_| ServiceError::Internal),
@@ -273,18 +268,20 @@ impl Node {
                 let order = rooms.next_order();
                 let report = room.report(self.registry.instance(), order, number, wanted);
                 let (counted, known) = (report.counted, report.known);
-                match self.homes.request_room(partition, RoomRequest::Report(report)).await? {
-                    RoomReply::Reported { membership, delta, total } => {
-                        room.count_reported(order, counted);
-                        room.apply_response(delta, total, known);
-                        return Ok(AcceptedReport { room, membership, reporting });
-                    }
-                    RoomReply::Full { max } => {
-                        return Err(ServiceError::LimitExceeded { what: "members in this room", max });
-                    }
-                    RoomReply::Outdated => return Err(ServiceError::UnknownSession),
-                    RoomReply::NotReady => {}
-                    other => return Err(unexpected(&other)),
+                let Call { request, reply: expected } = call::room_report(report);
+                let reply = self.homes.request_room(partition, request).await?;
+                if reply != RoomReply::NotReady {
+                    return match expected.extract(reply)? {
+                        ReportResult::Accepted { membership, delta, total } => {
+                            room.count_reported(order, counted);
+                            room.apply_response(delta, total, known);
+                            Ok(AcceptedReport { room, membership, reporting })
+                        }
+                        ReportResult::Full { max } => {
+                            Err(ServiceError::LimitExceeded { what: "members in this room", max })
+                        }
+                        ReportResult::Outdated => Err(ServiceError::UnknownSession),
+                    };
                 }
             }
             if began.elapsed() >= Duration::from_millis(HOME_WAIT_MS) {
@@ -354,7 +351,7 @@ impl Node {
         });
         let is_confirmed = join_all(requests).await.into_iter().all(|is_done| is_done);
         // Members whose node has stopped or died exist only at the home. Remove them even if a node did not respond.
-        let request = RoomRequest::Remove { room: id.clone(), user: user.clone() };
+        let request = call::remove_from_room(id.clone(), user.clone());
         self.read_rooms(self.registry.rooms().partition_of(id), request, None).await?;
         if is_confirmed { Ok(()) } else { Err(HomeError::OutcomeUnknown.into()) }
     }

@@ -1,11 +1,11 @@
 //! Serves the room queries of backends.
 
-use super::{unavailable, unexpected};
+use super::unavailable;
 use crate::{
     limits::{HOME_POLL_MS, HOME_WAIT_MS},
     messages::{
-        grace::{GraceReply, GraceRequest},
-        room::{RoomReply, RoomRequest, RoomSize},
+        call::{self, RoomCall},
+        room::{RoomReply, RoomSize},
     },
     node::Node,
 };
@@ -20,26 +20,19 @@ use tokio::time::Instant;
 impl Node {
     /// Sends a request to a home, and waits while it does not know all members yet. Also returns whether the response is stale: it is
     /// fresh only if the home has the members of all nodes in `live`.
-    pub(super) async fn read_rooms(
+    pub(super) async fn read_rooms<R>(
         &self,
         partition: PartitionId,
-        request: RoomRequest,
+        call: RoomCall<R>,
         live: Option<&[NodeInstance]>,
-    ) -> Result<(RoomReply, bool), ServiceError> {
+    ) -> Result<(R, bool), ServiceError> {
         let began = Instant::now();
         loop {
-            let request = request.clone();
-            let (reply, stale) = match live {
-                None => (self.homes.request_room(partition, request).await?, true),
+            let request = call.request.clone();
+            let (reply, is_complete) = match live {
+                None => (self.homes.request_room(partition, request).await?, false),
                 Some(live) => {
-                    match self
-                        .homes
-                        .request_grace(partition, GraceRequest::Read { request, live: live.to_vec() })
-                        .await?
-                    {
-                        GraceReply::Read { reply, is_complete } => (reply, !is_complete),
-                        _ => return Err(ServiceError::Internal),
-                    }
+                    self.homes.request_partition(partition, call::room_of_nodes(request, live.to_vec())).await?
                 }
             };
             match reply {
@@ -49,7 +42,7 @@ impl Node {
                 RoomReply::NotReady => {
                     return Err(unavailable("the room's new partition leader is still rebuilding the member list"));
                 }
-                reply => return Ok((reply, stale)),
+                reply => return Ok((call.reply.extract(reply)?, !is_complete)),
             }
         }
     }
@@ -63,20 +56,15 @@ impl Node {
     ) -> Result<MemberPage, ServiceError> {
         self.require_room_support()?;
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
-        let request = RoomRequest::Members { room: id.clone(), after, limit: one_more };
+        let request = call::room_members(id.clone(), after, one_more);
         let live = self.nodes_for_fresh_read();
-        let (reply, stale) = self.read_rooms(self.registry.rooms().partition_of(id), request, live.as_deref()).await?;
-        match reply {
-            RoomReply::Members { total, mut members } => {
-                let more = members.len() > limit;
-                members.truncate(limit);
-                let next = members.last().filter(|_| more).map(|last| last.member.clone());
-                let encoded =
-                    members.iter().map(|m| EncodedMember::new(&m.member, &m.user, &m.device, &m.state, m.since));
-                Ok(MemberPage { total, members: encoded.map(Arc::new).collect(), next, stale })
-            }
-            other => Err(unexpected(&other)),
-        }
+        let ((total, mut members), stale) =
+            self.read_rooms(self.registry.rooms().partition_of(id), request, live.as_deref()).await?;
+        let more = members.len() > limit;
+        members.truncate(limit);
+        let next = members.last().filter(|_| more).map(|last| last.member.clone());
+        let encoded = members.iter().map(|m| EncodedMember::new(&m.member, &m.user, &m.device, &m.state, m.since));
+        Ok(MemberPage { total, members: encoded.map(Arc::new).collect(), next, stale })
     }
 
     /// A page of all rooms, the largest first.
@@ -87,13 +75,12 @@ impl Node {
     ) -> Result<RoomPage, ServiceError> {
         self.require_room_support()?;
         let after = after.map(|RoomTotal { total, room }| RoomSize { total, room });
-        let request = RoomRequest::Largest { after, limit: u32::try_from(limit + 1).unwrap_or(u32::MAX) };
+        let request = || call::largest_rooms(after.clone(), u32::try_from(limit + 1).unwrap_or(u32::MAX));
         let live = self.nodes_for_fresh_read();
         let requests =
-            self.homes.partitions().iter().map(|home| self.read_rooms(home.id(), request.clone(), live.as_deref()));
+            self.homes.partitions().iter().map(|home| self.read_rooms(home.id(), request(), live.as_deref()));
         let (mut rooms, mut is_any_stale) = (Vec::new(), false);
-        for (reply, stale) in futures::future::try_join_all(requests).await? {
-            let RoomReply::Sizes(sizes) = reply else { return Err(unexpected(&reply)) };
+        for (sizes, stale) in futures::future::try_join_all(requests).await? {
             rooms.extend(sizes.into_iter().map(|RoomSize { total, room }| RoomSummary { room, total, stale }));
             is_any_stale |= stale;
         }
@@ -114,13 +101,12 @@ impl Node {
             by_partition.entry(self.registry.rooms().partition_of(id)).or_default().push(index);
         }
         let requests = by_partition.iter().map(|(partition, of)| async move {
-            let request = RoomRequest::Totals(of.iter().map(|index| rooms[*index].clone()).collect());
+            let request = call::room_totals(of.iter().map(|index| rooms[*index].clone()).collect());
             Ok::<_, ServiceError>((of, self.read_rooms(*partition, request, live).await?))
         });
         let mut totals: Vec<RoomSummary> =
             rooms.iter().map(|room| RoomSummary { room: room.clone(), total: 0, stale: true }).collect();
-        for (of, (reply, stale)) in futures::future::try_join_all(requests).await? {
-            let RoomReply::Totals(found) = reply else { return Err(unexpected(&reply)) };
+        for (of, (found, stale)) in futures::future::try_join_all(requests).await? {
             of.iter()
                 .zip(found)
                 .for_each(|(index, total)| (totals[*index].total, totals[*index].stale) = (total, stale));

@@ -6,7 +6,7 @@
 use crate::{
     home::partition::Nodes,
     limits::{GRACE_CHECK_MS, ROOM_REJOIN_MS},
-    messages::grace::{GraceReply, GraceRequest, PROTOCOL_WITH_GRACE_CHECKS},
+    messages::{call, grace::PROTOCOL_WITH_GRACE_CHECKS},
     node::Node,
 };
 use futures::future::try_join_all;
@@ -61,10 +61,7 @@ impl Node {
     /// The longest remaining grace period of a lost node's session, ms. `None` if a home does not know it.
     async fn remaining_grace(&self, live: &[NodeInstance]) -> Option<u64> {
         let requests = self.homes.partitions().iter().map(|home| async move {
-            match self.homes.request_grace(home.id(), GraceRequest::Remaining { live: live.to_vec() }).await {
-                Ok(GraceReply::Remaining(Some(remaining_ms))) => Ok(remaining_ms),
-                _ => Err(()),
-            }
+            self.homes.request_partition(home.id(), call::remaining_grace(live.to_vec())).await.ok().flatten().ok_or(())
         });
         try_join_all(requests).await.ok()?.into_iter().max()
     }

@@ -1,0 +1,282 @@
+//! Pairs each request to a home with the type of its reply.
+//!
+//! On the wire, all requests share one enum and all replies another. This is the only place that matches the two.
+
+use super::{
+    change_feed::{ChangesReply, ChangesRequest},
+    grace::{GraceReply, GraceRequest, UserSnapshot},
+    request::{CheckedUser, ConnectedUser, Grant, HomeError, HomeReply, HomeRequest, ListedSession, RequestedSession},
+    room::{Membership, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSize},
+};
+use rollcall_presence::{
+    Activity, CommandReply, ConnectionRef, HistoryEntry, Intent, ListKind, MemberId, NodeInstance, Privacy, Profile,
+    PublicPresence, RequestKey, RestoreOutcome, RoomId, Session, SessionId, SessionStatus, Status, StatusSetting,
+    UnixMs, UserId, Viewer,
+};
+
+/// A request whose reply is an `R`.
+#[derive(Debug)]
+pub struct Call<R, Request = HomeRequest, Reply = HomeReply> {
+    /// The request, as it is sent.
+    pub request: Request,
+    /// Extracts the reply.
+    pub reply: Expected<R, Reply>,
+}
+
+/// A request about rooms whose reply is an `R` once the home knows all members.
+pub type RoomCall<R> = Call<R, RoomRequest, RoomReply>;
+
+/// The variant of `Reply` that a request expects, and how to get an `R` from it.
+#[derive(Debug)]
+pub struct Expected<R, Reply>(fn(Reply) -> Option<R>);
+
+impl<R, Reply> Expected<R, Reply> {
+    /// The content of `reply`.
+    ///
+    /// # Errors
+    /// `OutcomeUnknown` for a reply to another kind of request, as for one that cannot be decoded.
+    pub fn extract(&self, reply: Reply) -> Result<R, HomeError> {
+        self.0(reply).ok_or_else(|| {
+            tracing::error!(expected = std::any::type_name::<R>(), "unexpected response from a partition leader");
+            HomeError::OutcomeUnknown
+        })
+    }
+}
+
+/// `call!(request, pattern => value)` is a [`Call`] whose reply must match `pattern`.
+macro_rules! call {
+    ($request:expr, $($reply:pat => $value:expr),+) => {
+        Call { request: $request, reply: Expected(|reply| match reply { $($reply => Some($value),)+ _ => None }) }
+    };
+}
+
+/// The same for a reply that is boxed in the variant `$outer` of [`HomeReply`].
+macro_rules! boxed_call {
+    ($request:expr, $outer:path, $reply:pat => $value:expr) => {
+        Call {
+            request: $request,
+            reply: Expected(|reply| {
+                let $outer(inner) = reply else { return None };
+                if let $reply = *inner { Some($value) } else { None }
+            }),
+        }
+    };
+}
+
+/// A value that was read at a revision of its partition.
+#[derive(Debug)]
+pub struct AtRevision<T> {
+    /// The value.
+    pub value: T,
+    /// The revision.
+    pub revision: u64,
+    /// Whether it was read without a confirmed lease.
+    pub stale: bool,
+}
+
+/// Executes a write.
+pub(crate) fn write(user: UserId, intent: Intent, key: Option<RequestKey>) -> Call<CommandReply> {
+    call!(HomeRequest::Write { user, intent, key }, HomeReply::Written(reply) => reply)
+}
+
+/// Executes an [`Intent::Restore`].
+pub(crate) fn restore(user: UserId, intent: Intent) -> Call<RestoreOutcome> {
+    call!(HomeRequest::Write { user, intent, key: None }, HomeReply::Written(CommandReply::Restored(outcome)) => outcome)
+}
+
+/// A heartbeat of an HTTP session.
+pub(crate) fn heartbeat(
+    user: UserId,
+    session: SessionId,
+    activity: Option<Activity>,
+    session_status: Option<SessionStatus>,
+    key: Option<RequestKey>,
+) -> Call<()> {
+    let request = match session_status {
+        Some(session_status) => HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key },
+        None => HomeRequest::Heartbeat { user, session, activity, key },
+    };
+    call!(request, HomeReply::Done | HomeReply::Written(_) => ())
+}
+
+/// The connection's session, and whether it was resumed.
+pub(crate) fn connect(
+    user: UserId,
+    at: ConnectionRef,
+    wanted: Option<RequestedSession>,
+) -> Call<(Option<Session>, bool)> {
+    call!(HomeRequest::Connect { user, at, wanted }, HomeReply::Connected { session, resumed } => (session, resumed))
+}
+
+/// The user's contacts, and their revision. The connection is sent later changes.
+pub(crate) fn follow(user: UserId, at: ConnectionRef) -> Call<(Vec<CheckedUser>, u64)> {
+    call!(HomeRequest::Follow { user, at }, HomeReply::Contacts { contacts, revision } => (contacts, revision))
+}
+
+/// Whether the viewer blocks each subject.
+pub(crate) fn check_blocks(viewer: UserId, subjects: Vec<UserId>) -> Call<AtRevision<Vec<bool>>> {
+    call!(
+        HomeRequest::CheckBlocks { viewer, subjects },
+        HomeReply::BlocksChecked { blocked, revision, stale } => AtRevision { value: blocked, revision, stale }
+    )
+}
+
+/// A grant for each subject. The node is sent later changes.
+pub(crate) fn subscribe(instance: NodeInstance, viewer: Viewer, subjects: Vec<UserId>) -> Call<AtRevision<Vec<Grant>>> {
+    call!(
+        HomeRequest::Subscribe { instance, viewer, subjects },
+        HomeReply::Subscribed { grants, revision, stale } => AtRevision { value: grants, revision, stale }
+    )
+}
+
+/// The subjects' presences, and whether they are stale.
+pub(crate) fn presences(viewer: Viewer, subjects: Vec<UserId>) -> Call<(Vec<PublicPresence>, bool)> {
+    call!(HomeRequest::Presences { viewer, subjects }, HomeReply::Presences { presences, stale } => (presences, stale))
+}
+
+/// The user's live sessions.
+pub(crate) fn sessions(user: UserId) -> Call<Vec<ListedSession>> {
+    call!(HomeRequest::Sessions(user), HomeReply::Sessions(sessions) => sessions)
+}
+
+/// The user's manual status and presence, and whether they are stale.
+pub(crate) fn status(user: UserId) -> Call<(StatusSetting, PublicPresence, bool)> {
+    call!(HomeRequest::Status(user), HomeReply::Status { setting, presence, stale } => (setting, presence, stale))
+}
+
+/// The user's privacy setting.
+pub(crate) fn privacy(user: UserId) -> Call<Privacy> {
+    call!(HomeRequest::Privacy(user), HomeReply::Privacy(privacy) => privacy)
+}
+
+/// The user's profile, if the user allows the viewer.
+pub(crate) fn profile(viewer: Viewer, user: UserId) -> Call<Option<Profile>> {
+    call!(HomeRequest::Profile { viewer, user }, HomeReply::Profile(profile) => profile)
+}
+
+/// Part of one of the user's lists.
+pub(crate) fn list(user: UserId, list: ListKind, after: Option<UserId>, limit: u32) -> Call<Vec<(UserId, UnixMs)>> {
+    call!(HomeRequest::List { user, list, after, limit }, HomeReply::List(entries) => entries)
+}
+
+/// Part of the user's history.
+pub(crate) fn history(
+    user: UserId,
+    from: UnixMs,
+    to: UnixMs,
+    before: Option<u64>,
+    limit: u32,
+) -> Call<Vec<HistoryEntry>> {
+    call!(HomeRequest::History { user, from, to, before, limit }, HomeReply::History(entries) => entries)
+}
+
+/// The manual status of each connection's user, and their revision. The connections are sent later changes.
+pub(crate) fn follow_manual_statuses(
+    instance: NodeInstance,
+    connections: Vec<ConnectedUser>,
+) -> Call<(Vec<StatusSetting>, u64)> {
+    call!(
+        HomeRequest::FollowManualStatuses { instance, connections },
+        HomeReply::ManualStatuses { settings, revision } => (settings, revision)
+    )
+}
+
+/// The users with one of these statuses, and the last user that was looked at unless there are no others.
+pub(crate) fn users_by_status(
+    statuses: Vec<Status>,
+    after: Option<UserId>,
+    limit: u32,
+) -> Call<(Vec<PublicPresence>, Option<UserId>)> {
+    call!(
+        HomeRequest::UsersByStatus { statuses, after, limit },
+        HomeReply::UsersByStatus { presences, last } => (presences, last)
+    )
+}
+
+/// Any request about the change feed or webhooks.
+pub(crate) fn changes(request: ChangesRequest) -> Call<ChangesReply> {
+    call!(HomeRequest::Changes(request), HomeReply::Changes(reply) => *reply)
+}
+
+/// The partition's revision.
+pub(crate) fn revision() -> Call<u64> {
+    boxed_call!(HomeRequest::Changes(ChangesRequest::Now), HomeReply::Changes, ChangesReply::At(revision) => revision)
+}
+
+/// How rooms must show each of these users.
+pub(crate) fn user_snapshots(users: Vec<UserId>) -> Call<Vec<UserSnapshot>> {
+    let request = HomeRequest::Grace(Box::new(GraceRequest::Users(users)));
+    boxed_call!(request, HomeReply::Grace, GraceReply::Users(snapshots) => snapshots)
+}
+
+/// How much longer sessions of lost nodes are in their grace period, ms, if the home knows it.
+pub(crate) fn remaining_grace(live: Vec<NodeInstance>) -> Call<Option<u64>> {
+    let request = HomeRequest::Grace(Box::new(GraceRequest::Remaining { live }));
+    boxed_call!(request, HomeReply::Grace, GraceReply::Remaining(remaining_ms) => remaining_ms)
+}
+
+/// Any request about rooms.
+pub(crate) fn room(request: RoomRequest) -> Call<RoomReply> {
+    call!(HomeRequest::Room(Box::new(request)), HomeReply::Room(reply) => *reply)
+}
+
+/// The same, and whether the home has the members of all nodes in `live`.
+pub(crate) fn room_of_nodes(request: RoomRequest, live: Vec<NodeInstance>) -> Call<(RoomReply, bool)> {
+    let request = HomeRequest::Grace(Box::new(GraceRequest::Read { request, live }));
+    boxed_call!(request, HomeReply::Grace, GraceReply::Read { reply, is_complete } => (reply, is_complete))
+}
+
+/// What a room's home did with a report.
+#[derive(Debug)]
+pub(crate) enum ReportResult {
+    /// See [`RoomReply::Reported`].
+    Accepted { membership: Option<Membership>, delta: RoomDelta, total: u64 },
+    /// The room has `max` members already.
+    Full { max: u64 },
+    /// A newer connection holds the session.
+    Outdated,
+}
+
+/// Reports a change of a room on this node.
+pub(crate) fn room_report(report: RoomReport) -> RoomCall<ReportResult> {
+    call!(
+        RoomRequest::Report(report),
+        RoomReply::Reported { membership, delta, total } => ReportResult::Accepted { membership, delta, total },
+        RoomReply::Full { max } => ReportResult::Full { max },
+        RoomReply::Outdated => ReportResult::Outdated
+    )
+}
+
+/// A room's total, and a page of its listed members.
+pub(crate) fn room_members(room: RoomId, after: Option<MemberId>, limit: u32) -> RoomCall<(u64, Vec<RoomMember>)> {
+    call!(RoomRequest::Members { room, after, limit }, RoomReply::Members { total, members } => (total, members))
+}
+
+/// A page of a partition's rooms, the largest first.
+pub(crate) fn largest_rooms(after: Option<RoomSize>, limit: u32) -> RoomCall<Vec<RoomSize>> {
+    call!(RoomRequest::Largest { after, limit }, RoomReply::Sizes(sizes) => sizes)
+}
+
+/// The total of each room.
+pub(crate) fn room_totals(rooms: Vec<RoomId>) -> RoomCall<Vec<u64>> {
+    call!(RoomRequest::Totals(rooms), RoomReply::Totals(totals) => totals)
+}
+
+/// Removes the members of a user that no live node holds.
+pub(crate) fn remove_from_room(room: RoomId, user: UserId) -> RoomCall<()> {
+    call!(RoomRequest::Remove { room, user }, RoomReply::Done => ())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_to_another_request_is_an_unknown_outcome() {
+        let changes = |reply| HomeReply::Changes(Box::new(reply));
+        assert_eq!(revision().reply.extract(changes(ChangesReply::At(7))), Ok(7));
+        assert_eq!(revision().reply.extract(changes(ChangesReply::Evicted)), Err(HomeError::OutcomeUnknown));
+        assert_eq!(revision().reply.extract(HomeReply::Done), Err(HomeError::OutcomeUnknown));
+        assert_eq!(room_totals(Vec::new()).reply.extract(RoomReply::Done), Err(HomeError::OutcomeUnknown));
+    }
+}
