@@ -78,7 +78,7 @@ pub struct Partition {
     replica: RwLock<Option<Arc<Replica>>>,
     role_watch: Arc<RoleWatch>,
     proposed: AtomicU64,
-    committed: AtomicU64,
+    committed: Arc<AtomicU64>,
 }
 
 impl Partition {
@@ -90,7 +90,7 @@ impl Partition {
             replica: RwLock::new(None),
             role_watch: Arc::new(RoleWatch::new()),
             proposed: AtomicU64::new(0),
-            committed: AtomicU64::new(0),
+            committed: Arc::default(),
         }
     }
 
@@ -157,7 +157,8 @@ impl Partition {
     /// [`ProposeError`]; each variant says what may have happened.
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Arc<Outcome>, ProposeError>> {
         Box::pin(async move {
-            let applied = timeout(Duration::from_millis(PROPOSE_DEADLINE_MS), self.apply(command)).await;
+            let applied =
+                timeout(Duration::from_millis(PROPOSE_DEADLINE_MS), self.propose_until_applied(command)).await;
             applied.unwrap_or(Err(ProposeError::Unknown))
         })
     }
@@ -166,20 +167,27 @@ impl Partition {
     /// its quorum and regains it under the same leader continues with its pending commands. Callers whose timers and connections depend on
     /// the outcome must learn of it, however late.
     ///
+    /// The command is queued before this function returns, so commands are applied in the order of the calls, whenever their futures are
+    /// polled.
+    ///
     /// # Errors
     /// [`ProposeError`]; each variant says what may have happened.
-    pub fn propose_until_applied(&self, command: Command) -> BoxFuture<'_, Result<Arc<Outcome>, ProposeError>> {
+    pub fn propose_until_applied(&self, command: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>> {
         tracing::trace!(target: "rollcall::path", hop = "Partition::propose_until_applied");
-        Box::pin(self.apply(command))
-    }
-
-    async fn apply(&self, command: Command) -> Result<Arc<Outcome>, ProposeError> {
-        self.home_term().map_err(|NotLeader { leader }| ProposeError::NotLeader { leader })?;
-        let Some(replica) = self.replica() else { return Err(ProposeError::NotLeader { leader: None }) };
-        self.proposed.fetch_add(1, Ordering::Relaxed);
-        let outcome = replica.proposer().propose(command).await?;
-        self.committed.fetch_add(1, Ordering::Relaxed);
-        Ok(outcome)
+        let queued =
+            self.home_term().map_err(|NotLeader { leader }| ProposeError::NotLeader { leader }).and_then(|_| {
+                let replica = self.replica().ok_or(ProposeError::NotLeader { leader: None })?;
+                self.proposed.fetch_add(1, Ordering::Relaxed);
+                Ok((replica.proposer().propose(command)?, replica))
+            });
+        let committed = Arc::clone(&self.committed);
+        Box::pin(async move {
+            // The replica's proposer must outlive the command.
+            let (outcome, _replica) = queued?;
+            let outcome = outcome.await?;
+            committed.fetch_add(1, Ordering::Relaxed);
+            Ok(outcome)
+        })
     }
 
     /// Corrects the time of the partition if it is ahead of the current time and this node is the home. This works even if no client

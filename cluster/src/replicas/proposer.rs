@@ -103,17 +103,20 @@ impl Proposer {
         &self.time
     }
 
-    /// Proposes `command` and waits for its outcome. There is no time limit: the group may apply the command late.
+    /// Queues `command`, and returns the future of its outcome. There is no time limit: the group may apply the command late.
     ///
     /// # Errors
     /// [`ProposeError`]; each variant says what may have happened.
-    pub(crate) async fn propose(&self, command: Command) -> Result<Arc<Outcome>, ProposeError> {
+    pub(crate) fn propose(
+        &self,
+        command: Command,
+    ) -> Result<impl Future<Output = Result<Arc<Outcome>, ProposeError>> + use<>, ProposeError> {
         let admitted = Arc::clone(&self.admission).try_acquire_owned().map_err(|_| ProposeError::Busy)?;
         let (reply, outcome) = oneshot::channel();
         let bytes = size_of_command(&command);
         let pending = Pending { command, bytes, reply, _admitted: admitted };
         self.queue.send(pending).map_err(|_| ProposeError::NotLeader { leader: None })?;
-        outcome.await.unwrap_or(Err(ProposeError::Unknown))
+        Ok(async move { outcome.await.unwrap_or(Err(ProposeError::Unknown)) })
     }
 }
 

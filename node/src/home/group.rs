@@ -33,7 +33,8 @@ pub trait RaftGroup: Send + Sync + 'static {
     /// Stores a leader hint from another node. It is used only while no local replica knows better.
     fn set_leader_hint(&self, leader: Option<NodeName>);
 
-    /// Proposes `command`, and waits for its outcome as long as it takes. The first poll puts the command into the group's queue.
+    /// Queues `command` before it returns, so that commands keep the order of the calls. The future waits for the outcome as long as it
+    /// takes.
     fn propose(self: Arc<Self>, command: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>>;
 
     /// Whether this node is surely still the home, without a request to the group. `false` only means that [`confirm`](Self::confirm) may
@@ -106,9 +107,9 @@ impl RaftGroup for Partition {
     }
 
     fn propose(self: Arc<Self>, command: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>> {
+        let (began, proposal) = (Instant::now(), self.propose_until_applied(command));
         Box::pin(async move {
-            let began = Instant::now();
-            let outcome = Self::propose_until_applied(&self, command).await;
+            let outcome = proposal.await;
             if outcome.is_ok() {
                 COMMIT_LATENCY.record(began.elapsed());
             }

@@ -89,18 +89,18 @@ impl RaftGroup for SharedGroup {
     }
 
     fn propose(self: Arc<Self>, command: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>> {
+        let (true, Role::Leader { term }) =
+            (self.term().ok() == Some(command.term), self.inner.role().borrow().clone())
+        else {
+            return Box::pin(std::future::ready(Err(ProposeError::NotLeader { leader: None })));
+        };
+        self.proposed.fetch_add(1, Ordering::Relaxed);
+        if self.proposals.try_lock().is_ok() {
+            return self.inner.propose_until_applied(Command { term, ..command });
+        }
         Box::pin(async move {
-            if self.term().ok() != Some(command.term) {
-                return Err(ProposeError::NotLeader { leader: None });
-            }
-            let Role::Leader { term } = *self.inner.role().borrow() else {
-                return Err(ProposeError::NotLeader { leader: None });
-            };
-            self.proposed.fetch_add(1, Ordering::Relaxed);
-            let is_free = self.proposals.try_lock().is_ok();
-            let _turn = if is_free { None } else { Some(self.proposals.lock().await) };
-            let inner: &Partition = &self.inner;
-            inner.propose_until_applied(Command { term, ..command }).await
+            let _turn = self.proposals.lock().await;
+            self.inner.propose_until_applied(Command { term, ..command }).await
         })
     }
 

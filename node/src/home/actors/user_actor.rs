@@ -17,12 +17,9 @@ use rollcall_cluster::ProposeError;
 use rollcall_presence::{
     Activity, Command, ConnectionRef, Intent, RequestKey, Session, SessionId, SessionKind, UserId, UserRecord,
 };
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
-    task::Poll,
+use std::sync::{
+    Arc,
+    atomic::{AtomicU32, Ordering},
 };
 
 /// The arguments of a new user's actor.
@@ -140,32 +137,21 @@ impl UserState {
             self.changing.push(session.clone());
         }
         let command = Command { user: self.user.clone(), term, at: self.partition.clock.unix_ms(), key, intent };
-        let group = self.partition.group.clone();
-        let mut proposing = Box::pin(async move { group.propose(command).await });
+        let proposal = self.partition.group.clone().propose(command);
         self.in_flight += 1;
         then.mark_proposed();
-        // The first poll puts the command into the group's queue, which keeps the order. Only the waiting happens in a task.
-        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-        match proposing.as_mut().poll(&mut context) {
-            Poll::Ready(result) => {
-                self.in_flight -= 1;
-                self.committed(myself, result, then)
+        let (myself, partition, user) = (myself.clone(), self.partition.clone(), self.user.clone());
+        tokio::spawn(async move {
+            let result = proposal.await;
+            let outcome = result.clone().ok();
+            then.set_result(&result);
+            if myself.send_message(UserMsg::Committed { result, then }).is_err()
+                && let Some(outcome) = outcome
+            {
+                partition.redeliver_outcome(&user, outcome, term).await;
             }
-            Poll::Pending => {
-                let (myself, partition, user) = (myself.clone(), self.partition.clone(), self.user.clone());
-                tokio::spawn(async move {
-                    let result = proposing.await;
-                    let outcome = result.clone().ok();
-                    then.set_result(&result);
-                    if myself.send_message(UserMsg::Committed { result, then }).is_err()
-                        && let Some(outcome) = outcome
-                    {
-                        partition.redeliver_outcome(&user, outcome, term).await;
-                    }
-                });
-                Ok(())
-            }
-        }
+        });
+        Ok(())
     }
 
     /// Records a liveness signal of a session, and applies the `change` that came with it.
