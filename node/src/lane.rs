@@ -30,18 +30,25 @@ pub struct LaneParts {
 }
 
 /// The presence lane of this node.
+///
+/// The cluster needs the lane in order to start, and the node is built from the cluster's Raft groups, so the lane gets its parts later.
+/// Until then, requests get no response and messages are dropped, as if the link were still down.
 #[derive(Default)]
-pub struct LaneServer(OnceLock<LaneParts>, OnceLock<Weak<ClusterSettings>>);
+pub struct LaneServer {
+    parts: OnceLock<LaneParts>,
+    /// The comparison of settings, which is built from the node.
+    settings: OnceLock<Weak<ClusterSettings>>,
+}
 
 impl LaneServer {
     /// Starts to serve requests.
     pub fn begin(&self, parts: LaneParts) {
-        let _ = self.0.set(parts);
+        let _ = self.parts.set(parts);
     }
 
     /// Starts to serve exchanges of settings.
     pub(crate) fn begin_settings(&self, settings: &Arc<ClusterSettings>) {
-        let _ = self.1.set(Arc::downgrade(settings));
+        let _ = self.settings.set(Arc::downgrade(settings));
     }
 
     /// The function that the cluster calls before a planned transfer of a partition.
@@ -56,10 +63,10 @@ impl LaneServer {
 
     /// Before a planned transfer of `partition`, sends `next` what only this home knows: when sessions were last seen.
     pub async fn transfer_state(&self, partition: PartitionId, next: &NodeName) {
-        let Some(LaneParts { homes, .. }) = self.0.get() else { return };
+        let Some(LaneParts { homes, .. }) = self.parts.get() else { return };
         let Some(home) = homes.partition(partition) else { return };
         let peers: &Arc<PeerNodes> = homes.peers();
-        for last_seen in home.last_seen(true) {
+        for last_seen in home.last_seen(true).await {
             let transfer = PeerRequest::Transfer { partition, last_seen };
             let deadline = Duration::from_millis(crate::limits::TRANSFER_TIMEOUT_MS);
             if peers.request(next, &transfer, deadline).await.is_err() {
@@ -73,7 +80,7 @@ impl LaneServer {
 impl PresenceLane for LaneServer {
     fn on_request<'a>(&'a self, from: &'a Peer, request: Vec<u8>) -> BoxFuture<'a, Option<Vec<u8>>> {
         Box::pin(async move {
-            let parts = self.0.get()?;
+            let parts = self.parts.get()?;
             let request = peer::decode_request(&request)?;
             let of = match &request {
                 PeerRequest::Announce { instance, .. } | PeerRequest::Compare { instance, .. } => Some(instance),
@@ -88,7 +95,7 @@ impl PresenceLane for LaneServer {
                 PeerRequest::Warnings => PeerReply::Warnings(report::warnings(&parts.node)),
                 PeerRequest::LaggingReplicas => PeerReply::LaggingReplicas(replica_lag::lagging(parts.homes.peers())),
                 PeerRequest::Settings(exchange) => {
-                    PeerReply::Settings(self.1.get()?.upgrade()?.respond(exchange).await)
+                    PeerReply::Settings(self.settings.get()?.upgrade()?.respond(exchange).await)
                 }
                 PeerRequest::RemoveFromRoom { room, user } => {
                     parts.node.remove_from_room(&room, &user).await;
@@ -105,7 +112,7 @@ impl PresenceLane for LaneServer {
     }
 
     fn on_notification(&self, from: &Peer, message: Vec<u8>) {
-        let Some(parts) = self.0.get() else { return };
+        let Some(parts) = self.parts.get() else { return };
         match peer::decode_message(&message) {
             Some(PeerMessage::Request { partition, request }) => parts.homes.handle_message(partition, request),
             Some(PeerMessage::UpdateBatch(batch)) if batch.leader_term.instance.node == from.name => {
@@ -147,13 +154,13 @@ impl PresenceLane for LaneServer {
     }
 
     fn on_linked(&self, peer: &Peer) {
-        if let Some(parts) = self.0.get() {
+        if let Some(parts) = self.parts.get() {
             parts.home_sync.set_linked(&peer.name, true);
         }
     }
 
     fn on_unlinked(&self, peer: &Peer) {
-        if let Some(parts) = self.0.get() {
+        if let Some(parts) = self.parts.get() {
             parts.home_sync.set_linked(&peer.name, false);
         }
     }

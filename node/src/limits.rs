@@ -2,6 +2,9 @@
 
 /// Messages that may wait for one user's actor. More are rejected as busy: a user's 32 sessions never need more, only a flood does.
 pub const USER_MAILBOX_MAX: u32 = 256;
+/// Requests that may wait for one partition's actor, a few hundred bytes each. More are rejected as busy: this is twice the writes that a
+/// partition accepts at once. Everything else in that mailbox is limited by the writes in flight, the connections and the watched users.
+pub const PARTITION_REQUESTS_MAX: usize = 16_384;
 /// How long an actor of a user with sessions may be idle, ms. A user who connects or changes something sends another request within a
 /// second. After that an actor is 7 KB for nothing, and another one starts in 10 to 20 µs.
 pub const ACTOR_IDLE_MS: u64 = 2_000;

@@ -66,7 +66,8 @@ pub(crate) fn warnings(node: &Node) -> Vec<ReportedWarning> {
 
 /// The metrics of `node`. Leaders are counted from `reports`, as in the cluster status. The cost does not depend on the number
 /// of connections.
-pub(crate) fn all_stats(node: &Node, started: Instant, reports: &Reports) -> NodeStats {
+pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) -> NodeStats {
+    let rooms: Vec<RoomCounts> = join_all(node.homes.partitions().iter().map(|home| home.room_counts())).await;
     let peers = node.homes.peers();
     let placement = peers.placement();
     let others = || placement.members.keys().filter(|name| **name != peers.this().node);
@@ -85,6 +86,8 @@ pub(crate) fn all_stats(node: &Node, started: Instant, reports: &Reports) -> Nod
         open_files_max: Some(open_files::current_limit()),
         commit_durations: group::COMMIT_LATENCY.all(),
         watches: node.registry.subjects().watcher_count(),
+        rooms: rooms.iter().map(|counts| counts.rooms).sum(),
+        room_members: rooms.iter().map(|counts| counts.members).sum(),
         resyncs: node.nodes.resyncs(),
         feed_scans: node.homes.partitions().iter().map(|home| home.full_scans()).sum(),
         snapshots_sent: snapshots(replication.sent),
@@ -111,9 +114,6 @@ pub(crate) fn stats(node: &Node, started: Instant) -> NodeStats {
     };
     for home in node.homes.partitions() {
         stats.user_actors += home.live_users();
-        let RoomCounts { rooms, members } = home.room_counts();
-        stats.rooms += rooms;
-        stats.room_members += members;
         let Proposals { proposed, committed } = home.group().proposals();
         stats.proposals += proposed;
         stats.commits += committed;

@@ -97,7 +97,8 @@ impl ClusterView {
         let measured = async { timeout(DISK_CHECK_TIMEOUT, self.data_dir.clone().map(measure)?).await.ok()?.ok() };
         let (measured, open_files, reports) = join3(measured, open_files::count(), self.shared_reports(node)).await;
         let (store_bytes, database_bytes, disk) = measured.unwrap_or_default();
-        NodeStats { store_bytes, database_bytes, disk, open_files, ..report::all_stats(node, self.started, &reports) }
+        let stats = report::all_stats(node, self.started, &reports).await;
+        NodeStats { store_bytes, database_bytes, disk, open_files, ..stats }
     }
 
     /// Reports that are newer than this call. `/metrics` needs no token, so concurrent calls share one set of requests to the peers.

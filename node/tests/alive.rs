@@ -7,7 +7,6 @@ use rollcall_cluster::{
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
 use rollcall_node::home::{
-    fanout::Fanout,
     group::RaftGroup,
     partition::{HomeConfig, HomePartition},
 };
@@ -42,9 +41,9 @@ async fn online() -> SingleHome {
     single_home
 }
 
-async fn until(what: &str, condition: impl Fn() -> bool) {
+async fn until(what: &str, condition: impl AsyncFn() -> bool) {
     let met = async {
-        while !condition() {
+        while !condition().await {
             tokio::task::yield_now().await;
         }
     };
@@ -56,15 +55,17 @@ async fn a_client_that_is_not_heard_again_holds_up_a_new_home_for_less_than_a_mi
     let mut single_home = online().await;
     let group = single_home.cluster.partition(PartitionId(0)).clone();
     single_home.take_over(group, |_| ()).await;
-    until("her session is known", || !single_home.home.last_seen(true).is_empty()).await;
-    let before = single_home.home.alive_until();
-    let goes_on = |_| {
-        single_home.advance(500);
-        single_home.home.tick();
-        single_home.home.alive_until() > before
+    until("her session is known", async || !single_home.home.last_seen(true).await.is_empty()).await;
+    let before = single_home.home.alive_until().await;
+    let goes_on = async |for_ms| {
+        for _ in (0..for_ms).step_by(500) {
+            single_home.advance(500);
+            single_home.home.tick();
+        }
+        single_home.home.alive_until().await > before
     };
-    assert!(!goes_on(0), "she may have gone with the home before");
-    assert!((0..MINUTE_MS).step_by(500).any(goes_on));
+    assert!(!goes_on(500).await, "she may have gone with the home before");
+    assert!(goes_on(MINUTE_MS - 500).await);
     single_home.stop().await;
 }
 
@@ -72,30 +73,24 @@ async fn a_client_that_is_not_heard_again_holds_up_a_new_home_for_less_than_a_mi
 async fn replicas_know_that_a_partition_is_alive_although_nobody_is_heard_for_long() {
     let mut single_home = online().await;
     let home = single_home.home.clone();
-    assert_eq!(home.last_seen(false).concat().len(), 1);
+    assert_eq!(home.last_seen(false).await.concat().len(), 1);
     single_home.advance(DAY_MS / 2);
-    let reported = home.last_seen(false).concat();
+    let reported = home.last_seen(false).await.concat();
     let group = single_home.cluster.partition(PartitionId(0)).clone();
-    let mut known = 0;
-    single_home
-        .take_over(group, |replica| {
-            replica.merge_last_seen(reported, false);
-            known = replica.alive_until();
-        })
-        .await;
-    assert_eq!(known, home.alive_until());
+    single_home.take_over(group, |replica| replica.merge_last_seen(reported, false)).await;
+    assert_eq!(single_home.home.alive_until().await, home.alive_until().await);
     single_home.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_machine_that_starts_in_1970_still_knows_until_when_its_users_were_online() {
     let mut single_home = online().await;
-    let noted = single_home.home.alive_until();
+    let noted = single_home.home.alive_until().await;
     let group = single_home.cluster.partition(PartitionId(0)).clone();
     single_home.hands.ahead_ms.store(noted.wrapping_neg(), Ordering::Relaxed);
     single_home.take_over(group, |home| home.restore_alive_until(noted)).await;
-    until("her session is known", || !single_home.home.last_seen(true).is_empty()).await;
-    assert_eq!(single_home.home.last_seen(true)[0][0].at, noted);
+    until("her session is known", async || !single_home.home.last_seen(true).await.is_empty()).await;
+    assert_eq!(single_home.home.last_seen(true).await[0][0].at, noted);
     single_home.stop().await;
 }
 
@@ -127,9 +122,9 @@ impl RaftGroup for Read {
 
     fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHosted> {
         self.inner.read(|view| read(view))?;
-        if self.reads.fetch_add(1, Ordering::Relaxed) > 0
-            && let Some(then) = self.then.lock().unwrap().take()
-        {
+        let is_later = self.reads.fetch_add(1, Ordering::Relaxed) > 0;
+        let then = self.then.lock().unwrap().take_if(|_| is_later);
+        if let Some(then) = then {
             then();
         }
         Ok(())
@@ -154,9 +149,9 @@ async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
     let inner = single_home.cluster.partition(PartitionId(0)).clone();
     let group = Arc::new(Read { inner, reads: AtomicUsize::new(0), then: Mutex::default() });
     let (reported, ended) = oneshot::channel();
-    let prepare = |home: &Arc<HomePartition>| {
-        let (fanout, intent) = (Fanout::default(), Intent::DeleteUser);
-        fanout.begin(vec![home.clone()]);
+    let fanout = single_home.fanout.clone();
+    let prepare = |_: &Arc<HomePartition>| {
+        let intent = Intent::DeleteUser;
         let command = Command { user: alice(), term: 1, at: 0, key: None, intent };
         let nothing = Outcome::unchanged(&Ledger::default(), &command, Ok(CommandReply::Done));
         let outcome = Outcome { ended: vec![SessionId::new("a-session").unwrap()], ..nothing };
@@ -167,8 +162,7 @@ async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
     };
     single_home.take_over(group.clone(), prepare).await;
     tokio::time::timeout(DEADLINE, ended).await.unwrap().unwrap();
-    single_home.settle().await;
-    assert!(single_home.home.last_seen(true).is_empty());
+    assert!(single_home.home.leader_term().is_some() && single_home.home.last_seen(true).await.is_empty());
     single_home.stop().await;
 }
 
@@ -187,7 +181,9 @@ async fn sweeps_that_are_requested_during_a_takeover_read_the_users_once() {
     };
     single_home.take_over(group.clone(), prepare).await;
     tokio::time::timeout(DEADLINE, requested).await.unwrap().unwrap();
-    single_home.drain().await;
+    until("the sweep has ended", async || group.reads.load(Ordering::Relaxed) >= 5).await;
+    // Another sweep would begin in the same turn of the actor.
+    single_home.settle().await;
     assert_eq!(
         group.reads.load(Ordering::Relaxed),
         5,

@@ -11,7 +11,7 @@ use rollcall_cluster::{
     Role,
     backup::{BackupReader, ReadBackupError},
 };
-use rollcall_presence::PartitionId;
+use rollcall_presence::{PartitionId, UnixMs};
 use std::{collections::HashMap, time::Duration};
 use tokio::time::Instant;
 
@@ -42,7 +42,7 @@ impl BackupSections {
         self.0.lock().held.retain(|_, held| held.used.elapsed() < idle);
     }
 
-    fn begin(&self, home: &HomePartition, backup: u64) -> Result<SectionPage, SectionError> {
+    fn begin(&self, home: &HomePartition, backup: u64, alive_until: UnixMs) -> Result<SectionPage, SectionError> {
         let ticket = {
             let mut table = self.0.lock();
             if table.held.len() + table.reading >= BACKUP_READERS_MAX {
@@ -52,7 +52,7 @@ impl BackupSections {
             table.last += 1;
             table.last
         };
-        let begun = home.group().begin_backup(backup, home.alive_until()).map_err(|_| SectionError::NoHome);
+        let begun = home.group().begin_backup(backup, alive_until).map_err(|_| SectionError::NoHome);
         self.read_page(home, ticket, begun)
     }
 
@@ -106,7 +106,7 @@ impl BackupSections {
             Role::Follower { leader } => PeerReply::NotLeader { leader },
             // The backup must contain every write that was acknowledged before it.
             Role::Leader { .. } => match home.confirm_lease().await {
-                Ok(()) => PeerReply::Section(self.begin(home, backup)),
+                Ok(()) => PeerReply::Section(self.begin(home, backup, home.alive_until().await)),
                 Err(_) => PeerReply::Section(Err(SectionError::NoHome)),
             },
         }

@@ -1,4 +1,4 @@
-//! Lists the users of a partition that have changed: [from memory](super::recent_changes) if possible, otherwise by a scan
+//! Lists the users of a partition that have changed: from memory if possible, otherwise by a scan
 //! of the store.
 //!
 //! A presence's version is the revision of the partition that made it, so "who has changed since" needs no list of its own.
@@ -12,12 +12,8 @@ use crate::{
     },
 };
 use rollcall_cluster::{ReadError, View};
-use rollcall_presence::{CommandReply, Outcome, PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
-use std::{
-    collections::HashSet,
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use rollcall_presence::{PublicPresence, Status, UserId, limits::RESTORED_VERSION_GAP};
+use std::{collections::HashSet, sync::atomic::Ordering, time::Duration};
 
 /// The presence of a user as it is now. One without a record was deleted with the change that led to `revision`.
 fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<PublicPresence, ReadError> {
@@ -28,33 +24,6 @@ fn presence_at(view: &View<'_>, user: &UserId, revision: u64) -> Result<PublicPr
 }
 
 impl HomePartition {
-    /// Begins to remember changes. Nothing is applied while the revision is read.
-    pub(super) fn begin_changes(&self) {
-        // Without a replica here there is nothing to remember.
-        let _ = self.group.read(|view| self.changes.begin(view.ledger().revision));
-    }
-
-    /// Remembers which public presences the outcomes have changed.
-    pub(super) fn record_changes(&self, outcomes: &[Arc<Outcome>]) {
-        if outcomes.iter().any(|outcome| matches!(outcome.reply, Ok(CommandReply::Restored(_)))) {
-            self.webhooks.notify();
-        }
-        let changed = outcomes.iter().filter(|outcome| outcome.presence.is_some());
-        self.changes.extend(changed.map(|outcome| (outcome.revision, &outcome.user)));
-        // Only the last outcome of a user counts: the user may have come back in the same entry.
-        for (at, deletion) in outcomes.iter().enumerate().filter(|(_, outcome)| outcome.deleted) {
-            if !outcomes[at + 1..].iter().any(|later| later.user == deletion.user && later.presence.is_some()) {
-                self.changes.forget(&deletion.user);
-            }
-        }
-    }
-
-    /// Notes a request of a reader. A new home rejects it until it records changes: a scan that began earlier would have to be repeated.
-    fn note_reader(&self) -> Result<(), HomeError> {
-        let is_recording = self.leader_term().is_some() && self.changes.note_reader(self.clock.monotonic_ms());
-        if is_recording { Ok(()) } else { Err(HomeError::NoHome) }
-    }
-
     /// Serves a change feed request.
     pub(super) async fn serve_changes(&self, request: ChangesRequest) -> Result<HomeReply, HomeError> {
         self.confirm_lease().await?;
@@ -68,7 +37,7 @@ impl HomePartition {
                 ChangesReply::At(revision)
             }
             ChangesRequest::RequestReset { webhook } => {
-                self.request_reset(webhook);
+                self.webhooks.request_reset(webhook);
                 ChangesReply::At(self.revision()?)
             }
             ChangesRequest::UpdateWebhook { webhook, update } => {
@@ -112,18 +81,22 @@ impl HomePartition {
 
     /// The changes after `revision`, oldest first. Waits a while for one if there is none.
     async fn changes_after(&self, revision: u64) -> Result<ChangesReply, HomeError> {
-        self.note_reader()?;
+        let latest = self.mailbox.ask(|state, cx| {
+            state.changes.note_reader(cx.now.monotonic_ms);
+            state.changes.latest()
+        });
+        let mut latest = latest.await?;
         if !self.is_known_since(revision)? {
             return Ok(ChangesReply::Unknown);
         }
-        let mut latest = self.changes.latest();
         let wait = latest.wait_for(|latest| *latest > revision);
         let _ = tokio::time::timeout(Duration::from_millis(CHANGES_WAIT_MS), wait).await.map(drop);
+        let changes = self.mailbox.ask(move |state, _| state.changes.after(revision, SUBJECTS_PER_REQUEST)).await?;
         // A restore may have happened during the wait.
         if !self.is_known_since(revision)? {
             return Ok(ChangesReply::Unknown);
         }
-        let Some(changes) = self.changes.after(revision, SUBJECTS_PER_REQUEST) else {
+        let Some(changes) = changes else {
             return Ok(ChangesReply::Evicted);
         };
         let up_to = changes.last().map_or(revision, |(last, _)| *last);
@@ -144,9 +117,13 @@ impl HomePartition {
         after: Option<UserId>,
         is_shown: bool,
     ) -> Result<ChangesReply, HomeError> {
-        self.note_reader()?;
         // `up_to` is determined before anything is read from the store, so that what is read includes it.
-        let page = if is_shown { None } else { self.changes.since(revision, after.as_ref()) };
+        let from = after.clone();
+        let page = self.mailbox.ask(move |state, cx| {
+            state.changes.note_reader(cx.now.monotonic_ms);
+            if is_shown { None } else { state.changes.since(revision, from.as_ref()) }
+        });
+        let page = page.await?;
         let up_to = page.as_ref().map_or_else(|| self.revision(), |page| Ok(page.up_to))?;
         // A client that requests all shown users starts over, so it needs no deletions.
         if !is_shown && !self.is_known_since(revision)? {

@@ -4,7 +4,7 @@
 //! `apply` decides what is deleted, the home decides when. Each pass covers all users of a partition in steps of a fixed size, and
 //! proposes nothing for users without expired data.
 
-use super::{actors::messages::UserMsg, partition::HomePartition};
+use super::{actors::messages::LeaderMsg, partition::HomePartition};
 use crate::limits::{EXPIRY_PASS_MS, EXPIRY_SCAN_MS, EXPIRY_SCAN_USERS, EXPIRY_SKIPPED_SCANS_MAX, HOME_DEADLINE_MS};
 use futures::future::join_all;
 use rollcall_cluster::aligned_interval;
@@ -62,12 +62,10 @@ impl HomePartition {
         (self.history_age_ms() / 8).clamp(EXPIRY_SCAN_MS, EXPIRY_PASS_MS)
     }
 
-    /// Updates the user's timers and its actor, if the outcome has changed times that they use.
+    /// Has the user's actor read the record again, if the outcome has changed it.
     fn notify(&self, outcome: Arc<Outcome>) {
-        let user = outcome.user.clone();
-        if let (true, Ok(Ok(Some(record)))) = (outcome.record_changed, self.group.read(|view| view.record(&user))) {
-            self.schedule_status_expiry(&user, &record);
-            self.notify_actor(&user, UserMsg::ApplyOutcome(outcome));
+        if outcome.record_changed {
+            self.mailbox.tell(LeaderMsg::Refresh(outcome.user.clone()));
         }
     }
 

@@ -1,150 +1,107 @@
-//! Publishes committed changes to the nodes that watch their users: in the order of the log, and in one batch for each node and log
-//! entry.
+//! Passes each applied log entry to the actor of its partition, with what must be read from the store before the next entry is applied.
 //!
-//! Relies on being called once per applied entry, after its rows are readable and before the response is sent.
+//! Relies on being called once per entry, in log order, after its rows are readable and before its proposers get their results.
 
-use super::partition::HomePartition;
-use crate::messages::{
-    peer::UpdateBatch,
-    request::{Permission, Update},
+use super::{
+    actors::messages::LeaderMsg,
+    partition::HomePartition,
+    term::{AppliedCommand, TermEvent},
 };
-use rollcall_cluster::Observer;
+use crate::messages::request::Permission;
+use parking_lot::RwLock;
+use rollcall_cluster::{Observer, View};
 use rollcall_presence::{
-    ChangedRow, ListKind, NodeInstance, Outcome, PartitionId, UserId, Viewer,
+    ChangedRow, CommandReply, ListKind, Outcome, PartitionId, UserRecord, Viewer,
     visibility::{Visibility, subject_allows},
 };
-use std::sync::{Arc, OnceLock};
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Is called with everything that the partitions of this node apply.
 #[derive(Default)]
 pub struct Fanout {
-    partitions: OnceLock<Vec<Arc<HomePartition>>>,
+    homes: RwLock<BTreeMap<PartitionId, Arc<HomePartition>>>,
 }
 
 impl Fanout {
-    /// Starts publishing. Entries that were applied earlier had no watchers: connections are accepted only after this.
-    pub fn begin(&self, partitions: Vec<Arc<HomePartition>>) {
-        let _ = self.partitions.set(partitions);
+    /// Passes the entries of a partition to `home` from now on. Call it before the partition's actor starts, which finds the results of
+    /// earlier entries in the store.
+    pub fn register(&self, home: Arc<HomePartition>) {
+        self.homes.write().insert(home.id(), home);
     }
 }
 
 impl Observer for Fanout {
     fn applied(&self, partition: PartitionId, _term: u64, outcomes: &[Arc<Outcome>]) {
-        let Some(home) = self.partitions.get().and_then(|all| all.get(usize::from(partition.0))) else { return };
+        let Some(home) = self.homes.read().get(&partition).cloned() else { return };
         // `presence/` itself writes no log.
         tracing::trace!(target: "rollcall::path", hop = "apply");
         // A panic here must not stop the Raft group. The partition's actor is restarted, and watchers learn the change from it.
-        home.guard("publishing", || home.publish(outcomes));
+        home.guard("publishing", || forward(&home, outcomes));
     }
 }
 
-/// The updates for each node.
-type Batches = Vec<(NodeInstance, Vec<Update>)>;
-
-fn add(batches: &mut Batches, node: NodeInstance, updates: impl IntoIterator<Item = Update>) {
-    match batches.iter_mut().find(|(of, _)| *of == node) {
-        Some((_, held)) => held.extend(updates),
-        None => batches.push((node, updates.into_iter().collect())),
+fn forward(home: &HomePartition, outcomes: &[Arc<Outcome>]) {
+    for session in outcomes.iter().flat_map(|outcome| &outcome.ended) {
+        home.reported.lock().forget(session);
+    }
+    if outcomes.iter().any(|outcome| matches!(outcome.reply, Ok(CommandReply::Restored(_)))) {
+        home.webhooks.notify();
+    }
+    // A leader term that begins later reads this entry's results from the store.
+    let Some(leader_term) = home.mailbox.leader_term().filter(|_| !outcomes.is_empty()) else { return };
+    let visibility = home.visibility();
+    let read =
+        home.group.read(|view| (0..outcomes.len()).map(|at| applied(view, &outcomes[at..], visibility)).collect());
+    // Without a replica there is nothing to publish.
+    if let Ok(commands) = read {
+        home.mailbox.tell_term(leader_term.number, LeaderMsg::Event(TermEvent::Applied { commands, visibility }));
     }
 }
 
-impl HomePartition {
-    /// Sends `instance` one update.
-    pub(super) fn send_update(&self, instance: &NodeInstance, update: Update) {
-        self.send_updates(instance, vec![update]);
+/// The first of `outcomes`, which are the rest of a log entry, with what the store holds after that entry.
+fn applied(view: &View<'_>, outcomes: &[Arc<Outcome>], visibility: Visibility) -> AppliedCommand {
+    let outcome = Arc::clone(&outcomes[0]);
+    let is_restore = matches!(outcome.reply, Ok(CommandReply::Restored(_)));
+    if !(outcome.record_changed || outcome.deleted || is_restore) && outcome.rows.is_empty() {
+        return AppliedCommand { outcome, record: None, viewers: Vec::new() };
     }
+    let record =
+        view.cached_record(&outcome.user).inspect_err(|error| tracing::error!(%error, "failed to read a changed user"));
+    let has_no_blocks = matches!(&record, Ok(Some(record)) if record.blocks == 0);
+    let viewers = decisions(view, &outcome, &outcomes[1..], has_no_blocks, visibility);
+    let record = record.ok().map(|record| record.unwrap_or_else(|| Arc::new(UserRecord::unknown())));
+    AppliedCommand { outcome, record, viewers }
+}
 
-    /// Sends `instance` a batch of updates, if this node is still the home. A node that counts as dead gets it too: it may be back before
-    /// this home learns of that. If the batch is lost, the node notices the missing number.
-    pub(super) fn send_updates(&self, instance: &NodeInstance, updates: Vec<Update>) {
-        // Nodes learn what was committed between two leader terms from the next home.
-        let Some(leader_term) = self.current_leader_term.lock().current.clone() else { return };
-        if !self.nodes.is_current_incarnation(instance) {
-            return;
-        }
-        let partition = self.id();
-        if instance == self.nodes.this() {
-            // On this node nothing gets lost, so the batch needs no number. Taking the lock for numbers could deadlock: this node's
-            // sockets call homes while they hold locks of their own.
-            self.nodes.send(instance, UpdateBatch { partition, leader_term, number: 0, updates });
-            return;
-        }
-        self.watch_table.send_in_order(instance, |number| {
-            self.nodes.send(instance, UpdateBatch { partition, leader_term, number, updates })
-        });
-    }
-
-    /// Sends the changes of these outcomes to the nodes that watch the users: one batch for each node and log entry.
-    fn publish(&self, outcomes: &[Arc<Outcome>]) {
-        self.record_changes(outcomes);
-        let mut batches = Batches::new();
-        for (node, update) in self.manual_status_updates(outcomes) {
-            add(&mut batches, node, [update]);
-        }
-        for outcome in outcomes {
-            if !outcome.ended.is_empty() {
-                self.last_seen.lock().ended(&outcome.ended);
+/// For each viewer whose place on the user's lists has changed: whether it may see the user after this entry.
+///
+/// The actor cannot read this itself. By then the store may hold a later permission, which would expose the presences in between.
+fn decisions(
+    view: &View<'_>,
+    outcome: &Outcome,
+    later: &[Arc<Outcome>],
+    has_no_blocks: bool,
+    visibility: Visibility,
+) -> Vec<Permission> {
+    let mut is_last = None;
+    let mut viewers = Vec::new();
+    for row in &outcome.rows {
+        let ChangedRow::Listed { list: changed, other, added } = row else { continue };
+        // Most rows need no read, which matters for imports: they come from the user's last command, and the user blocks no one.
+        let is_last = *is_last.get_or_insert_with(|| later.iter().all(|later| later.user != outcome.user));
+        let is_on = |list| {
+            if is_last && list == *changed {
+                Ok(added.is_some())
+            } else {
+                view.added_at(&outcome.user, list, other).map(|added| added.is_some())
             }
-            if outcome.presence.is_none() && outcome.rows.is_empty() && !outcome.deleted {
-                continue;
-            }
-            let nodes = self.watch_table.nodes(&outcome.user);
-            if nodes.is_empty() {
-                continue;
-            }
-            tracing::trace!(target: "rollcall::path", hop = "HomePartition::publish");
-            let updates = self.updates(outcome);
-            for node in nodes {
-                add(&mut batches, node, updates.iter().cloned());
-            }
-        }
-        for (node, updates) in batches {
-            self.send_updates(&node, updates);
-        }
+        };
+        // If the store cannot be read, the viewer is not allowed.
+        let listed = is_on(ListKind::Contacts).unwrap_or(false);
+        let blocked = !has_no_blocks && is_on(ListKind::Blocks).unwrap_or(true);
+        let viewer = Viewer { user: other.clone(), service: false };
+        let allowed = subject_allows(visibility, &outcome.user, &viewer, listed, blocked);
+        viewers.push(Permission { user: viewer.user, allowed });
     }
-
-    /// The updates for the nodes that watch the user of an outcome.
-    fn updates(&self, outcome: &Outcome) -> Vec<Update> {
-        let (subject, revision) = (&outcome.user, outcome.revision);
-        let mut updates = Vec::new();
-        if outcome.deleted {
-            let allowed = self.visibility() == Visibility::Everyone;
-            updates.push(Update::SubjectDeleted { subject: subject.clone(), allowed, revision });
-        }
-        let viewers = self.decisions(outcome);
-        if !viewers.is_empty() {
-            updates.push(Update::SubjectDecision { subject: subject.clone(), viewers, revision });
-        }
-        if let Some(presence) = &outcome.presence {
-            updates.push(Update::Presence { presence: presence.clone(), revision });
-        }
-        updates
-    }
-
-    /// For each viewer whose place on the user's lists has changed: whether it may see the user now.
-    fn decisions(&self, outcome: &Outcome) -> Vec<Permission> {
-        let changed: Vec<&UserId> = outcome
-            .rows
-            .iter()
-            .filter_map(|row| if let ChangedRow::Listed { other, .. } = row { Some(other) } else { None })
-            .collect();
-        if changed.is_empty() {
-            return Vec::new();
-        }
-        let read = self.group.read(|view| {
-            let on = |list, other| view.added_at(&outcome.user, list, other);
-            changed
-                .into_iter()
-                .map(|other| {
-                    // If the store cannot be read, the viewer is not allowed.
-                    let listed = on(ListKind::Contacts, other).is_ok_and(|a| a.is_some());
-                    let blocked = on(ListKind::Blocks, other).map_or(true, |a| a.is_some());
-                    let viewer = Viewer { user: other.clone(), service: false };
-                    let allowed = subject_allows(self.visibility(), &outcome.user, &viewer, listed, blocked);
-                    Permission { user: other.clone(), allowed }
-                })
-                .collect()
-        });
-        read.unwrap_or_default() // without a replica there is nothing to publish
-    }
+    viewers
 }

@@ -1,125 +1,88 @@
-//! When the sessions of a partition were last seen. A home learns it from the sessions, its replicas learn it from the home.
+//! What a replica knows of when the partition's sessions were last seen. Homes report it, and the next leader term starts from it.
 //!
 //! All of it is in memory only. Homes update their replicas every few seconds, so `last_seen` loses at most that time when a home dies.
 //! What a home sends before a planned transfer is also exact enough for deadlines. If all nodes lose their memory at once, there is
 //! still the time until which the partition was alive, which nodes write to disk (`lifecycle/alive.rs`).
 
-use crate::limits::LAST_SEEN_MAX;
-use rollcall_presence::{SessionId, SessionKind, UnixMs, UserId};
+use super::rooms::Moment;
+use crate::{
+    limits::{CLOCK_SET_FROM_MS, LAST_SEEN_MAX, TRANSFER_AGE_MAX_MS},
+    messages::peer::SessionSeen,
+};
+use rollcall_presence::{SessionId, UnixMs};
 use std::collections::HashMap;
 
-/// The last liveness signal of a session, at its home.
-#[derive(Debug, Clone)]
-pub(super) struct SessionLastSeen {
-    pub(super) user: UserId,
-    pub(super) kind: SessionKind,
-    /// By the clock of the partition's deadlines.
-    pub(super) own_ms: u64,
-    pub(super) unix_ms: UnixMs,
-    /// Whether the replicas know it.
-    pub(super) is_replicated: bool,
-    /// Whether it only comes from the previous home: this home has not seen the session itself yet.
-    pub(super) awaited: bool,
-}
-
-/// A liveness signal that reaches the home.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct LivenessSignal {
-    /// When it was given, by the clock of the partition's deadlines.
-    pub(super) own_ms: u64,
-    /// When it was given, by the wall clock; never later than `now`.
-    pub(super) unix_ms: UnixMs,
-    /// The wall clock now.
-    pub(super) now: UnixMs,
-}
-
-/// What another home reported about a session.
-#[derive(Debug)]
-pub(super) struct RemoteLastSeen {
-    pub(super) unix_ms: UnixMs,
+/// What a home reported about a session.
+#[derive(Debug, Default)]
+struct Reported {
+    unix_ms: UnixMs,
     /// Only for sessions that were transferred. Only these times can be used for deadlines.
-    pub(super) transferred: Option<TransferredLastSeen>,
+    transferred: Option<Transferred>,
 }
 
 /// When a session that another home has transferred was last seen, by this node's monotonic clock.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TransferredLastSeen {
-    pub(super) seen_ms: u64,
+struct Transferred {
+    seen_ms: u64,
     /// When it was transferred.
-    pub(super) at_ms: u64,
+    at_ms: u64,
 }
 
-/// When the sessions of a partition were last seen.
+/// When the sessions of a partition were last seen by earlier homes. What exceeds the limit is dropped.
 #[derive(Debug, Default)]
-pub(super) struct LastSeenTable {
-    pub(super) local: HashMap<SessionId, SessionLastSeen>,
-    pub(super) remote: HashMap<SessionId, RemoteLastSeen>,
+pub(crate) struct ReportedLastSeen {
+    sessions: HashMap<SessionId, Reported>,
     /// Until when the partition had a home that received liveness signals, as far as this node knows.
     pub(super) alive_until: UnixMs,
 }
 
-impl LastSeenTable {
-    pub(super) fn get(&self, session: &SessionId) -> Option<&SessionLastSeen> {
-        self.local.get(session)
+impl ReportedLastSeen {
+    /// Restores the time that this node had written to disk before it started. It cannot lie in the future, unless the machine has no clock
+    /// of its own and has not synchronized its time yet.
+    pub(super) fn restore_alive_until(&mut self, until: UnixMs, now: UnixMs) {
+        self.alive_until = self.alive_until.max(if now < CLOCK_SET_FROM_MS { until } else { until.min(now) });
     }
 
-    /// Records a liveness signal.
-    pub(super) fn touch(&mut self, user: &UserId, session: &SessionId, kind: SessionKind, signal: LivenessSignal) {
-        match self.local.get_mut(session) {
-            Some(seen) => seen.refresh(signal),
-            None => {
-                let LivenessSignal { own_ms, unix_ms, .. } = signal;
-                let seen =
-                    SessionLastSeen { user: user.clone(), kind, own_ms, unix_ms, is_replicated: false, awaited: false };
-                self.local.insert(session.clone(), seen);
-            }
+    /// Merges a report of the partition's home.
+    pub(super) fn merge(&mut self, seen: Vec<SessionSeen>, is_transfer: bool, now: Moment) {
+        for SessionSeen { session, at, ago_ms, .. } in seen {
+            self.alive_until = self.alive_until.max(at.saturating_add(ago_ms).min(now.unix_ms));
+            let at_ms = now.monotonic_ms;
+            let transferred = is_transfer.then(|| Transferred { seen_ms: at_ms.saturating_sub(ago_ms), at_ms });
+            self.upsert(session, at.min(now.unix_ms), transferred);
         }
     }
 
-    /// Records a liveness signal if the session is known here.
-    pub(super) fn touch_known(&mut self, session: &SessionId, signal: LivenessSignal) {
-        if let Some(seen) = self.local.get_mut(session) {
-            seen.refresh(signal);
+    /// Keeps a time that this node has seen as the home.
+    pub(super) fn keep(&mut self, session: SessionId, unix_ms: UnixMs) {
+        self.upsert(session, unix_ms, None);
+    }
+
+    fn upsert(&mut self, session: SessionId, unix_ms: UnixMs, transferred: Option<Transferred>) {
+        if self.sessions.len() < LAST_SEEN_MAX || self.sessions.contains_key(&session) {
+            let known = self.sessions.entry(session).or_default();
+            *known = Reported { unix_ms: known.unix_ms.max(unix_ms), transferred: transferred.or(known.transferred) };
         }
     }
 
-    /// Records a liveness signal of an HTTP session of `user`. Returns `false` if no such session is known here.
-    pub(super) fn touch_http(&mut self, user: &UserId, session: &SessionId, signal: LivenessSignal) -> bool {
-        let known = self.local.get_mut(session).filter(|seen| seen.kind == SessionKind::Http && seen.user == *user);
-        known.map(|seen| seen.refresh(signal)).is_some()
+    /// Removes a session. Returns when it was last seen, and how long ago that was if it has just been transferred, otherwise 0. For a
+    /// session that no node remembers, the last liveness signal is the time until which the partition was alive.
+    pub(super) fn take(&mut self, session: &SessionId, monotonic_ms: u64) -> (UnixMs, u64) {
+        let Some(Reported { unix_ms, transferred }) = self.sessions.remove(session) else {
+            return (self.alive_until, 0);
+        };
+        let recent =
+            transferred.filter(|transferred| monotonic_ms.saturating_sub(transferred.at_ms) <= TRANSFER_AGE_MAX_MS);
+        (unix_ms, recent.map_or(0, |transferred| monotonic_ms.saturating_sub(transferred.seen_ms)))
     }
 
+    /// Forgets a session that has ended.
     pub(super) fn forget(&mut self, session: &SessionId) {
-        self.local.remove(session);
+        self.sessions.remove(session);
     }
 
-    /// Forgets sessions that have ended.
-    pub(super) fn ended(&mut self, sessions: &[SessionId]) {
-        for session in sessions {
-            self.remote.remove(session);
-            self.local.remove(session);
-        }
-    }
-
-    /// Keeps what was seen when the home moves away: the home may come back before another one has sent anything.
-    pub(super) fn reset(&mut self) {
-        for (session, SessionLastSeen { unix_ms, .. }) in self.local.drain() {
-            if self.remote.len() >= LAST_SEEN_MAX && !self.remote.contains_key(&session) {
-                continue;
-            }
-            let entry = self.remote.entry(session).or_insert(RemoteLastSeen { unix_ms, transferred: None });
-            entry.unix_ms = entry.unix_ms.max(unix_ms);
-        }
-    }
-}
-
-impl SessionLastSeen {
-    fn refresh(&mut self, signal: LivenessSignal) {
-        // If the last liveness signal lies in the future, the clock was ahead then, and it does not count.
-        let before = if self.unix_ms > signal.now { 0 } else { self.unix_ms };
-        self.own_ms = self.own_ms.max(signal.own_ms);
-        self.is_replicated &= signal.unix_ms <= before;
-        self.unix_ms = before.max(signal.unix_ms);
-        self.awaited = false;
+    /// Forgets all sessions. Once a new home has taken the live ones, the rest have ended.
+    pub(super) fn clear(&mut self) {
+        self.sessions = HashMap::new();
     }
 }

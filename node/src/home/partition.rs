@@ -1,165 +1,80 @@
-//! One partition at its home: the actors of its users, its timers, its watch table, and the responses to requests from nodes.
+//! The handle of a partition that all tasks share: its Raft group, its role, and the way to its actor.
 //!
-//! Everything here is soft state beside the Raft group. It is dropped when this node loses the leadership, and rebuilt when it gets it.
+//! The soft state of a leader term belongs to that actor. What is here is immutable, outlives leader terms, or is a copy that the actor
+//! publishes.
+
+pub use super::nodes::{HomeConfig, Nodes};
 
 use super::{
-    actors::{
-        failures::Failures,
-        messages::{PartitionMsg, UserMsg, UserTimer},
-    },
-    background::drop_in_background,
-    connections::UserConnections,
-    current_leader_term::CurrentLeaderTerm,
+    actors::messages::{LeaderMsg, PartitionMsg},
     effective_settings::EffectiveSettings,
-    grace::LostSessions,
     group::RaftGroup,
-    last_seen::LastSeenTable,
-    recent_changes::RecentChanges,
-    rooms::PartitionRooms,
-    watch_table::WatchTable,
-    webhook_progress::WebhookTable,
+    last_seen::ReportedLastSeen,
+    mailbox::Mailbox,
+    rooms::{Moment, Orphan, RoomCounts},
+    term::TermEvent,
+    webhook_table::WebhookTable,
 };
 use crate::{
-    clock::{Clock, ClockJumpDetector},
-    limits::{CONFIRM_MS, TICK_MS},
+    clock::Clock,
+    limits::CONFIRM_MS,
     messages::{
+        grace::UserSnapshot,
         leader_term::LeaderTerm,
-        peer::UpdateBatch,
-        request::{HomeError, HomeReply, HomeRequest},
+        peer::SessionSeen,
+        request::{HomeError, HomeRequest},
     },
 };
+use futures::FutureExt as _;
 use parking_lot::{Mutex, RwLock};
-use ractor::ActorRef;
-use rollcall_cluster::Role;
-use rollcall_presence::{NodeInstance, PartitionId, UserId, Visibility, deadline::Deadlines};
+use rollcall_cluster::{Role, panic_text};
+use rollcall_presence::{NodeInstance, PartitionId, UnixMs, Visibility};
 use std::{
-    collections::HashMap,
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
-use tokio::{sync::watch, task::JoinSet};
-
-/// The operator's settings for a home.
-#[derive(Debug, Clone, Copy)]
-pub struct HomeConfig {
-    /// The initial [`EffectiveSettings::visibility`].
-    pub visibility: Option<Visibility>,
-    /// How long an HTTP session lasts without a heartbeat, ms.
-    pub session_ttl_ms: u64,
-    /// How long a WebSocket session lasts after its connection is lost, ms.
-    pub grace_ms: u64,
-    /// The initial [`EffectiveSettings::history_age_ms`].
-    pub history_age_ms: u64,
-    /// The most listed members of a room.
-    pub room_members: u32,
-}
-
-/// The nodes of the cluster, as a home sees them.
-pub trait Nodes: Send + Sync + 'static {
-    /// This node.
-    fn this(&self) -> &NodeInstance;
-    /// Sends `instance` a batch. Batches arrive in order, but are lost while the node cannot be reached.
-    fn send(&self, instance: &NodeInstance, batch: UpdateBatch);
-    /// The live nodes of the cluster that this node has had contact with recently. A node that has just died is not among them, although it
-    /// is not declared dead yet.
-    fn reachable(&self) -> Vec<NodeInstance>;
-    /// The nodes that have not been declared dead, including this one.
-    fn live(&self) -> Vec<NodeInstance>;
-    /// Whether `instance` is a live node of the cluster.
-    fn is_live(&self, instance: &NodeInstance) -> bool;
-    /// Whether `instance` is a member of the cluster, even if it is down. An earlier incarnation of a member's node does not count.
-    fn is_member(&self, instance: &NodeInstance) -> bool;
-    /// Whether no later incarnation of the same node is known.
-    fn is_current_incarnation(&self, instance: &NodeInstance) -> bool;
-    /// Notifies all live nodes that this node is now the home of `partition`.
-    fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm);
-}
-
-/// The actor of a user.
-pub(super) struct UserEntry {
-    pub(super) actor: ActorRef<UserMsg>,
-    /// Counts the messages in its mailbox.
-    pub(super) queued: Arc<AtomicU32>,
-    /// Idle checks since its last request.
-    pub(super) idle_checks: AtomicU32,
-}
+use tokio::sync::watch;
 
 /// A partition at its home. It exists on every node, and is active where the node leads the partition.
 pub struct HomePartition {
     pub(super) group: Arc<dyn RaftGroup>,
     pub(super) config: HomeConfig,
-    pub(super) effective: RwLock<EffectiveSettings>,
     pub(super) clock: Arc<dyn Clock>,
-    pub(super) nodes: Arc<dyn Nodes>,
-    pub(super) watch_table: WatchTable,
-    pub(super) connections: UserConnections,
-    pub(super) current_leader_term: Mutex<CurrentLeaderTerm>,
-    pub(super) last_seen: Mutex<LastSeenTable>,
-    pub(super) changes: RecentChanges,
+    role: watch::Receiver<Role>,
+    effective: RwLock<EffectiveSettings>,
+    pub(super) mailbox: Mailbox,
+    /// How many leader terms have begun on this node.
+    terms: AtomicU64,
+    is_suspended: AtomicBool,
+    pub(super) reported: Mutex<ReportedLastSeen>,
+    pub(super) webhooks: WebhookTable,
+    pub(super) user_actors: AtomicUsize,
     /// Scans of all users that were started for the change feed.
     pub(super) full_scans: AtomicU64,
-    pub(super) webhooks: WebhookTable,
-    /// The rooms whose home this is.
-    pub(super) rooms: Mutex<PartitionRooms>,
-    pub(super) lost_sessions: Mutex<LostSessions>,
-    pub(super) deadlines: Mutex<Deadlines<(UserId, UserTimer)>>,
-    /// Whether the home could not confirm its lease at the last check. Deadlines are paused while this is set.
-    pub(super) lacks_quorum: AtomicBool,
-    /// When manual statuses expire. This uses the wall clock, as the API guarantees, so a pause of this process does not delay them.
-    pub(super) expiries: Mutex<Deadlines<UserId>>,
-    pub(super) clock_jumps: Mutex<ClockJumpDetector>,
-    role: watch::Receiver<Role>,
-    pub(super) users: Mutex<HashMap<UserId, UserEntry>>,
-    /// When the last idle check ran, ms of the monotonic clock.
-    pub(super) idle_checked_at: AtomicU64,
-    /// The partition's actor; `None` while it is restarted or suspended.
-    pub(super) supervisor: Mutex<Option<ActorRef<PartitionMsg>>>,
-    /// Whether a sweep is in that actor's mailbox.
-    pub(super) is_sweep_queued: AtomicBool,
-    pub(super) failures: Failures,
 }
 
 impl HomePartition {
-    /// The home side of `group`.
+    /// The home side of `group`. It needs a running [`PartitionActor`](super::actors::partition_actor::PartitionActor).
     #[must_use]
-    pub fn new(
-        group: Arc<dyn RaftGroup>,
-        config: HomeConfig,
-        clock: Arc<dyn Clock>,
-        nodes: Arc<dyn Nodes>,
-    ) -> Arc<Self> {
-        let deadlines = Mutex::new(Deadlines::new(clock.monotonic_ms(), TICK_MS));
+    pub fn new(group: Arc<dyn RaftGroup>, config: HomeConfig, clock: Arc<dyn Clock>) -> Arc<Self> {
+        let effective = EffectiveSettings { visibility: config.visibility, history_age_ms: config.history_age_ms };
         Arc::new(Self {
             role: group.role(),
             group,
             config,
-            effective: RwLock::new(EffectiveSettings {
-                visibility: config.visibility,
-                history_age_ms: config.history_age_ms,
-            }),
             clock,
-            nodes,
-            watch_table: WatchTable::default(),
-            connections: UserConnections::default(),
-            current_leader_term: Mutex::default(),
-            last_seen: Mutex::default(),
-            changes: RecentChanges::default(),
-            full_scans: AtomicU64::new(0),
+            effective: RwLock::new(effective),
+            mailbox: Mailbox::new(),
+            terms: AtomicU64::new(0),
+            is_suspended: AtomicBool::new(false),
+            reported: Mutex::default(),
             webhooks: WebhookTable::default(),
-            rooms: Mutex::default(),
-            lost_sessions: Mutex::default(),
-            deadlines,
-            lacks_quorum: AtomicBool::new(false),
-            expiries: Mutex::new(wall_clock_deadlines()),
-            clock_jumps: Mutex::default(),
-            users: Mutex::default(),
-            idle_checked_at: AtomicU64::new(0),
-            supervisor: Mutex::default(),
-            is_sweep_queued: AtomicBool::new(false),
-            failures: Failures::default(),
+            user_actors: AtomicUsize::new(0),
+            full_scans: AtomicU64::new(0),
         })
     }
 
@@ -195,20 +110,27 @@ impl HomePartition {
         self.role.clone()
     }
 
-    /// Sets the actor that supervises the users' actors.
-    pub(super) fn set_supervisor(&self, supervisor: ActorRef<PartitionMsg>) {
-        *self.supervisor.lock() = Some(supervisor);
-        self.is_sweep_queued.store(false, Ordering::SeqCst); // the previous actor's mailbox is gone
+    pub(super) fn now(&self) -> Moment {
+        Moment { unix_ms: self.clock.unix_ms(), monotonic_ms: self.clock.monotonic_ms() }
     }
 
-    pub(super) fn supervisor(&self) -> Option<ActorRef<PartitionMsg>> {
-        self.supervisor.lock().clone()
+    /// The current leader term; `None` if another node is the home, or if this node has not begun its leader term yet.
+    #[must_use]
+    pub fn leader_term(&self) -> Option<LeaderTerm> {
+        let term = self.term()?;
+        self.mailbox.leader_term().filter(|leader_term| leader_term.term == term)
+    }
+
+    /// Whether the partition's actor failed too often to be restarted immediately. A suspended partition has no home.
+    #[must_use]
+    pub fn is_suspended(&self) -> bool {
+        self.is_suspended.load(Ordering::Acquire)
     }
 
     /// How many users have an actor here.
     #[must_use]
     pub fn user_actors(&self) -> usize {
-        self.users.lock().len()
+        self.user_actors.load(Ordering::Relaxed)
     }
 
     /// How many users have live sessions or work in flight here. The actors of idle ones may be stopped.
@@ -216,89 +138,6 @@ impl HomePartition {
     pub fn live_users(&self) -> u64 {
         let online = self.leader_term().and_then(|_| self.group.read(|view| view.ledger().online).ok());
         online.unwrap_or_default().max(self.user_actors() as u64)
-    }
-
-    /// Serves a node's request.
-    ///
-    /// # Errors
-    /// [`HomeError`]. A write may still take effect only after `Unknown`.
-    pub async fn serve(self: &Arc<Self>, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        if self.is_suspended() || self.lacks_visibility_for(&request) {
-            return Err(HomeError::NoHome);
-        }
-        match request {
-            HomeRequest::Write { user, intent, key } => {
-                self.call_actor(user, |reply| UserMsg::Write { intent, key, reply }).await
-            }
-            HomeRequest::Heartbeat { user, session, activity, key } => {
-                // A heartbeat usually proposes nothing, so nothing else would reveal that this home is cut off. It would accept
-                // heartbeats while another home ends the session.
-                self.confirm_lease().await?;
-                if key.is_none() && self.accept_heartbeat(&user, &session, activity) {
-                    return Ok(HomeReply::Done);
-                }
-                self.call_actor(user, |reply| UserMsg::Heartbeat {
-                    session,
-                    activity,
-                    session_status: None,
-                    key,
-                    reply,
-                })
-                .await
-            }
-            HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key } => {
-                self.confirm_lease().await?; // as above
-                let session_status = Some(session_status);
-                self.call_actor(user, |reply| UserMsg::Heartbeat { session, activity, session_status, key, reply })
-                    .await
-            }
-            HomeRequest::Connect { user, at, wanted } => {
-                self.call_actor(user, |reply| UserMsg::Connect { at, wanted, reply }).await
-            }
-            HomeRequest::Follow { user, at } => self.call_actor(user, |reply| UserMsg::Follow { at, reply }).await,
-            HomeRequest::Sessions(user) => {
-                self.confirm_lease().await?;
-                self.call_actor(user, UserMsg::Sessions).await
-            }
-            HomeRequest::UsersByStatus { statuses, after, limit } => {
-                // In a task of its own: the reads would hold up everything else on the link of the requesting node. The task ends with
-                // the request.
-                let (home, mut reading) = (self.clone(), JoinSet::new());
-                reading.spawn(async move { home.users_by_status(&statuses, after, limit).await });
-                reading.join_next().await.and_then(Result::ok).unwrap_or(Err(HomeError::NoHome))
-            }
-            HomeRequest::FollowManualStatuses { instance, connections } => {
-                self.follow_manual_statuses(&instance, &connections).await
-            }
-            HomeRequest::Room(request) => self.serve_room(*request).await,
-            HomeRequest::Grace(request) => self.serve_grace(*request).await,
-            HomeRequest::Changes(request) => {
-                let (home, mut reading) = (self.clone(), JoinSet::new()); // as above
-                reading.spawn(async move { home.serve_changes(request).await });
-                reading.join_next().await.and_then(Result::ok).unwrap_or(Err(HomeError::NoHome))
-            }
-            HomeRequest::Disconnect { .. } | HomeRequest::Touch { .. } | HomeRequest::Unsubscribe { .. } => {
-                self.handle_message(request);
-                Ok(HomeReply::Done)
-            }
-            read => self.read(read).await,
-        }
-    }
-
-    /// Handles a request that needs no response.
-    pub fn handle_message(self: &Arc<Self>, request: HomeRequest) {
-        match request {
-            HomeRequest::Disconnect { user, at } => self.connections.remove(&user, &at),
-            HomeRequest::Touch { user, session, at } => {
-                // After a takeover the user may have no actor yet, but its sessions are alive.
-                self.touch_known(&session, at);
-                self.notify_actor(&user, UserMsg::Touch { session, at });
-            }
-            HomeRequest::Unsubscribe { instance, subjects } => self.watch_table.remove(&instance, &subjects),
-            other => {
-                tracing::debug!(partition = %self.id(), ?other, "dropped a request that needs a response but arrived as a one-way message")
-            }
-        }
     }
 
     /// Confirms that this home holds its lease: a read from now on reflects every acknowledged write.
@@ -316,29 +155,136 @@ impl HomePartition {
         confirming.await.ok().and_then(Result::ok).map(|_| ()).ok_or(HomeError::NoHome)
     }
 
-    /// Stops all users' actors and drops the soft state, because another node is the home now.
-    pub(super) fn retire(&self) {
-        let entries = std::mem::take(&mut *self.users.lock());
-        for entry in entries.into_values() {
-            entry.actor.stop(Some("the home moved".into()));
-        }
-        let deadlines =
-            std::mem::replace(&mut *self.deadlines.lock(), Deadlines::new(self.clock.monotonic_ms(), TICK_MS));
-        if !deadlines.is_empty() {
-            drop_in_background(deadlines);
-        }
-        *self.expiries.lock() = wall_clock_deadlines();
-        self.watch_table.clear();
-        self.connections.clear();
-        self.last_seen.lock().reset();
-        *self.rooms.lock() = PartitionRooms::default();
-        *self.lost_sessions.lock() = LostSessions::default();
-        self.changes.end();
-        self.current_leader_term.lock().reset();
+    pub(super) fn set_suspended(&self, is_suspended: bool) {
+        self.is_suspended.store(is_suspended, Ordering::Release);
     }
-}
 
-/// Deadlines that are not moved when ticks come late.
-fn wall_clock_deadlines() -> Deadlines<UserId> {
-    Deadlines::new(0, u64::MAX)
+    /// A new leader term of the node `this`, if it leads the partition.
+    pub(super) fn next_leader_term(&self, this: &NodeInstance) -> Option<LeaderTerm> {
+        let term = self.term()?;
+        Some(LeaderTerm { instance: this.clone(), term, number: self.terms.fetch_add(1, Ordering::Relaxed) + 1 })
+    }
+
+    /// Runs work for this partition alone. If it panics, the partition is restarted, and other partitions are not affected.
+    pub(crate) fn guard(&self, what: &str, work: impl FnOnce()) {
+        if let Err(panic) = catch_unwind(AssertUnwindSafe(work)) {
+            self.fail(format!("{what} panicked: {}", panic_text(&*panic)));
+        }
+    }
+
+    /// The same for asynchronous work.
+    pub(crate) async fn guard_async(&self, what: &str, work: impl Future<Output = ()>) {
+        if let Err(panic) = AssertUnwindSafe(work).catch_unwind().await {
+            self.fail(format!("{what} panicked: {}", panic_text(&*panic)));
+        }
+    }
+
+    /// Makes the actor fail. If it has failed already, its restart covers this failure too.
+    pub(super) fn fail(&self, reason: String) {
+        self.mailbox.post(PartitionMsg::Fail(reason));
+    }
+
+    /// Advances the partition's timers. Call it every [`TICK_MS`](crate::limits::TICK_MS), even if nothing is due.
+    pub fn tick(&self) {
+        let Moment { unix_ms, monotonic_ms } = self.now();
+        self.mailbox.post(PartitionMsg::Tick { unix_ms, monotonic_ms });
+    }
+
+    /// Checks whether this home can receive liveness signals. It cannot while it is unable to confirm its lease, and that time does not
+    /// count as silence. Call it every [`QUORUM_CHECK_MS`](crate::limits::QUORUM_CHECK_MS).
+    pub async fn check_quorum(&self) {
+        let has_timers = match self.mailbox.ask(|state, _| state.sessions.has_timers()).await {
+            Ok(has_timers) => has_timers,
+            Err(HomeError::Busy) => true,
+            Err(_) => return,
+        };
+        let has_quorum = !has_timers || self.confirm_lease().await.is_ok();
+        self.mailbox.event(TermEvent::QuorumChecked { has_quorum });
+    }
+
+    /// Looks for sessions that no node will end. Needed after a node was declared dead, and after an announcement. A sweep reads every
+    /// user with a session, so calls during one are merged into the next.
+    pub fn sweep(&self) {
+        self.mailbox.tell(LeaderMsg::Sweep);
+    }
+
+    /// Until when the partition is known to have been alive. At its home that is usually now. At a replica it is what the home reported
+    /// last.
+    pub async fn alive_until(&self) -> UnixMs {
+        let now = self.mailbox.ask(|state, cx| state.sessions.is_alive(cx.now).then_some(cx.now.unix_ms)).await;
+        let mut reported = self.reported.lock();
+        if let Ok(Some(now)) = now {
+            reported.alive_until = now;
+        }
+        reported.alive_until
+    }
+
+    /// Restores the time until which the partition was alive, as this node had written it to disk before it started.
+    pub fn restore_alive_until(&self, until: UnixMs) {
+        self.reported.lock().restore_alive_until(until, self.clock.unix_ms());
+    }
+
+    /// When the sessions at this home were last seen, in parts that fit a message: all of them, or what is new for the replicas.
+    pub async fn last_seen(&self, all: bool) -> Vec<Vec<SessionSeen>> {
+        let alive_until = self.alive_until().await;
+        self.mailbox.ask(move |state, cx| state.sessions.report(all, alive_until, cx.now)).await.unwrap_or_default()
+    }
+
+    /// Merges last-seen times from the partition's home.
+    pub fn merge_last_seen(&self, seen: Vec<SessionSeen>, is_transfer: bool) {
+        self.reported.lock().merge(seen, is_transfer, self.now());
+    }
+
+    /// How many rooms there are at this home, and how many sessions are in them.
+    pub async fn room_counts(&self) -> RoomCounts {
+        self.mailbox.ask(|state, _| state.rooms.counts()).await.unwrap_or_default()
+    }
+
+    /// The listed members whose node is dead or unreachable. Only this home can apply changes of their users.
+    pub(crate) async fn room_orphans(&self) -> Vec<Orphan> {
+        self.mailbox.ask(|state, cx| state.rooms.orphans(&cx.nodes.reachable())).await.unwrap_or_default()
+    }
+
+    /// Hides, shows or removes an orphan according to the current state of its user.
+    pub(crate) fn update_room_orphan(&self, orphan: Orphan, user: UserSnapshot) {
+        self.mailbox.event(TermEvent::OrphanRead { orphan, user });
+    }
+
+    pub(super) fn visibility(&self) -> Visibility {
+        self.effective.read().visibility.unwrap_or(Visibility::Contacts)
+    }
+
+    pub(super) fn knows_visibility(&self) -> bool {
+        self.effective.read().visibility.is_some()
+    }
+
+    pub(super) fn history_age_ms(&self) -> u64 {
+        self.effective.read().history_age_ms
+    }
+
+    /// Whether `request` depends on a visibility that is not known yet. Guessing would leak a presence, or hide a public one.
+    pub(super) fn lacks_visibility_for(&self, request: &HomeRequest) -> bool {
+        match request {
+            HomeRequest::Presences { viewer, .. }
+            | HomeRequest::Subscribe { viewer, .. }
+            | HomeRequest::Profile { viewer, .. } => !viewer.service && !self.knows_visibility(),
+            _ => false,
+        }
+    }
+
+    /// Applies new settings. A known visibility stays until another one is known. Returns `true` if this is the home and its decisions
+    /// are outdated: other nodes then announce their watches again, and the caller must make this node do the same.
+    pub fn set_effective(&self, new: EffectiveSettings) -> bool {
+        let changed = {
+            let mut effective = self.effective.write();
+            let before = effective.visibility;
+            *effective = EffectiveSettings { visibility: new.visibility.or(before), ..new };
+            before.is_some() && before != effective.visibility
+        };
+        let is_outdated = changed && self.mailbox.leader_term().is_some();
+        if is_outdated {
+            self.mailbox.event(TermEvent::VisibilityChanged);
+        }
+        is_outdated
+    }
 }

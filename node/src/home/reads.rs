@@ -1,12 +1,12 @@
 //! The reads that a home serves from its store: manual statuses, lists, history, presences, and its half of each visibility decision.
 
-use super::partition::HomePartition;
-use crate::messages::request::{CheckedUser, Grant, HomeError, HomeReply, HomeRequest};
+use super::{partition::HomePartition, term::ListChanges};
+use crate::messages::request::{CheckedUser, Grant, HomeError, HomeReply, HomeRequest, Permission};
 use rollcall_cluster::{NotHosted, ReadError, View};
 use rollcall_presence::{
-    ListKind, NodeInstance, PublicPresence, UserId, UserRecord, Viewer,
+    ChangedRow, ListKind, Outcome, PublicPresence, UserId, UserRecord, Viewer,
     limits::CONTACTS_MAX,
-    visibility::{Visibility, subject_allows},
+    visibility::{Visibility, subject_allows, viewer_allows},
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -24,29 +24,33 @@ impl From<ReadError> for HomeError {
 }
 
 impl HomePartition {
-    /// Serves a read immediately, if this node holds the lease. `None` for other requests, and where the lease must be confirmed first.
+    /// Serves a read immediately, if this node holds the lease. `None` for other requests, and where the lease must be confirmed first, or
+    /// the partition's actor must respond.
     #[must_use]
     pub fn read_now(&self, request: &HomeRequest) -> Option<Result<HomeReply, HomeError>> {
         if !is_read(request) || self.is_suspended() || self.lacks_visibility_for(request) || !self.group.is_confirmed()
         {
             return None;
         }
-        Some(match request {
-            HomeRequest::Subscribe { instance, viewer, subjects } => self.subscribe(instance, viewer, subjects, false),
-            other => self.read_as(other, false),
-        })
+        // The watch is sent before the read, so that the node gets every change that is applied after the read.
+        if let HomeRequest::Subscribe { instance, subjects, .. } = request
+            && !self.mailbox.try_watch(instance, subjects)
+        {
+            return None;
+        }
+        Some(self.read_as(request, false))
     }
 
     /// Serves a read at the home. If the lease cannot be confirmed, presences are marked as stale, and other reads are rejected.
     pub(super) async fn read(&self, request: HomeRequest) -> Result<HomeReply, HomeError> {
         let stale = self.confirm_lease().await.is_err();
-        match request {
-            HomeRequest::Subscribe { instance, viewer, subjects } => {
-                self.subscribe(&instance, &viewer, &subjects, stale)
-            }
-            _ if stale && !may_be_stale(&request) => Err(HomeError::NoHome),
-            other => self.read_as(&other, stale),
+        if stale && !may_be_stale(&request) {
+            return Err(HomeError::NoHome);
         }
+        if let HomeRequest::Subscribe { instance, subjects, .. } = &request {
+            self.mailbox.watch(instance, subjects).await?;
+        }
+        self.read_as(&request, stale)
     }
 
     /// Serves a read from the local replica while no home can be reached. The response is marked as stale.
@@ -88,21 +92,6 @@ impl HomePartition {
             }
             other => Ok(self.group.read(|view| read_own_data(view, other, stale))??),
         }
-    }
-
-    fn subscribe(
-        &self,
-        instance: &NodeInstance,
-        viewer: &Viewer,
-        subjects: &[UserId],
-        stale: bool,
-    ) -> Result<HomeReply, HomeError> {
-        self.evict_if_full(instance);
-        // Register the watch before the read, so that the node gets every change that is applied after the read.
-        if !self.watch_table.add(instance, subjects.iter()) {
-            return Err(HomeError::Busy);
-        }
-        self.grants(viewer, subjects, stale)
     }
 
     fn grants(&self, viewer: &Viewer, subjects: &[UserId], stale: bool) -> Result<HomeReply, HomeError> {
@@ -238,6 +227,28 @@ fn blocked(view: &View<'_>, user: &UserId, others: &[UserId]) -> Result<Vec<bool
         return Ok(vec![false; others.len()]);
     }
     others.iter().map(|other| Ok(view.added_at(user, ListKind::Blocks, other)?.is_some())).collect()
+}
+
+/// The current state of the list entries that `outcome` has changed.
+pub(super) fn list_changes(view: &View<'_>, outcome: &Outcome) -> Result<ListChanges, ReadError> {
+    let is_on = |list, other| view.added_at(&outcome.user, list, other).map(|added| added.is_some());
+    let viewer = Viewer { user: outcome.user.clone(), service: false };
+    let mut changes = ListChanges { revision: view.ledger().revision, ..ListChanges::default() };
+    for row in &outcome.rows {
+        let ChangedRow::Listed { list, other, .. } = row else { continue };
+        let user = other.clone();
+        match list {
+            ListKind::Contacts if is_on(ListKind::Contacts, other)? => {
+                changes.added.push(CheckedUser { user, blocked: is_on(ListKind::Blocks, other)? });
+            }
+            ListKind::Contacts => changes.removed.push(user),
+            ListKind::Blocks => {
+                let allowed = viewer_allows(other, &viewer, is_on(ListKind::Blocks, other)?);
+                changes.subjects.push(Permission { user, allowed });
+            }
+        }
+    }
+    Ok(changes)
 }
 
 /// Reads that concern only the user's own settings and lists.

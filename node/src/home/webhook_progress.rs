@@ -2,42 +2,15 @@
 
 use super::partition::HomePartition;
 use crate::{limits::HOME_DEADLINE_MS, messages::request::HomeError};
-use parking_lot::Mutex;
 use rollcall_presence::{
     Command, Intent, NodeName, UserId,
     webhook::{WebhookState, WebhookUpdate},
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The user in the command that saves how far a webhook is. It concerns no user, but each command has one.
 const PLACEHOLDER_USER: &str = "webhooks";
-/// How long a registration lasts, ms. Nodes repeat theirs every 5 s, so a webhook that expires is configured on no running node.
-const REGISTRATION_TTL_MS: u64 = 15_000;
-/// How long a node's claim on a reset lasts unless it is renewed, ms. It outlasts a request to the receiver.
-const CLAIM_TTL_MS: u64 = 30_000;
-
-/// What a home keeps in memory about webhooks, by name.
-#[derive(Debug, Default)]
-pub(super) struct WebhookTable {
-    /// When a node last registered each webhook, ms of the monotonic clock.
-    registered: Mutex<BTreeMap<String, u64>>,
-    /// The node that sends each webhook's reset, and when it last renewed its claim.
-    claims: Mutex<BTreeMap<String, (NodeName, u64)>>,
-    /// Resets that were requested under protocol version 4, which cannot store them.
-    wanted: Mutex<BTreeSet<String>>,
-    resets: watch::Sender<()>,
-}
-
-impl WebhookTable {
-    /// Wakes the senders, because a webhook was paused or resumed.
-    pub(super) fn notify(&self) {
-        self.resets.send_replace(());
-    }
-}
 
 impl HomePartition {
     /// Stores up to which revision everything was posted to a webhook's receiver. Returns whether that worked.
@@ -69,21 +42,19 @@ impl HomePartition {
 
     /// Signals when a webhook is paused by a restore, or resumed after a reset.
     pub(crate) fn webhook_resets(&self) -> watch::Receiver<()> {
-        self.webhooks.resets.subscribe()
+        self.webhooks.subscribe()
     }
 
     /// The webhooks that some running node has in its settings.
     pub(crate) fn registered_webhooks(&self) -> Vec<String> {
-        let (mut registered, now) = (self.webhooks.registered.lock(), self.clock.monotonic_ms());
-        registered.retain(|_, at| now < *at + REGISTRATION_TTL_MS);
-        registered.keys().cloned().collect()
+        self.webhooks.registered(self.clock.monotonic_ms())
     }
 
     /// Stores an update that any node may have sent. Returns the number of the pending reset, or 0.
     pub(super) async fn serve_webhook_update(&self, webhook: &str, update: WebhookUpdate) -> Result<u64, HomeError> {
         let is_registration = matches!(update, WebhookUpdate::Register { .. });
         if is_registration {
-            self.webhooks.registered.lock().insert(webhook.into(), self.clock.monotonic_ms());
+            self.webhooks.register(webhook, self.clock.monotonic_ms());
         }
         if !is_registration || self.webhook_progress(webhook)?.is_none() {
             if !self.update_webhook(webhook, update).await {
@@ -97,30 +68,16 @@ impl HomePartition {
     /// Lets `node` send the pending reset unless another node does. Returns the number of that reset, or 0.
     pub(super) fn claim_reset(&self, webhook: String, node: NodeName) -> Result<u64, HomeError> {
         let pending = self.webhook_state(&webhook)?.resets.pending();
-        let (mut claims, now) = (self.webhooks.claims.lock(), self.clock.monotonic_ms());
-        let Some(reset) = pending else {
-            claims.remove(&webhook);
-            return Ok(0);
-        };
-        if claims.get(&webhook).is_some_and(|(holder, at)| *holder != node && now < at + CLAIM_TTL_MS) {
-            return Ok(0);
-        }
-        claims.insert(webhook, (node, now));
-        Ok(reset)
-    }
-
-    /// Requests that this node resets a webhook.
-    pub(super) fn request_reset(&self, webhook: String) {
-        self.webhooks.wanted.lock().insert(webhook);
+        Ok(self.webhooks.claim(webhook, pending, node, self.clock.monotonic_ms()))
     }
 
     /// Whether a node has requested a reset of a webhook.
     pub(crate) fn is_reset_requested(&self, webhook: &str) -> bool {
-        self.webhooks.wanted.lock().contains(webhook)
+        self.webhooks.is_reset_requested(webhook)
     }
 
     /// The webhook has started over, or another node has to do it.
     pub(crate) fn forget_reset(&self, webhook: &str) {
-        self.webhooks.wanted.lock().remove(webhook);
+        self.webhooks.forget_reset(webhook);
     }
 }

@@ -12,29 +12,21 @@ use crate::{
 };
 use parking_lot::Mutex;
 use rollcall_presence::{NodeInstance, NodeName, PartitionId};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, OnceLock, Weak},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 /// All nodes that hold sockets.
 pub struct AllNodes {
     peers: Arc<PeerNodes>,
-    home_sync: OnceLock<Weak<HomeSync>>,
+    home_sync: Arc<HomeSync>,
     /// Batches sent to each node.
     sent: Mutex<BTreeMap<NodeName, u64>>,
 }
 
 impl AllNodes {
-    /// Updates to this node itself are dropped before [`begin`](Self::begin).
+    /// Updates go to other nodes through `peers`, and to this node through `home_sync`.
     #[must_use]
-    pub fn new(peers: Arc<PeerNodes>) -> Arc<Self> {
-        Arc::new(Self { peers, home_sync: OnceLock::new(), sent: Mutex::default() })
-    }
-
-    /// From now on, `home_sync` gets the updates to this node itself.
-    pub fn begin(&self, home_sync: &Arc<HomeSync>) {
-        let _ = self.home_sync.set(Arc::downgrade(home_sync));
+    pub fn new(peers: Arc<PeerNodes>, home_sync: Arc<HomeSync>) -> Arc<Self> {
+        Arc::new(Self { peers, home_sync, sent: Mutex::default() })
     }
 
     /// How many batches this node's homes have sent to each node.
@@ -46,11 +38,7 @@ impl AllNodes {
     /// How often this node has announced everything about a partition to its home.
     #[must_use]
     pub fn resyncs(&self) -> u64 {
-        self.home_sync().map_or(0, |home_sync| home_sync.resyncs())
-    }
-
-    fn home_sync(&self) -> Option<Arc<HomeSync>> {
-        self.home_sync.get().and_then(Weak::upgrade)
+        self.home_sync.resyncs()
     }
 }
 
@@ -62,9 +50,7 @@ impl Nodes for AllNodes {
     fn send(&self, instance: &NodeInstance, mut batch: UpdateBatch) {
         *self.sent.lock().entry(instance.node.clone()).or_default() += 1;
         if instance == self.peers.this() {
-            if let Some(home_sync) = self.home_sync() {
-                home_sync.receive(batch);
-            }
+            self.home_sync.receive(batch);
         } else if instance.node != self.peers.this().node {
             for update in &mut batch.updates {
                 if let Update::Lost { number } = *update
@@ -101,9 +87,7 @@ impl Nodes for AllNodes {
     }
 
     fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm) {
-        if let Some(home_sync) = self.home_sync() {
-            home_sync.term_started(partition, leader_term.clone());
-        }
+        self.home_sync.term_started(partition, leader_term.clone());
         for node in self.peers.live().into_iter().skip(1) {
             self.peers.send(&node.node, &PeerMessage::TermStarted { partition, leader_term: leader_term.clone() });
         }

@@ -5,6 +5,7 @@
 //! the file is missing, only `last_seen` is less exact.
 
 use crate::{limits::ALIVE_WRITE_MS, routing::homes::Homes};
+use futures::future::join_all;
 use rollcall_presence::UnixMs;
 use std::{
     collections::BTreeMap,
@@ -42,8 +43,10 @@ pub async fn run(path: PathBuf, homes: Arc<Homes>) {
     let mut stored = AliveUntil::new();
     loop {
         ticks.tick().await;
-        let partitions = homes.partitions().iter().map(|home| (home.id().0, home.alive_until()));
-        let now: AliveUntil = partitions.filter(|(_, until)| *until > 0).collect();
+        let times =
+            join_all(homes.partitions().iter().map(|home| async move { (home.id().0, home.alive_until().await) }))
+                .await;
+        let now: AliveUntil = times.into_iter().filter(|(_, until)| *until > 0).collect();
         if now == stored {
             continue;
         }

@@ -110,10 +110,10 @@ impl AssembledNode {
         let count = u16::try_from(groups.len()).unwrap_or(u16::MAX);
         let registry = ConnectionRegistry::new(instance.clone(), connection_limits(&limits), count);
         let peers = PeerNodes::new(instance, links);
-        let nodes = AllNodes::new(peers.clone());
         let partitions: Vec<Arc<HomePartition>> =
-            groups.into_iter().map(|group| HomePartition::new(group, config, clock.clone(), nodes.clone())).collect();
+            groups.into_iter().map(|group| HomePartition::new(group, config, clock.clone())).collect();
         for home in &partitions {
+            fanout.register(home.clone());
             home.restore_alive_until(parts.alive_until.get(&home.id().0).copied().unwrap_or_default());
         }
         for (partition, entries) in parts.last_seen {
@@ -123,6 +123,7 @@ impl AssembledNode {
         }
         let homes = Homes::new(partitions.clone(), peers.clone());
         let home_sync = HomeSync::new(homes.clone(), registry.clone(), clock.clone());
+        let nodes = AllNodes::new(peers.clone(), home_sync.clone());
         let node = Arc::new(Node {
             clock,
             presence,
@@ -135,10 +136,8 @@ impl AssembledNode {
             recent: RecentPoints::default(),
             warnings: Warnings::default(),
         });
-        nodes.begin(&home_sync);
-        fanout.begin(partitions.clone());
         lane.begin(LaneParts { homes, home_sync: home_sync.clone(), node: node.clone(), started: Instant::now() });
-        let (supervisor, ended) = Supervisor::spawn(None, Supervisor, partitions.clone()).await?;
+        let (supervisor, ended) = Supervisor::spawn(None, Supervisor, (partitions.clone(), nodes.clone())).await?;
         let supervising = async move {
             let _ = ended.await;
             panic!("the supervisor exited unexpectedly");

@@ -29,11 +29,12 @@ pub type SavedLastSeen = Vec<(PartitionId, Vec<SessionSeen>)>;
 ///
 /// # Errors
 /// The file cannot be written. An earlier file may be left unchanged.
-pub fn write(path: &Path, homes: &Homes) -> io::Result<()> {
-    let led = homes.partitions().iter().filter(|home| home.leader_term().is_some());
-    let mut messages =
-        led.flat_map(|home| home.last_seen(true).into_iter().map(|last_seen| (home.id(), last_seen))).peekable();
-    if messages.peek().is_none() {
+pub async fn write(path: &Path, homes: &Homes) -> io::Result<()> {
+    let mut messages = SavedLastSeen::new();
+    for home in homes.partitions() {
+        messages.extend(home.last_seen(true).await.into_iter().map(|last_seen| (home.id(), last_seen)));
+    }
+    if messages.is_empty() {
         return Ok(());
     }
     let temp_path = temp_path(path);

@@ -6,7 +6,7 @@
 
 use super::leader_lookup::LeaderLookup;
 use crate::{
-    home::{backup_sections::BackupSections, partition::HomePartition, reads::may_be_stale},
+    home::{announcements, backup_sections::BackupSections, partition::HomePartition, reads::may_be_stale},
     limits::{HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
     messages::{
         call::{self, Call},
@@ -352,11 +352,11 @@ impl Homes {
                 PeerReply::Home(home.map_or(Err(HomeError::NoHome), |home| home.read_stale(&request)))
             }
             PeerRequest::Announce { partition, instance, step } => match self.partition(partition) {
-                Some(home) => home.handle_announcement(&instance, step).await,
+                Some(home) => announcements::handle(home, instance, step).await,
                 None => PeerReply::NotLeader { leader: None },
             },
             PeerRequest::Compare { partition, instance, digest } => match self.partition(partition) {
-                Some(home) => home.compare(&instance, digest).await,
+                Some(home) => announcements::compare(home, instance, digest).await,
                 None => PeerReply::NotLeader { leader: None },
             },
             PeerRequest::Transfer { partition, last_seen } => {
@@ -409,19 +409,19 @@ impl Homes {
     /// tens of thousands of them to encode.
     pub async fn replicate_last_seen(&self) {
         for home in self.partitions.iter().filter(|home| home.leader_term().is_some()) {
-            home.guard("replicating last-seen times", || self.replicate_last_seen_of(home));
+            home.guard_async("replicating last-seen times", self.replicate_last_seen_of(home)).await;
             tokio::task::yield_now().await;
         }
     }
 
-    fn replicate_last_seen_of(&self, home: &Arc<HomePartition>) {
+    async fn replicate_last_seen_of(&self, home: &Arc<HomePartition>) {
         let (placement, partition) = (self.peers.placement(), home.id());
         let replicas: Vec<_> =
             placement.replicas_of(partition).filter(|node| **node != self.peers.this().node).collect();
         if replicas.is_empty() {
             return;
         }
-        for last_seen in home.last_seen(false) {
+        for last_seen in home.last_seen(false).await {
             for node in &replicas {
                 self.peers.send(node, &PeerMessage::LastSeen { partition, last_seen: last_seen.clone() });
             }

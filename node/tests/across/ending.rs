@@ -8,6 +8,7 @@ use super::{
 use rollcall_api::service::{Disconnect, GoodbyeReason, PresenceService};
 use rollcall_node::{
     clock::Clock,
+    home::partition::HomePartition,
     limits::PAUSE_THRESHOLD_MS,
     messages::{peer::SessionSeen, request::HomeRequest},
 };
@@ -279,6 +280,16 @@ async fn replicas_know_when_sessions_were_last_heard() {
     stage.end().await;
 }
 
+/// Waits until `home` knows when a session of `user` was last seen.
+async fn until_seen(home: &HomePartition, user: &UserId) {
+    let known = async {
+        while !home.last_seen(true).await.concat().iter().any(|seen| seen.user == *user) {
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(super::stage::DEADLINE, known).await.unwrap();
+}
+
 fn http(session: &SessionId) -> Intent {
     Intent::OpenSession {
         session: session.clone(),
@@ -297,8 +308,7 @@ async fn a_sign_of_life_counts_at_a_new_home_also_while_nothing_else_happens_to_
     let online = Client::connect(&stage, 2, &alice).await;
     let partition = partition_of(&alice, PARTITIONS);
     stage.make_home(partition, 1);
-    let knows = || stage.group_home(1, partition).last_seen(true).concat().iter().any(|heard| heard.user == alice);
-    stage.until("announced", knows).await;
+    until_seen(stage.group_home(1, partition), &alice).await;
     assert_eq!(stage.group_home(1, partition).user_actors(), 0);
     let session = online.welcome.session.clone().unwrap();
     let opened = stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat;
@@ -326,9 +336,8 @@ async fn a_replica_forgets_when_a_session_was_heard_once_it_has_ended() {
     stage.write(0, &alice, http(&session)).await.unwrap();
     stage.make_home(partition, 1);
     stage.until("taken up", || stage.group_home(1, partition).leader_term().is_some()).await;
-    let known = || !stage.group_home(1, partition).last_seen(true).is_empty();
     stage.put(2, &alice, "here").await;
-    stage.until("its session is known", known).await;
+    until_seen(stage.group_home(1, partition), &alice).await;
     assert!(stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat < at);
     stage.end().await;
 }

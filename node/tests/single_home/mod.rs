@@ -57,7 +57,7 @@ impl Clock for ManualClock {
 /// The nodes of a cluster in which no node holds a socket.
 struct NoPeers(NodeInstance);
 
-fn no_peers() -> Arc<NoPeers> {
+fn no_peers() -> Arc<dyn Nodes> {
     Arc::new(NoPeers(NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }))
 }
 
@@ -105,6 +105,7 @@ pub struct SingleHome {
     pub home: Arc<HomePartition>,
     pub cluster: Arc<Cluster>,
     pub hands: Arc<ManualClock>,
+    pub fanout: Arc<Fanout>,
     config: HomeConfig,
     actor: ActorRef<PartitionMsg>,
     _folder: tempfile::TempDir,
@@ -131,30 +132,27 @@ impl SingleHome {
         options.partitions = 1;
         let policy = rollcall_presence::Policy { history_age_ms: config.history_age_ms, ..Default::default() };
         options.policy = tokio::sync::watch::channel(policy).1;
-        let observer = Arc::new(Fanout::default());
-        let cluster = Cluster::start_with(options, observer, Arc::new(NoPresence), surroundings).await.unwrap();
+        let fanout = Arc::new(Fanout::default());
+        let cluster = Cluster::start_with(options, fanout.clone(), Arc::new(NoPresence), surroundings).await.unwrap();
         let group = cluster.partition(PartitionId(0)).clone();
-        let home = HomePartition::new(group, config, hands.clone(), no_peers());
-        let (actor, _) = PartitionActor::spawn(None, PartitionActor, home.clone()).await.unwrap();
-        Self { home, cluster, hands, config, actor, _folder: folder }
+        let home = HomePartition::new(group, config, hands.clone());
+        fanout.register(home.clone());
+        let (actor, _) = PartitionActor::spawn(None, PartitionActor, (home.clone(), no_peers())).await.unwrap();
+        Self { home, cluster, hands, fanout, config, actor, _folder: folder }
     }
 
     /// Replaces the home by a new one for the same users, after `prepare` was called with it.
     pub async fn take_over(&mut self, group: Arc<dyn RaftGroup>, prepare: impl FnOnce(&Arc<HomePartition>)) {
         self.settle().await;
-        self.home = HomePartition::new(group, self.config, self.hands.clone(), no_peers());
+        self.home = HomePartition::new(group, self.config, self.hands.clone());
+        self.fanout.register(self.home.clone());
         prepare(&self.home);
-        (self.actor, _) = PartitionActor::spawn(None, PartitionActor, self.home.clone()).await.unwrap();
+        (self.actor, _) = PartitionActor::spawn(None, PartitionActor, (self.home.clone(), no_peers())).await.unwrap();
     }
 
     /// Stops the partition's actor once it has finished its current work.
     pub async fn settle(&self) {
         self.actor.stop_and_wait(None, Some(DEADLINE)).await.unwrap();
-    }
-
-    /// Stops the partition's actor once its mailbox is empty.
-    pub async fn drain(&self) {
-        self.actor.drain_and_wait(Some(DEADLINE)).await.unwrap();
     }
 
     /// Moves the clock forward.

@@ -1,103 +1,66 @@
 //! The messages of the actors at a home: those of its users, of its partitions, and of their supervisor.
 
 use super::responder::Responder;
-use crate::messages::request::RequestedSession;
-use rollcall_cluster::{ProposeError, Role};
+use crate::{
+    home::term::{Context, TermEffect, TermEvent, TermState, UserTimer},
+    messages::{
+        announcement::HeldSession,
+        request::{HomeError, RequestedSession},
+    },
+};
+use ractor::ActorId;
+use rollcall_cluster::ProposeError;
 use rollcall_presence::{
-    Activity, ConnectionRef, Intent, Outcome, PartitionId, RequestKey, SessionId, SessionStatus, UnixMs, UserId,
+    Activity, ConnectionRef, Intent, NodeInstance, Outcome, PartitionId, RequestKey, SessionId, SessionStatus, UnixMs,
+    UserId,
 };
 use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
+
+/// A heartbeat of an HTTP session, with what the client sent.
+#[derive(Debug)]
+pub(crate) struct Heartbeat {
+    pub(crate) session: SessionId,
+    pub(crate) activity: Option<Activity>,
+    pub(crate) session_status: Option<SessionStatus>,
+    pub(crate) key: Option<RequestKey>,
+}
 
 /// The messages of a user's actor.
 #[derive(Debug)]
-pub enum UserMsg {
+pub(crate) enum UserMsg {
     /// Execute a write.
-    Write {
-        /// What the user wants to change.
-        intent: Intent,
-        /// The client's idempotency key.
-        key: Option<RequestKey>,
-        /// Where the response goes.
-        reply: Responder,
-    },
-    /// A heartbeat of an HTTP session.
-    Heartbeat {
-        /// The session.
-        session: SessionId,
-        /// Its activity, if the client sent one.
-        activity: Option<Activity>,
-        /// The new session status, if the client sent one.
-        session_status: Option<SessionStatus>,
-        /// The client's idempotency key.
-        key: Option<RequestKey>,
-        /// Where the response goes.
-        reply: Responder,
-    },
-    /// A liveness signal of a WebSocket session.
-    Touch {
-        /// The session.
-        session: SessionId,
-        /// When it was seen.
-        at: UnixMs,
-    },
-    /// A connection begins.
-    Connect {
-        /// The connection.
-        at: ConnectionRef,
-        /// The session that it wants; `None` if it only observes.
-        wanted: Option<RequestedSession>,
-        /// Where the response goes.
-        reply: Responder,
-    },
-    /// A connection subscribes to the user's contacts and their later changes.
-    Follow {
-        /// The connection.
-        at: ConnectionRef,
-        /// Where the response goes.
-        reply: Responder,
-    },
-    /// A request for the live sessions.
-    Sessions(Responder),
-    /// A timer has fired.
-    Due(UserTimer),
-    /// The actor has been idle: stop, unless there is work in flight.
+    Write { intent: Intent, key: Option<RequestKey>, reply: Responder },
+    /// A heartbeat that may change something. Its liveness signal is recorded already.
+    Heartbeat { heartbeat: Heartbeat, reply: Responder },
+    /// Open or resume a session for a connection.
+    Connect { at: ConnectionRef, wanted: RequestedSession, reply: Responder },
+    /// Propose what a timer requires.
+    Expire { timer: UserTimer, intent: Intent },
+    /// Report as idle once there is no work in flight.
     Passivate,
-    /// The outcome of a proposal that a failed predecessor of this actor made.
-    ApplyOutcome(Arc<Outcome>),
-    /// The result of a proposal.
-    Committed {
-        /// The result.
-        result: Result<Arc<Outcome>, ProposeError>,
-        /// What to do with it.
-        then: AfterCommit,
-    },
+    /// Read the record again: it was changed without this actor.
+    Refresh,
+    /// The result of a proposal, and what to do with it.
+    Committed { result: Result<Arc<Outcome>, ProposeError>, then: AfterCommit },
 }
 
-/// What a timer of a user is for.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum UserTimer {
-    /// A session may have been silent for too long.
-    Session(SessionId),
-    /// The manual status expires.
-    ManualStatus,
+impl UserMsg {
+    /// Responds to a request that the actor will not get.
+    pub(crate) fn reject(self, error: HomeError) {
+        if let Self::Write { reply, .. } | Self::Heartbeat { reply, .. } | Self::Connect { reply, .. } = self {
+            reply.send(Err(error));
+        }
+    }
 }
 
 /// What to do with the result of a proposal.
 #[derive(Debug)]
-pub enum AfterCommit {
+pub(crate) enum AfterCommit {
     /// Respond to the request.
     Reply(Responder),
     /// Remember the connection, and respond to the request.
-    Connected {
-        /// The connection.
-        at: ConnectionRef,
-        /// The session that it wanted.
-        wanted: RequestedSession,
-        /// Whether it resumes a session.
-        resumes: bool,
-        /// Where the response goes.
-        reply: Responder,
-    },
+    Connected { at: ConnectionRef, wanted: RequestedSession, resumes: bool, reply: Responder },
     /// Set the timer again if the proposal failed.
     Reschedule(UserTimer),
 }
@@ -121,15 +84,71 @@ impl AfterCommit {
     }
 }
 
-/// The messages of a partition's actor.
-#[derive(Debug)]
-pub enum PartitionMsg {
-    /// The role of this node in the partition changed.
-    Role(Role),
-    /// Timers have expired.
-    Due(Vec<(UserId, UserTimer)>),
-    /// Nodes were declared dead, or have announced their connections. There may be sessions that no node will end.
+/// Reads or changes the state of a leader term. Returns the effects, and what sends the reply after them.
+pub(crate) type Query = Box<dyn FnOnce(&mut TermState, Context<'_>) -> (Vec<TermEffect>, Box<dyn FnOnce()>) + Send>;
+
+/// The messages of a leader term.
+pub(crate) enum LeaderMsg {
+    /// Something has happened.
+    Event(TermEvent),
+    /// A request that concerns only the state.
+    Query(Query),
+    /// A node watches these users. The reply says whether the watch table had a place for it.
+    Watch {
+        instance: NodeInstance,
+        subjects: Vec<UserId>,
+        reply: Option<oneshot::Sender<bool>>,
+        _admitted: OwnedSemaphorePermit,
+    },
+    /// Pass a request on to the user's actor.
+    Forward { user: UserId, message: Box<UserMsg> },
+    /// A heartbeat of an HTTP session.
+    Heartbeat { user: UserId, heartbeat: Box<Heartbeat>, reply: Box<Responder> },
+    /// Respond with the user's contacts, and send later changes to the connection.
+    Follow { user: UserId, at: ConnectionRef, reply: Box<Responder> },
+    /// A user's actor has opened or resumed a session for a connection. Remember that, and send the response.
+    Connected { user: UserId, at: ConnectionRef, held: HeldSession, reply: Box<Responder> },
+    /// Send the response to a write. The write's log entry is ahead of this in the mailbox, so it has been published.
+    Respond(Box<Responder>),
+    /// The user's record was changed without the user's current actor.
+    Refresh(UserId),
+    /// A user's actor is idle after it has handled this many messages.
+    Idle { user: UserId, actor: ActorId, handled: u64 },
+    /// Look for sessions that no node will end.
     Sweep,
+    /// Do the next step of the pass over all live users.
+    ContinueScan,
+}
+
+/// When a message is handled. Otherwise it is dropped.
+pub(crate) enum Condition {
+    /// In any leader term.
+    AnyTerm,
+    /// In the leader term with this number.
+    InTerm(u64),
+    /// While this node leads in the Raft term of the leader term.
+    Leading { _admitted: OwnedSemaphorePermit },
+}
+
+/// A message for a leader term.
+pub struct Envelope {
+    pub(crate) condition: Condition,
+    pub(crate) message: LeaderMsg,
+}
+
+/// The messages of a partition's actor.
+pub enum PartitionMsg {
+    /// The role of this node in the partition may have changed.
+    RoleChanged,
+    /// Time has passed. These are the times at which the message was sent: every liveness signal until then is ahead of it in the mailbox.
+    Tick {
+        /// By the wall clock.
+        unix_ms: UnixMs,
+        /// By the monotonic clock.
+        monotonic_ms: u64,
+    },
+    /// For the leader term. It is dropped if there is none.
+    Leader(Envelope),
     /// Work for this partition panicked. The actor fails with this reason, and is restarted.
     Fail(String),
 }
@@ -137,6 +156,6 @@ pub enum PartitionMsg {
 /// The messages of the supervisor.
 #[derive(Debug)]
 pub enum SupervisorMsg {
-    /// The pause of this partition is over: start it again.
+    /// Start this suspended partition again if its pause is over.
     Resume(PartitionId),
 }

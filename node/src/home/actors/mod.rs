@@ -1,10 +1,10 @@
 //! The actors of a home: one for each user who does something, one for each partition, and their supervisor.
 
-mod committed;
-pub(crate) mod failures;
+mod failures;
+mod leader;
 pub mod messages;
 pub mod partition_actor;
-pub mod responder;
+pub(super) mod responder;
 pub mod supervisor;
-pub mod user_actor;
-pub(crate) mod user_actors;
+mod user_actor;
+mod user_actors;

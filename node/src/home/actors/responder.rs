@@ -8,12 +8,22 @@ use rollcall_presence::Outcome;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
+impl From<ProposeError> for HomeError {
+    fn from(error: ProposeError) -> Self {
+        match error {
+            ProposeError::Busy => Self::Busy,
+            ProposeError::NotLeader { .. } => Self::NoHome,
+            ProposeError::Unknown => Self::OutcomeUnknown,
+        }
+    }
+}
+
 /// The response of a home.
-pub type HomeResult = Result<HomeReply, HomeError>;
+pub(crate) type HomeResult = Result<HomeReply, HomeError>;
 
 /// The response channel of one request. It responds exactly once, even if the actor stops.
 #[derive(Debug)]
-pub struct Responder {
+pub(crate) struct Responder {
     to: Option<oneshot::Sender<HomeResult>>,
     /// The response to give if this is dropped.
     fallback: HomeResult,
@@ -22,7 +32,7 @@ pub struct Responder {
 impl Responder {
     /// A new reply, and the receiver of its response.
     #[must_use]
-    pub fn new() -> (Self, oneshot::Receiver<HomeResult>) {
+    pub(crate) fn new() -> (Self, oneshot::Receiver<HomeResult>) {
         let (to, response) = oneshot::channel();
         (Self { to: Some(to), fallback: Err(HomeError::NoHome) }, response)
     }
@@ -34,17 +44,28 @@ impl Responder {
 
     /// The result of the proposal is known.
     pub(crate) fn set_result(&mut self, result: &Result<Arc<Outcome>, ProposeError>) {
-        self.fallback = response(result).map(HomeReply::Written);
+        self.set_response(response(result).map(HomeReply::Written));
+    }
+
+    /// Sets the response that is sent by [`finish`](Self::finish), or when this is dropped.
+    pub(crate) fn set_response(&mut self, response: HomeResult) {
+        self.fallback = response;
     }
 
     /// Sends the response. Returns whether the caller was still waiting.
-    pub fn send(mut self, response: HomeResult) -> bool {
+    pub(crate) fn send(mut self, response: HomeResult) -> bool {
         self.to.take().is_some_and(|to| to.send(response).is_ok())
+    }
+
+    /// Sends the response that was set. Returns whether the caller was still waiting.
+    pub(crate) fn finish(mut self) -> bool {
+        let response = std::mem::replace(&mut self.fallback, Err(HomeError::OutcomeUnknown));
+        self.send(response)
     }
 
     /// Whether the caller has stopped waiting.
     #[must_use]
-    pub fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.to.as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 }

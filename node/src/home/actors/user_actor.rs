@@ -1,200 +1,196 @@
-//! The actor of a user. It handles the user's requests and timers, turns them into intents, and keeps the live status in memory.
+//! The actor of a user. It turns the user's requests and timers into commands, and keeps the live status in memory.
 //!
 //! The actor exists while the user has work in flight. If the user has sessions, it stays until it has been idle for a while, or a new
 //! connection has got its contacts. It never awaits a commit: it proposes in the order of its mailbox, and the outcome comes back as a
-//! message. The store holds the truth; everything here can be rebuilt from it and from the nodes that hold the user's sockets.
+//! message. Everything here can be read from the store again.
 
 use super::{
-    messages::{AfterCommit, UserMsg},
-    responder::Responder,
+    messages::{AfterCommit, Heartbeat, LeaderMsg, UserMsg},
+    responder::{self, Responder},
 };
 use crate::{
-    home::partition::HomePartition,
-    messages::request::{HomeError, HomeReply, RequestedSession},
+    home::{partition::HomePartition, term::TermEvent},
+    messages::{
+        announcement::HeldSession,
+        request::{HomeError, HomeReply, RequestedSession},
+    },
 };
-use ractor::{Actor, ActorProcessingErr, ActorRef};
+use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr};
 use rollcall_cluster::ProposeError;
 use rollcall_presence::{
-    Activity, Command, ConnectionRef, Intent, RequestKey, Session, SessionId, SessionKind, UserId, UserRecord,
+    Activity, Command, CommandReply, ConnectionRef, Intent, Outcome, Rejection, RequestKey, Session, SessionId,
+    SessionKind, UserId, UserRecord,
 };
 use std::sync::{
     Arc,
-    atomic::{AtomicU32, Ordering},
+    atomic::{AtomicU64, Ordering},
 };
 
 /// The arguments of a new user's actor.
-pub struct UserActorArgs {
-    /// The user.
-    pub user: UserId,
-    /// Its home.
-    pub partition: Arc<HomePartition>,
-    /// Counts messages in the mailbox.
-    pub queued: Arc<AtomicU32>,
-    /// Whether it replaces an actor that failed.
-    pub is_restart: bool,
+pub(super) struct UserActorArgs {
+    pub(super) user: UserId,
+    pub(super) home: Arc<HomePartition>,
+    /// The Raft term of the leader term that it belongs to.
+    pub(super) term: u64,
+    /// The number of that leader term.
+    pub(super) number: u64,
+    /// Counts the messages of the partition's actor that it has taken from its mailbox.
+    pub(super) handled: Arc<AtomicU64>,
 }
 
 /// The state of a user's actor.
-pub struct UserState {
-    pub(crate) user: UserId,
-    pub(crate) partition: Arc<HomePartition>,
-    pub(crate) record: Arc<UserRecord>,
-    queued: Arc<AtomicU32>,
+pub(super) struct UserState {
+    args: UserActorArgs,
+    myself: ActorRef<UserMsg>,
+    record: Arc<UserRecord>,
     in_flight: u32,
     /// Sessions of which a change was proposed since nothing was in flight: the record may not have it yet.
     changing: Vec<SessionId>,
-    /// Whether no request has arrived since the idle check, or a connection got its contacts.
+    /// Whether no request has arrived since the actor was asked to passivate.
     may_passivate: bool,
 }
 
 /// The actor of a user.
-pub struct UserActor;
+pub(super) struct UserActor;
 
 impl Actor for UserActor {
     type Msg = UserMsg;
     type State = UserState;
     type Arguments = UserActorArgs;
 
-    async fn pre_start(&self, _: ActorRef<UserMsg>, start: UserActorArgs) -> Result<UserState, ActorProcessingErr> {
-        let UserActorArgs { user, partition, queued, is_restart } = start;
-        let record = partition.record(&user)?;
-        let (in_flight, changing, may_passivate) = (0, Vec::new(), false);
-        let mut state = UserState { user, partition, record, queued, in_flight, changing, may_passivate };
-        if is_restart {
-            // The failed actor's liveness signals are lost, so silence counts from now.
-            for session in state.record.sessions.clone() {
-                state.touch(&session.id, None);
-                state.schedule_session(&session);
-            }
-            // Set the timer again if it had fired without effect.
-            state.partition.schedule_status_expiry(&state.user, &state.record);
-        }
-        Ok(state)
+    async fn pre_start(&self, myself: ActorRef<UserMsg>, args: UserActorArgs) -> Result<UserState, ActorProcessingErr> {
+        let record = args.home.record(&args.user)?;
+        Ok(UserState { args, myself, record, in_flight: 0, changing: Vec::new(), may_passivate: false })
     }
 
     async fn handle(
         &self,
-        myself: ActorRef<UserMsg>,
+        _: ActorRef<UserMsg>,
         message: UserMsg,
         state: &mut UserState,
     ) -> Result<(), ActorProcessingErr> {
         if !matches!(message, UserMsg::Committed { .. }) {
-            state.queued.fetch_sub(1, Ordering::AcqRel);
-            // A new connection requests its contacts last. In a storm of connections, actors that stayed would take as much memory as the
-            // sockets.
-            state.may_passivate = matches!(message, UserMsg::Passivate | UserMsg::Follow { .. });
+            state.args.handled.fetch_add(1, Ordering::Relaxed);
+        }
+        if !matches!(message, UserMsg::Committed { .. } | UserMsg::Refresh) {
+            state.may_passivate = matches!(message, UserMsg::Passivate);
         }
         match message {
-            UserMsg::Write { intent, key, reply } => state.propose(&myself, intent, key, AfterCommit::Reply(reply))?,
-            UserMsg::Heartbeat { session, activity, session_status, key, reply } => {
-                let change = Intent::for_session_update(session.clone(), activity, session_status);
-                state.heartbeat(&myself, &session, change, key, reply)?;
-            }
-            UserMsg::Touch { session, at } => state.touch(&session, Some(at)),
-            UserMsg::Connect { at, wanted, reply } => state.connect(&myself, at, wanted, reply)?,
-            UserMsg::Follow { at, reply } => {
-                state.partition.connections.upsert(&state.user, &at, |c| c.follows = true);
-                let _ = reply.send(state.partition.contacts(&state.user));
-            }
-            UserMsg::Sessions(reply) => {
-                let _ = reply.send(Ok(HomeReply::Sessions(state.sessions())));
-            }
-            UserMsg::Due(due) => state.due(&myself, due)?,
+            UserMsg::Write { intent, key, reply } => state.propose(intent, key, AfterCommit::Reply(reply)),
+            UserMsg::Heartbeat { heartbeat, reply } => state.heartbeat(heartbeat, reply),
+            UserMsg::Connect { at, wanted, reply } => state.connect(at, wanted, reply),
+            UserMsg::Expire { timer, intent } => state.propose(intent, None, AfterCommit::Reschedule(timer)),
             UserMsg::Passivate => {}
-            UserMsg::ApplyOutcome(outcome) => state.apply_outcome(&outcome)?,
+            UserMsg::Refresh => state.refresh()?,
             UserMsg::Committed { result, then } => {
                 state.in_flight -= 1;
-                state.committed(&myself, result, then)?;
+                let refreshed = if changes_record(&result) { state.refresh() } else { Ok(()) };
+                state.respond(&result, then);
+                refreshed?;
             }
         }
         if state.in_flight == 0 {
             state.changing = Vec::new();
-        }
-        let idle = state.in_flight == 0 && (state.may_passivate || state.record.sessions.is_empty());
-        if idle && state.partition.passivate(&state.user, &state.queued) {
-            myself.stop(None);
+            if state.may_passivate || state.record.sessions.is_empty() {
+                state.report_idle();
+            }
         }
         Ok(())
     }
 }
 
 impl UserState {
+    fn refresh(&mut self) -> Result<(), HomeError> {
+        self.record = self.args.home.record(&self.args.user)?;
+        Ok(())
+    }
+
+    /// Only the partition's actor knows whether another request is on its way, so it decides whether this one stops.
+    fn report_idle(&self) {
+        let (user, actor) = (self.args.user.clone(), self.myself.get_id());
+        let handled = self.args.handled.load(Ordering::Relaxed);
+        self.args.home.mailbox.tell(LeaderMsg::Idle { user, actor, handled });
+    }
+
     /// Proposes an intent, in the order of the mailbox. The outcome comes back as a message.
-    pub(crate) fn propose(
-        &mut self,
-        myself: &ActorRef<UserMsg>,
-        intent: Intent,
-        key: Option<RequestKey>,
-        mut then: AfterCommit,
-    ) -> Result<(), ActorProcessingErr> {
-        let Some(term) = self.partition.term() else {
-            return self.committed(myself, Err(ProposeError::NotLeader { leader: None }), then);
-        };
+    fn propose(&mut self, intent: Intent, key: Option<RequestKey>, mut then: AfterCommit) {
+        let (home, user, term) = (self.args.home.clone(), self.args.user.clone(), self.args.term);
+        if home.term() != Some(term) {
+            return self.respond(&Err(ProposeError::NotLeader { leader: None }), then);
+        }
         tracing::trace!(target: "rollcall::path", hop = "UserState::propose");
         if let Intent::SetActivity { session, .. } | Intent::SetSessionStatus { session, .. } = &intent
             && !self.changing.contains(session)
         {
             self.changing.push(session.clone());
         }
-        let command = Command { user: self.user.clone(), term, at: self.partition.clock.unix_ms(), key, intent };
-        let proposal = self.partition.group.clone().propose(command);
-        self.in_flight += 1;
+        let command = Command { user: user.clone(), term, at: home.clock.unix_ms(), key, intent };
         then.mark_proposed();
-        let (myself, partition, user) = (myself.clone(), self.partition.clone(), self.user.clone());
+        let (proposal, myself) = (home.group.clone().propose(command), self.myself.clone());
+        self.in_flight += 1;
         tokio::spawn(async move {
             let result = proposal.await;
-            let outcome = result.clone().ok();
             then.set_result(&result);
-            if myself.send_message(UserMsg::Committed { result, then }).is_err()
-                && let Some(outcome) = outcome
+            if let Err(MessagingErr::SendErr(UserMsg::Committed { then, .. })) =
+                myself.send_message(UserMsg::Committed { result, then })
             {
-                partition.redeliver_outcome(&user, outcome, term).await;
+                // This actor has stopped. A successor may have read the record before the change.
+                home.mailbox.tell(LeaderMsg::Refresh(user));
+                if let AfterCommit::Reply(reply) = then {
+                    home.mailbox.tell(LeaderMsg::Respond(Box::new(reply)));
+                }
             }
         });
-        Ok(())
     }
 
-    /// Records a liveness signal of a session, and applies the `change` that came with it.
-    fn heartbeat(
-        &mut self,
-        myself: &ActorRef<UserMsg>,
-        session: &SessionId,
-        change: Option<Intent>,
-        key: Option<RequestKey>,
-        reply: Responder,
-    ) -> Result<(), ActorProcessingErr> {
-        let live = self.record.session(session);
+    /// Handles the result of a proposal. Responses go through the partition's actor, which has published the change by then.
+    fn respond(&mut self, result: &Result<Arc<Outcome>, ProposeError>, then: AfterCommit) {
+        let (home, user) = (&self.args.home, &self.args.user);
+        match (then, responder::response(result)) {
+            (AfterCommit::Reschedule(timer), Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown)) => {
+                home.mailbox.tell_term(
+                    self.args.number,
+                    LeaderMsg::Event(TermEvent::TimerFailed { user: user.clone(), timer }),
+                );
+            }
+            (AfterCommit::Reschedule(_), _) => {}
+            (AfterCommit::Connected { at, resumes, mut reply, .. }, Ok(CommandReply::Session(session))) => {
+                let held = HeldSession { id: session.id.clone(), attachment: session.attachment };
+                // If the leader term has ended, the next home learns of the connection from its node.
+                reply.set_response(Ok(HomeReply::Connected { session: Some(session), resumed: resumes }));
+                home.mailbox.tell(LeaderMsg::Connected { user: user.clone(), at, held, reply: Box::new(reply) });
+            }
+            // The session ended in the meantime. Open another only if the request still waits: otherwise no node would end it.
+            (
+                AfterCommit::Connected { at, wanted, resumes: true, reply },
+                Err(HomeError::Rejected(Rejection::UnknownSession)),
+            ) if !reply.is_closed() => self.connect(at, RequestedSession { resume: None, ..wanted }, reply),
+            (AfterCommit::Reply(mut reply) | AfterCommit::Connected { mut reply, .. }, response) => {
+                // A responder sends its response when it is dropped, so it does so without a leader term, too.
+                reply.set_response(response.map(HomeReply::Written));
+                home.mailbox.tell(LeaderMsg::Respond(Box::new(reply)));
+            }
+        }
+    }
+
+    /// Applies the change that came with a heartbeat, if it is one.
+    fn heartbeat(&mut self, Heartbeat { session, activity, session_status, key }: Heartbeat, reply: Responder) {
+        let live = self.record.session(&session);
+        let change = Intent::for_session_update(session.clone(), activity, session_status);
         // What the record has already may still undo a change that is in flight.
         let is_new = live.is_some_and(|live| {
-            change.as_ref().is_some_and(|change| self.changing.contains(session) || changes(live, change))
+            change.as_ref().is_some_and(|change| self.changing.contains(&session) || changes(live, change))
         });
-        let (is_live, is_http) = (live.is_some(), live.is_some_and(|live| live.kind == SessionKind::Http));
-        if is_http {
-            self.touch(session, None);
-        }
         match change {
             // With a key, the response must be remembered, a rejection too, and only committed responses are remembered.
-            Some(change) if is_new || key.is_some() => self.propose(myself, change, key, AfterCommit::Reply(reply)),
+            Some(change) if is_new || key.is_some() => self.propose(change, key, AfterCommit::Reply(reply)),
             _ => {
-                let rejected = HomeError::Rejected(rollcall_presence::Rejection::UnknownSession);
-                let _ = reply.send(if is_live { Ok(HomeReply::Done) } else { Err(rejected) });
-                Ok(())
+                reply.send(live.map(|_| HomeReply::Done).ok_or(HomeError::Rejected(Rejection::UnknownSession)));
             }
         }
     }
 
-    fn connect(
-        &mut self,
-        myself: &ActorRef<UserMsg>,
-        at: ConnectionRef,
-        wanted: Option<RequestedSession>,
-        reply: Responder,
-    ) -> Result<(), ActorProcessingErr> {
-        let Some(wanted) = wanted else {
-            self.partition.connections.upsert(&self.user, &at, |_| ());
-            let _ = reply.send(Ok(HomeReply::Connected { session: None, resumed: false }));
-            return Ok(());
-        };
+    fn connect(&mut self, at: ConnectionRef, wanted: RequestedSession, reply: Responder) {
         let resumed = wanted.resume.and_then(|hash| {
             let session = self.record.sessions.iter().find(|s| s.resume_hash == Some(hash))?;
             Some((session.id.clone(), hash))
@@ -211,18 +207,12 @@ impl UserState {
                 resume_hash: Some(wanted.resume_hash),
             },
         };
-        self.propose(myself, intent, None, AfterCommit::Connected { at, wanted, resumes, reply })
+        self.propose(intent, None, AfterCommit::Connected { at, wanted, resumes, reply });
     }
+}
 
-    pub(crate) fn open_instead(
-        &mut self,
-        myself: &ActorRef<UserMsg>,
-        at: ConnectionRef,
-        wanted: RequestedSession,
-        reply: Responder,
-    ) -> Result<(), ActorProcessingErr> {
-        self.connect(myself, at, Some(RequestedSession { resume: None, ..wanted }), reply)
-    }
+fn changes_record(result: &Result<Arc<Outcome>, ProposeError>) -> bool {
+    result.as_ref().is_ok_and(|outcome| outcome.record_changed || outcome.deleted)
 }
 
 /// Whether an intent changes what is known of its session.

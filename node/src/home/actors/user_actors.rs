@@ -1,147 +1,148 @@
-//! Starts the actors of a partition's users, sends them messages, and replaces those that fail.
+//! The actors of a partition's users in one leader term: starts them, limits their mailboxes, and stops those that are idle.
 
 use super::{
     messages::UserMsg,
-    responder::Responder,
     user_actor::{UserActor, UserActorArgs},
 };
 use crate::{
-    home::partition::{HomePartition, UserEntry},
-    limits::{ACTOR_IDLE_MS, ACTORS_PASSIVATED_PER_CHECK, HOME_DEADLINE_MS, TIMER_RETRY_MS, USER_MAILBOX_MAX},
-    messages::request::{HomeError, HomeReply},
+    home::partition::HomePartition,
+    limits::{ACTOR_IDLE_MS, ACTORS_PASSIVATED_PER_CHECK, USER_MAILBOX_MAX},
+    messages::leader_term::LeaderTerm,
 };
-use ractor::ActorRuntime;
-use rollcall_presence::{Outcome, UserId};
+use ractor::{ActorCell, ActorId, ActorRef, ActorRuntime};
+use rollcall_presence::UserId;
 use std::{
+    collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicU32, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
-    time::Duration,
 };
 
-impl HomePartition {
-    /// Sends the user's actor a request, and waits for the response.
-    pub(crate) async fn call_actor(
-        self: &Arc<Self>,
-        user: UserId,
-        message: impl FnOnce(Responder) -> UserMsg,
-    ) -> Result<HomeReply, HomeError> {
-        let Some(term) = self.term() else { return Err(HomeError::NoHome) };
-        if self.current_leader_term.lock().is_behind(term) {
-            // The actors of the previous term are about to stop. They could not report the outcome of a new request.
-            return Err(HomeError::NoHome);
-        }
-        let (reply, response) = Responder::new();
-        self.send(&user, message(reply))?;
-        match tokio::time::timeout(Duration::from_millis(HOME_DEADLINE_MS), response).await {
-            Ok(Ok(response)) => response,
-            // The group does not respond, so the outcome is unknown.
-            Ok(Err(_)) | Err(_) => Err(HomeError::OutcomeUnknown),
-        }
-    }
-
-    /// Sends a message to the user's actor, if there is one.
-    pub(crate) fn notify_actor(&self, user: &UserId, message: UserMsg) {
-        if let Some(entry) = self.users.lock().get(user) {
-            entry.notify(message);
-        }
-    }
-
-    pub(crate) fn has_actor(&self, user: &UserId) -> bool {
-        self.users.lock().contains_key(user)
-    }
-
-    /// Stops idle actors. Nothing is lost by that: what they know of live sessions is in the
-    /// store and in the tables of the partition.
-    pub(crate) fn passivate_idle_actors(&self, now: u64) {
-        if now.saturating_sub(self.idle_checked_at.load(Ordering::Relaxed)) < ACTOR_IDLE_MS {
-            return;
-        }
-        self.idle_checked_at.store(now, Ordering::Relaxed);
-        let users = self.users.lock();
-        // Once is enough: an actor that cannot stop yet remembers it.
-        let idle = users.values().filter(|entry| entry.idle_checks.fetch_add(1, Ordering::Relaxed) == 1);
-        idle.take(ACTORS_PASSIVATED_PER_CHECK).for_each(|entry| entry.notify(UserMsg::Passivate));
-    }
-
-    /// Sends a message to the user's actor, and starts the actor if there is none.
-    pub(crate) fn send(self: &Arc<Self>, user: &UserId, message: UserMsg) -> Result<(), HomeError> {
-        let mut users = self.users.lock();
-        let entry = match users.get(user) {
-            Some(entry) => entry,
-            // `retire` takes this lock after the role has changed. An actor that started after that would never be stopped.
-            None if self.term().is_none() => return Err(HomeError::NoHome),
-            None => {
-                let entry = self.start(user, false).ok_or(HomeError::NoHome)?;
-                users.entry(user.clone()).or_insert(entry)
-            }
-        };
-        if entry.queued.load(Ordering::Acquire) >= USER_MAILBOX_MAX {
-            return Err(HomeError::Busy);
-        }
-        entry.idle_checks.store(0, Ordering::Relaxed);
-        entry.queued.fetch_add(1, Ordering::AcqRel);
-        if entry.actor.send_message(message).is_err() {
-            // The actor has failed, and its supervisor has not replaced it yet. An actor that could not even start is not reported to the
-            // supervisor, so replace it here.
-            entry.queued.fetch_sub(1, Ordering::AcqRel);
-            let failed = entry.actor.get_id();
-            drop(users);
-            self.restart(failed);
-            return Err(HomeError::Busy);
-        }
-        Ok(())
-    }
-
-    /// Gives an outcome to the successor of a failed actor, which needs it for timers and connections. Repeats that as long as this is
-    /// the home of `term`.
-    pub(crate) async fn redeliver_outcome(self: &Arc<Self>, user: &UserId, outcome: Arc<Outcome>, term: u64) {
-        while self.term() == Some(term) {
-            if self.send(user, UserMsg::ApplyOutcome(outcome.clone())).is_ok() {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(TIMER_RETRY_MS)).await;
-        }
-    }
-
-    fn start(self: &Arc<Self>, user: &UserId, is_restart: bool) -> Option<UserEntry> {
-        let supervisor = self.supervisor()?.get_cell();
-        let queued = Arc::new(AtomicU32::new(0));
-        let arguments =
-            UserActorArgs { user: user.clone(), partition: self.clone(), queued: queued.clone(), is_restart };
-        let (actor, _starting) = ActorRuntime::spawn_linked_instant(None, UserActor, arguments, supervisor).ok()?;
-        Some(UserEntry { actor, queued, idle_checks: AtomicU32::new(0) })
-    }
-
-    /// Removes the user's actor from the table if no message waits for it. Returns whether the actor can stop.
-    pub(crate) fn passivate(&self, user: &UserId, queued: &Arc<AtomicU32>) -> bool {
-        let mut users = self.users.lock();
-        let idle = queued.load(Ordering::Acquire) == 0;
-        // An actor that was retired while it worked may have a successor in the table already.
-        if idle && users.get(user).is_some_and(|entry| Arc::ptr_eq(&entry.queued, queued)) {
-            users.remove(user);
-        }
-        idle
-    }
-
-    /// Replaces a failed actor.
-    pub(crate) fn restart(self: &Arc<Self>, failed: ractor::ActorId) {
-        let mut users = self.users.lock();
-        let Some(user) = users.iter().find(|(_, e)| e.actor.get_id() == failed).map(|(u, _)| u.clone()) else { return };
-        users.remove(&user);
-        if let Some(entry) = self.start(&user, true) {
-            users.insert(user, entry);
-        }
-    }
+/// The actor of a user.
+struct UserEntry {
+    actor: ActorRef<UserMsg>,
+    /// The messages that it was sent from here.
+    sent: u64,
+    /// How many of them it has taken from its mailbox.
+    handled: Arc<AtomicU64>,
+    /// Idle checks since its last request.
+    idle_checks: u32,
 }
 
 impl UserEntry {
-    /// Sends the actor a message. If it has failed, the message is lost.
-    fn notify(&self, message: UserMsg) {
-        self.queued.fetch_add(1, Ordering::AcqRel);
-        if self.actor.send_message(message).is_err() {
-            self.queued.fetch_sub(1, Ordering::AcqRel);
+    /// Returns `false` if the actor has failed. The message is dropped then.
+    fn send(&mut self, message: UserMsg) -> bool {
+        self.sent += 1;
+        self.actor.send_message(message).is_ok()
+    }
+}
+
+/// The actors of a partition's users.
+pub(super) struct UserActors {
+    home: Arc<HomePartition>,
+    leader_term: LeaderTerm,
+    supervisor: ActorCell,
+    actors: BTreeMap<UserId, UserEntry>,
+    /// When the last idle check ran, ms of the monotonic clock.
+    checked_at: u64,
+}
+
+impl UserActors {
+    pub(super) fn new(home: Arc<HomePartition>, leader_term: LeaderTerm, supervisor: ActorCell, now: u64) -> Self {
+        Self { home, leader_term, supervisor, actors: BTreeMap::new(), checked_at: now }
+    }
+
+    pub(super) fn contains(&self, user: &UserId) -> bool {
+        self.actors.contains_key(user)
+    }
+
+    pub(super) fn user_of(&self, actor: ActorId) -> Option<UserId> {
+        self.actors.iter().find(|(_, entry)| entry.actor.get_id() == actor).map(|(user, _)| user.clone())
+    }
+
+    /// Whether the user has an actor that runs, and takes no more requests.
+    pub(super) fn is_full(&self, user: &UserId) -> bool {
+        let queued = |entry: &UserEntry| entry.sent - entry.handled.load(Ordering::Relaxed);
+        self.actors.get(user).is_some_and(|entry| queued(entry) >= u64::from(USER_MAILBOX_MAX))
+    }
+
+    /// Sends a request to the user's actor, and starts the actor if there is none. Returns `false` if the actor has failed.
+    pub(super) fn send(&mut self, user: &UserId, message: UserMsg) -> bool {
+        if !self.contains(user) {
+            self.start(user);
         }
+        self.actors.get_mut(user).is_some_and(|entry| {
+            entry.idle_checks = 0;
+            entry.send(message)
+        })
+    }
+
+    /// Sends a message to the user's actor, if there is one that runs.
+    pub(super) fn notify(&mut self, user: &UserId, message: UserMsg) {
+        if let Some(entry) = self.actors.get_mut(user) {
+            entry.send(message);
+        }
+    }
+
+    /// Starts an actor for the user. It replaces one that has failed.
+    pub(super) fn start(&mut self, user: &UserId) {
+        let handled = Arc::new(AtomicU64::new(0));
+        let (home, LeaderTerm { term, number, .. }) = (self.home.clone(), &self.leader_term);
+        let arguments =
+            UserActorArgs { user: user.clone(), home, term: *term, number: *number, handled: handled.clone() };
+        match ActorRuntime::spawn_linked_instant(None, UserActor, arguments, self.supervisor.clone()) {
+            Ok((actor, _starting)) => {
+                self.actors.insert(user.clone(), UserEntry { actor, sent: 0, handled, idle_checks: 0 })
+            }
+            Err(_) => self.actors.remove(user),
+        };
+        self.publish_count();
+    }
+
+    /// Asks the actors that had no request since the last check to report once they are idle. Returns the users whose actor has failed.
+    pub(super) fn passivate_idle(&mut self, now: u64) -> Vec<UserId> {
+        let mut failed = Vec::new();
+        if now.saturating_sub(self.checked_at) < ACTOR_IDLE_MS {
+            return failed;
+        }
+        self.checked_at = now;
+        let mut asked = 0;
+        for (user, entry) in &mut self.actors {
+            entry.idle_checks = entry.idle_checks.saturating_add(1);
+            // Once is enough: an actor that cannot stop yet remembers it.
+            if entry.idle_checks == 2 {
+                if !entry.send(UserMsg::Passivate) {
+                    failed.push(user.clone());
+                }
+                asked += 1;
+                if asked == ACTORS_PASSIVATED_PER_CHECK {
+                    break;
+                }
+            }
+        }
+        failed
+    }
+
+    /// Stops an actor that was idle after `handled` messages, unless it was sent more. Nothing is lost by that: what it knows is in the
+    /// store.
+    pub(super) fn stop_if_idle(&mut self, user: &UserId, actor: ActorId, handled: u64) {
+        if self.actors.get(user).is_some_and(|entry| entry.actor.get_id() == actor && entry.sent == handled)
+            && let Some(entry) = self.actors.remove(user)
+        {
+            entry.actor.stop(None);
+            self.publish_count();
+        }
+    }
+
+    pub(super) fn stop_all(&mut self) {
+        for entry in std::mem::take(&mut self.actors).into_values() {
+            entry.actor.stop(Some("the home moved".into()));
+        }
+        self.publish_count();
+    }
+
+    fn publish_count(&self) {
+        self.home.user_actors.store(self.actors.len(), Ordering::Relaxed);
     }
 }

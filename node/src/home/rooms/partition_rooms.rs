@@ -27,15 +27,15 @@ pub struct RoomCounts {
 
 /// The time of a request.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Moment {
+pub(crate) struct Moment {
     /// By the wall clock.
-    pub(super) unix_ms: UnixMs,
+    pub(crate) unix_ms: UnixMs,
     /// By the monotonic clock.
-    pub(super) monotonic_ms: u64,
+    pub(crate) monotonic_ms: u64,
 }
 
 /// Updates to send, each with the nodes that it is for.
-pub(super) type RoomUpdates = Vec<(Vec<NodeInstance>, RoomUpdate)>;
+pub(crate) type RoomUpdates = Vec<(Vec<NodeInstance>, RoomUpdate)>;
 
 /// A node that this home knows of, directly or through other nodes.
 #[derive(Debug, Default)]
@@ -55,9 +55,9 @@ struct KnownNode {
 }
 
 /// The rooms whose home is the partition's leader.
-#[derive(Debug, Default)]
-pub(in crate::home) struct PartitionRooms {
-    leader_term: Option<LeaderTerm>,
+#[derive(Debug)]
+pub(crate) struct PartitionRooms {
+    leader_term: LeaderTerm,
     /// Counts the changes of all rooms in this leader term.
     change: u64,
     rooms: HashMap<RoomId, HomeRoom>,
@@ -73,28 +73,25 @@ pub(in crate::home) struct PartitionRooms {
 
 impl PartitionRooms {
     /// The rooms in a new leader term, which waits until `waits_until` for the announcements of all nodes.
-    pub(in crate::home) fn begin(leader_term: LeaderTerm, waits_until: u64) -> Self {
-        Self { leader_term: Some(leader_term), waits_until, ..Self::default() }
-    }
-
-    pub(super) fn belongs_to(&self, leader_term: &LeaderTerm) -> bool {
-        self.leader_term.as_ref() == Some(leader_term)
+    pub(crate) fn begin(leader_term: LeaderTerm, waits_until: u64) -> Self {
+        let (rooms, nodes, unsent) = Default::default();
+        Self { leader_term, change: 0, rooms, nodes, all_announced: false, waits_until, unsent, checked_at: 0 }
     }
 
     /// How many rooms there are, and how many sessions are in them.
-    pub(in crate::home) fn counts(&self) -> RoomCounts {
+    pub(crate) fn counts(&self) -> RoomCounts {
         let totals = self.rooms.values().map(HomeRoom::total).filter(|total| *total > 0);
         totals
             .fold(RoomCounts::default(), |sum, total| RoomCounts { rooms: sum.rooms + 1, members: sum.members + total })
     }
 
     /// Whether the rooms have all members of these nodes.
-    pub(super) fn has_members_of(&self, nodes: &[NodeInstance]) -> bool {
+    pub(crate) fn has_members_of(&self, nodes: &[NodeInstance]) -> bool {
         nodes.iter().all(|node| self.nodes.get(node).is_some_and(|node| node.is_complete && !node.is_stopping))
     }
 
     /// The listed members of all nodes that are not in `reachable`.
-    pub(super) fn orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
+    pub(crate) fn orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
         if self.nodes.keys().all(|node| reachable.contains(node))
             || injected_bugs::is_active(InjectedBug::DeadStayInRooms)
         {
@@ -104,7 +101,7 @@ impl PartitionRooms {
     }
 
     /// Applies the current state of an orphan's user.
-    pub(super) fn update_orphan(
+    pub(crate) fn update_orphan(
         &mut self,
         orphan: &Orphan,
         user: &UserSnapshot,
@@ -120,9 +117,7 @@ impl PartitionRooms {
 
     /// The version of the latest change.
     fn version(&self) -> RoomVersion {
-        let (term, leader_term) =
-            self.leader_term.as_ref().map_or((0, 0), |leader_term| (leader_term.term, leader_term.number));
-        RoomVersion { term, leader_term, change: self.change }
+        RoomVersion { term: self.leader_term.term, leader_term: self.leader_term.number, change: self.change }
     }
 
     /// Builds the update of a changed room for its nodes, and drops the room if no one is there.
@@ -158,7 +153,7 @@ impl PartitionRooms {
     }
 
     /// Serves a request.
-    pub(super) fn serve(
+    pub(crate) fn serve(
         &mut self,
         request: RoomRequest,
         now: Moment,
@@ -250,7 +245,7 @@ impl PartitionRooms {
 
     fn announced(&mut self, announcement: RoomAnnouncement, now: Moment, updates: &mut RoomUpdates) -> RoomReply {
         let RoomAnnouncement { instance, leader_term, is_first, is_last, rooms } = announcement;
-        if !self.belongs_to(&leader_term) {
+        if leader_term != self.leader_term {
             return RoomReply::Outdated;
         }
         let node = self.nodes.entry(instance.clone()).or_default();
@@ -314,14 +309,13 @@ impl PartitionRooms {
     }
 
     /// Whether [`check_nodes`](Self::check_nodes) has something to do: soon while nodes are awaited, else once a second.
-    pub(super) fn is_due(&self, now: Moment) -> bool {
-        self.leader_term.is_some()
-            && (!self.all_announced
-                || (!self.rooms.is_empty() && now.monotonic_ms.saturating_sub(self.checked_at) >= ROOM_THROTTLE_MS))
+    pub(crate) fn is_due(&self, now: Moment) -> bool {
+        !self.all_announced
+            || (!self.rooms.is_empty() && now.monotonic_ms.saturating_sub(self.checked_at) >= ROOM_THROTTLE_MS)
     }
 
     /// Notes which nodes have announced and which are dead, and drops the members of those that have been dead for the grace period.
-    pub(super) fn check_nodes(
+    pub(crate) fn check_nodes(
         &mut self,
         now: Moment,
         grace_ms: u64,
@@ -364,7 +358,7 @@ impl PartitionRooms {
     }
 
     /// Sends the totals that have waited long enough.
-    pub(super) fn send_totals(&mut self, now: Moment, updates: &mut RoomUpdates) {
+    pub(crate) fn send_totals(&mut self, now: Moment, updates: &mut RoomUpdates) {
         let unsent: Vec<RoomId> = self.unsent.iter().cloned().collect();
         unsent.iter().for_each(|id| self.publish_changes(id, now, updates));
     }

@@ -175,7 +175,7 @@ impl NodeCore {
         // No time limit here, since the API has its own. Requests in flight still need the actors.
         let linger = sleep(Duration::from_millis(if is_alone { 0 } else { LINGER_MS }));
         tokio::join!(in_flight, linger);
-        if let Err(error) = last_seen_file::write(&self.data_dir.join(last_seen_file::FILE), &node.homes) {
+        if let Err(error) = last_seen_file::write(&self.data_dir.join(last_seen_file::FILE), &node.homes).await {
             tracing::warn!(%error, "cannot write the last-heard file; last_seen may be less accurate");
         }
         self.stop().await;

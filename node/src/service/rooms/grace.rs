@@ -4,7 +4,7 @@
 //! connection, or the room's home if that node is gone. A poll reads the current state, so a failed one is simply repeated.
 
 use crate::{
-    home::{Orphan, partition::Nodes},
+    home::Orphan,
     limits::{GRACE_CHECK_MS, GRACE_USERS_PER_REQUEST, GRACE_USERS_UNBATCHED},
     messages::{
         call,
@@ -38,14 +38,14 @@ impl Node {
         loop {
             aligned_sleep(Duration::from_millis(GRACE_CHECK_MS)).await;
             polls.retain(|_, poll| !poll.is_finished());
-            for (partition, members) in self.grace_members() {
+            for (partition, members) in self.grace_members().await {
                 polls.entry(partition).or_insert_with(|| tokio::spawn(self.clone().poll_users(partition, members)));
             }
         }
     }
 
     /// All members in their grace period that this node holds, by the partition of their user.
-    fn grace_members(&self) -> HashMap<PartitionId, MembersByUser> {
+    async fn grace_members(&self) -> HashMap<PartitionId, MembersByUser> {
         let mut all: HashMap<PartitionId, MembersByUser> = HashMap::new();
         let mut add = |user: UserId, member: GraceMember| {
             all.entry(self.homes.partition_of(&user)).or_default().entry(user).or_default().push(member);
@@ -53,8 +53,8 @@ impl Node {
         for (room, member) in self.registry.rooms().lost_members() {
             add(member.user, GraceMember::Lost(room, member.number));
         }
-        let reachable = self.nodes.reachable();
-        for orphan in self.homes.partitions().iter().flat_map(|home| home.room_orphans(&reachable)) {
+        let orphans = join_all(self.homes.partitions().iter().map(|home| home.room_orphans())).await;
+        for orphan in orphans.into_iter().flatten() {
             add(orphan.user.clone(), GraceMember::Orphan(orphan));
         }
         all
@@ -97,7 +97,7 @@ impl Node {
                 GraceMember::Lost(room, number) => self.update_lost_member(room, *number, user),
                 GraceMember::Orphan(orphan) => {
                     if let Some(home) = self.homes.partition(self.homes.partition_of_room(&orphan.room)) {
-                        home.update_room_orphan(orphan, user);
+                        home.update_room_orphan(orphan.clone(), user.clone());
                     }
                 }
             }

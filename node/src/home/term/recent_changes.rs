@@ -4,9 +4,10 @@
 //! The index exists only while the feed has readers. It is ordered by id like the store, so a listing can continue in either, and a slow
 //! reader gets every user once per pass, however often some of them change.
 
-use super::background::drop_in_background;
-use crate::limits::{CHANGED_USERS_IDLE_MS, CHANGED_USERS_MAX, CHANGED_USERS_STEP, CHANGES_KEPT, SUBJECTS_PER_REQUEST};
-use parking_lot::Mutex;
+use crate::{
+    home::background::drop_in_background,
+    limits::{CHANGED_USERS_IDLE_MS, CHANGED_USERS_MAX, CHANGED_USERS_STEP, CHANGES_KEPT, SUBJECTS_PER_REQUEST},
+};
 use rollcall_presence::UserId;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -15,15 +16,9 @@ use std::{
 use tokio::sync::watch;
 
 /// The latest changes of public presences in a partition.
-#[derive(Debug, Default)]
-pub(super) struct RecentChanges {
-    /// `None` while this node is not the home.
-    kept: Mutex<Option<KeptChanges>>,
-    latest: watch::Sender<u64>,
-}
-
 #[derive(Debug)]
-struct KeptChanges {
+pub(crate) struct RecentChanges {
+    latest: watch::Sender<u64>,
     /// Each change, with the revision that it led to.
     log: VecDeque<(u64, UserId)>,
     /// All changes after this revision are in the log.
@@ -43,15 +38,20 @@ struct UserIndex {
 
 /// A page of the users that changed since a revision, in the order of their ids.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct ChangedPage {
-    pub(super) users: Vec<UserId>,
+pub(crate) struct ChangedPage {
+    pub(crate) users: Vec<UserId>,
     /// The next page begins after this user.
-    pub(super) next: Option<UserId>,
+    pub(crate) next: Option<UserId>,
     /// The revision up to which changes were recorded. The store may be ahead of it.
-    pub(super) up_to: u64,
+    pub(crate) up_to: u64,
 }
 
-impl KeptChanges {
+impl RecentChanges {
+    /// Records the changes after `revision`.
+    pub(crate) fn new(revision: u64) -> Self {
+        Self { latest: watch::Sender::new(revision), log: VecDeque::new(), complete_after: revision, index: None }
+    }
+
     fn push(&mut self, revision: u64, user: &UserId) {
         if revision <= self.complete_after {
             return;
@@ -75,47 +75,27 @@ impl KeptChanges {
         revisions.extend(self.log.iter().map(|(revision, user)| (user.clone(), *revision)));
         UserIndex { revisions, complete_after: self.complete_after, read_at }
     }
-}
 
-impl RecentChanges {
-    /// This node is the home from this revision on.
-    pub(super) fn begin(&self, revision: u64) {
-        *self.kept.lock() = Some(KeptChanges { log: VecDeque::new(), complete_after: revision, index: None });
-        self.latest.send_replace(revision);
-    }
-
-    /// Another node is the home.
-    pub(super) fn end(&self) {
-        let index = self.kept.lock().take().and_then(|kept| kept.index);
-        index.into_iter().for_each(drop_in_background);
-    }
-
-    /// Notes a request of a reader, which starts the index or keeps it. Returns `false` if changes are not being recorded.
-    pub(super) fn note_reader(&self, now: u64) -> bool {
-        let mut kept = self.kept.lock();
-        let Some(kept) = kept.as_mut() else { return false };
-        match &mut kept.index {
+    /// Notes a request of a reader, which starts the index or keeps it.
+    pub(crate) fn note_reader(&mut self, now: u64) {
+        match &mut self.index {
             Some(index) => index.read_at = now,
-            None => kept.index = Some(kept.index_from_log(now)),
+            None => self.index = Some(self.index_from_log(now)),
         }
-        true
     }
 
     /// Drops the index once the readers are gone.
-    pub(super) fn drop_idle_index(&self, now: u64) {
-        let is_idle = |index: &mut UserIndex| now.saturating_sub(index.read_at) > CHANGED_USERS_IDLE_MS;
-        let index = self.kept.lock().as_mut().and_then(|kept| kept.index.take_if(is_idle));
-        index.into_iter().for_each(drop_in_background);
+    pub(crate) fn drop_idle_index(&mut self, now: u64) {
+        let idle = self.index.take_if(|index| now.saturating_sub(index.read_at) > CHANGED_USERS_IDLE_MS);
+        idle.into_iter().for_each(drop_in_background);
     }
 
     /// Records these changes, each with the revision that it led to, and wakes the waiting requests.
-    pub(super) fn extend<'a>(&self, changed: impl Iterator<Item = (u64, &'a UserId)>) {
+    pub(crate) fn extend<'a>(&mut self, changed: impl Iterator<Item = (u64, &'a UserId)>) {
         let mut latest = None;
-        if let Some(kept) = self.kept.lock().as_mut() {
-            for (revision, user) in changed {
-                kept.push(revision, user);
-                latest = Some(revision);
-            }
+        for (revision, user) in changed {
+            self.push(revision, user);
+            latest = Some(revision);
         }
         if let Some(latest) = latest {
             self.latest.send_replace(latest);
@@ -123,31 +103,32 @@ impl RecentChanges {
     }
 
     /// Removes a deleted user from the index. Listings read deletions from the store.
-    pub(super) fn forget(&self, user: &UserId) {
-        if let Some(index) = self.kept.lock().as_mut().and_then(|kept| kept.index.as_mut()) {
+    pub(crate) fn forget(&mut self, user: &UserId) {
+        if let Some(index) = &mut self.index {
             index.revisions.remove(user);
         }
     }
 
+    /// How many users the index has.
+    pub(crate) fn indexed(&self) -> usize {
+        self.index.as_ref().map_or(0, |index| index.revisions.len())
+    }
+
     /// Announces the revision of the latest change.
-    pub(super) fn latest(&self) -> watch::Receiver<u64> {
+    pub(crate) fn latest(&self) -> watch::Receiver<u64> {
         self.latest.subscribe()
     }
 
     /// Up to `limit` changes after `revision`; `None` if not all of them are in the log.
-    pub(super) fn after(&self, revision: u64, limit: usize) -> Option<Vec<(u64, UserId)>> {
-        let kept = self.kept.lock();
-        let log = &kept.as_ref().filter(|kept| revision >= kept.complete_after)?.log;
-        let first = log.partition_point(|(of, _)| *of <= revision);
-        Some(log.range(first..).take(limit).cloned().collect())
+    pub(crate) fn after(&self, revision: u64, limit: usize) -> Option<Vec<(u64, UserId)>> {
+        let first = self.log.partition_point(|(of, _)| *of <= revision);
+        (revision >= self.complete_after).then(|| self.log.range(first..).take(limit).cloned().collect())
     }
 
     /// A page of the users after `after` that changed since `revision`, without deleted ones; `None` if not all of them are in the index.
-    pub(super) fn since(&self, revision: u64, after: Option<&UserId>) -> Option<ChangedPage> {
-        let kept = self.kept.lock();
-        let kept = kept.as_ref()?;
-        let index = kept.index.as_ref().filter(|index| revision >= index.complete_after)?;
-        let up_to = kept.log.back().map_or(revision, |(latest, _)| revision.max(*latest));
+    pub(crate) fn since(&self, revision: u64, after: Option<&UserId>) -> Option<ChangedPage> {
+        let index = self.index.as_ref().filter(|index| revision >= index.complete_after)?;
+        let up_to = self.log.back().map_or(revision, |(latest, _)| revision.max(*latest));
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut users = Vec::new();
         for (visited, (user, changed)) in (1..).zip(index.revisions.range::<UserId, _>((from, Bound::Unbounded))) {
@@ -174,15 +155,14 @@ mod tests {
     }
 
     /// Records that each revision changed the user of the same number.
-    fn change(recent: &RecentChanges, revisions: impl Iterator<Item = u64>) {
+    fn change(recent: &mut RecentChanges, revisions: impl Iterator<Item = u64>) {
         let changes: Vec<_> = revisions.map(|revision| (revision, user(revision))).collect();
         recent.extend(changes.iter().map(|(revision, user)| (*revision, user)));
     }
 
     fn with_reader() -> RecentChanges {
-        let recent = RecentChanges::default();
-        recent.begin(0);
-        assert!(recent.note_reader(0));
+        let mut recent = RecentChanges::new(0);
+        recent.note_reader(0);
         recent
     }
 
@@ -201,23 +181,29 @@ mod tests {
 
     #[test]
     fn every_change_of_a_batch_is_remembered_until_there_are_too_many() {
-        let recent = RecentChanges::default();
-        change(&recent, 7..=7);
-        assert_eq!((recent.after(7, 10), recent.note_reader(0)), (None, false), "another node is the home");
-        recent.begin(7);
-        change(&recent, 6..=10);
-        let revisions = |after| recent.after(after, 10).map(|all| all.iter().map(|one| one.0).collect::<Vec<_>>());
-        assert_eq!((revisions(7), revisions(9), revisions(10)), (Some(vec![8, 9, 10]), Some(vec![10]), Some(vec![])));
-        assert_eq!(revisions(6), None, "it may have missed some before it was the home");
+        let mut recent = RecentChanges::new(7);
+        change(&mut recent, 6..=10);
+        let revisions = |recent: &RecentChanges, after| {
+            recent.after(after, 10).map(|all| all.iter().map(|one| one.0).collect::<Vec<_>>())
+        };
+        assert_eq!(
+            (revisions(&recent, 7), revisions(&recent, 9), revisions(&recent, 10)),
+            (Some(vec![8, 9, 10]), Some(vec![10]), Some(vec![]))
+        );
+        assert_eq!(revisions(&recent, 6), None, "it may have missed some before it was the home");
         assert_eq!(*recent.latest().borrow(), 10);
-        change(&recent, 11..=KEPT + 8);
-        assert_eq!((revisions(7), revisions(8).map(|all| all.len())), (None, Some(10)), "the oldest are forgotten");
+        change(&mut recent, 11..=KEPT + 8);
+        assert_eq!(
+            (revisions(&recent, 7), revisions(&recent, 8).map(|all| all.len())),
+            (None, Some(10)),
+            "the oldest are forgotten"
+        );
     }
 
     #[test]
     fn the_index_lists_each_changed_user_once_and_no_deleted_one() {
-        let (recent, last) = (with_reader(), CHANGED_USERS_STEP as u64 + 10);
-        change(&recent, 1..=last);
+        let (mut recent, last) = (with_reader(), CHANGED_USERS_STEP as u64 + 10);
+        change(&mut recent, 1..=last);
         recent.extend([(last + 1, &user(1)), (last + 2, &user(1))].into_iter());
         recent.forget(&user(last));
         assert_eq!(all_since(&recent, 0), Some((1..last).map(user).collect()));
@@ -228,9 +214,8 @@ mod tests {
 
     #[test]
     fn the_index_exists_only_while_there_are_readers() {
-        let recent = RecentChanges::default();
-        recent.begin(0);
-        change(&recent, 1..=KEPT + 1);
+        let mut recent = RecentChanges::new(0);
+        change(&mut recent, 1..=KEPT + 1);
         assert_eq!(all_since(&recent, 1), None);
         recent.note_reader(0);
         assert_eq!((all_since(&recent, 0), all_since(&recent, 1).unwrap().len()), (None, CHANGES_KEPT));
@@ -243,10 +228,10 @@ mod tests {
 
     #[test]
     fn a_full_index_starts_over_from_the_log() {
-        let (recent, max) = (with_reader(), CHANGED_USERS_MAX as u64);
-        change(&recent, 1..=max);
+        let (mut recent, max) = (with_reader(), CHANGED_USERS_MAX as u64);
+        change(&mut recent, 1..=max);
         assert!(recent.since(0, None).is_some());
-        change(&recent, max + 1..=max + 1);
+        change(&mut recent, max + 1..=max + 1);
         assert_eq!(recent.since(max - KEPT, None), None);
         assert_eq!(all_since(&recent, max + 1 - KEPT).unwrap().len(), CHANGES_KEPT);
     }

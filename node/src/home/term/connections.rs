@@ -1,0 +1,73 @@
+//! The connections of a partition's users, on any node. This is soft state: the nodes that hold the sockets announce it.
+
+use crate::messages::announcement::HeldSession;
+use rollcall_presence::{ConnectionRef, NodeInstance, UserId};
+use std::collections::HashMap;
+
+/// A connection of a user, on any node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct UserConnection {
+    /// Its node, and its number there.
+    pub(super) at: ConnectionRef,
+    /// Its session, if it has one.
+    pub(super) session: Option<HeldSession>,
+    /// Whether it is notified when the user's contacts change.
+    pub(super) follows: bool,
+    /// Whether it is notified when the user's manual status changes.
+    pub(super) follows_status: bool,
+}
+
+/// The connections of a partition's users.
+#[derive(Debug, Default)]
+pub(super) struct UserConnections(HashMap<UserId, Vec<UserConnection>>);
+
+impl UserConnections {
+    /// The connections of `user`.
+    pub(super) fn of(&self, user: &UserId) -> &[UserConnection] {
+        self.0.get(user).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether `at` is a connection of `user`.
+    pub(super) fn has(&self, user: &UserId, at: &ConnectionRef) -> bool {
+        self.0.get(user).is_some_and(|all| all.iter().any(|c| c.at == *at))
+    }
+
+    /// Remembers `at` as a connection of `user`, and applies `change` to the entry.
+    pub(super) fn upsert(&mut self, user: &UserId, at: &ConnectionRef, change: impl FnOnce(&mut UserConnection)) {
+        // Most users have one connection, and an empty list would grow to four places.
+        let all = self.0.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
+        let index = all.iter().position(|c| c.at == *at).unwrap_or_else(|| {
+            all.push(UserConnection { at: at.clone(), session: None, follows: false, follows_status: false });
+            all.len() - 1
+        });
+        change(&mut all[index]);
+    }
+
+    /// Forgets a connection.
+    pub(super) fn remove(&mut self, user: &UserId, at: &ConnectionRef) {
+        self.take(user, |c| c.at == *at);
+    }
+
+    /// Removes and returns the connections of `user` for which `gone` is true.
+    pub(super) fn take(&mut self, user: &UserId, mut gone: impl FnMut(&UserConnection) -> bool) -> Vec<UserConnection> {
+        let Some(all) = self.0.get_mut(user) else { return Vec::new() };
+        let taken = all.extract_if(.., |c| gone(c)).collect();
+        if all.is_empty() {
+            self.0.remove(user);
+        }
+        taken
+    }
+
+    /// Forgets the connections of a node for which `retain` is false.
+    pub(super) fn retain(&mut self, instance: &NodeInstance, mut retain: impl FnMut(&UserConnection) -> bool) {
+        self.0.retain(|_, all| {
+            all.retain(|c| c.at.instance != *instance || retain(c));
+            !all.is_empty()
+        });
+    }
+
+    /// Calls `visit` for each connection of a node.
+    pub(super) fn for_each_of(&self, instance: &NodeInstance, visit: impl FnMut(&UserConnection)) {
+        self.0.values().flatten().filter(|c| c.at.instance == *instance).for_each(visit);
+    }
+}

@@ -1,0 +1,112 @@
+//! What goes into the state of a leader term, and what comes out.
+
+use crate::{
+    home::{
+        nodes::Nodes,
+        rooms::{Moment, Orphan},
+    },
+    messages::{
+        announcement::HeldSession,
+        grace::UserSnapshot,
+        peer::UpdateBatch,
+        request::{CheckedUser, Permission},
+    },
+};
+use rollcall_presence::{
+    ConnectionRef, Intent, NodeInstance, Outcome, Session, SessionId, UnixMs, UserId, UserRecord, Visibility,
+};
+use std::sync::Arc;
+
+/// The time of an event, and the cluster's members at that time.
+#[derive(Clone, Copy)]
+pub(crate) struct Context<'a> {
+    pub(crate) now: Moment,
+    /// Only queried. Whatever must be sent is an effect.
+    pub(crate) nodes: &'a dyn Nodes,
+}
+
+/// What a timer of a user is for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum UserTimer {
+    /// A session may have been silent for too long.
+    Session(SessionId),
+    /// The manual status expires.
+    ManualStatus,
+}
+
+/// The outcome of a command, with what the store held right after its log entry.
+#[derive(Debug)]
+pub(crate) struct AppliedCommand {
+    pub(crate) outcome: Arc<Outcome>,
+    /// The user's record; `None` if the command changed nothing.
+    pub(crate) record: Option<Arc<UserRecord>>,
+    /// For each viewer whose place on the user's lists has changed: whether it may see the user.
+    pub(crate) viewers: Vec<Permission>,
+}
+
+/// The current state of the list entries that a command has changed, for the user's own connections.
+#[derive(Debug, Default)]
+pub(crate) struct ListChanges {
+    /// Contacts that were added.
+    pub(crate) added: Vec<CheckedUser>,
+    /// Contacts that were removed.
+    pub(crate) removed: Vec<UserId>,
+    /// Users that were blocked or unblocked.
+    pub(crate) subjects: Vec<Permission>,
+    /// The revision at which this was read.
+    pub(crate) revision: u64,
+}
+
+/// Something that has happened. A `record` is the user's current one.
+#[derive(Debug)]
+pub(crate) enum TermEvent {
+    /// A log entry was applied. Entries arrive in log order, but the store may be ahead of them.
+    Applied { commands: Vec<AppliedCommand>, visibility: Visibility },
+    /// The result of [`TermEffect::ReadLists`].
+    ListsRead { user: UserId, changes: ListChanges },
+    /// The effective visibility has changed, so earlier decisions may be wrong.
+    VisibilityChanged,
+    /// A node no longer watches these users.
+    Unwatched { instance: NodeInstance, subjects: Vec<UserId> },
+    /// A connection without a session has begun.
+    Observing { user: UserId, at: ConnectionRef },
+    /// A connection has opened or resumed a session.
+    Connected { user: UserId, at: ConnectionRef, held: HeldSession, record: Arc<UserRecord> },
+    /// A connection follows its user's contacts.
+    FollowsContacts { user: UserId, at: ConnectionRef },
+    /// A connection follows its user's manual status.
+    FollowsStatus { user: UserId, at: ConnectionRef },
+    /// A connection is gone.
+    Disconnected { user: UserId, at: ConnectionRef },
+    /// A node reports when it last saw a WebSocket session.
+    Touched { session: SessionId, at: UnixMs },
+    /// A heartbeat has arrived for a session that is in the store, but was not recovered yet.
+    Found { user: UserId, session: Box<Session> },
+    /// Time has passed. Manual statuses expire only while the wall clock can be trusted.
+    Tick { is_clock_trusted: bool },
+    /// The home could confirm its lease, or not. Without a quorum it receives no liveness signals, so session timers pause.
+    QuorumChecked { has_quorum: bool },
+    /// The result of [`TermEffect::ReadRecord`].
+    TimerFired { user: UserId, timer: UserTimer, record: Arc<UserRecord> },
+    /// A timer has fired, but nothing could be committed.
+    TimerFailed { user: UserId, timer: UserTimer },
+    /// A user's actor has failed, and may have lost timers that had fired.
+    ActorFailed { user: UserId, record: Arc<UserRecord> },
+    /// A pass over all live users has ended. It began while these nodes were live.
+    Scanned { live: Vec<NodeInstance> },
+    /// The user of a room member whose node is gone was read.
+    OrphanRead { orphan: Orphan, user: UserSnapshot },
+}
+
+/// What the caller must do, in this order.
+#[derive(Debug, PartialEq)]
+pub(crate) enum TermEffect {
+    /// Send a node a batch.
+    Send { to: NodeInstance, batch: UpdateBatch },
+    /// Read the list entries that this outcome has changed, and report [`TermEvent::ListsRead`].
+    ReadLists(Arc<Outcome>),
+    /// Read the user's record, and report [`TermEvent::TimerFired`].
+    ReadRecord { user: UserId, timer: UserTimer },
+    /// Have the user's actor propose `intent`. If that fails, report [`TermEvent::TimerFailed`].
+    Propose { user: UserId, timer: UserTimer, intent: Box<Intent> },
+}

@@ -1,0 +1,330 @@
+//! The soft state of a partition in one leader term: watches, connections, sessions and their timers, rooms, and recent changes.
+//!
+//! It is pure: events go in, effects come out. A new home builds it from the store and from the announcements of the nodes, and drops it
+//! when it loses the leadership.
+
+mod connections;
+mod events;
+mod publish;
+mod recent_changes;
+mod sessions;
+#[cfg(test)]
+mod tests;
+mod watch_table;
+
+pub(crate) use events::{AppliedCommand, Context, ListChanges, TermEffect, TermEvent, UserTimer};
+
+use super::{
+    last_seen::ReportedLastSeen,
+    nodes::HomeConfig,
+    rooms::{Moment, PartitionRooms, RoomUpdates},
+};
+use crate::{
+    limits::ROOM_REJOIN_MS,
+    messages::{
+        announcement::{AnnouncementDigest, ConnectionEntry, ConnectionFix, HeldSession},
+        leader_term::LeaderTerm,
+        request::Update,
+        room::{RoomReply, RoomRequest},
+    },
+};
+use connections::{UserConnection, UserConnections};
+use recent_changes::RecentChanges;
+use rollcall_presence::{ConnectionRef, EndCause, NodeInstance, PartitionId, Session, SessionKind, UserId, UserRecord};
+use sessions::Sessions;
+use watch_table::WatchTable;
+
+/// What becomes of an announced connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// It stays open.
+    Keep,
+    /// Its node must close it.
+    Close(ConnectionFix),
+    /// Its user was deleted, and an update closes it.
+    Deleted,
+}
+
+/// The soft state of a partition in one leader term.
+#[derive(Debug)]
+pub(crate) struct TermState {
+    partition: PartitionId,
+    leader_term: LeaderTerm,
+    config: HomeConfig,
+    /// The effects of the current event.
+    effects: Vec<TermEffect>,
+    watches: WatchTable,
+    connections: UserConnections,
+    pub(crate) sessions: Sessions,
+    pub(crate) rooms: PartitionRooms,
+    pub(crate) changes: RecentChanges,
+}
+
+impl TermState {
+    /// The state of a leader term that begins `now`, at `revision` of the partition.
+    pub(crate) fn new(
+        partition: PartitionId,
+        leader_term: LeaderTerm,
+        config: HomeConfig,
+        revision: u64,
+        now: Moment,
+    ) -> Self {
+        Self {
+            config,
+            rooms: PartitionRooms::begin(leader_term.clone(), now.monotonic_ms + config.grace_ms),
+            partition,
+            leader_term,
+            effects: Vec::new(),
+            watches: WatchTable::default(),
+            connections: UserConnections::default(),
+            sessions: Sessions::new(config, now),
+            changes: RecentChanges::new(revision),
+        }
+    }
+
+    pub(crate) fn leader_term(&self) -> &LeaderTerm {
+        &self.leader_term
+    }
+
+    /// The number of entries in the large tables.
+    pub(crate) fn size(&self) -> usize {
+        self.sessions.count() + self.watches.count() + self.changes.indexed()
+    }
+
+    /// Handles an event.
+    pub(crate) fn on(&mut self, event: TermEvent, cx: Context<'_>) -> Vec<TermEffect> {
+        match event {
+            TermEvent::Applied { commands, visibility } => self.applied(&commands, visibility, cx),
+            TermEvent::ListsRead { user, changes } => self.publish_lists(&user, &changes, cx),
+            TermEvent::VisibilityChanged => self.skip_batch_numbers(cx),
+            TermEvent::Unwatched { instance, subjects } => self.watches.remove(&instance, &subjects),
+            TermEvent::Observing { user, at } => self.connections.upsert(&user, &at, |_| ()),
+            TermEvent::Connected { user, at, held, record } => self.connected(&user, &at, &held, &record, cx),
+            TermEvent::FollowsContacts { user, at } => self.connections.upsert(&user, &at, |c| c.follows = true),
+            TermEvent::FollowsStatus { user, at } => self.connections.upsert(&user, &at, |c| c.follows_status = true),
+            TermEvent::Disconnected { user, at } => self.connections.remove(&user, &at),
+            TermEvent::Touched { session, at } => self.sessions.touch(&session, at, cx.now),
+            TermEvent::Found { user, session } => {
+                self.track(&user, &session, cx);
+                self.sessions.touch(&session.id, cx.now.unix_ms, cx.now);
+            }
+            TermEvent::Tick { is_clock_trusted } => self.tick(is_clock_trusted, cx),
+            TermEvent::QuorumChecked { has_quorum } => self.sessions.set_quorum(has_quorum, cx.now),
+            TermEvent::TimerFired { user, timer, record } => self.timer_fired(user, timer, &record, cx),
+            TermEvent::TimerFailed { user, timer } => self.sessions.retry(user, timer, cx.now),
+            TermEvent::ActorFailed { user, record } => {
+                record.sessions.iter().for_each(|session| self.ensure_timer(&user, session, cx));
+                self.sessions.schedule_status(&user, &record);
+            }
+            TermEvent::Scanned { live } => self.sessions.scanned(live),
+            TermEvent::OrphanRead { orphan, user } => {
+                let mut updates = RoomUpdates::new();
+                self.rooms.update_orphan(&orphan, &user, cx.now, self.config.room_members, &mut updates);
+                self.publish_rooms(updates, cx);
+            }
+        }
+        std::mem::take(&mut self.effects)
+    }
+
+    fn tick(&mut self, is_clock_trusted: bool, cx: Context<'_>) {
+        if self.rooms.is_due(cx.now) {
+            let mut updates = RoomUpdates::new();
+            self.check_room_nodes(&mut updates, cx);
+            self.rooms.send_totals(cx.now, &mut updates);
+            self.publish_rooms(updates, cx);
+        }
+        self.changes.drop_idle_index(cx.now.monotonic_ms);
+        for (user, timer) in self.sessions.tick(is_clock_trusted, cx.now) {
+            self.effects.push(TermEffect::ReadRecord { user, timer });
+        }
+    }
+
+    fn timer_fired(&mut self, user: UserId, timer: UserTimer, record: &UserRecord, cx: Context<'_>) {
+        let intent = match &timer {
+            UserTimer::ManualStatus => self.sessions.expire_status(&user, record, cx.now),
+            UserTimer::Session(id) => record
+                .session(id)
+                .and_then(|session| self.sessions.expire(session, self.orphan_cause(&user, session, cx))),
+        };
+        if let Some(intent) = intent {
+            self.effects.push(TermEffect::Propose { user, timer, intent: Box::new(intent) });
+        }
+    }
+
+    /// Why no node will end a WebSocket session: its node is dead, or has announced its connections without this one. `None` while a live
+    /// node may still hold the session, since that node times it, and for HTTP sessions.
+    fn orphan_cause(&self, user: &UserId, session: &Session, cx: Context<'_>) -> Option<EndCause> {
+        if session.kind != SessionKind::WebSocket {
+            return None;
+        }
+        let Some(at) = &session.held_by else { return Some(EndCause::Expired) };
+        if !cx.nodes.is_live(&at.instance) {
+            return Some(EndCause::NodeLost);
+        }
+        (self.watches.has_announced(at) && !self.connections.has(user, at)).then_some(EndCause::Expired)
+    }
+
+    /// Starts to track a live session, with a full timer, unless it is tracked already.
+    fn track(&mut self, user: &UserId, session: &Session, cx: Context<'_>) {
+        if self.sessions.insert(user, session, cx.now) {
+            self.sessions.schedule(user, session, self.orphan_cause(user, session, cx), 0, cx.now);
+        }
+    }
+
+    fn ensure_timer(&mut self, user: &UserId, session: &Session, cx: Context<'_>) {
+        if !self.sessions.has_timer(user, &session.id) {
+            self.sessions.schedule(user, session, self.orphan_cause(user, session, cx), 0, cx.now);
+        }
+    }
+
+    /// Takes over a user from the previous home, with what that home reported.
+    pub(crate) fn recover(
+        &mut self,
+        user: &UserId,
+        record: &UserRecord,
+        reported: &mut ReportedLastSeen,
+        cx: Context<'_>,
+    ) {
+        for session in &record.sessions {
+            let ago_ms = self.sessions.recover(user, session, reported, cx.now);
+            self.sessions.schedule(user, session, self.orphan_cause(user, session, cx), ago_ms, cx.now);
+        }
+        self.sessions.schedule_status(user, record);
+    }
+
+    /// Starts the grace period of each session of a user that no node will end.
+    pub(crate) fn sweep(&mut self, user: &UserId, record: &UserRecord, cx: Context<'_>) {
+        for session in record.sessions.iter().filter(|session| session.kind == SessionKind::WebSocket) {
+            self.ensure_timer(user, session, cx);
+        }
+    }
+
+    /// Remembers a connection. Closes the session's older connections as replaced, or all of them as revoked if the session has ended. The
+    /// record decides which: when two connections race, the older one may be reported last.
+    fn connected(
+        &mut self,
+        user: &UserId,
+        at: &ConnectionRef,
+        held: &HeldSession,
+        record: &UserRecord,
+        cx: Context<'_>,
+    ) {
+        self.connections.upsert(user, at, |c| c.session = Some(held.clone()));
+        let live = record.session(&held.id);
+        let is_older = |c: &UserConnection| {
+            let other = c.session.as_ref().filter(|other| other.id == held.id);
+            other.is_some_and(|other| live.is_none_or(|live| other.attachment < live.attachment))
+        };
+        for UserConnection { at: ConnectionRef { instance, number }, .. } in self.connections.take(user, is_older) {
+            let update = if live.is_some() { Update::Replaced { number } } else { Update::Revoked { number } };
+            self.send(instance, vec![update], cx);
+        }
+        // If the session's connection was lost before, its grace period ends here.
+        if let Some(live) = live {
+            self.sessions.schedule(user, live, self.orphan_cause(user, live, cx), 0, cx.now);
+        }
+    }
+
+    /// Registers watches of a node. Returns `false`, and registers nothing, if the table has no place for the node.
+    pub(crate) fn watch(&mut self, instance: &NodeInstance, subjects: Vec<UserId>, cx: Context<'_>) -> bool {
+        self.watches.evict_if_full(instance, |other| !cx.nodes.is_member(other));
+        self.watches.add(instance, subjects)
+    }
+
+    /// The nodes that have a place in the watch table.
+    pub(crate) fn watching_nodes(&self) -> Vec<NodeInstance> {
+        self.watches.all_nodes()
+    }
+
+    /// Begins an announcement of a node. Returns the number of the last batch sent to it, or `None` if the table has no place for it.
+    pub(crate) fn begin_announcement(&mut self, instance: &NodeInstance, cx: Context<'_>) -> Option<u64> {
+        self.watches.evict_if_full(instance, |other| !cx.nodes.is_member(other));
+        self.watches.begin(instance)
+    }
+
+    /// Remembers an announced connection, unless it must be closed. `record` is `None` for an unknown user. With `stale`, the home could
+    /// not confirm its lease and may have missed the opening of the session, so it closes nothing.
+    #[must_use]
+    pub(crate) fn announce_connection(
+        &mut self,
+        instance: &NodeInstance,
+        entry: &ConnectionEntry,
+        record: Option<&UserRecord>,
+        stale: bool,
+        cx: Context<'_>,
+    ) -> (Verdict, Vec<TermEffect>) {
+        let at = ConnectionRef { instance: instance.clone(), number: entry.number };
+        self.watches.record_connection(instance, entry.number);
+        self.connections.upsert(&entry.user, &at, |c| {
+            if entry.session.is_some() {
+                c.session.clone_from(&entry.session);
+            }
+            c.follows |= entry.follows.is_some();
+        });
+        let Some(held) = &entry.session else { return (Verdict::Keep, Vec::new()) };
+        let verdict = match record.and_then(|record| record.session(&held.id)) {
+            Some(live) if stale || live.attachment <= held.attachment => {
+                if live.kind == SessionKind::WebSocket {
+                    self.track(&entry.user, live, cx);
+                    self.sessions.touch(&live.id, entry.last_contact, cx.now);
+                }
+                Verdict::Keep
+            }
+            Some(_) => Verdict::Close(ConnectionFix::Replaced),
+            None if stale => Verdict::Keep,
+            None if record.is_some() => Verdict::Close(ConnectionFix::Revoked),
+            None => {
+                // If the node only learned that the session has ended, it might treat it as lost: the client would reconnect, and create
+                // the user again.
+                self.send(instance.clone(), vec![Update::Revoked { number: entry.number }], cx);
+                Verdict::Deleted
+            }
+        };
+        if matches!(verdict, Verdict::Close(_)) {
+            self.connections.remove(&entry.user, &at);
+        }
+        (verdict, std::mem::take(&mut self.effects))
+    }
+
+    /// Ends the announcement of a node, and forgets its watches and its connections below the number `below` that it did not name. Returns
+    /// `false` if none was in flight.
+    pub(crate) fn end_announcement(&mut self, instance: &NodeInstance, below: u64) -> bool {
+        let Some(named) = self.watches.end(instance, below) else { return false };
+        self.connections.retain(instance, |c| c.at.number >= below || named.connections.contains(&c.at.number));
+        true
+    }
+
+    /// The digest of a node's connections and watches, and the number of the last batch sent to it.
+    pub(crate) fn digest(&self, instance: &NodeInstance) -> (AnnouncementDigest, u64) {
+        let mut known = AnnouncementDigest::default();
+        self.connections.for_each_of(instance, |c| known.connection(c.at.number, c.session.as_ref(), c.follows));
+        self.watches.for_each_of(instance, |user| known.subject(user));
+        (known, self.watches.sent(instance))
+    }
+
+    /// Serves a request about rooms. The effects must be executed before the reply is sent.
+    #[must_use]
+    pub(crate) fn serve_room(&mut self, request: RoomRequest, cx: Context<'_>) -> (RoomReply, Vec<TermEffect>) {
+        let is_gone = |instance: &NodeInstance| !cx.nodes.reachable().contains(instance);
+        let mut updates = RoomUpdates::new();
+        let reply = self.rooms.serve(request, cx.now, self.config.room_members, is_gone, &mut updates);
+        if matches!(reply, RoomReply::NotReady) {
+            self.check_room_nodes(&mut updates, cx); // the last announcement may have just arrived
+        }
+        self.publish_rooms(updates, cx);
+        (reply, std::mem::take(&mut self.effects))
+    }
+
+    /// Whether the rooms have the members of exactly the nodes in `live`.
+    pub(crate) fn has_room_members_of(&self, live: &[NodeInstance], cx: Context<'_>) -> bool {
+        !live.is_empty()
+            && self.rooms.has_members_of(live)
+            && cx.nodes.live().len() == live.len()
+            && live.iter().all(|node| cx.nodes.is_live(node))
+    }
+
+    fn check_room_nodes(&mut self, updates: &mut RoomUpdates, cx: Context<'_>) {
+        let grace_ms = self.config.grace_ms + ROOM_REJOIN_MS;
+        self.rooms.check_nodes(cx.now, grace_ms, || cx.nodes.reachable(), |node| cx.nodes.is_live(node), updates);
+    }
+}

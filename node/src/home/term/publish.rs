@@ -1,0 +1,180 @@
+//! Turns committed changes into numbered batches of updates: in log order, and in one batch for each node and log entry.
+
+use super::{AppliedCommand, Context, ListChanges, TermEffect, TermState, connections::UserConnection};
+use crate::{
+    home::rooms::RoomUpdates,
+    messages::{peer::UpdateBatch, request::Update},
+};
+use rollcall_presence::{ChangedRow, CommandReply, ConnectionRef, EndCause, NodeInstance, Outcome, UserId, Visibility};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The updates for each node.
+type Batches = Vec<(NodeInstance, Vec<Update>)>;
+
+fn add<T>(lists: &mut Vec<(NodeInstance, Vec<T>)>, node: &NodeInstance, items: impl IntoIterator<Item = T>) {
+    match lists.iter_mut().find(|(of, _)| of == node) {
+        Some((_, held)) => held.extend(items),
+        None => lists.push((node.clone(), items.into_iter().collect())),
+    }
+}
+
+/// Whether an outcome may have changed the user's manual status. Each change has an entry in the history, and so has each correction of its
+/// time.
+fn may_change_manual_status(outcome: &Outcome) -> bool {
+    let is_of_setting = |row: &ChangedRow| match row {
+        ChangedRow::History(entry) => entry.reason.is_manual_status_change(),
+        ChangedRow::HistoryTimeCorrected(_) => true,
+        _ => false,
+    };
+    outcome.rows.iter().any(is_of_setting) || matches!(outcome.reply, Ok(CommandReply::Restored(_)))
+}
+
+/// The updates for the nodes that watch the user of a command. Decisions come before the presence that they apply to.
+fn watcher_updates(AppliedCommand { outcome, viewers, .. }: &AppliedCommand, visibility: Visibility) -> Vec<Update> {
+    let (subject, revision) = (&outcome.user, outcome.revision);
+    let mut updates = Vec::new();
+    if outcome.deleted {
+        let allowed = visibility == Visibility::Everyone;
+        updates.push(Update::SubjectDeleted { subject: subject.clone(), allowed, revision });
+    }
+    if !viewers.is_empty() {
+        updates.push(Update::SubjectDecision { subject: subject.clone(), viewers: viewers.clone(), revision });
+    }
+    if let Some(presence) = &outcome.presence {
+        updates.push(Update::Presence { presence: presence.clone(), revision });
+    }
+    updates
+}
+
+impl TermState {
+    /// Sends a node a batch. A node that counts as dead gets it too: it may be back before this home learns of that. If the batch is lost,
+    /// the node notices the missing number.
+    pub(super) fn send(&mut self, to: NodeInstance, updates: Vec<Update>, cx: Context<'_>) {
+        if !cx.nodes.is_current_incarnation(&to) {
+            return;
+        }
+        // On this node nothing gets lost, so the batch needs no number.
+        let number = if to == self.leader_term.instance { Some(0) } else { self.watches.next_batch(&to) };
+        let Some(number) = number else { return };
+        let batch = UpdateBatch { partition: self.partition, leader_term: self.leader_term.clone(), number, updates };
+        self.effects.push(TermEffect::Send { to, batch });
+    }
+
+    /// Makes every other node see a gap in its batches. It then withholds newer presences until its watches have been checked again.
+    pub(super) fn skip_batch_numbers(&mut self, cx: Context<'_>) {
+        for node in self.watches.all_nodes() {
+            if node != self.leader_term.instance {
+                self.watches.next_batch(&node);
+                self.send(node, Vec::new(), cx);
+            }
+        }
+    }
+
+    /// Handles a log entry: publishes it, and updates sessions, timers and connections.
+    pub(super) fn applied(&mut self, commands: &[AppliedCommand], visibility: Visibility, cx: Context<'_>) {
+        self.record_changes(commands);
+        self.publish(commands, visibility, cx);
+        for AppliedCommand { outcome, record, .. } in commands {
+            let user = &outcome.user;
+            outcome.ended.iter().for_each(|session| self.sessions.remove(user, session));
+            if let Some(record) = record {
+                record.sessions.iter().for_each(|session| self.track(user, session, cx));
+                self.sessions.schedule_status(user, record);
+            }
+            let has_changed_lists = outcome.rows.iter().any(|row| matches!(row, ChangedRow::Listed { .. }));
+            if has_changed_lists && !self.connections.of(user).is_empty() {
+                self.effects.push(TermEffect::ReadLists(Arc::clone(outcome)));
+            }
+            if outcome.deleted || !outcome.ended.is_empty() {
+                self.close_ended(outcome, cx);
+            }
+        }
+    }
+
+    /// Remembers for the change feed which public presences have changed.
+    fn record_changes(&mut self, commands: &[AppliedCommand]) {
+        let outcomes = commands.iter().map(|command| &command.outcome);
+        let changed = outcomes.clone().filter(|outcome| outcome.presence.is_some());
+        self.changes.extend(changed.map(|outcome| (outcome.revision, &outcome.user)));
+        // Only the last outcome of a user counts: the user may have come back in the same entry.
+        for (at, deletion) in outcomes.clone().enumerate().filter(|(_, outcome)| outcome.deleted) {
+            if !outcomes.clone().skip(at + 1).any(|later| later.user == deletion.user && later.presence.is_some()) {
+                self.changes.forget(&deletion.user);
+            }
+        }
+    }
+
+    fn publish(&mut self, commands: &[AppliedCommand], visibility: Visibility, cx: Context<'_>) {
+        let mut batches = self.manual_status_updates(commands);
+        for command in commands {
+            let mut nodes = self.watches.nodes(&command.outcome.user).peekable();
+            let updates = if nodes.peek().is_some() { watcher_updates(command, visibility) } else { Vec::new() };
+            if !updates.is_empty() {
+                tracing::trace!(target: "rollcall::path", hop = "TermState::publish");
+                nodes.for_each(|node| add(&mut batches, node, updates.iter().cloned()));
+            }
+        }
+        for (node, updates) in batches {
+            self.send(node, updates, cx);
+        }
+    }
+
+    /// The updates for connections that follow their user's manual status: one for each user and node, however often the entry has changed
+    /// the status. Peer messages have a size limit.
+    fn manual_status_updates(&self, commands: &[AppliedCommand]) -> Batches {
+        let changed = commands.iter().filter(|command| may_change_manual_status(&command.outcome));
+        let last: BTreeMap<&UserId, &AppliedCommand> =
+            changed.map(|command| (&command.outcome.user, command)).collect();
+        let mut batches = Batches::new();
+        for (user, AppliedCommand { outcome, record, .. }) in last {
+            let Some(record) = record else { continue };
+            let mut followers = Vec::new();
+            for connection in self.connections.of(user).iter().filter(|connection| connection.follows_status) {
+                add(&mut followers, &connection.at.instance, [connection.at.number]);
+            }
+            for (node, numbers) in followers {
+                let update = Update::Setting { numbers, setting: record.setting.clone(), revision: outcome.revision };
+                add(&mut batches, &node, [update]);
+            }
+        }
+        batches
+    }
+
+    /// Closes the connections of sessions that have ended, and all of a deleted user.
+    fn close_ended(&mut self, outcome: &Outcome, cx: Context<'_>) {
+        let is_gone = |c: &UserConnection| {
+            outcome.deleted || c.session.as_ref().is_some_and(|held| outcome.ended.contains(&held.id))
+        };
+        for connection in self.connections.take(&outcome.user, is_gone) {
+            let ConnectionRef { instance, number } = connection.at;
+            let update = match outcome.end_cause {
+                EndCause::Closed => Update::Revoked { number },
+                EndCause::Expired | EndCause::NodeLost => Update::Lost { number },
+            };
+            self.send(instance, vec![update], cx);
+        }
+    }
+
+    /// Notifies the user's connections which contacts were added or removed, and which users are now blocked or unblocked.
+    pub(super) fn publish_lists(&mut self, user: &UserId, changes: &ListChanges, cx: Context<'_>) {
+        let (ListChanges { added, removed, subjects, .. }, revision) = (changes, changes.revision);
+        let connections: Vec<_> = self.connections.of(user).iter().map(|c| (c.at.clone(), c.follows)).collect();
+        for (ConnectionRef { instance, number }, follows) in connections {
+            if follows && !(added.is_empty() && removed.is_empty()) {
+                let update = Update::Follow { number, added: added.clone(), removed: removed.clone(), revision };
+                self.send(instance.clone(), vec![update], cx);
+            }
+            if !subjects.is_empty() {
+                self.send(instance, vec![Update::ViewerDecision { number, subjects: subjects.clone(), revision }], cx);
+            }
+        }
+    }
+
+    pub(super) fn publish_rooms(&mut self, updates: RoomUpdates, cx: Context<'_>) {
+        for (nodes, update) in updates {
+            for node in nodes {
+                self.send(node, vec![Update::Room(Box::new(update.clone()))], cx);
+            }
+        }
+    }
+}

@@ -1,0 +1,362 @@
+//! The state of a leader term, without a runtime, a store or a network.
+
+use super::*;
+use crate::{
+    home::nodes::Nodes,
+    limits::{TICK_MS, TIMER_RETRY_MS},
+    messages::{
+        peer::{SessionSeen, UpdateBatch},
+        request::Permission,
+    },
+};
+use rollcall_presence::{
+    Activity, ChangedRow, Command, CommandReply, Device, Intent, Ledger, ListKind, NodeName, Outcome, PublicPresence,
+    SessionId, SessionStatus, Visibility,
+};
+use std::sync::Arc;
+
+const TTL_MS: u64 = 30_000;
+const GRACE_MS: u64 = 5_000;
+const EPOCH_MS: u64 = 1_700_000_000_000;
+
+fn node(name: &str) -> NodeInstance {
+    NodeInstance { node: NodeName::new(name).unwrap(), generation: 1 }
+}
+
+fn alice() -> UserId {
+    UserId::new("alice").unwrap()
+}
+
+fn at(name: &str, number: u64) -> ConnectionRef {
+    ConnectionRef { instance: node(name), number }
+}
+
+fn id() -> SessionId {
+    SessionId::new("s").unwrap()
+}
+
+/// Alice's record with one session: a WebSocket session if a connection holds it.
+fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<UserRecord> {
+    let session = Session {
+        id: id(),
+        device: Device::new("web").unwrap(),
+        activity: Activity::Active,
+        session_status: SessionStatus::default(),
+        kind: if held_by.is_some() { SessionKind::WebSocket } else { SessionKind::Http },
+        opened_at: EPOCH_MS,
+        last_contact: EPOCH_MS,
+        attachment,
+        held_by,
+        resume_hash: None,
+    };
+    Arc::new(UserRecord { sessions: vec![session], ..UserRecord::unknown() })
+}
+
+/// An outcome that changes Alice's presence.
+fn change(revision: u64) -> Outcome {
+    let command = Command { user: alice(), term: 1, at: EPOCH_MS, key: None, intent: Intent::ClearStatus };
+    let presence = Some(PublicPresence { version: revision, ..PublicPresence::never_seen(alice()) });
+    let unchanged = Outcome::unchanged(&Ledger::default(), &command, Ok(CommandReply::Done));
+    Outcome { revision, presence, record_changed: true, ..unchanged }
+}
+
+/// Each batch as its node, its number and its updates.
+fn batches(effects: Vec<TermEffect>) -> Vec<(NodeInstance, u64, Vec<Update>)> {
+    let sent = |effect| match effect {
+        TermEffect::Send { to, batch } => (to, batch.number, batch.updates),
+        other => panic!("{other:?}"),
+    };
+    effects.into_iter().map(sent).collect()
+}
+
+/// The live nodes. The first is the home.
+struct Members(Vec<NodeInstance>);
+
+impl Nodes for Members {
+    fn this(&self) -> &NodeInstance {
+        &self.0[0]
+    }
+
+    fn send(&self, _: &NodeInstance, _: UpdateBatch) {
+        panic!("sending is an effect");
+    }
+
+    fn reachable(&self) -> Vec<NodeInstance> {
+        self.live()
+    }
+
+    fn live(&self) -> Vec<NodeInstance> {
+        self.0.clone()
+    }
+
+    fn is_live(&self, instance: &NodeInstance) -> bool {
+        self.0.contains(instance)
+    }
+
+    fn is_member(&self, _: &NodeInstance) -> bool {
+        true
+    }
+
+    fn is_current_incarnation(&self, _: &NodeInstance) -> bool {
+        true
+    }
+
+    fn term_started(&self, _: PartitionId, _: &LeaderTerm) {
+        panic!("sending is an effect");
+    }
+}
+
+/// A home on `n1`, with `n2` and `n3` beside it.
+struct Home {
+    state: TermState,
+    members: Members,
+    now: Moment,
+}
+
+impl Home {
+    fn new() -> Self {
+        let config = HomeConfig {
+            visibility: Some(Visibility::Contacts),
+            session_ttl_ms: TTL_MS,
+            grace_ms: GRACE_MS,
+            history_age_ms: 0,
+            room_members: 1,
+        };
+        let leader_term = LeaderTerm { instance: node("n1"), term: 1, number: 1 };
+        let now = Moment { unix_ms: EPOCH_MS + 100_000, monotonic_ms: 100_000 };
+        let state = TermState::new(PartitionId(0), leader_term, config, 0, now);
+        Self { state, members: Members(["n1", "n2", "n3"].map(node).into()), now }
+    }
+
+    fn with<R>(&mut self, work: impl FnOnce(&mut TermState, Context<'_>) -> R) -> R {
+        work(&mut self.state, Context { now: self.now, nodes: &self.members })
+    }
+
+    fn on(&mut self, event: TermEvent) -> Vec<TermEffect> {
+        self.with(|state, cx| state.on(event, cx))
+    }
+
+    fn watch(&mut self, name: &str) {
+        assert!(self.with(|state, cx| state.watch(&node(name), vec![alice()], cx)));
+    }
+
+    fn apply(&mut self, outcome: Outcome, record: &Arc<UserRecord>) -> Vec<TermEffect> {
+        let command = AppliedCommand { outcome: Arc::new(outcome), record: Some(record.clone()), viewers: Vec::new() };
+        self.on(TermEvent::Applied { commands: vec![command], visibility: Visibility::Contacts })
+    }
+
+    fn connect(&mut self, at: ConnectionRef, attachment: u32, record: &Arc<UserRecord>) -> Vec<TermEffect> {
+        let held = HeldSession { id: id(), attachment };
+        self.on(TermEvent::Connected { user: alice(), at, held, record: record.clone() })
+    }
+
+    /// Ticks for at most `ms`, while the store holds `record`. Returns the first intent that is proposed, and after how long.
+    fn run(&mut self, ms: u64, record: &Arc<UserRecord>) -> Option<(u64, Intent)> {
+        for passed in (1..=ms / TICK_MS).map(|tick| tick * TICK_MS) {
+            self.now = Moment { unix_ms: self.now.unix_ms + TICK_MS, monotonic_ms: self.now.monotonic_ms + TICK_MS };
+            for effect in self.on(TermEvent::Tick { is_clock_trusted: true }) {
+                let TermEffect::ReadRecord { user, timer } = effect else { panic!("{effect:?}") };
+                let fired = self.on(TermEvent::TimerFired { user, timer, record: record.clone() });
+                if let Some(TermEffect::Propose { intent, .. }) = fired.into_iter().next() {
+                    return Some((passed, *intent));
+                }
+            }
+        }
+        None
+    }
+
+    /// After how long Alice's session is ended, and why.
+    fn end_of_session(&mut self, record: &Arc<UserRecord>) -> Option<(u64, EndCause)> {
+        self.run(3 * TTL_MS, record).map(|(passed, intent)| match intent {
+            Intent::EndSession { cause, .. } => (passed, cause),
+            other => panic!("{other:?}"),
+        })
+    }
+}
+
+#[test]
+fn an_entry_is_one_numbered_batch_per_watching_node_with_decisions_first() {
+    let mut home = Home::new();
+    home.watch("n1");
+    home.watch("n2");
+    let revoked = vec![Permission { user: UserId::new("bob").unwrap(), allowed: false }];
+    let command = |revision, viewers| AppliedCommand { outcome: Arc::new(change(revision)), record: None, viewers };
+    let commands = vec![command(1, revoked.clone()), command(2, Vec::new())];
+    let presence = |revision| Update::Presence { presence: change(revision).presence.unwrap(), revision };
+    let updates =
+        vec![Update::SubjectDecision { subject: alice(), viewers: revoked, revision: 1 }, presence(1), presence(2)];
+    let sent = batches(home.on(TermEvent::Applied { commands, visibility: Visibility::Contacts }));
+    assert_eq!(sent, [(node("n1"), 0, updates.clone()), (node("n2"), 1, updates)]);
+
+    assert_eq!(home.on(TermEvent::Unwatched { instance: node("n1"), subjects: vec![alice()] }), []);
+    assert_eq!(batches(home.apply(change(3), &online(None, 0))), [(node("n2"), 2, vec![presence(3)])]);
+}
+
+#[test]
+fn a_change_of_visibility_leaves_a_gap_in_the_batches_to_other_nodes() {
+    let mut home = Home::new();
+    home.watch("n1");
+    home.watch("n2");
+    assert_eq!(batches(home.on(TermEvent::VisibilityChanged)), [(node("n2"), 2, Vec::new())]);
+}
+
+#[test]
+fn an_announcement_keeps_only_what_it_names_and_what_was_added_during_it() {
+    let mut home = Home::new();
+    let announce = |home: &mut Home, during: fn(&mut Home)| {
+        home.with(|state, cx| state.begin_announcement(&node("n2"), cx)).unwrap();
+        during(home);
+        assert!(home.state.end_announcement(&node("n2"), 8));
+        let (digest, _) = home.state.digest(&node("n2"));
+        (digest.subjects, digest.connections)
+    };
+    for number in [7, 8] {
+        assert_eq!(home.on(TermEvent::Observing { user: alice(), at: at("n2", number) }), []);
+    }
+    assert_eq!(announce(&mut home, |home| home.watch("n2")), (1, 1), "connection 8 is newer than the announcement");
+    assert_eq!(announce(&mut home, |_| ()), (0, 1));
+    assert!(!home.state.end_announcement(&node("n2"), 8), "none is in flight");
+}
+
+#[test]
+fn an_http_session_ends_one_ttl_after_its_last_heartbeat() {
+    let (mut home, record) = (Home::new(), online(None, 0));
+    home.apply(change(1), &record);
+    assert_eq!(home.run(TTL_MS - 1_000, &record), None);
+    assert!(!home.state.sessions.heartbeat(&UserId::new("bob").unwrap(), &id(), home.now), "it is not his");
+    assert!(home.state.sessions.heartbeat(&alice(), &id(), home.now));
+    let end = Intent::EndSession {
+        session: id(),
+        attachment: None,
+        cause: EndCause::Expired,
+        last_contact: home.now.unix_ms,
+    };
+    assert_eq!(home.run(2 * TTL_MS, &record), Some((TTL_MS, end.clone())));
+    home.on(TermEvent::TimerFailed { user: alice(), timer: UserTimer::Session(id()) });
+    assert_eq!(home.run(TTL_MS, &record), Some((TIMER_RETRY_MS, end)));
+}
+
+#[test]
+fn a_session_that_is_found_before_its_entry_arrives_gets_a_timer() {
+    let (mut home, record) = (Home::new(), online(None, 0));
+    home.on(TermEvent::Found { user: alice(), session: Box::new(record.sessions[0].clone()) });
+    home.apply(change(1), &record);
+    assert_eq!(home.end_of_session(&record), Some((TTL_MS, EndCause::Expired)));
+}
+
+#[test]
+fn time_without_a_quorum_is_not_silence() {
+    let (mut home, record) = (Home::new(), online(None, 0));
+    home.apply(change(1), &record);
+    home.on(TermEvent::QuorumChecked { has_quorum: false });
+    assert_eq!(home.end_of_session(&record), None);
+    home.on(TermEvent::QuorumChecked { has_quorum: true });
+    assert_eq!(home.end_of_session(&record), Some((TTL_MS, EndCause::Expired)));
+}
+
+#[test]
+fn a_recovered_session_has_a_full_ttl_unless_it_was_transferred() {
+    for (is_transfer, left_ms) in [(false, TTL_MS), (true, TTL_MS - 10_000)] {
+        let (mut home, record, mut reported) = (Home::new(), online(None, 0), ReportedLastSeen::default());
+        let seen = SessionSeen { user: alice(), session: id(), at: home.now.unix_ms - 10_000, ago_ms: 10_000 };
+        reported.merge(vec![seen.clone()], is_transfer, home.now);
+        home.with(|state, cx| state.recover(&alice(), &record, &mut reported, cx));
+        assert_eq!(home.state.sessions.list(&record, home.now)[0].last_seen, seen.at);
+        assert_eq!(home.end_of_session(&record), Some((left_ms, EndCause::Expired)));
+    }
+}
+
+#[test]
+fn a_websocket_session_is_timed_only_when_no_node_will_end_it() {
+    let record = online(Some(at("n3", 1)), 1);
+    let after = |happens: fn(&mut Home)| {
+        let mut home = Home::new();
+        home.apply(change(1), &record);
+        happens(&mut home);
+        home.with(|state, cx| state.sweep(&alice(), &record, cx));
+        home.end_of_session(&record)
+    };
+    assert_eq!(after(|_| ()), None);
+    assert_eq!(after(|home| home.members.0.truncate(2)), Some((GRACE_MS, EndCause::NodeLost)));
+    let omitted = after(|home| {
+        home.with(|state, cx| state.begin_announcement(&node("n3"), cx));
+        home.state.end_announcement(&node("n3"), 2);
+    });
+    assert_eq!(omitted, Some((GRACE_MS, EndCause::Expired)));
+}
+
+#[test]
+fn a_session_that_is_resumed_during_its_grace_period_stays() {
+    let mut home = Home::new();
+    home.members.0.truncate(2);
+    home.apply(change(1), &online(Some(at("n3", 1)), 1));
+    assert!(home.state.sessions.has_timers());
+    assert_eq!(home.end_of_session(&online(Some(at("n2", 1)), 2)), None);
+}
+
+#[test]
+fn the_older_connection_is_replaced_in_whichever_order_two_are_reported() {
+    let record = online(Some(at("n3", 9)), 2);
+    let mut connections = [(at("n2", 4), 1), (at("n3", 9), 2)];
+    for _ in 0..2 {
+        let mut home = Home::new();
+        let effects = connections.iter().flat_map(|(at, attachment)| home.connect(at.clone(), *attachment, &record));
+        assert_eq!(batches(effects.collect()), [(node("n2"), 1, vec![Update::Replaced { number: 4 }])]);
+        connections.reverse();
+    }
+}
+
+#[test]
+fn the_end_of_a_session_closes_its_connection_and_forgets_it() {
+    let (mut home, record) = (Home::new(), online(Some(at("n2", 4)), 1));
+    home.apply(change(1), &record);
+    home.connect(at("n2", 4), 1, &record);
+    let end = Outcome { ended: vec![id()], end_cause: EndCause::NodeLost, ..change(2) };
+    let sent = batches(home.apply(end, &Arc::new(UserRecord::unknown())));
+    assert_eq!(sent, [(node("n2"), 1, vec![Update::Lost { number: 4 }])]);
+    assert!(home.state.size() == 0 && home.state.digest(&node("n2")).0.is_empty());
+}
+
+#[test]
+fn changed_lists_are_read_only_for_a_user_with_connections() {
+    let (mut home, record) = (Home::new(), Arc::new(UserRecord::unknown()));
+    let bob = UserId::new("bob").unwrap();
+    let removal = || Outcome {
+        rows: vec![ChangedRow::Listed { list: ListKind::Contacts, other: bob.clone(), added: None }],
+        ..change(1)
+    };
+    assert_eq!(home.apply(removal(), &record), []);
+    home.on(TermEvent::Observing { user: alice(), at: at("n3", 1) });
+    home.on(TermEvent::FollowsContacts { user: alice(), at: at("n2", 4) });
+    assert_eq!(home.apply(removal(), &record), [TermEffect::ReadLists(Arc::new(removal()))]);
+    let changes = ListChanges { removed: vec![bob.clone()], revision: 3, ..ListChanges::default() };
+    let update = Update::Follow { number: 4, added: Vec::new(), removed: vec![bob], revision: 3 };
+    assert_eq!(batches(home.on(TermEvent::ListsRead { user: alice(), changes })), [(node("n2"), 1, vec![update])]);
+}
+
+#[test]
+fn only_a_home_with_a_lease_closes_an_announced_connection() {
+    let session = Some(HeldSession { id: id(), attachment: 1 });
+    let entry =
+        ConnectionEntry { number: 4, user: alice(), session, follows: None, blocks: false, last_contact: EPOCH_MS };
+    let verdict = |record: Option<&UserRecord>, stale| {
+        Home::new().with(|state, cx| state.announce_connection(&node("n2"), &entry, record, stale, cx).0)
+    };
+    let (held, resumed, ended) = (online(Some(at("n2", 4)), 1), online(Some(at("n3", 1)), 2), UserRecord::unknown());
+    let records = [Some(&*held), Some(&*resumed), Some(&ended), None];
+    let (replaced, revoked) = (Verdict::Close(ConnectionFix::Replaced), Verdict::Close(ConnectionFix::Revoked));
+    assert_eq!(records.map(|record| verdict(record, false)), [Verdict::Keep, replaced, revoked, Verdict::Deleted]);
+    assert_eq!(records.map(|record| verdict(record, true)), [Verdict::Keep; 4]);
+}
+
+#[test]
+fn a_manual_status_expires_by_the_wall_clock_only_while_that_is_trusted() {
+    let (mut home, mut record) = (Home::new(), UserRecord::unknown());
+    let expires_at = home.now.unix_ms + 60_000;
+    record.setting.expires_at = Some(expires_at);
+    let record = Arc::new(record);
+    home.apply(change(1), &record);
+    home.now.unix_ms = expires_at;
+    assert_eq!(home.on(TermEvent::Tick { is_clock_trusted: false }), []);
+    assert_eq!(home.run(TTL_MS, &record), Some((TICK_MS, Intent::ExpireStatus { expires_at })));
+}
