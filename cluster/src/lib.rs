@@ -64,6 +64,7 @@ pub use scrub::CompactionAdvice;
 pub use startup::{NodeIdentity, exit_process};
 pub use state::read_error::NotHosted;
 pub use state::{
+    change_log::{ChangesSince, UserChange},
     read_error::ReadError,
     view::{ChangedUsers, Expired, View},
 };

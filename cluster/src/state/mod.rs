@@ -2,6 +2,7 @@
 
 pub(crate) mod apply_placement;
 pub(crate) mod cache;
+pub(crate) mod change_log;
 mod conversion;
 pub(crate) mod format;
 mod history;

@@ -1,6 +1,6 @@
 //! One partition's state in memory: its rows, and the fields of its header. Entries are applied to it.
 
-use super::{read_error::ReadError, rows::Rows};
+use super::{change_log::ChangeLog, read_error::ReadError, rows::Rows};
 use crate::{
     raft::wire::{StoredLogId, StoredMembers},
     store::{key, metadata::StateHeader},
@@ -12,6 +12,7 @@ use std::sync::Arc;
 pub(crate) struct State {
     pub(super) rows: Rows,
     pub(super) ledger: Ledger,
+    pub(super) changes: ChangeLog,
     pub(super) ahead_until: UnixMs,
     /// Whether the rows say that all users are packed.
     pub(super) is_converted: bool,

@@ -3,7 +3,7 @@
 //! The lost replicas may have published higher versions than the remaining data has. Clients ignore versions that are lower than the one
 //! they have. So every presence needs a version above all that were published.
 
-use super::partition_state::State;
+use super::{change_log::ChangeLog, partition_state::State};
 use rollcall_presence::{UserId, UserRecord};
 use std::io;
 
@@ -19,6 +19,7 @@ pub(crate) fn republish(
     limit: usize,
 ) -> io::Result<Option<UserId>> {
     state.ledger.revision = state.ledger.revision.max(revision);
+    state.changes = ChangeLog::after(state.ledger.revision);
     let users = state.rows.users(after, limit)?;
     let last = users.last().filter(|_| users.len() == limit).map(|(user, _)| user.clone());
     for (user, stored) in users {

@@ -5,6 +5,7 @@
 
 use super::{
     cache::CacheBudget,
+    change_log::ChangeLog,
     conversion,
     old_rows::OldRows,
     partition_state::{State, ahead_until},
@@ -68,6 +69,7 @@ impl SharedState {
         let state = State {
             ahead_until: ahead_until(&rows),
             is_converted: conversion::is_done(&rows),
+            changes: ChangeLog::after(ledger.revision),
             rows,
             ledger,
             applied,
@@ -174,6 +176,7 @@ impl SharedState {
         state.ahead_until = ahead_until(&state.rows);
         state.is_converted = conversion::is_done(&state.rows);
         state.ledger = header.ledger;
+        state.changes = ChangeLog::after(header.ledger.revision);
         self.time.store(header.ledger.now, Ordering::Relaxed);
         state.applied = header.applied;
         state.members = header.members;

@@ -64,6 +64,7 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
         if entry.protocol_version >= PROTOCOL_WITH_WEBHOOK_STATE {
             webhooks::apply(state, command, &outcome)?;
         }
+        state.changes.record(&outcome);
         outcomes.push(Arc::new(outcome));
     }
     Ok(outcomes)

@@ -1,6 +1,8 @@
 //! Reads a partition's state from one consistent view.
 
-use super::{cache::StoredRecord, partition_state::State, read_error::ReadError, step::DeletedUser};
+use super::{
+    cache::StoredRecord, change_log::ChangesSince, partition_state::State, read_error::ReadError, step::DeletedUser,
+};
 use crate::{
     limits::{CONTACTS_READ_AHEAD_MAX, DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
     store::key::{self, UserRowKind},
@@ -52,6 +54,12 @@ impl<'a> View<'a> {
     #[must_use]
     pub fn ledger(&self) -> Ledger {
         self.state.ledger
+    }
+
+    /// The users whose presences or lists have changed after `revision`; `None` if this replica does not know all of them.
+    #[must_use]
+    pub fn changes_since(&self, revision: u64) -> Option<ChangesSince> {
+        self.state.changes.since(revision).filter(|_| revision <= self.state.ledger.revision)
     }
 
     /// The user's record, if there is one. It does not get into the cache, so this suits searches through many users.
