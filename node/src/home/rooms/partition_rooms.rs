@@ -200,10 +200,11 @@ impl PartitionRooms {
         }
     }
 
-    /// Counts a reporting node as announced, and returns the number of its latest announcement.
+    /// Counts a reporting node as announced, and returns the number of its latest announcement. If it counts as dead, the grace period of
+    /// its members restarts: it may be back before this home learns of that.
     fn record_contact(&mut self, instance: &NodeInstance) -> u64 {
         let node = self.nodes.entry(instance.clone()).or_default();
-        node.has_announced = true;
+        (node.has_announced, node.dropped_at) = (true, None);
         node.announcement
     }
 
@@ -342,7 +343,8 @@ impl PartitionRooms {
             node.dropped_at = match node.is_dead {
                 // The grace of its sessions begins now, too.
                 true if !was_dead => after(grace_ms),
-                true => node.dropped_at,
+                // It has made contact since, and may still never be declared alive again.
+                true => node.dropped_at.or(after(grace_ms)),
                 false if node.has_announced || !self.all_announced => None,
                 // It may be dead, and will soon be declared so. Else it has its members for itself.
                 false => node.dropped_at.or(after(grace_ms.saturating_add(ROOM_NODE_SILENT_MS))),

@@ -198,6 +198,29 @@ fn members_of_a_dead_node_stay_for_the_grace_and_keep_their_place_on_another() {
 }
 
 #[test]
+fn a_member_who_joins_on_a_node_that_still_counts_as_dead_gets_a_full_grace_period() {
+    let (mut home, _) = with_two();
+    home.live = vec![node("n1")];
+    home.pass(0);
+    home.pass(GRACE_MS - 1);
+    home.enter("n2", session("carol", 1));
+    home.pass(1);
+    assert_eq!(home.users(), ["alice", "bob", "carol"]);
+    home.pass(GRACE_MS);
+    assert_eq!(home.users(), ["alice"]);
+}
+
+#[test]
+fn a_dead_node_that_announces_once_more_leaves_no_ghosts() {
+    let (mut home, [_, bob]) = with_two();
+    home.live = vec![node("n1")];
+    home.pass(0);
+    home.announce("n2", vec![(session("bob", 1), bob)], Vec::new());
+    home.pass(GRACE_MS);
+    assert_eq!(home.users(), ["alice"]);
+}
+
+#[test]
 fn a_report_that_comes_late_undoes_nothing() {
     let (mut home, _) = with_two();
     let leave = |held| MemberChange::Leaves(held);
