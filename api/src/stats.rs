@@ -106,6 +106,8 @@ pub struct NodeStats {
     pub retained_log_bytes: u64,
     /// How often this node has announced all its connections and watches of a partition to the home.
     pub resyncs: u64,
+    /// How often it has resumed instead, so that the home checked only what had changed.
+    pub resumed_announcements: u64,
     /// Scans of all users of a partition that this node has started for the change feed or a webhook.
     pub feed_scans: u64,
     /// The file system of the store; `None` if that is not known.

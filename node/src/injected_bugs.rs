@@ -21,10 +21,12 @@ pub enum InjectedBug {
     RoomsNotAnnounced,
     /// The members of a dead node stay in their rooms.
     DeadStayInRooms,
+    /// When a node resumes, the home sends the newer presences, but does not have permissions checked whose lists have changed.
+    ResumeIgnoresLists,
 }
 
 /// All bugs by name.
-pub const ALL: [(&str, InjectedBug); 7] = [
+pub const ALL: [(&str, InjectedBug); 8] = [
     ("ttl-not-restarted-at-takeover", InjectedBug::TtlNotRestartedAtTakeover),
     ("re-announce-dropped", InjectedBug::ReAnnounceDropped),
     ("late-frame-after-revoke", InjectedBug::LateFrameAfterRevoke),
@@ -32,6 +34,7 @@ pub const ALL: [(&str, InjectedBug); 7] = [
     ("leaving-untold", InjectedBug::LeaveNotSent),
     ("rooms-not-announced", InjectedBug::RoomsNotAnnounced),
     ("dead-stay-in-rooms", InjectedBug::DeadStayInRooms),
+    ("resume-ignores-lists", InjectedBug::ResumeIgnoresLists),
 ];
 
 /// Whether bugs can be injected in this build.

@@ -84,6 +84,11 @@ pub const TRANSFER_AGE_MAX_MS: u64 = 10_000;
 /// Entries in one page of an announcement: about 130 bytes each. The response takes up to 3.6 KiB for each changed presence, which fits a
 /// peer frame.
 pub const ENTRIES_PER_PAGE: usize = 500;
+/// Watched users in one page of a resumed announcement: at most 140 bytes each. The home reads only those that have changed, and responds
+/// with at most [`ENTRIES_PER_PAGE`] presences.
+pub const RESUMED_SUBJECTS_PER_PAGE: usize = 2_000;
+/// Connections of one partition whose contacts or blocks are fetched at once after an announcement. Its users may be stale until all are.
+pub const CONNECTION_FIXES_CONCURRENCY: usize = 16;
 /// How often a node and a home compare what they know of the node's connections and watches, ms. A difference that no gap in the batches
 /// showed lives no longer than this.
 pub const COMPARE_INTERVAL_MS: u64 = 30_000;

@@ -21,6 +21,7 @@ pub(super) fn encode(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> 
         ("rollcall_snapshot_send_failures", "Outgoing snapshot transfers that failed", sent.failed),
         ("rollcall_snapshot_receive_failures", "Incoming snapshot transfers that failed", received.failed),
         ("rollcall_resyncs", "Full announcements of a partition's connections and watches to its home", stats.resyncs),
+        ("rollcall_resumed_announcements", "Announcements that checked only changes", stats.resumed_announcements),
         ("rollcall_feed_scans", "Scans of all users of a partition for the change feed or a webhook", stats.feed_scans),
         ("rollcall_checkpoint_waits", "Write batches that waited for a checkpoint", stats.checkpoint_waits),
     ] {

@@ -1,20 +1,26 @@
 //! Handles the announcements of nodes: each node sends a new home all its connections and watches, and the home responds with corrections.
 //!
 //! Relies on every node announcing again to each leader term. The partition's actor registers what a page names. The permissions and
-//! presences are read afterwards, by the task of the request, so the node gets every change that is applied after that read.
+//! presences are read afterwards, by the task of the request, so the node gets every change that is applied after that read. If the node
+//! resumes, only the users in the replica's change log are read.
 
 use super::{partition::HomePartition, reads::public_presence, term::Verdict};
-use crate::messages::{
-    announcement::{
-        AnnouncementDigest, AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest,
-        Corrections, SubjectCorrection, SubjectEntry,
+use crate::{
+    injected_bugs::{self, InjectedBug},
+    limits::ENTRIES_PER_PAGE,
+    messages::{
+        announcement::{
+            AnnouncementDigest, AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest,
+            Corrections, SubjectCorrection, SubjectEntry,
+        },
+        leader_term::LeaderTerm,
+        peer::{AnnouncementStep, PeerReply},
+        request::Permission,
+        resume::{HomeDigest, PageChanges, ResumePage, ResumePoint, ResumedSubject},
     },
-    leader_term::LeaderTerm,
-    peer::{AnnouncementStep, PeerReply},
-    request::Permission,
 };
-use rollcall_cluster::{ReadError, Role, View};
-use rollcall_presence::{ListKind, NodeInstance, UserRecord, Viewer, limits::CONTACTS_MAX};
+use rollcall_cluster::{ChangesSince, ReadError, Role, UserChange, View};
+use rollcall_presence::{ListKind, NodeInstance, UserId, UserRecord, Viewer, limits::CONTACTS_MAX};
 use std::sync::Arc;
 
 /// Handles one step of the announcement of `instance`.
@@ -33,6 +39,16 @@ pub(crate) async fn handle(home: &Arc<HomePartition>, instance: NodeInstance, st
         }
         AnnouncementStep::Page(of, page) => {
             correct_page(home, instance, of, page, stale).await.map(PeerReply::Corrected)
+        }
+        AnnouncementStep::Resume(of, page) => resume_page(home, instance, of, page, stale).await,
+        AnnouncementStep::Digest => {
+            let visibility = home.visibility();
+            let digesting = home.mailbox.ask(move |state, _| {
+                let (digest, number) = state.digest(&instance);
+                let point = ResumePoint { revision: state.published(), visibility };
+                HomeDigest { leader_term: state.leader_term().clone(), number, point, digest, stale }
+            });
+            digesting.await.ok().map(|digest| PeerReply::Digest(Box::new(digest)))
         }
         AnnouncementStep::End(of, below) => {
             let ending = home
@@ -54,7 +70,7 @@ pub(crate) async fn compare(home: &HomePartition, instance: NodeInstance, digest
     }
     let stale = home.confirm_lease().await.is_err();
     let comparing = home.mailbox.ask(move |state, _| {
-        let (known, number) = state.digest(&instance);
+        let (known, number) = state.digest::<AnnouncementDigest>(&instance);
         PeerReply::Compared { leader_term: state.leader_term().clone(), number, same: known == digest, stale }
     });
     comparing.await.unwrap_or_else(|_| not_home(home))
@@ -65,6 +81,61 @@ fn not_home(home: &HomePartition) -> PeerReply {
         Role::Leader { .. } => PeerReply::NotLeader { leader: None },
         Role::Follower { leader } => PeerReply::NotLeader { leader },
     }
+}
+
+/// A connection that the partition's actor has reviewed.
+struct ReviewedConnection {
+    entry: ConnectionEntry,
+    verdict: Verdict,
+    record: Option<UserRecord>,
+}
+
+impl ReviewedConnection {
+    /// Whether the connection stays open, and follows its user's contacts.
+    fn follows(&self) -> bool {
+        self.verdict == Verdict::Keep && self.entry.follows.is_some()
+    }
+
+    /// What the node must do about the connection. `lacks_contacts` says that the contacts it knows may be outdated.
+    fn corrections(&self, lacks_contacts: bool) -> impl Iterator<Item = ConnectionCorrection> + use<> {
+        let has_blocks = self.entry.blocks || self.record.as_ref().is_some_and(|record| record.blocks > 0);
+        let fixes = match self.verdict {
+            Verdict::Keep => {
+                [lacks_contacts.then_some(ConnectionFix::Follow), has_blocks.then_some(ConnectionFix::CheckBlocks)]
+            }
+            Verdict::Close(fix) => [Some(fix), None],
+            Verdict::Deleted => [None, None],
+        };
+        let number = self.entry.number;
+        fixes.into_iter().flatten().map(move |fix| ConnectionCorrection { number, fix })
+    }
+}
+
+/// Registers the connections and watches of a page; `None` if the leader term `of` has ended, or has no place for the node.
+async fn register(
+    home: &Arc<HomePartition>,
+    instance: NodeInstance,
+    of: LeaderTerm,
+    (connections, watched): (Vec<ConnectionEntry>, Vec<UserId>),
+    stale: bool,
+) -> Option<Vec<ReviewedConnection>> {
+    let store = home.clone();
+    let registering = home.mailbox.ask_with_effects(move |state, cx| {
+        let mut effects = Vec::new();
+        if *state.leader_term() != of || !state.watch(&instance, watched, cx) {
+            return (None, effects);
+        }
+        // A connection whose user cannot be read is left out, so that it does not hold up all others.
+        let review = |entry: ConnectionEntry| {
+            // Read in the actor: if the session ends after this, the entry that ends it is still to come.
+            let record = read(&store, |view| view.record(&entry.user))?;
+            let (verdict, more) = state.announce_connection(&instance, &entry, record.as_ref(), stale, cx);
+            effects.extend(more);
+            Some(ReviewedConnection { entry, verdict, record })
+        };
+        (Some(connections.into_iter().filter_map(review).collect()), effects)
+    });
+    registering.await.ok()?
 }
 
 /// The corrections to a page for the leader term `of`; `None` if that term has ended, or cannot check the page.
@@ -78,33 +149,11 @@ async fn correct_page(
     if !home.knows_visibility() && subjects.iter().any(|entry| !entry.viewers.is_empty()) {
         return None;
     }
-    let (store, watched) = (home.clone(), subjects.iter().map(|entry| entry.user.clone()).collect());
-    let registering = home.mailbox.ask_with_effects(move |state, cx| {
-        let mut effects = Vec::new();
-        if *state.leader_term() != of || !state.watch(&instance, watched, cx) {
-            return (None, effects);
-        }
-        // A connection whose user cannot be read is left out, so that it does not hold up all others.
-        let review = |entry: ConnectionEntry| {
-            // Read in the actor: if the session ends after this, the entry that ends it is still to come.
-            let record = read(&store, |view| view.record(&entry.user))?;
-            let (verdict, more) = state.announce_connection(&instance, &entry, record.as_ref(), stale, cx);
-            effects.extend(more);
-            Some((entry, verdict, record))
-        };
-        (Some(connections.into_iter().filter_map(review).collect::<Vec<_>>()), effects)
-    });
-    let mut connections = Vec::new();
-    for (entry, verdict, record) in registering.await.ok()?? {
-        let fixes = match verdict {
-            Verdict::Keep => {
-                read(home, |view| open_connection_fixes(view, &entry, record.as_ref())).unwrap_or_default()
-            }
-            Verdict::Close(fix) => vec![fix],
-            Verdict::Deleted => Vec::new(),
-        };
-        connections.extend(fixes.into_iter().map(|fix| ConnectionCorrection { number: entry.number, fix }));
-    }
+    let watched = subjects.iter().map(|entry| entry.user.clone()).collect();
+    let reviewed = register(home, instance, of, (connections, watched), stale).await?;
+    let lacks_contacts =
+        |of: &ReviewedConnection| of.follows() && read(home, |view| contacts_differ(view, of)) == Some(true);
+    let connections = reviewed.iter().flat_map(|of| of.corrections(lacks_contacts(of))).collect();
     read(home, |view| {
         let subjects = subjects.into_iter().filter_map(|entry| correct_subject(home, view, entry).transpose());
         Ok(Corrections {
@@ -116,32 +165,67 @@ async fn correct_page(
     })
 }
 
+/// The reply to a page of a resumed announcement; `None` if the leader term `of` has ended.
+async fn resume_page(
+    home: &Arc<HomePartition>,
+    instance: NodeInstance,
+    of: LeaderTerm,
+    ResumePage { from, connections, subjects }: ResumePage,
+    stale: bool,
+) -> Option<PeerReply> {
+    if !home.knows_visibility() || home.visibility() != from.visibility {
+        return Some(PeerReply::Resumed(None));
+    }
+    let watched = subjects.iter().map(|entry| entry.user.clone()).collect();
+    let reviewed = register(home, instance, of, (connections, watched), stale).await?;
+    // One view for the change log and the presences: a presence is sent without decisions only if no list has changed up to it.
+    let changes = read(home, |view| {
+        let changed = view.changes_since(from.revision);
+        changed.map(|changed| page_changes(view, &changed, &reviewed, subjects, stale)).transpose()
+    });
+    changes.map(PeerReply::Resumed)
+}
+
+fn page_changes(
+    view: &View<'_>,
+    changed: &ChangesSince,
+    reviewed: &[ReviewedConnection],
+    subjects: Vec<ResumedSubject>,
+    stale: bool,
+) -> Result<PageChanges, ReadError> {
+    let lacks_contacts =
+        |of: &ReviewedConnection| of.follows() && changed.of(&of.entry.user) == Some(UserChange::Lists);
+    let connections = reviewed.iter().flat_map(|of| of.corrections(lacks_contacts(of))).collect();
+    let (mut presences, mut recheck) = (Vec::new(), Vec::new());
+    for ResumedSubject { user, version } in subjects {
+        let Some(change) = changed.of(&user) else { continue };
+        let has_new_lists = change == UserChange::Lists && !injected_bugs::is_active(InjectedBug::ResumeIgnoresLists);
+        if has_new_lists || presences.len() == ENTRIES_PER_PAGE {
+            recheck.push(user);
+            continue;
+        }
+        let presence = public_presence(&user, view.cached_record(&user)?.as_deref());
+        if version != Some(presence.version) {
+            presences.push(presence);
+        }
+    }
+    Ok(PageChanges { connections, presences, recheck, revision: view.ledger().revision, stale })
+}
+
 fn read<T>(home: &HomePartition, read: impl FnOnce(&View<'_>) -> Result<T, ReadError>) -> Option<T> {
     home.group.read(read).ok()?.inspect_err(|error| tracing::error!(%error, "failed to check an announcement")).ok()
 }
 
-/// What the node must fetch again for a connection that stays open.
-fn open_connection_fixes(
-    view: &View<'_>,
-    entry: &ConnectionEntry,
-    record: Option<&UserRecord>,
-) -> Result<Vec<ConnectionFix>, ReadError> {
-    let (contacts, blocks) = record.map_or((0, 0), |record| (record.contacts, record.blocks));
-    let mut fixes = Vec::new();
-    if let Some(known) = entry.follows {
-        let mut actual = ContactsDigest::default();
-        if known.count == contacts {
-            let listed = view.list(&entry.user, ListKind::Contacts, None, CONTACTS_MAX as usize * 20)?;
-            listed.iter().for_each(|(other, _)| actual.add(other));
-        }
-        if known.count != contacts || actual != known {
-            fixes.push(ConnectionFix::Follow);
-        }
+/// Whether a connection knows other contacts than its user has.
+fn contacts_differ(view: &View<'_>, of: &ReviewedConnection) -> Result<bool, ReadError> {
+    let known = of.entry.follows.unwrap_or_default();
+    if known.count != of.record.as_ref().map_or(0, |record| record.contacts) {
+        return Ok(true);
     }
-    if blocks > 0 || entry.blocks {
-        fixes.push(ConnectionFix::CheckBlocks);
-    }
-    Ok(fixes)
+    let mut actual = ContactsDigest::default();
+    let listed = view.list(&of.entry.user, ListKind::Contacts, None, CONTACTS_MAX as usize * 20)?;
+    listed.iter().for_each(|(other, _)| actual.add(other));
+    Ok(actual != known)
 }
 
 /// What the node must correct about a watched user: a newer presence, or other decisions about who may see it.

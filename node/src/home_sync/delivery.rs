@@ -35,10 +35,10 @@ impl AllNodes {
         self.sent.lock().clone()
     }
 
-    /// How often this node has announced everything about a partition to its home.
+    /// Keeps homes informed about this node's connections and watches.
     #[must_use]
-    pub fn resyncs(&self) -> u64 {
-        self.home_sync.resyncs()
+    pub fn home_sync(&self) -> &HomeSync {
+        &self.home_sync
     }
 }
 

@@ -1,37 +1,26 @@
 //! Executes what each [`PartitionSync`] decides: announces to the homes, compares with them, and marks presences as stale.
 //!
-//! Events may come from any task. They only change values under a lock; the resulting work runs in tasks of its own, with a limited
-//! number of announcements at once.
+//! Events may come from any task. They only change values under their partition's lock; the resulting work runs in tasks of its own, with a
+//! limited number of announcements at once.
 
-use super::{
-    manual_status::follow_manual_statuses,
-    partition_sync::{PartitionSync, SyncEffect, SyncEvent},
-};
+use super::partition_sync::{Compared, PartitionSync, SyncEffect, SyncEvent};
 use crate::{
     clock::Clock,
-    injected_bugs::{self, InjectedBug},
-    limits::{
-        ANNOUNCE_CONCURRENCY, ENTRIES_PER_PAGE, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SUBJECTS_PER_REQUEST,
-        SYNC_DEADLINE_MS,
-    },
+    limits::{ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS},
     messages::{
-        announcement::{ConnectionCorrection, ConnectionFix},
-        call::{self, AtRevision},
         leader_term::LeaderTerm,
         peer::{AnnouncementStep, PeerReply, PeerRequest, UpdateBatch},
         request::HomeRequest,
+        resume::{BucketDigest, DIGEST_BUCKETS, HomeDigest, PROTOCOL_WITH_RESUME},
     },
     routing::homes::Homes,
-    subscriptions::{
-        home_updates::Announcement, latest::KnownDecisions, outbox::Outbox, registry::ConnectionRegistry,
-        slot::Decision,
-    },
+    subscriptions::{latest::KnownDecisions, registry::ConnectionRegistry},
 };
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use rollcall_api::service::GoodbyeReason;
 use rollcall_cluster::{Role, panic_text};
-use rollcall_presence::{ConnectionRef, NodeName, PartitionId, UserId, visibility::viewer_allows};
+use rollcall_presence::{NodeName, PartitionId, UserId};
 use std::{
     collections::HashSet,
     panic::AssertUnwindSafe,
@@ -45,7 +34,8 @@ use tokio::sync::Semaphore;
 
 /// Keeps all homes informed about this node's connections and watches.
 pub struct HomeSync {
-    partitions: Mutex<Vec<PartitionSync>>,
+    /// One lock each: marking the users of a partition as stale must not hold up the batches of the others.
+    partitions: Vec<Mutex<PartitionSync>>,
     /// Users that homes sent presences of, although no connection here watches them. The homes are notified.
     unwatched_users: Mutex<HashSet<UserId>>,
     pub(super) homes: Arc<Homes>,
@@ -61,8 +51,9 @@ pub struct HomeSync {
     resumed_at: AtomicU64,
     /// How often this node had been declared dead at the last check.
     deaths: AtomicU64,
-    /// The announcements that were completed.
-    resyncs: AtomicU64,
+    /// The announcements that were completed, by kind.
+    pub(super) full_announcements: AtomicU64,
+    pub(super) resumed_announcements: AtomicU64,
 }
 
 /// The home changed or was lost before the announcement was complete.
@@ -86,7 +77,7 @@ impl HomeSync {
         let count = homes.partitions().len() as u64;
         let spread = |n: u64| crate::limits::COMPARE_INTERVAL_MS * n / count.max(1);
         Arc::new(Self {
-            partitions: Mutex::new((0..count).map(|n| PartitionSync::new(now, spread(n))).collect()),
+            partitions: (0..count).map(|n| Mutex::new(PartitionSync::new(now, spread(n)))).collect(),
             unwatched_users: Mutex::default(),
             homes,
             registry,
@@ -96,13 +87,13 @@ impl HomeSync {
             ticked_at: [AtomicU64::new(now), AtomicU64::new(unix_ms)],
             resumed_at: AtomicU64::new(0),
             deaths: AtomicU64::new(0),
-            resyncs: AtomicU64::new(0),
+            full_announcements: AtomicU64::new(0),
+            resumed_announcements: AtomicU64::new(0),
         })
     }
 
-    fn on(self: &Arc<Self>, partition: PartitionId, event: SyncEvent) {
-        let mut partitions = self.partitions.lock();
-        let Some(sync) = partitions.get_mut(usize::from(partition.0)) else { return };
+    pub(super) fn on(self: &Arc<Self>, partition: PartitionId, event: SyncEvent) {
+        let Some(mut sync) = self.partitions.get(usize::from(partition.0)).map(Mutex::lock) else { return };
         // Still under the lock, so that effects are executed in the order in which they were decided.
         for effect in sync.on(event, self.clock.monotonic_ms()) {
             self.execute(partition, effect);
@@ -111,8 +102,10 @@ impl HomeSync {
 
     /// How much this node knows of the decisions that the home had made before it sent a batch; `None` if the batch is outdated.
     fn decisions(&self, partition: PartitionId, leader_term: &LeaderTerm, number: u64) -> Option<KnownDecisions> {
-        let partitions = self.partitions.lock();
-        let sync = partitions.get(usize::from(partition.0)).filter(|sync| !sync.is_outdated(leader_term, number))?;
+        let sync = self.partitions.get(usize::from(partition.0))?.lock();
+        if sync.is_outdated(leader_term, number) {
+            return None;
+        }
         Some(if sync.has_all_decisions(leader_term, number) {
             KnownDecisions::Complete
         } else {
@@ -130,6 +123,9 @@ impl HomeSync {
     pub fn receive(self: &Arc<Self>, batch: UpdateBatch) {
         tracing::trace!(target: "rollcall::path", hop = "HomeSync::receive");
         let UpdateBatch { partition, leader_term, number, updates } = batch;
+        if updates.is_empty() {
+            self.on(partition, SyncEvent::VisibilityChanged); // a home sends no other empty batch
+        }
         if number > 0 {
             self.on(partition, SyncEvent::UpdateBatch(leader_term.clone(), number));
         }
@@ -178,13 +174,25 @@ impl HomeSync {
     /// Whether everything is announced, to homes that could confirm their lease.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        self.partitions.lock().iter().all(PartitionSync::is_settled)
+        self.partitions.iter().all(|sync| sync.lock().is_settled())
     }
 
-    /// How often everything about a partition was announced to its home.
+    /// Whether the next announcement to the home of `partition` can be a resumed one.
     #[must_use]
-    pub fn resyncs(&self) -> u64 {
-        self.resyncs.load(Ordering::Relaxed)
+    pub fn can_resume(&self, partition: PartitionId) -> bool {
+        self.partitions.get(usize::from(partition.0)).is_some_and(|sync| sync.lock().can_resume())
+    }
+
+    /// How many full announcements this node has completed.
+    #[must_use]
+    pub fn full_announcements(&self) -> u64 {
+        self.full_announcements.load(Ordering::Relaxed)
+    }
+
+    /// How many resumed announcements this node has completed.
+    #[must_use]
+    pub fn resumed_announcements(&self) -> u64 {
+        self.resumed_announcements.load(Ordering::Relaxed)
     }
 
     /// Advances the time. Call it every [`TICK_MS`](crate::limits::TICK_MS).
@@ -244,7 +252,7 @@ impl HomeSync {
     /// The reason to give to a connection whose session no longer exists. A client whose session was revoked must not reconnect. A client
     /// whose session ended because this node was declared dead must reconnect. This node may see the effects before it learns that it was
     /// declared dead, so catch up with the placement first.
-    async fn ended(&self) -> GoodbyeReason {
+    pub(super) async fn ended(&self) -> GoodbyeReason {
         let was_isolated = || self.was_isolated.load(Ordering::Acquire);
         if !was_isolated() {
             let is_caught_up = self.homes.peers().links().catch_up().await;
@@ -263,20 +271,23 @@ impl HomeSync {
                 self.registry.set_stale(partition, stale);
             }
             SyncEffect::Decided => self.registry.complete_decisions(partition),
-            SyncEffect::Announce => {
+            SyncEffect::Announce(from) => {
                 let this = self.clone();
                 tokio::spawn(async move {
                     let Ok(_permit) = this.announce_permits.clone().acquire_owned().await else { return };
-                    let announced = catch_panic(partition, this.announce(partition)).await.and_then(Result::ok);
-                    this.resyncs.fetch_add(u64::from(announced.is_some()), Ordering::Relaxed);
-                    this.on(partition, announced.unwrap_or(SyncEvent::NotAnnounced));
+                    let announced = catch_panic(partition, this.announce(partition, from)).await.and_then(Result::ok);
+                    let Some(announced) = announced else { return this.on(partition, SyncEvent::NotAnnounced) };
+                    this.on(partition, announced);
+                    if this.homes.peers().protocol_version() >= PROTOCOL_WITH_RESUME {
+                        this.on(partition, SyncEvent::CompareSoon); // only a comparison gives a new resume point
+                    }
                 });
             }
             SyncEffect::Compare => {
                 let this = self.clone();
                 tokio::spawn(async move {
-                    let compared = catch_panic(partition, this.compare(partition)).await;
-                    this.on(partition, compared.unwrap_or(SyncEvent::NotCompared));
+                    let compared = catch_panic(partition, this.compare(partition)).await.flatten();
+                    this.on(partition, compared.map(Box::new).map_or(SyncEvent::NotCompared, SyncEvent::Compared));
                 });
             }
         }
@@ -291,97 +302,24 @@ impl HomeSync {
         pending.await.ok_or(HomeLost)
     }
 
-    async fn compare(&self, partition: PartitionId) -> SyncEvent {
+    async fn compare(&self, partition: PartitionId) -> Option<Compared> {
+        if self.homes.peers().protocol_version() < PROTOCOL_WITH_RESUME {
+            return self.compare_without_buckets(partition).await;
+        }
+        let own: BucketDigest = self.registry.digest(partition);
+        let PeerReply::Digest(reply) = self.send_step(partition, AnnouncementStep::Digest).await.ok()? else {
+            return None;
+        };
+        let HomeDigest { leader_term, number, point, digest, stale } = *reply;
+        Some(Compared { leader_term, number, point: Some(point), difference: own.difference(&digest), stale })
+    }
+
+    /// A home of an older release says only whether the digests are equal. All differences then count as the same one.
+    async fn compare_without_buckets(&self, partition: PartitionId) -> Option<Compared> {
         let (instance, digest) = (self.registry.instance().clone(), self.registry.digest(partition));
-        match self.request_once(partition, PeerRequest::Compare { partition, instance, digest }).await {
-            Ok(PeerReply::Compared { leader_term, number, same, stale }) => {
-                SyncEvent::Compared { leader_term, number, same, stale }
-            }
-            _ => SyncEvent::NotCompared,
-        }
-    }
-
-    async fn announce(self: &Arc<Self>, partition: PartitionId) -> Result<SyncEvent, HomeLost> {
-        let instance = self.registry.instance().clone();
-        let step = |step| PeerRequest::Announce { partition, instance: instance.clone(), step };
-        let PeerReply::Begun { leader_term, number, mut stale } =
-            self.request_once(partition, step(AnnouncementStep::Begin)).await?
-        else {
-            return Err(HomeLost);
-        };
-        if injected_bugs::is_active(InjectedBug::ReAnnounceDropped) {
-            return Ok(SyncEvent::Announced { leader_term, number, stale });
-        }
-        // Read the state only after `Begin`: it includes every earlier watch, and every later watch goes to a home that has begun to record
-        // them.
-        let Announcement { pages, below } = self.registry.announcement(partition);
-        let mut left = Vec::new();
-        for page in pages {
-            let announced_subjects = page.subjects.clone();
-            let PeerReply::Corrected(corrections) =
-                self.request_once(partition, step(AnnouncementStep::Page(leader_term.clone(), page))).await?
-            else {
-                return Err(HomeLost);
-            };
-            stale |= corrections.stale;
-            let has_ended = corrections.connections.iter().any(|correction| correction.fix == ConnectionFix::Revoked);
-            let ended = if has_ended { self.ended().await } else { GoodbyeReason::Revoked };
-            left.extend(self.registry.correct(announced_subjects, corrections, ended));
-        }
-        let PeerReply::Done =
-            self.request_once(partition, step(AnnouncementStep::End(leader_term.clone(), below))).await?
-        else {
-            return Err(HomeLost);
-        };
-        self.announce_rooms(partition, &leader_term).await?;
-        // Before the viewers' blocks are checked one by one, so that the partition's users do not wait for that.
-        self.on(partition, SyncEvent::Decided { leader_term: leader_term.clone(), number, stale });
-        for connections in self.registry.status_subscribers(partition).chunks(ENTRIES_PER_PAGE) {
-            follow_manual_statuses(&self.homes, &self.registry, connections).await.map_err(|_| HomeLost)?;
-        }
-        self.correct(left).await?;
-        Ok(SyncEvent::Announced { leader_term, number, stale })
-    }
-
-    /// Sends the requests that corrections of connections still need.
-    async fn correct(&self, left: Vec<ConnectionCorrection>) -> Result<(), HomeLost> {
-        for ConnectionCorrection { number, fix } in left {
-            let Some(outbox) = self.registry.outbox(number) else { continue };
-            match fix {
-                ConnectionFix::CheckBlocks => self.check_blocks(&outbox).await?,
-                ConnectionFix::Follow => {
-                    let user = outbox.viewer().user.clone();
-                    let at = ConnectionRef { instance: self.registry.instance().clone(), number };
-                    let following = self.homes.request(&user, call::follow(user.clone(), at));
-                    let (contacts, revision) = following.await.map_err(|_| HomeLost)?;
-                    if !outbox.follow_all(contacts, revision) {
-                        return Err(HomeLost); // a change has overtaken the response: announce everything again
-                    }
-                }
-                ConnectionFix::Revoked | ConnectionFix::Replaced => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks again with the viewer's home which of the watched users the viewer blocks.
-    async fn check_blocks(&self, outbox: &Outbox) -> Result<(), HomeLost> {
-        let viewer = outbox.viewer();
-        if viewer.service {
-            return Ok(());
-        }
-        for subjects in outbox.watched().chunks(SUBJECTS_PER_REQUEST) {
-            let response =
-                self.homes.request(&viewer.user, call::check_blocks(viewer.user.clone(), subjects.to_vec())).await;
-            // A replica may not know of a block yet, so a stale response is not enough.
-            let Ok(AtRevision { value: blocked, revision, stale: false }) = response else {
-                return Err(HomeLost);
-            };
-            for (subject, blocked) in subjects.iter().zip(blocked) {
-                let allowed = viewer_allows(subject, viewer, blocked);
-                outbox.viewer_decides(subject, Decision { allowed, revision });
-            }
-        }
-        Ok(())
+        let reply = self.request_once(partition, PeerRequest::Compare { partition, instance, digest }).await.ok()?;
+        let PeerReply::Compared { leader_term, number, same, stale } = reply else { return None };
+        let difference = BucketDigest([u64::from(!same); DIGEST_BUCKETS]);
+        Some(Compared { leader_term, number, point: None, difference, stale })
     }
 }

@@ -4,14 +4,30 @@
 //! It retries until a home that can confirm its lease has received everything, and concludes nothing from silence except that
 //! presences may be stale.
 
+use super::comparison::{Comparison, Verdict};
 use crate::{
     limits::{COMPARE_INTERVAL_MS, COMPARE_RETRY_MS, HOME_LOST_MS, SYNC_RETRY_MS},
-    messages::leader_term::LeaderTerm,
+    messages::{
+        leader_term::LeaderTerm,
+        resume::{BucketDigest, ResumePoint},
+    },
 };
 use rollcall_presence::NodeName;
 
-/// Comparisons in a row that must differ before everything is announced again. One may differ only because messages are in flight.
-const MISMATCHES_MAX: u8 = 3;
+/// The result of one exchange of digests.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Compared {
+    /// The home.
+    pub(crate) leader_term: LeaderTerm,
+    /// The number of the last batch that the home has sent.
+    pub(crate) number: u64,
+    /// The point that the batches reach; `None` from a home of an older release.
+    pub(crate) point: Option<ResumePoint>,
+    /// The connections and watches that only one side knows.
+    pub(crate) difference: BucketDigest,
+    /// Whether the home could not confirm its lease.
+    pub(crate) stale: bool,
+}
 
 /// What has happened.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,24 +63,17 @@ pub(crate) enum SyncEvent {
         /// Whether the home could not confirm its lease.
         stale: bool,
     },
+    /// The home cannot resume from the point, so it checks everything under its own visibility.
+    NotResumed,
     /// The home was not reached, or changed in the meantime.
     NotAnnounced,
     /// The home responded to a comparison.
-    Compared {
-        /// The home.
-        leader_term: LeaderTerm,
-        /// The number of the last batch that the home has sent.
-        number: u64,
-        /// Whether the home knows the same connections and watches.
-        same: bool,
-        /// Whether the home could not confirm its lease.
-        stale: bool,
-    },
-    /// The home did not respond a comparison.
+    Compared(Box<Compared>),
+    /// The home did not respond to a comparison.
     NotCompared,
     /// A presence was stored that no home has confirmed: it came through another node, from a replica, or from a home without a lease.
     Unconfirmed,
-    /// This node is the home, and its effective visibility has changed: its earlier decisions may be wrong.
+    /// The effective visibility of the home has changed: its earlier decisions may be wrong.
     VisibilityChanged,
     /// There is a reason to compare earlier than planned.
     CompareSoon,
@@ -78,8 +87,8 @@ pub(crate) enum SyncEvent {
 /// What the caller must do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SyncEffect {
-    /// Announce everything.
-    Announce,
+    /// Announce all connections and watches, and resume from this point if there is one.
+    Announce(Option<ResumePoint>),
     /// Compare digests.
     Compare,
     /// Mark the partition's users as stale, or as fresh again.
@@ -108,7 +117,9 @@ pub(crate) struct PartitionSync {
     busy: bool,
     compare_at: u64,
     comparing: bool,
-    mismatches: u8,
+    comparison: Option<Comparison>,
+    /// Where the last successful comparison began. A message that was lost since then concerns only later changes.
+    resume_point: Option<ResumePoint>,
     lost_at: Option<u64>,
     stale: bool,
     /// Whether batches were lost, or came from a home that did not know everything, and no announcement has repaired that yet.
@@ -131,7 +142,8 @@ impl PartitionSync {
             busy: false,
             compare_at: now + COMPARE_INTERVAL_MS + spread_ms,
             comparing: false,
-            mismatches: 0,
+            comparison: None,
+            resume_point: None,
             lost_at: Some(now),
             stale: false,
             behind: false,
@@ -143,6 +155,12 @@ impl PartitionSync {
     #[must_use]
     pub(crate) fn is_settled(&self) -> bool {
         self.announce_at.is_none() && !self.busy && self.lost_at.is_none()
+    }
+
+    /// Whether there is a resume point.
+    #[must_use]
+    pub(crate) fn can_resume(&self) -> bool {
+        self.resume_point.is_some()
     }
 
     /// Whether this node knows all decisions that the home had made before it sent batch `number`, the last one received.
@@ -192,14 +210,14 @@ impl PartitionSync {
             SyncEvent::Announced { leader_term, number, stale } => {
                 return self.announced(leader_term, number, stale, now);
             }
+            SyncEvent::NotResumed => self.resume_point = None,
             SyncEvent::NotAnnounced => {
                 self.busy = false;
-                self.announce_at = Some(now + SYNC_RETRY_MS);
+                // A home that was found in the meantime is not kept waiting.
+                self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
                 self.mark_lost(now);
             }
-            SyncEvent::Compared { leader_term, number, same, stale } => {
-                self.compared(&leader_term, number, same, stale, now)
-            }
+            SyncEvent::Compared(compared) => self.compared(&compared, now),
             SyncEvent::NotCompared => {
                 self.comparing = false;
                 self.compare_at = now + COMPARE_RETRY_MS;
@@ -210,7 +228,9 @@ impl PartitionSync {
                 self.mark_lost(now);
                 self.announce_at = self.announce_at.or(Some(now + SYNC_RETRY_MS));
             }
-            SyncEvent::VisibilityChanged => (self.leader_term, self.announce_at) = (None, Some(now)),
+            SyncEvent::VisibilityChanged => {
+                (self.leader_term, self.resume_point, self.announce_at) = (None, None, Some(now));
+            }
             SyncEvent::CompareSoon => self.compare_at = now,
             SyncEvent::Tick { in_use } => return self.tick(in_use, now),
         }
@@ -278,7 +298,6 @@ impl PartitionSync {
     fn announced(&mut self, leader_term: LeaderTerm, number: u64, stale: bool, now: u64) -> Vec<SyncEffect> {
         self.busy = false;
         self.comparing = false;
-        self.mismatches = 0;
         self.compare_at = now + COMPARE_INTERVAL_MS;
         let has_no_gap = self.has_no_gap(&leader_term, number);
         if !has_no_gap {
@@ -301,25 +320,25 @@ impl PartitionSync {
         vec![SyncEffect::Stale(false)]
     }
 
-    fn compared(&mut self, leader_term: &LeaderTerm, number: u64, same: bool, stale: bool, now: u64) {
+    fn compared(&mut self, Compared { leader_term, number, point, difference, stale }: &Compared, now: u64) {
         self.comparing = false;
-        self.compare_at = now + COMPARE_INTERVAL_MS;
-        if stale {
-            self.mark_lost(now);
-            self.compare_at = now + COMPARE_RETRY_MS;
-        } else if self.lost_at.is_some() || self.leader_term.as_ref() != Some(leader_term) {
+        self.compare_at = now + COMPARE_RETRY_MS;
+        if *stale {
+            return self.mark_lost(now);
+        }
+        if self.lost_at.is_some() || self.leader_term.as_ref() != Some(leader_term) {
             self.announce_at = Some(now);
         }
-        let known = self.batches.as_ref().filter(|p| p.leader_term == *leader_term).map_or(0, |p| p.last);
-        if same && known >= number {
-            self.mismatches = 0;
+        if !self.is_settled() {
             return;
         }
-        self.mismatches += 1;
-        self.compare_at = now + COMPARE_RETRY_MS;
-        if self.mismatches >= MISMATCHES_MAX {
-            self.mismatches = 0;
-            self.announce_at = Some(now);
+        let received = self.batches.as_ref().filter(|p| p.leader_term == *leader_term).map_or(0, |p| p.last);
+        match self.comparison.get_or_insert_with(|| Comparison::new(*number, *point)).add(difference, received) {
+            Verdict::Undecided => {}
+            Verdict::Diverged => self.announce_at = Some(now),
+            Verdict::Agreed(point) => {
+                (self.comparison, self.resume_point, self.compare_at) = (None, point, now + COMPARE_INTERVAL_MS);
+            }
         }
     }
 
@@ -328,7 +347,8 @@ impl PartitionSync {
         if !self.busy && self.announce_at.is_some_and(|at| at <= now) {
             self.announce_at = None;
             self.busy = true;
-            effects.push(SyncEffect::Announce);
+            self.comparison = None;
+            effects.push(SyncEffect::Announce(self.resume_point));
         } else if in_use && !self.busy && !self.comparing && self.leader.is_some() && self.compare_at <= now {
             self.comparing = true;
             effects.push(SyncEffect::Compare);

@@ -113,7 +113,8 @@ pub struct Corrections {
     pub stale: bool,
 }
 
-/// A digest of all connections and watches of a node that concern one home.
+/// A digest of all connections and watches of a node that concern one home, before
+/// [`PROTOCOL_WITH_RESUME`](super::resume::PROTOCOL_WITH_RESUME).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
 pub struct AnnouncementDigest {
     /// The number of connections.
@@ -128,7 +129,7 @@ pub struct AnnouncementDigest {
 }
 
 /// A hash that is the same on every node.
-fn hash(parts: &[&[u8]]) -> u64 {
+pub(super) fn hash(parts: &[&[u8]]) -> u64 {
     // FNV-1a over each part and its length. It only has to reveal lost messages between nodes that trust each other.
     let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
     let mut take = |byte: u8| hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
@@ -147,20 +148,34 @@ impl ContactsDigest {
     }
 }
 
-impl AnnouncementDigest {
+/// The hash of what a digest covers of a connection.
+pub(super) fn connection_hash(number: u64, session: Option<&HeldSession>, follows: bool) -> u64 {
+    let (id, attachment) = session.map_or((&b""[..], 0), |held| (held.id.as_bytes(), held.attachment));
+    hash(&[&number.to_le_bytes(), id, &attachment.to_le_bytes(), &[u8::from(follows)]])
+}
+
+/// A digest of connections and watches that does not depend on their order.
+pub trait Digest: Default {
     /// Adds a connection.
-    pub fn connection(&mut self, number: u64, session: Option<&HeldSession>, follows: bool) {
-        self.connections += 1;
-        let (id, attachment) = session.map_or((&b""[..], 0), |held| (held.id.as_bytes(), held.attachment));
-        self.connections_hash ^= hash(&[&number.to_le_bytes(), id, &attachment.to_le_bytes(), &[u8::from(follows)]]);
-    }
+    fn connection(&mut self, number: u64, session: Option<&HeldSession>, follows: bool);
 
     /// Adds a watched user.
-    pub fn subject(&mut self, user: &UserId) {
+    fn subject(&mut self, user: &UserId);
+}
+
+impl Digest for AnnouncementDigest {
+    fn connection(&mut self, number: u64, session: Option<&HeldSession>, follows: bool) {
+        self.connections += 1;
+        self.connections_hash ^= connection_hash(number, session, follows);
+    }
+
+    fn subject(&mut self, user: &UserId) {
         self.subjects += 1;
         self.subjects_hash ^= hash(&[user.as_bytes()]);
     }
+}
 
+impl AnnouncementDigest {
     /// Whether there are no connections and no watches.
     #[must_use]
     pub fn is_empty(&self) -> bool {

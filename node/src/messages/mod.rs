@@ -7,5 +7,6 @@ pub mod grace;
 pub mod leader_term;
 pub mod peer;
 pub mod request;
+pub mod resume;
 pub mod room;
 pub mod settings;

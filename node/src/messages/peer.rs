@@ -7,6 +7,7 @@ use super::{
     announcement::{AnnouncementDigest, AnnouncementPage, Corrections, HeldSession},
     leader_term::LeaderTerm,
     request::{HomeError, HomeReply, HomeRequest, Update},
+    resume::{HomeDigest, PageChanges, ResumePage},
     settings::SettingsExchange,
 };
 use bincode::{Decode, Encode};
@@ -150,6 +151,11 @@ pub enum AnnouncementStep {
     Page(LeaderTerm, AnnouncementPage),
     /// The announcement is complete, except for connections from this number on.
     End(LeaderTerm, u64),
+    /// One page of a resumed announcement. Available since [`PROTOCOL_WITH_RESUME`](super::resume::PROTOCOL_WITH_RESUME).
+    Resume(LeaderTerm, ResumePage),
+    /// Between announcements: what the home knows of the node. Available since
+    /// [`PROTOCOL_WITH_RESUME`](super::resume::PROTOCOL_WITH_RESUME).
+    Digest,
 }
 
 /// When a session was last seen.
@@ -212,6 +218,10 @@ pub enum PeerReply {
     Settings(SettingsExchange),
     /// To `LaggingReplicas`.
     LaggingReplicas(Vec<rollcall_cluster::ReplicaLag>),
+    /// To `Announce` with `Resume`; `None` if the home cannot resume from that point.
+    Resumed(Option<PageChanges>),
+    /// To `Announce` with `Digest`.
+    Digest(Box<HomeDigest>),
 }
 
 /// What a node did and used in the time since the point before.

@@ -240,6 +240,30 @@ fn lagging_replicas_have_the_bytes_that_they_had() {
 }
 
 #[test]
+fn resume_messages_have_pinned_bytes() {
+    use crate::messages::resume::{BucketDigest, ResumePoint, ResumedSubject};
+    let sealed = |step| {
+        hex(&encode_request(&PeerRequest::Announce {
+            partition: PartitionId(5),
+            instance: leader_term().instance,
+            step,
+        }))
+    };
+    let from = ResumePoint { revision: 7, visibility: rollcall_presence::Visibility::Everyone };
+    let subjects = vec![ResumedSubject { user: user("b"), version: Some(6) }];
+    let page = ResumePage { from, connections: Vec::new(), subjects };
+    assert_eq!(sealed(AnnouncementStep::Resume(leader_term(), page)), "0205026e310203026e3102030407010001016201060101");
+    assert_eq!(sealed(AnnouncementStep::Digest), "0205026e3102040101");
+    let (connections, presences) = (Vec::new(), Vec::new());
+    let changes = PageChanges { connections, presences, recheck: vec![user("b")], revision: 8, stale: false };
+    assert_eq!(hex(&encode_reply(&PeerReply::Resumed(Some(changes)))), "0c01000001016208000201");
+    let digest = BucketDigest([9; 64]);
+    let digest = HomeDigest { leader_term: leader_term(), number: 6, point: from, digest, stale: true };
+    let expected = format!("0d026e31020304060701{}010201", "09".repeat(64));
+    assert_eq!(hex(&encode_reply(&PeerReply::Digest(Box::new(digest)))), expected);
+}
+
+#[test]
 fn warnings_have_the_bytes_that_they_had() {
     assert_eq!(hex(&encode_request(&PeerRequest::Warnings)), "0b0101");
     let warning = ReportedWarning { code: "c".into(), detail: "d".into(), nodes: vec![leader_term().instance.node] };

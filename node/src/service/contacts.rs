@@ -13,9 +13,10 @@ impl LiveConnection {
     /// `LimitExceeded`, `Unavailable`. The home may keep sending contact changes to this connection.
     pub(super) async fn follow_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
         let user = self.user().clone();
+        // Before the request, so that a home that takes over in the meantime learns it from the announcement.
+        self.node.registry.record_followed(self.at.number, true);
         let (contacts, revision) = self.node.homes.request(&user, call::follow(user.clone(), self.at.clone())).await?;
         self.node.registry.check_watch_limit(&self.outbox, contacts.iter().map(|contact| &contact.user))?;
-        self.node.registry.record_followed(self.at.number, true);
         self.node.watch(&self.outbox, &contacts, revision, false).await?;
         Ok(contacts.into_iter().map(|contact| contact.user).collect())
     }
@@ -49,6 +50,5 @@ impl LiveConnection {
     /// to announce that this connection follows them.
     fn stop_following(&self) {
         self.outbox.drop_contacts();
-        self.node.registry.record_followed(self.at.number, true);
     }
 }

@@ -3,6 +3,7 @@
 //! Watches are soft state of this node. The homes decide which viewers may see a user; this node only stores their decisions.
 
 pub(crate) mod admission;
+pub(crate) mod announcements;
 pub(crate) mod connect_queue;
 pub(crate) mod contact_changes;
 pub(crate) mod home_updates;

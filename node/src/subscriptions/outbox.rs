@@ -136,6 +136,12 @@ impl Outbox {
         self.inner.lock().slots.get(slot as usize).is_some_and(|s| s.as_ref().is_some_and(|s| s.is(SUBJECT_ALLOWS)))
     }
 
+    /// Whether the permission to see the subject of a slot comes only from a replica.
+    pub(super) fn is_unconfirmed(&self, slot: u32) -> bool {
+        let inner = self.inner.lock();
+        matches!(inner.slots.get(slot as usize), Some(Some(held)) if held.is(UNCONFIRMED) && !held.is(ALWAYS))
+    }
+
     /// What the client was last sent about the subject of a slot, and what it may see.
     pub(super) fn progress(&self, slot: u32) -> Option<WatcherProgress> {
         self.inner.lock().slots.get(slot as usize)?.as_ref().map(WatchSlot::progress)
@@ -268,6 +274,9 @@ impl Outbox {
         let subject_is_new = held.subject_decides(by_subject);
         let confirms = !stale && held.confirm(by_subject.revision);
         held.put(UNCONFIRMED, stale || held.is(UNCONFIRMED));
+        if stale {
+            held.subject.set_unverified();
+        }
         if viewer_is_new || subject_is_new || confirms {
             inner.mark_changed(slot);
         }

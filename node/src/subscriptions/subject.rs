@@ -8,7 +8,7 @@ use super::{
     outbox::Outbox,
     slot::Decision,
 };
-use crate::messages::request::Permission;
+use crate::messages::{request::Permission, resume::ResumedSubject};
 use parking_lot::Mutex;
 use rollcall_api::wire::EncodedPresence;
 use rollcall_presence::{PartitionId, PublicPresence, UserId, partition_of};
@@ -17,7 +17,7 @@ use std::{
     hash::{BuildHasher, RandomState},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
 
@@ -42,6 +42,8 @@ pub struct Subject {
     user: UserId,
     watchers: Mutex<Vec<Watcher>>,
     latest: Mutex<LatestPresence>,
+    /// Whether the presence or a permission came from a replica, and no announcement has verified it since.
+    is_unverified: AtomicBool,
 }
 
 impl Subject {
@@ -55,6 +57,19 @@ impl Subject {
     #[must_use]
     pub fn latest(&self) -> Option<Arc<EncodedPresence>> {
         self.latest.lock().presence().cloned()
+    }
+
+    /// The entry for a resumed announcement; `None` if what is known of the subject may have been wrong at the resume point already.
+    pub(super) fn resumed(&self) -> Option<ResumedSubject> {
+        let latest = self.latest.lock();
+        let is_covered = latest.decisions == KnownDecisions::Complete && !self.is_unverified.load(Ordering::SeqCst);
+        is_covered
+            .then(|| ResumedSubject { user: self.user.clone(), version: latest.presence().map(|held| held.version) })
+    }
+
+    /// Makes the next announcement verify the subject with all its viewers.
+    pub(super) fn set_unverified(&self) {
+        self.is_unverified.store(true, Ordering::SeqCst);
     }
 
     /// The latest presence that a watcher may see, if it may see the subject at all.
@@ -168,14 +183,15 @@ impl Subject {
     /// Like [`decide`](Self::decide), for the response to an announcement. A confirmed one also replaces a decision of the same revision,
     /// because the effective visibility changes without a new revision.
     pub(super) fn correct(&self, revision: u64, confirmed: bool, allowed: impl Fn(&Outbox) -> Option<bool>) {
-        for watcher in self.watchers.lock().iter() {
-            if let Some(allowed) = allowed(&watcher.outbox) {
-                watcher.outbox.apply_subject_decision(
-                    watcher.slot,
-                    Decision { allowed, revision },
-                    confirmed,
-                    confirmed,
-                );
+        let watchers = self.watchers.lock();
+        // Cleared first, so that a permission that a replica gives meanwhile sets it again.
+        self.is_unverified.store(!confirmed, Ordering::SeqCst);
+        for Watcher { outbox, slot } in watchers.iter() {
+            if let Some(allowed) = allowed(outbox) {
+                outbox.apply_subject_decision(*slot, Decision { allowed, revision }, confirmed, confirmed);
+            }
+            if outbox.is_unconfirmed(*slot) {
+                self.set_unverified();
             }
         }
     }
@@ -224,6 +240,11 @@ impl Subjects {
         self.of(partition).iter().flat_map(|shard| shard.lock().values().cloned().collect::<Vec<_>>()).collect()
     }
 
+    /// Calls `visit` for each watched user of a partition, while a shard is locked.
+    pub(super) fn for_each_user(&self, partition: PartitionId, mut visit: impl FnMut(&UserId)) {
+        self.of(partition).iter().for_each(|shard| shard.lock().keys().for_each(&mut visit));
+    }
+
     /// The subject, if a connection of this node watches it.
     #[must_use]
     pub fn get(&self, user: &UserId) -> Option<Arc<Subject>> {
@@ -249,7 +270,8 @@ impl Subjects {
     pub fn add(&self, user: &UserId, outbox: &Arc<Outbox>, slot: impl FnOnce(Arc<Subject>, u32) -> u32) {
         let mut shard = self.shard(user).lock();
         let subject = shard.entry(user.clone()).or_insert_with(|| {
-            Arc::new(Subject { user: user.clone(), watchers: Mutex::default(), latest: Mutex::default() })
+            let (watchers, latest, is_unverified) = Default::default();
+            Arc::new(Subject { user: user.clone(), watchers, latest, is_unverified })
         });
         let mut watchers = subject.watchers.lock();
         let position = u32::try_from(watchers.len()).unwrap_or(u32::MAX);

@@ -11,6 +11,7 @@ mod forwarding;
 mod links;
 mod operating;
 mod real;
+mod resuming;
 mod room_grace;
 mod rooms;
 mod settings;

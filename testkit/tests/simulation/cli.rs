@@ -126,6 +126,7 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("leaving-untold", &["room-lists"], 50),
     ("rooms-not-announced", &["members-stay", "room-lists"], 50),
     ("dead-stay-in-rooms", &["room-lists"], 50),
+    ("resume-ignores-lists", &["no-revived-view"], 50),
 ];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [

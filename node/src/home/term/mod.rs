@@ -22,7 +22,7 @@ use super::{
 use crate::{
     limits::ROOM_REJOIN_MS,
     messages::{
-        announcement::{AnnouncementDigest, ConnectionEntry, ConnectionFix, HeldSession},
+        announcement::{ConnectionEntry, ConnectionFix, Digest, HeldSession},
         leader_term::LeaderTerm,
         request::Update,
         room::{RoomReply, RoomRequest},
@@ -53,6 +53,8 @@ pub(crate) struct TermState {
     config: HomeConfig,
     /// The effects of the current event.
     effects: Vec<TermEffect>,
+    /// The revision of the last entry that was published. The store may be ahead of it.
+    published: u64,
     watches: WatchTable,
     connections: UserConnections,
     pub(crate) sessions: Sessions,
@@ -75,6 +77,7 @@ impl TermState {
             partition,
             leader_term,
             effects: Vec::new(),
+            published: revision,
             watches: WatchTable::default(),
             connections: UserConnections::default(),
             sessions: Sessions::new(config, now),
@@ -295,8 +298,8 @@ impl TermState {
     }
 
     /// The digest of a node's connections and watches, and the number of the last batch sent to it.
-    pub(crate) fn digest(&self, instance: &NodeInstance) -> (AnnouncementDigest, u64) {
-        let mut known = AnnouncementDigest::default();
+    pub(crate) fn digest<D: Digest>(&self, instance: &NodeInstance) -> (D, u64) {
+        let mut known = D::default();
         self.connections.for_each_of(instance, |c| known.connection(c.at.number, c.session.as_ref(), c.follows));
         self.watches.for_each_of(instance, |user| known.subject(user));
         (known, self.watches.sent(instance))

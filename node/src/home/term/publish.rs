@@ -60,7 +60,8 @@ impl TermState {
         self.effects.push(TermEffect::Send { to, batch });
     }
 
-    /// Makes every other node see a gap in its batches. It then withholds newer presences until its watches have been checked again.
+    /// Makes every other node see a gap in its batches. It then withholds newer presences until its watches have been checked again. The
+    /// batch after the gap is empty, which tells the node not to resume.
     pub(super) fn skip_batch_numbers(&mut self, cx: Context<'_>) {
         for node in self.watches.all_nodes() {
             if node != self.leader_term.instance {
@@ -70,10 +71,16 @@ impl TermState {
         }
     }
 
+    /// The revision up to which the batches sent so far cover every change.
+    pub(crate) fn published(&self) -> u64 {
+        self.published
+    }
+
     /// Handles a log entry: publishes it, and updates sessions, timers and connections.
     pub(super) fn applied(&mut self, commands: &[AppliedCommand], visibility: Visibility, cx: Context<'_>) {
         self.record_changes(commands);
         self.publish(commands, visibility, cx);
+        self.published = commands.last().map_or(self.published, |command| command.outcome.revision);
         for AppliedCommand { outcome, record, .. } in commands {
             let user = &outcome.user;
             outcome.ended.iter().for_each(|session| self.sessions.remove(user, session));

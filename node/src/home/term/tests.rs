@@ -207,7 +207,7 @@ fn an_announcement_keeps_only_what_it_names_and_what_was_added_during_it() {
         home.with(|state, cx| state.begin_announcement(&node("n2"), cx)).unwrap();
         during(home);
         assert!(home.state.end_announcement(&node("n2"), 8));
-        let (digest, _) = home.state.digest(&node("n2"));
+        let (digest, _) = home.state.digest::<crate::messages::announcement::AnnouncementDigest>(&node("n2"));
         (digest.subjects, digest.connections)
     };
     for number in [7, 8] {
@@ -314,7 +314,10 @@ fn the_end_of_a_session_closes_its_connection_and_forgets_it() {
     let end = Outcome { ended: vec![id()], end_cause: EndCause::NodeLost, ..change(2) };
     let sent = batches(home.apply(end, &Arc::new(UserRecord::unknown())));
     assert_eq!(sent, [(node("n2"), 1, vec![Update::Lost { number: 4 }])]);
-    assert!(home.state.size() == 0 && home.state.digest(&node("n2")).0.is_empty());
+    assert!(
+        home.state.size() == 0
+            && home.state.digest::<crate::messages::announcement::AnnouncementDigest>(&node("n2")).0.is_empty()
+    );
 }
 
 #[test]

@@ -1,0 +1,112 @@
+//! A node resumes with a new home instead of having every watch checked, and still learns of everything that it has missed.
+
+use super::{
+    client::{Client, Services},
+    stage::{PARTITIONS, Stage, node_name},
+};
+use rollcall_node::home::effective_settings::EffectiveSettings;
+use rollcall_presence::{ListKind, PROTOCOL_VERSION, PartitionId, Placement, UserId, Visibility, partition_of};
+use std::sync::{Arc, atomic::Ordering};
+
+/// The partition of all users here. Node 0 is its first home, and the clients connect to node 2.
+const PARTITION: PartitionId = PartitionId(0);
+
+fn users<const N: usize>() -> [UserId; N] {
+    let mut all = (0..).map(|nth| Stage::user_at(0, nth)).filter(|user| partition_of(user, PARTITIONS) == PARTITION);
+    [(); N].map(|()| all.next().unwrap())
+}
+
+/// Upgrades the cluster to the current protocol, and waits until node 2 has a resume point.
+async fn agree(stage: &Stage) {
+    stage.placement.send_modify(|placement| {
+        *placement = Arc::new(Placement { protocol_version: PROTOCOL_VERSION, ..Placement::clone(placement) });
+    });
+    let sync = &stage.nodes[2].assembled.home_sync;
+    sync.compare_soon();
+    stage.until("a resume point", || sync.can_resume(PARTITION)).await;
+}
+
+/// The full and the resumed announcements of node 2.
+fn announcements(stage: &Stage) -> (u64, u64) {
+    let sync = &stage.nodes[2].assembled.home_sync;
+    (sync.full_announcements(), sync.resumed_announcements())
+}
+
+fn lose_batches(stage: &Stage) {
+    stage.net.lose_notifications(&node_name(0), &node_name(2), 1_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_home_sends_what_the_old_one_could_not() {
+    let stage = Stage::new().await;
+    let [bob, quiet, changing, revoking, granting, added] = users();
+    for user in [&quiet, &changing, &revoking, &granting, &added] {
+        stage.put(0, user, "before").await;
+    }
+    let _online = [
+        Client::connect(&stage, 0, &changing).await,
+        Client::connect(&stage, 0, &revoking).await,
+        Client::connect(&stage, 0, &granting).await,
+    ];
+    for user in [&quiet, &changing, &revoking, &added] {
+        stage.list(0, user, ListKind::Contacts, &[&bob], &[]).await;
+    }
+    stage.list(0, &bob, ListKind::Contacts, &[&quiet, &changing, &revoking, &granting], &[]).await;
+    let mut friend = Client::connect(&stage, 2, &bob).await;
+    friend.follow().await;
+    agree(&stage).await;
+    let (full, _) = announcements(&stage);
+
+    lose_batches(&stage);
+    stage.put(0, &changing, "missed").await;
+    stage.list(0, &revoking, ListKind::Contacts, &[], &[&bob]).await;
+    stage.put(0, &revoking, "not for bob").await;
+    stage.list(0, &granting, ListKind::Contacts, &[&bob], &[]).await;
+    stage.list(0, &bob, ListKind::Contacts, &[&added], &[]).await;
+    stage.make_home(PARTITION, 1);
+
+    friend.until("the missed change", |c| c.sees(&changing, "text", "missed")).await;
+    friend.until("the revocation", |c| c.sees(&revoking, "version", 0)).await;
+    friend.until("the grant", |c| c.sees(&granting, "text", "before")).await;
+    friend.until("the new contact", |c| c.held.contains_key(&added)).await;
+    stage.until("the end of the announcement", || announcements(&stage).1 > 0).await;
+    assert_eq!(announcements(&stage).0, full, "no full announcement");
+    assert!(friend.reported.iter().all(|p| p["text"] != "not for bob"), "{:?}", friend.reported);
+    let _also = Client::connect(&stage, 1, &quiet).await;
+    friend.until("a later change of a user that was not checked", |c| c.sees(&quiet, "status", "online")).await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_home_with_another_visibility_checks_every_watch() {
+    let stage = Stage::with(|settings| settings.presence.visibility = Visibility::Everyone).await;
+    let [alice, bob] = users();
+    let _online = Client::connect(&stage, 0, &alice).await;
+    let mut stranger = Client::connect(&stage, 2, &bob).await;
+    stranger.watch(&[&alice]).await;
+    assert!(stranger.sees(&alice, "status", "online"));
+    agree(&stage).await;
+    let stricter = EffectiveSettings { visibility: Some(Visibility::Contacts), history_age_ms: 60_000 };
+    stage.group_home(1, PARTITION).set_effective(stricter);
+    stage.make_home(PARTITION, 1);
+    stranger.until("the end of the permission", |c| c.sees(&alice, "version", 0)).await;
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_permission_from_a_home_without_a_lease_is_confirmed_although_no_list_has_changed() {
+    let stage = Stage::new().await;
+    let [alice, bob] = users();
+    stage.list(0, &alice, ListKind::Contacts, &[&bob], &[]).await;
+    let _online = Client::connect(&stage, 0, &alice).await;
+    let mut friend = Client::connect(&stage, 2, &bob).await;
+    agree(&stage).await;
+    stage.group(0, &alice).confirms.store(false, Ordering::Relaxed);
+    friend.watch(&[&alice]).await;
+    assert!(friend.sees(&alice, "stale", true), "{:?}", friend.held);
+    stage.make_home(PARTITION, 1);
+    friend.until("fresh", |c| c.sees(&alice, "stale", false)).await;
+    stage.put(1, &alice, "later").await;
+    friend.until("the next change", |c| c.sees(&alice, "text", "later")).await;
+    stage.end().await;
+}
