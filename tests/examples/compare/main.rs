@@ -17,7 +17,7 @@ use std::{fs, path::PathBuf, time::Duration};
 /// Measure Rollcall beside Redis and etcd, and print a table of what each costs
 #[derive(Parser)]
 struct Options {
-    /// What to measure; all but `scale` unless named
+    /// What to measure; by default, all that do not have to be named
     #[arg(value_enum)]
     scenarios: Vec<Scenario>,
     /// The `rollcall` binary to measure
@@ -26,9 +26,18 @@ struct Options {
     /// The binary whose `bench` generates the load, if not the measured one. Use it to compare two builds under the same load
     #[arg(long, value_name = "FILE")]
     load: Option<PathBuf>,
-    /// A friend graph with two names per line, such as the graphs of snap.stanford.edu; otherwise a ring of the same size
+    /// A friend graph with two names per line, such as the graphs of snap.stanford.edu; otherwise a ring
     #[arg(long, value_name = "FILE")]
     graph: Option<PathBuf>,
+    /// Users on that ring
+    #[arg(long, default_value_t = 4_000, conflicts_with = "graph")]
+    ring_users: usize,
+    /// Friends of each of them, an even number
+    #[arg(long, default_value_t = 44, conflicts_with = "graph")]
+    ring_friends: usize,
+    /// Nodes of `connects`. With more than one, it measures only the storm, and no reference
+    #[arg(long, default_value_t = 1)]
+    connect_nodes: usize,
     /// Repetitions of each measurement, alternating with its reference; the table shows medians
     #[arg(long, default_value_t = 3)]
     rounds: usize,
@@ -47,12 +56,26 @@ struct Options {
 
 #[tokio::main]
 async fn main() {
-    let Options { scenarios, program, load, graph, rounds, seconds, kills, alone, scale } = Options::parse();
+    let Options {
+        scenarios,
+        program,
+        load,
+        graph,
+        ring_users,
+        ring_friends,
+        connect_nodes,
+        rounds,
+        seconds,
+        kills,
+        alone,
+        scale,
+    } = Options::parse();
     use_program(&program);
     // Everybody has a connection, and with Redis two.
     open_files::raise();
-    let crowd = graph.map_or_else(|| Crowd::ring(4_000, 44), |file| Crowd::read(&file));
-    let mut plan = Plan { rounds, time: Duration::from_secs(seconds), kills, alone, scale, ..Plan::of(crowd) };
+    let crowd = graph.map_or_else(|| Crowd::ring(ring_users, ring_friends), |file| Crowd::read(&file));
+    let mut plan =
+        Plan { rounds, time: Duration::from_secs(seconds), kills, alone, connect_nodes, scale, ..Plan::of(crowd) };
     plan.load = load.map_or(plan.load, |file| fs::canonicalize(file).expect("the program that makes the load"));
     let table = compare(&plan, &scenarios).await;
     println!("{table}");

@@ -36,7 +36,7 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     let cost = Figure { what: "CPU time per connection".into(), unit: "µs", beside: "Redis" };
     let memory = Figure { what: "memory per connected user".into(), unit: "KiB", beside: "Redis" };
     let people = plan.crowd.people() as f64;
-    let node = Nodes::start(1, plan).await;
+    let node = Nodes::start(plan.connect_nodes, plan).await;
     let graph = plan.crowd.file.path().display().to_string();
     let done = node.bench(&["--load", "connects", "--graph", &graph]).await;
     drop(node);
@@ -44,6 +44,10 @@ pub(super) async fn measure(plan: &Plan, table: &mut Table) {
     table.ours(&cost, done.phase("connecting").used.as_secs_f64() * 1e6 / people);
     let taken = done.memory_kib("disconnecting").saturating_sub(done.memory_kib("connecting"));
     table.ours(&memory, taken as f64 / people);
+    // The other measurements are of a single server.
+    if plan.connect_nodes > 1 {
+        return;
+    }
     memory_in_use(plan, table).await;
     if plan.alone {
         return;

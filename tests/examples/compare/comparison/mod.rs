@@ -53,6 +53,19 @@ pub(crate) enum Scenario {
     Growth,
     /// A million users: throughput, recovery and disk space beside their targets; runs only if named
     Scale,
+    /// `kill -9` of a node with a third of the sockets and millions of watches, once per round; runs only if named
+    Failover,
+    /// A million HTTP sessions with heartbeats across a `kill -9`: memory, rate and expiry; runs only if named
+    Heartbeats,
+    /// Full announcements during ten minutes of reconnects; runs only if named
+    Reconnects,
+}
+
+impl Scenario {
+    /// Whether it takes so long that it runs only if named.
+    pub(crate) fn is_large(self) -> bool {
+        matches!(self, Self::Scale | Self::Failover | Self::Heartbeats | Self::Reconnects)
+    }
 }
 
 /// How much is measured.
@@ -67,6 +80,8 @@ pub(crate) struct Plan {
     pub(crate) alone: bool,
     /// The friends in the scenarios with sockets.
     pub(crate) crowd: Crowd,
+    /// The nodes that they connect to in the connection storm.
+    pub(crate) connect_nodes: usize,
     /// The connections that write at once, one measurement for each number.
     pub(crate) connections: Vec<usize>,
     /// The users that those connections write to at random, and the keys of etcd.
@@ -94,6 +109,7 @@ impl Plan {
             time: Duration::from_secs(10),
             alone: false,
             crowd,
+            connect_nodes: 1,
             connections: vec![64, 256, 1_024],
             stored_users: 200_000,
             people: 1_000,
@@ -106,14 +122,15 @@ impl Plan {
     }
 }
 
-/// Runs these scenarios, or all but the scale scenario if none is named.
+/// Runs these scenarios, or all but the large ones if none is named.
 pub(crate) async fn compare(plan: &Plan, scenarios: &[Scenario]) -> Table {
     let mut table = Table::default();
-    let usual: Vec<Scenario> =
-        Scenario::value_variants().iter().copied().filter(|one| *one != Scenario::Scale).collect();
+    let usual: Vec<Scenario> = Scenario::value_variants().iter().copied().filter(|one| !one.is_large()).collect();
     for scenario in if scenarios.is_empty() { &usual } else { scenarios } {
-        for round in 1..=plan.rounds {
-            eprintln!("{scenario:?}, round {round} of {}", plan.rounds);
+        // A large scenario sets its cluster up once, and repeats measurements on it by itself.
+        let rounds = if scenario.is_large() { 1 } else { plan.rounds };
+        for round in 1..=rounds {
+            eprintln!("{scenario:?}, round {round} of {rounds}");
             match scenario {
                 Scenario::Writes => durable::writes(plan, &mut table).await,
                 Scenario::Changes => durable::changes(plan, &mut table).await,
@@ -126,9 +143,11 @@ pub(crate) async fn compare(plan: &Plan, scenarios: &[Scenario]) -> Table {
                 Scenario::Growth if round == 1 => growth::measure(plan, &mut table).await,
                 // Its kills are its rounds.
                 Scenario::Kills if round == 1 => kills::measure(plan, &mut table).await,
-                // Only its write rates are repeated, on the same cluster.
-                Scenario::Scale if round == 1 => scale::measure(plan, &mut table.scale).await,
-                Scenario::Growth | Scenario::Kills | Scenario::Scale => {}
+                Scenario::Scale => scale::measure(plan, &mut table.scale).await,
+                Scenario::Failover => scale::failover::measure(plan, &mut table.scale).await,
+                Scenario::Heartbeats => scale::heartbeats::measure(plan, &mut table.scale).await,
+                Scenario::Reconnects => scale::reconnects::measure(plan, &mut table.scale).await,
+                Scenario::Growth | Scenario::Kills => {}
             }
         }
     }

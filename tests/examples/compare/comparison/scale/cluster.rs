@@ -9,7 +9,7 @@ use super::{
     probe::Probe,
     results::{Results, Target},
 };
-use rollcall_tests::{Place, ProcessCluster, Roll, StatusAnswer, program, resident_kib};
+use rollcall_tests::{Place, ProcessCluster, Roll, StatusAnswer, processor_time, program, resident_kib};
 use serde_json::Value;
 use std::{
     fs::{self, OpenOptions},
@@ -27,20 +27,39 @@ pub(super) const NODES: usize = 3;
 /// The pause between two checks of a condition, and so the resolution of measured times.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The default filter, and the module that logs planned leadership transfers. Neither the status nor a metric counts them.
-const LOG_FILTER: &str = "warn,openraft=error,rollcall=info,rollcall_cluster::membership::reconciler=debug";
+pub(super) const LOG_FILTER: &str = "warn,openraft=error,rollcall=info,rollcall_cluster::membership::reconciler=debug";
 /// The log message of a planned transfer.
 const TRANSFER_MESSAGE: &str = "transferred leadership";
 /// A setup that is slower than this many requests per second is abandoned.
 const SETUP_RATE_MIN: u64 = 200;
+/// Marks kept data as complete. It has the addresses of each node, which a later run must use again.
+const REUSABLE_FILE: &str = "addresses";
 
 pub(super) struct ScaleCluster<'a> {
     pub(super) plan: &'a Plan,
     pub(super) probe: Probe,
     pub(super) nodes: ProcessCluster,
-    /// The nodes that the probe uses.
-    probed: Roll,
+    /// The nodes that the probe and other HTTP clients use.
+    pub(super) running: Roll,
     /// Where data and logs are kept.
     kept: Option<PathBuf>,
+    /// Whether the nodes started on the data of an earlier run.
+    pub(super) is_reused: bool,
+}
+
+/// The CPU time of the running nodes and of this process at one moment.
+pub(super) struct Usage {
+    at: Instant,
+    nodes: Duration,
+    generator: Duration,
+}
+
+impl Usage {
+    /// The cores that the nodes and this process have used on average. The same nodes must have run throughout.
+    pub(super) fn cores_since(&self, earlier: &Self) -> (f64, f64) {
+        let cores = |used: Duration| used.div_duration_f64(self.at - earlier.at);
+        (cores(self.nodes - earlier.nodes), cores(self.generator - earlier.generator))
+    }
 }
 
 /// The counters at the start of a phase.
@@ -72,28 +91,59 @@ pub(super) fn number(output: &Value, path: &str) -> Option<f64> {
 impl<'a> ScaleCluster<'a> {
     /// Starts three nodes with default settings, except that sessions need no heartbeats.
     pub(super) async fn start(plan: &'a Plan, name: &str, partitions: u16) -> Self {
-        eprintln!("starting the cluster for {name}");
-        let kept = plan.scale.keep.as_ref().map(|all| {
-            let kept = std::path::absolute(all.join(name)).expect("a path");
-            let created = fs::create_dir_all(all).and_then(|()| fs::create_dir(&kept));
+        let mut cluster = Self::start_unprobed(plan, name, partitions, &[]).await;
+        cluster.start_probe(partitions);
+        cluster
+    }
+
+    /// Like [`start`](Self::start), with these settings changed and no probe. Starts on kept data that was marked as reusable.
+    pub(super) async fn start_unprobed(plan: &'a Plan, name: &str, partitions: u16, settings: &[(&str, &str)]) -> Self {
+        let kept = plan.scale.keep.as_ref().map(|all| std::path::absolute(all.join(name)).expect("a path"));
+        let reused = kept.as_ref().and_then(|kept| fs::read_to_string(kept.join(REUSABLE_FILE)).ok());
+        let is_reused = reused.is_some();
+        eprintln!("starting the cluster for {name}{}", if is_reused { " on kept data" } else { "" });
+        if let Some((all, kept)) = plan.scale.keep.as_ref().zip(kept.as_ref()).filter(|_| !is_reused) {
+            let created = fs::create_dir_all(all).and_then(|()| fs::create_dir(kept));
             created.unwrap_or_else(|error| panic!("{}: {error}", kept.display()));
-            kept
-        });
+        }
         let place = |n| Place { data: kept.as_ref().map(|kept| kept.join(format!("n{n}"))), ..Place::here() };
-        let nodes = ProcessCluster::plan(NODES)
-            .on((1..=NODES + 1).map(place).collect())
+        let mut places: Vec<Place> = (1..=NODES + 1).map(place).collect();
+        for (place, line) in places.iter_mut().zip(reused.iter().flat_map(|text| text.lines())) {
+            let (http, peer) = line.split_once(' ').expect("two addresses");
+            (place.http, place.peer) = (http.into(), peer.into());
+        }
+        let usual = ProcessCluster::plan(NODES)
+            .on(places)
             .set("cluster.partitions", partitions)
             .set("presence.session_ttl_ms", LONG_SESSION_TTL_MS)
-            .set("log.filter", LOG_FILTER)
-            .start()
-            .await;
+            .set("log.filter", LOG_FILTER);
+        let launch = settings.iter().fold(usual, |launch, (name, value)| launch.set(name, value));
+        let nodes = if is_reused {
+            // Recovering a large store can take longer than `start` waits.
+            let mut nodes = launch.prepare().await;
+            (0..NODES).for_each(|at| nodes.awake(at));
+            nodes.await_formed(plan.scale.deadline()).await;
+            nodes
+        } else {
+            launch.start().await
+        };
         if let Some(kept) = &kept {
             for key in ["auth.key", "cluster.key"] {
                 fs::copy(nodes.keys.join(key), kept.join(key)).expect("a copy of the key");
             }
         }
-        let probed = Roll::of(&nodes);
-        Self { plan, probe: Probe::start(&probed, partitions), nodes, probed, kept }
+        Self { plan, probe: Probe::default(), running: Roll::of(&nodes), nodes, kept, is_reused }
+    }
+
+    pub(super) fn start_probe(&mut self, partitions: u16) {
+        self.probe = Probe::start(&self.running, partitions);
+    }
+
+    /// Lets later runs start on the kept data, if there is any.
+    pub(super) fn mark_reusable(&self) {
+        let Some(kept) = &self.kept else { return };
+        let line = |at| format!("{} {}\n", self.nodes.node(at).address, self.nodes.peer(at));
+        fs::write(kept.join(REUSABLE_FILE), (0..NODES).map(line).collect::<String>()).expect("a writable directory");
     }
 
     pub(super) fn deadline(&self) -> Duration {
@@ -129,15 +179,24 @@ impl<'a> ScaleCluster<'a> {
         command
     }
 
-    /// Kills nodes with `kill -9`. The probe goes on with the others, if there are any.
-    pub(super) fn kill(&mut self, victims: &[usize]) {
-        for at in victims {
-            self.save_log(*at);
-            self.nodes.kill9(*at);
-        }
+    /// Kills nodes with `kill -9`. The probe goes on with the others, if there are any. Returns the time of the first signal.
+    pub(super) fn kill(&mut self, victims: &[usize]) -> Instant {
+        victims.iter().for_each(|at| self.save_log(*at));
+        let killed = Instant::now();
+        victims.iter().for_each(|at| self.nodes.kill9(*at));
         if !self.nodes.running().is_empty() {
-            self.probed.set(self.nodes.addresses());
+            self.running.set(self.nodes.addresses());
         }
+        killed
+    }
+
+    /// Starts a killed node, and fails unless the cluster settles.
+    pub(super) async fn restart(&mut self, at: usize) {
+        let started = Instant::now();
+        self.nodes.awake(at);
+        let ready = self.until_ready(started, &[at]).await.expect("the restarted node did not become ready");
+        let settled = self.until_settled(started, self.deadline() * 2).await.expect("the cluster did not settle");
+        eprintln!("  {} is ready {ready:.1?} after its restart, and leads after {settled:.1?}", self.nodes.name(at));
     }
 
     /// The time from `since` until these started nodes are ready. The probe then uses all nodes again.
@@ -147,7 +206,7 @@ impl<'a> ScaleCluster<'a> {
             let is_ready = async || client.try_send("GET", "/readyz", &[], None).await.is_ok_and(|r| r.status == 200);
             time_until(since, self.deadline(), is_ready).await?;
         }
-        self.probed.set(self.nodes.addresses());
+        self.running.set(self.nodes.addresses());
         Some(since.elapsed())
     }
 
@@ -176,8 +235,8 @@ impl<'a> ScaleCluster<'a> {
     }
 
     /// The sum of the terms of all partitions, once each has a leader.
-    async fn terms(&self) -> Option<u64> {
-        let (admin, mut terms) = (self.nodes.admin(0), None);
+    pub(super) async fn terms(&self) -> Option<u64> {
+        let (admin, mut terms) = (self.nodes.admin(*self.nodes.running().first()?), None);
         let are_known = async || {
             let status = StatusAnswer::ask(&admin).await;
             terms = status.and_then(|status| status.partitions().iter().map(|row| row["term"].as_u64()).sum());
@@ -189,9 +248,39 @@ impl<'a> ScaleCluster<'a> {
 
     /// The planned transfers of partitions that the running processes have logged.
     fn transfers(&self) -> u64 {
-        let is_transfer = |line: &&str| line.contains(TRANSFER_MESSAGE) && !line.contains("placement");
-        let of = |at| self.nodes.node(at).output().to_string().lines().filter(is_transfer).count() as u64;
+        self.count_log_lines(|line| line.contains(TRANSFER_MESSAGE) && !line.contains("placement")) as u64
+    }
+
+    /// The matching lines that the running processes have logged.
+    pub(super) fn count_log_lines(&self, matches: impl Fn(&str) -> bool) -> usize {
+        let of = |at| self.nodes.node(at).output().to_string().lines().filter(|line| matches(line)).count();
         self.nodes.running().into_iter().map(of).sum()
+    }
+
+    /// The sum of a metric without labels over the running nodes, or `None` if they do not have it.
+    pub(super) async fn metric(&self, name: &str) -> Option<usize> {
+        let mut sum = 0.0;
+        for at in self.nodes.running() {
+            let reply = self.nodes.admin(at).get("/metrics").await;
+            assert_eq!(reply.status, 200, "{reply:?}");
+            sum +=
+                reply.body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<f64>().ok())?;
+        }
+        Some(sum as usize)
+    }
+
+    fn processes(&self) -> impl Iterator<Item = u32> {
+        self.nodes.running().into_iter().map(|at| self.nodes.node(at).process())
+    }
+
+    pub(super) fn usage(&self) -> Usage {
+        let nodes = self.processes().map(processor_time).sum();
+        Usage { at: Instant::now(), nodes, generator: processor_time(std::process::id()) }
+    }
+
+    /// The resident memory of all running nodes in KB.
+    pub(super) fn total_memory_kb(&self) -> f64 {
+        self.processes().map(resident_kib).sum::<u64>() as f64 * 1.024
     }
 
     /// Starts a phase in which no node restarts.

@@ -1,16 +1,26 @@
 //! A cluster with a million users: throughput, recovery and disk space, each beside its target.
 //!
 //! Every wait has a deadline. A result that is not reached in time is reported as missed, and the run continues.
+//!
+//! The scenarios `failover`, `heartbeats` and `reconnects` use the same cluster and results, but fail on such a timeout.
 
 mod catch_up;
 mod cluster;
+pub(super) mod failover;
+mod graph;
+pub(super) mod heartbeats;
+mod ids;
+mod pipeline;
 mod population;
 mod probe;
+pub(super) mod reconnects;
 mod results;
+mod sockets;
 mod storage;
+mod view;
 
 use super::Plan;
-use clap::{Parser, ValueEnum};
+use clap::{Args, Parser, ValueEnum, value_parser};
 use std::{path::PathBuf, time::Duration};
 
 pub(crate) use results::Results;
@@ -38,12 +48,12 @@ pub(crate) enum Part {
 
 // The parts and sizes of a run. Not a doc comment, which clap would show as the description of the whole command.
 #[derive(Debug, Parser)]
-#[command(next_help_heading = "Options of scale")]
+#[command(next_help_heading = "Options of scale, some of which apply to failover, heartbeats and reconnects")]
 pub(crate) struct ScalePlan {
     /// The parts to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', default_value = "writes,restart,join,contacts,catch-up,history")]
     parts: Vec<Part>,
-    /// Users of the large cluster
+    /// Users of the large cluster, and of `heartbeats`
     #[arg(long, default_value_t = 1_000_000)]
     users: usize,
     /// Contacts of each of them
@@ -79,9 +89,54 @@ pub(crate) struct ScalePlan {
     /// Time limit for a startup or a catch-up; adding a node gets five times as long
     #[arg(long, default_value_t = 180)]
     deadline_seconds: u64,
-    /// Keep the data directories, keys and node logs in this directory, which must not hold an earlier run
+    /// Keep the data directories, keys and node logs in this directory. `failover` and `reconnects` reuse the users of an earlier run
+    /// with the same sizes; for the other scenarios it must not hold an earlier run
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
+    #[command(flatten)]
+    sockets: SocketOptions,
+    #[command(flatten)]
+    heartbeats: HeartbeatOptions,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Options of failover and reconnects")]
+struct SocketOptions {
+    /// WebSocket clients [default: 12000 for failover, 15000 for reconnects]
+    #[arg(long)]
+    sockets: Option<usize>,
+    /// Contacts that each of them watches [default: 100 for failover, 15 for reconnects]
+    #[arg(long)]
+    watches: Option<usize>,
+    /// Open no sessions for the watched users, which shortens the setup
+    #[arg(long)]
+    offline: bool,
+    /// Distinct watched users of `failover`
+    #[arg(long, default_value_t = 200_000)]
+    watched_users: usize,
+    /// The clients of a killed node reconnect only after its restart
+    #[arg(long)]
+    stay_away: bool,
+    /// The rate of `reconnects`
+    #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(1..))]
+    reconnects_per_s: u32,
+    /// The duration of `reconnects`
+    #[arg(long, default_value_t = 600)]
+    steady_seconds: u64,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Options of heartbeats")]
+struct HeartbeatOptions {
+    /// The session TTL. The nodes must handle a heartbeat of every user in well under half of it
+    #[arg(long, default_value_t = 180)]
+    ttl_seconds: u64,
+    /// Open the sessions in the order of the user IDs, which is faster than the random order of real clients
+    #[arg(long)]
+    key_order: bool,
+    /// Only measure the heartbeat rate for --seconds, without a kill
+    #[arg(long)]
+    rate_only: bool,
 }
 
 impl Default for ScalePlan {

@@ -1,10 +1,11 @@
 //! Writes to every partition a few times a second, and measures how long a client waits for a write.
 //!
-//! A wait runs from the first attempt to the acknowledgment. After an error the client retries at the next node.
+//! A wait runs from the first attempt to the acknowledgment. After an error the client retries at the next node. The status text is
+//! the Unix time of the attempt in ms, so that a watcher knows when a change was made.
 
 use rollcall_client::{HttpConnection, Server};
 use rollcall_presence::{UserId, partition_of};
-use rollcall_tests::Roll;
+use rollcall_tests::{Roll, now_ms};
 use std::{
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
@@ -29,9 +30,13 @@ struct Waits {
     longest: Duration,
     /// When the latest successful attempt was sent.
     last_success: Option<Instant>,
+    mark: Option<Instant>,
+    /// When the first write was acknowledged that was sent after the mark.
+    resumed: Option<Instant>,
 }
 
-/// One writing user for each partition. They stop when this is dropped.
+/// One writing user for each partition. They stop when this is dropped. The default has none.
+#[derive(Default)]
 pub(super) struct Probe {
     partitions: Vec<Arc<Mutex<Waits>>>,
     _tasks: JoinSet<()>,
@@ -41,12 +46,17 @@ fn lock(waits: &Mutex<Waits>) -> MutexGuard<'_, Waits> {
     waits.lock().expect("no panic")
 }
 
+/// The user who writes to a partition.
+pub(super) fn probe_user(partition: u16, partitions: u16) -> String {
+    let is_there = |user: &String| partition_of(&UserId::new(user).expect("an id"), partitions).0 == partition;
+    (0..u32::MAX).map(|n| format!("probe-{n}")).find(is_there).expect("a user of the partition")
+}
+
 impl Probe {
     pub(super) fn start(nodes: &Roll, partitions: u16) -> Self {
         let mut tasks = JoinSet::new();
         let start = |partition: u16| {
-            let is_there = |user: &String| partition_of(&UserId::new(user).expect("an id"), partitions).0 == partition;
-            let user = (0..u32::MAX).map(|n| format!("probe-{n}")).find(is_there).expect("a user of the partition");
+            let user = probe_user(partition, partitions);
             let waits = Arc::new(Mutex::default());
             let (node, offset) = (usize::from(partition), PAUSE * u32::from(partition) / u32::from(partitions));
             tasks.spawn(Writer { nodes: nodes.clone(), node, connection: None, user }.run(offset, waits.clone()));
@@ -63,6 +73,19 @@ impl Probe {
             std::mem::take(&mut waits.longest).max(waits.pending.map_or(Duration::ZERO, |since| since.elapsed()))
         };
         self.partitions.iter().map(take).max().unwrap_or_default()
+    }
+
+    /// Starts to measure when writes resume that are sent after `moment`.
+    pub(super) fn mark(&self, moment: Instant) {
+        for waits in &self.partitions {
+            let mut waits = lock(waits);
+            (waits.mark, waits.resumed) = (Some(moment), None);
+        }
+    }
+
+    /// When the last partition acknowledged its first write that was sent after the mark, if all have.
+    pub(super) fn resumed(&self) -> Option<Instant> {
+        self.partitions.iter().map(|waits| lock(waits).resumed).collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 
     /// Whether every partition has acknowledged a write that was sent after `moment`.
@@ -82,25 +105,32 @@ struct Writer {
 impl Writer {
     async fn run(mut self, offset: Duration, waits: Arc<Mutex<Waits>>) {
         sleep(offset).await;
-        for number in 0..u64::MAX {
+        loop {
             let started = Instant::now();
             lock(&waits).pending = Some(started);
             let mut sent = started;
-            while timeout(ATTEMPT_TIMEOUT, self.attempt(number)).await != Ok(Some(())) {
+            while timeout(ATTEMPT_TIMEOUT, self.attempt()).await != Ok(Some(())) {
                 self.node += 1;
                 sleep(RETRY_DELAY).await;
                 sent = Instant::now();
             }
-            {
+            let predates_mark = {
                 let mut waits = lock(&waits);
-                *waits =
-                    Waits { pending: None, longest: waits.longest.max(started.elapsed()), last_success: Some(sent) };
+                (waits.pending, waits.last_success) = (None, Some(sent));
+                waits.longest = waits.longest.max(started.elapsed());
+                if waits.mark.is_some_and(|mark| sent > mark) {
+                    waits.resumed.get_or_insert_with(Instant::now);
+                }
+                waits.mark.is_some() && waits.resumed.is_none()
+            };
+            // Such a write does not count as resumed, and a pause after it would add to the measured outage.
+            if !predates_mark {
+                sleep(PAUSE).await;
             }
-            sleep(PAUSE).await;
         }
     }
 
-    async fn attempt(&mut self, number: u64) -> Option<()> {
+    async fn attempt(&mut self) -> Option<()> {
         let address = self.nodes.address(self.node);
         let mut connection = match self.connection.take() {
             Some((connected_to, connection)) if connected_to == address => connection,
@@ -109,7 +139,7 @@ impl Writer {
                 HttpConnection::open(&server, &self.nodes.token(&self.user, "user")).await.ok()?
             }
         };
-        let body = format!(r#"{{"status":"away","text":"{number}"}}"#).into_bytes();
+        let body = format!(r#"{{"status":"away","text":"{}"}}"#, now_ms()).into_bytes();
         connection.send("PUT", "/v1/users/me/status", body).await.ok().filter(|status| *status == 200)?;
         self.connection = Some((address, connection));
         Some(())

@@ -1,0 +1,20 @@
+//! Opaque 25-byte user IDs that are the same in every run.
+
+/// The finalizer of `SplitMix64`. Different inputs yield different outputs.
+fn mix(number: u64) -> u64 {
+    let mixed = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    mixed ^ (mixed >> 31)
+}
+
+pub(super) fn id(user: usize) -> String {
+    let first = mix(user as u64 + 1);
+    format!("{first:016x}{:09x}", mix(first) >> 28)
+}
+
+/// The users from 0 to `count - 1`, sorted by ID. Writes in this order touch few pages of the store at a time.
+pub(super) fn in_key_order(count: usize) -> Vec<usize> {
+    let mut users: Vec<usize> = (0..count).collect();
+    users.sort_by_cached_key(|user| mix(*user as u64 + 1));
+    users
+}
