@@ -144,7 +144,11 @@ async fn contacts_that_come_and_go_in_a_storm_are_watched_as_listed() {
     for (other, presence) in others[2..].iter().zip(&last[2..]) {
         socket.until_held(&other.id, |p| p == presence).await;
     }
-    socket.fence().await;
+    // Contact changes take effect in order, after their responses. So the last removals have taken effect once a later contact is watched.
+    let [marker] = server().people(["marker"]);
+    marker.open("web", "active").await;
+    befriend(&marker, &bob).await;
+    socket.until_status(&marker.id, "online").await;
     for other in &others {
         other.set_status(json!({"status": "dnd", "text": "after"})).await;
     }
