@@ -10,7 +10,7 @@ use crate::{
     reaper::Reaper,
     server::{FailedStart, Launch, Server},
     token::Claims,
-    wait::eventually_within,
+    wait::{OnPanic, eventually_within},
 };
 use std::{
     fs,
@@ -369,12 +369,25 @@ impl ProcessCluster {
     /// Waits until every running node reports that the running nodes have [formed](ClusterStatus::formed) a cluster.
     ///
     /// # Panics
-    /// If this does not happen within `deadline`; prints what is missing.
+    /// If this does not happen within `deadline`; prints what is missing, and what the nodes have logged about it.
     pub async fn await_formed(&self, deadline: Duration) {
         let running = self.running();
         let members: Vec<&str> = running.iter().map(|at| self.name(*at)).collect();
         let admins: Vec<Client> = running.iter().map(|at| self.admin(*at)).collect();
+        let _explain = OnPanic(|| running.iter().for_each(|at| self.print_forming_log(*at)));
         StatusAnswer::until_formed(&admins, &members, deadline).await;
+    }
+
+    /// Prints the last log lines of the node at `at` that can explain why the cluster does not form. The whole logs follow when the nodes
+    /// are dropped, but a report of a failed test may cut them off.
+    fn print_forming_log(&self, at: usize) {
+        const TOPICS: [&str; 5] = ["leadership", "panicked", "a peer", "placement leader", "clock"];
+        const LINES_MAX: usize = 5;
+        let log = self.node(at).output().err();
+        let lines: Vec<&str> = log.lines().filter(|line| TOPICS.iter().any(|topic| line.contains(topic))).collect();
+        for line in &lines[lines.len().saturating_sub(LINES_MAX)..] {
+            eprintln!("{}: {line}", self.name(at));
+        }
     }
 
     /// The place of the user's home node, as the node at `via` reports it.

@@ -4,11 +4,15 @@
 
 use crate::{
     client::Client,
-    wait::{OnPanic, eventually_within},
+    wait::{OnPanic, eventually_within, looked_for},
 };
 use rollcall_presence::{RoomId, partition_of_room};
 use serde_json::Value;
-use std::{cell::RefCell, collections::BTreeMap, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 
 /// How many replicas each partition has if there are enough nodes.
 const REPLICATION: usize = 3;
@@ -43,24 +47,45 @@ impl StatusAnswer {
     /// Waits until each of these nodes reports that `members` have [formed](Self::formed) a cluster.
     ///
     /// # Panics
-    /// If this does not happen within `deadline`; prints what is missing.
+    /// If this does not happen within `deadline`. The message says what is missing, since when, and what each node reports.
     pub async fn until_formed(admins: &[Client], members: &[&str], deadline: Duration) {
-        let missing = RefCell::new(String::new());
-        let _say = OnPanic(|| eprintln!("not formed: {}", missing.borrow()));
-        eventually_within(deadline, "the cluster is formed", async || {
+        let (mut missing, mut since) = (String::new(), Instant::now());
+        let formed = looked_for(deadline, async || {
             for admin in admins {
                 let formed = match Self::ask(admin).await {
                     Some(status) => status.formed(members),
                     None => Err("no status".into()),
                 };
                 if let Err(why) = formed {
-                    missing.replace(format!("{} says {why}", admin.address));
+                    let now_missing = format!("{} says {why}", admin.address);
+                    if now_missing != missing {
+                        (missing, since) = (now_missing, Instant::now());
+                    }
                     return None;
                 }
             }
             Some(())
-        })
-        .await;
+        });
+        if formed.await.is_some() {
+            return;
+        }
+        let mut lines = vec![format!("for the last {:.1?}, {missing}", since.elapsed())];
+        for admin in admins {
+            let summary = Self::ask(admin).await.map_or_else(|| "no status".into(), |status| status.summary());
+            lines.push(format!("{}: {summary}", admin.address));
+        }
+        panic!("the cluster did not form within {deadline:?}: {}", lines.join("\n"));
+    }
+
+    /// One line that shows an outdated placement, repeated elections, and replicas that are behind.
+    fn summary(&self) -> String {
+        let partition = |row: &Value| {
+            let [id, leader, term, committed, applied] =
+                ["id", "leader", "term", "committed", "applied"].map(|field| &row[field]);
+            format!("{id}: {leader} in term {term}, committed {committed}, applied {applied}").replace('"', "")
+        };
+        let partitions: Vec<String> = self.partitions().iter().map(partition).collect();
+        format!("epoch {}; warnings {}; {}", self.0["ring"]["epoch"], self.0["warnings"], partitions.join("; "))
     }
 
     /// Whether the node reports the cluster as healthy.
@@ -215,6 +240,13 @@ mod tests {
         assert_eq!(applied(json!(7)), "");
         assert!(applied(json!(6)).contains("\"n3\":6"));
         assert!(applied(Value::Null).contains("\"n3\":null"));
+    }
+
+    #[test]
+    fn the_summary_has_the_epoch_and_the_progress_of_each_replica() {
+        let row = json!({"id": 0, "leader": "n2", "term": 3, "committed": 90, "applied": {"n2": 90, "n3": 7}});
+        let status = StatusAnswer(json!({"ring": {"epoch": 34}, "warnings": [], "partitions": [row]}));
+        assert_eq!(status.summary(), "epoch 34; warnings []; 0: n2 in term 3, committed 90, applied {n2:90,n3:7}");
     }
 
     #[test]
