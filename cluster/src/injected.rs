@@ -27,10 +27,12 @@ pub enum InjectedClusterBug {
     RepairKeepsVersions,
     /// A node never checks whether it is fenced.
     FenceNeverChecked,
+    /// A leader never transfers its leadership to the preferred leader.
+    PreferredLeaderIgnored,
 }
 
 /// All injectable bugs, by name.
-pub const ALL: [(&str, InjectedClusterBug); 11] = [
+pub const ALL: [(&str, InjectedClusterBug); 12] = [
     ("no-sync-data", InjectedClusterBug::NoSyncData),
     ("no-term-fence", InjectedClusterBug::NoTermFence),
     ("lease-reads-while-paused", InjectedClusterBug::LeaseReadsWhilePaused),
@@ -42,6 +44,7 @@ pub const ALL: [(&str, InjectedClusterBug); 11] = [
     ("repair-of-every-group", InjectedClusterBug::RepairOfEveryGroup),
     ("repair-keeps-versions", InjectedClusterBug::RepairKeepsVersions),
     ("fence-never-checked", InjectedClusterBug::FenceNeverChecked),
+    ("preferred-leader-ignored", InjectedClusterBug::PreferredLeaderIgnored),
 ];
 
 #[cfg(debug_assertions)]

@@ -45,6 +45,8 @@ pub(crate) const VOTE_PROBE_TIMEOUT_MS: u64 = 500;
 pub(crate) const STEP_MS: u64 = 5_000;
 /// How long the layer above may take to prepare a leadership transfer, ms. The transfer also works without that preparation.
 pub(crate) const TRANSFER_HOOK_TIMEOUT_MS: u64 = 2_000;
+/// How long a leadership may wait for its transfer before the reason is logged, ms: longer than it takes to declare a dead target down.
+pub(crate) const LONG_WAIT_MS: u64 = 2 * LEASE_MS;
 /// A voter that has missed more heartbeats than this, and the slack below on top, gets no leadership: it may be dead.
 pub(crate) const HEARTBEATS_MISSED_MAX: u32 = 3;
 pub(crate) const HEARTBEAT_SLACK_MS: u64 = 500;

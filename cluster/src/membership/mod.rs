@@ -16,6 +16,7 @@ mod joining;
 mod leader_client;
 mod leases;
 pub(crate) mod local_replicas;
+mod long_wait;
 pub(crate) mod message;
 pub(crate) mod next_step;
 pub(crate) mod placement_group;

@@ -6,6 +6,7 @@
 
 use crate::limits::RAFT_LAG_ENTRIES;
 use std::collections::{BTreeMap, BTreeSet};
+use thiserror::Error;
 
 /// What a group should become. Nodes are given by their Raft ids.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -64,6 +65,23 @@ pub(crate) enum Step {
     Report,
 }
 
+/// Why the leadership cannot be transferred to a node yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub(crate) enum TransferBlocker {
+    /// A transfer would stop writes until the next election.
+    #[error("the target is not responding")]
+    Unresponsive,
+    /// The membership is joint, or not committed.
+    #[error("the group's membership is changing")]
+    MembershipChanging,
+    /// It has no vote, or is about to lose it.
+    #[error("the target is not a voter, or will not remain one")]
+    NotVoter,
+    /// Writes would stop until it has caught up.
+    #[error("the target's log is behind")]
+    Behind,
+}
+
 impl ObservedGroup {
     fn is_uniform(&self) -> bool {
         self.configs.len() == 1
@@ -89,15 +107,25 @@ impl ObservedGroup {
 pub(crate) fn next_step(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
     // A leadership transfer comes first: it takes milliseconds, and the next leader continues with the rest.
     if let Some(to) = desired.leader.filter(|to| *to != desired.me)
-        && (!desired.changing || desired.voters.contains(&to))
-        && observed.is_uniform()
-        && observed.is_committed
-        && observed.votes(to)
-        && observed.is_near(to)
+        && transfer_blocker(desired, observed, to).is_none()
     {
         return Step::TransferLeader(to);
     }
     if desired.changing { next_change(desired, observed) } else { Step::Idle }
+}
+
+/// What prevents a transfer of the leadership to the preferred leader `to`, if anything does.
+#[must_use]
+pub(crate) fn transfer_blocker(desired: &DesiredGroup, observed: &ObservedGroup, to: u64) -> Option<TransferBlocker> {
+    if !observed.responsive.contains(&to) {
+        Some(TransferBlocker::Unresponsive)
+    } else if !observed.is_uniform() || !observed.is_committed {
+        Some(TransferBlocker::MembershipChanging)
+    } else if !observed.votes(to) || (desired.changing && !desired.voters.contains(&to)) {
+        Some(TransferBlocker::NotVoter)
+    } else {
+        (!observed.is_near(to)).then_some(TransferBlocker::Behind)
+    }
 }
 
 fn next_change(desired: &DesiredGroup, observed: &ObservedGroup) -> Step {
@@ -298,5 +326,24 @@ mod tests {
         assert_eq!(next_step(&lead, &at), Step::Idle, "it would have to catch up first");
         lead.leader = Some(1);
         assert_eq!(next_step(&lead, &at), Step::Idle, "never to oneself");
+    }
+
+    #[test]
+    fn each_blocker_of_a_transfer_is_named_and_prevents_it() {
+        let lead = DesiredGroup { changing: false, leader: Some(2), ..desired(1, &[1, 2, 3], &[]) };
+        let blocker = |change: fn(&mut ObservedGroup)| {
+            let mut at = observed(&[1, 2, 3], &[]);
+            change(&mut at);
+            let blocker = transfer_blocker(&lead, &at, 2);
+            assert_eq!(next_step(&lead, &at), if blocker.is_some() { Step::Idle } else { Step::TransferLeader(2) });
+            blocker
+        };
+        assert_eq!(blocker(|_| {}), None);
+        assert_eq!(blocker(|at| at.responsive = set(&[1, 3])), Some(TransferBlocker::Unresponsive));
+        assert_eq!(blocker(|at| at.is_committed = false), Some(TransferBlocker::MembershipChanging));
+        assert_eq!(blocker(|at| at.configs.push(set(&[2]))), Some(TransferBlocker::MembershipChanging));
+        assert_eq!(blocker(|at| at.configs = vec![set(&[1])]), Some(TransferBlocker::NotVoter));
+        assert_eq!(blocker(|at| at.committed += RAFT_LAG_ENTRIES + 1), Some(TransferBlocker::Behind));
+        assert_eq!(blocker(|at| at.matched.clear()), Some(TransferBlocker::Behind));
     }
 }

@@ -3,7 +3,7 @@
 //! It keeps nothing but leases, so the next leader computes the same from the committed placement. It wakes when something
 //! changes or a lease may have run out, and plans at most every 100 ms.
 
-use super::{Controller, leases::LeaseTable, message::MembershipResponse};
+use super::{Controller, leases::LeaseTable, long_wait::LongWait, message::MembershipResponse};
 use crate::{
     group_ids::PLACEMENT,
     limits::{AWAKE_EVERY_MS, PLAN_EVERY_MS, SWEEP_MS},
@@ -49,10 +49,11 @@ impl Controller {
         role: &mut watch::Receiver<Role>,
         placement: &mut watch::Receiver<Arc<Placement>>,
     ) {
+        let mut clock_wait = None;
         while self.leader_term(PLACEMENT) == Some(term) {
             let begun = Instant::now();
             let now = placement.borrow_and_update().clone();
-            let due = self.lead_once(term, now).await;
+            let due = self.lead_once(term, now, &mut clock_wait).await;
             sleep_until(begun + Duration::from_millis(PLAN_EVERY_MS)).await;
             let changed = async {
                 tokio::select! {
@@ -82,7 +83,7 @@ impl Controller {
     }
 
     /// Does one iteration of the leader's work. Returns the time at which the next one is due if nothing happens before.
-    async fn lead_once(&self, term: u64, mut placement: Arc<Placement>) -> Duration {
+    async fn lead_once(&self, term: u64, mut placement: Arc<Placement>, clock_wait: &mut Option<LongWait>) -> Duration {
         if !placement.is_bootstrapped() {
             return Duration::from_millis(SWEEP_MS);
         }
@@ -103,6 +104,7 @@ impl Controller {
             // Until the clocks are known, a live leader keeps its partitions: they might go to a node whose clock is wrong.
             (moves, if leases.has_clock_verdicts(&placement, now_ms) { BTreeSet::new() } else { live })
         };
+        log_clock_wait(clock_wait, !spared.is_empty());
         let mut is_held_back = false;
         for step in moves {
             let waits = match &step {
@@ -174,5 +176,13 @@ impl Controller {
                 matches!(response, MembershipResponse::Done(_))
             }
         }
+    }
+}
+
+/// Tracks for how long leaderships have been held back until the clocks are known, and logs a long wait.
+fn log_clock_wait(wait: &mut Option<LongWait>, is_waiting: bool) {
+    *wait = is_waiting.then(|| wait.unwrap_or_else(LongWait::begin));
+    if let Some(waited_s) = wait.as_mut().and_then(LongWait::take_due) {
+        tracing::info!(waited_s, "leadership transfers are not planned: the clock of a live node is not checked yet");
     }
 }

@@ -7,12 +7,14 @@
 use super::{
     Controller,
     fence::Freshness,
+    long_wait::LongWait,
     message::{MembershipRequest, MembershipResponse},
-    next_step::{DesiredGroup, ObservedGroup, Step, next_step},
+    next_step::{DesiredGroup, ObservedGroup, Step, next_step, transfer_blocker},
     reconciler_state::BusyGuard,
 };
 use crate::{
     group_ids::{PLACEMENT, name_of},
+    injected::{self, InjectedClusterBug},
     limits::{LEADER_REQUEST_TIMEOUT_MS, REMOVAL_ACK_TIMEOUT_MS, STEP_MS, SWEEP_MS, TRANSFER_HOOK_TIMEOUT_MS},
     raft::{
         transfer::{is_responsive, matched, transfer},
@@ -30,6 +32,9 @@ use std::{
     time::Duration,
 };
 use tokio::time::{Instant, timeout};
+
+/// The leadership transfers that this node has yet to make, by group and Raft id of the target.
+type PendingTransfers = BTreeMap<(PartitionId, u64), LongWait>;
 
 /// The state of one group's task.
 struct GroupTask {
@@ -52,9 +57,10 @@ impl Controller {
         roles.push(next(self.context.replica_set.placement_role_watch()));
         let mut placement = self.placement();
         let mut sweep = aligned_interval(Duration::from_millis(SWEEP_MS));
+        let mut transfers = BTreeMap::new();
         loop {
             let now = placement.borrow_and_update().clone();
-            self.start_pending_tasks(&now);
+            transfers = self.start_pending_tasks(&now, &transfers);
             tokio::select! {
                 Some(Some(role)) = roles.next() => roles.push(next(role)),
                 _ = placement.changed() => {}
@@ -63,10 +69,12 @@ impl Controller {
         }
     }
 
-    /// Starts a task for each group that has something to do and no task yet.
-    fn start_pending_tasks(self: &Arc<Self>, placement: &Placement) {
+    /// Starts a task for each group that has something to do and no task yet. Returns the pending leadership transfers; `earlier` are
+    /// those of the previous call.
+    fn start_pending_tasks(self: &Arc<Self>, placement: &Placement, earlier: &PendingTransfers) -> PendingTransfers {
+        let mut transfers = PendingTransfers::new();
         if !placement.is_bootstrapped() {
-            return;
+            return transfers;
         }
         let all = self.context.replica_set.partitions().iter().map(|partition| partition.id()).chain([PLACEMENT]);
         for id in all {
@@ -76,13 +84,31 @@ impl Controller {
             };
             self.reconciler.fence.lock().leads(id, term, Instant::now());
             let Some(group) = self.context.replica_set.group(id) else { continue };
-            let desired = self.desired(placement, id, &group);
-            if desired
-                .is_some_and(|desired| desired.changing || desired.leader.is_some_and(|leader| leader != desired.me))
-            {
+            let Some(desired) = self.desired(placement, id, &group) else { continue };
+            let successor = desired.leader.filter(|leader| *leader != desired.me);
+            if let Some(to) = successor {
+                let mut wait = earlier.get(&(id, to)).copied().unwrap_or_else(LongWait::begin);
+                if let Some(waited_s) = wait.take_due() {
+                    let observed = observed(&group.metrics().borrow_watched(), &group, &desired, &mut BTreeMap::new());
+                    let freshness = self.freshness(id, term, placement);
+                    tracing::info!(
+                        group = name_of(id),
+                        to = name_by_id(placement, to).map(tracing::field::display),
+                        waited_s,
+                        term,
+                        committed = observed.committed,
+                        matched = observed.matched.get(&to).copied(),
+                        "leadership transfer is pending: {}",
+                        pending_reason(freshness, &desired, &observed, to)
+                    );
+                }
+                transfers.insert((id, to), wait);
+            }
+            if desired.changing || successor.is_some() {
                 self.start_task(id, group);
             }
         }
+        transfers
     }
 
     fn start_task(self: &Arc<Self>, id: PartitionId, group: Group) {
@@ -148,7 +174,7 @@ impl Controller {
             let observed =
                 observed(&metrics.borrow_watched(), &group_task.group, &desired, &mut group_task.catch_up_goals);
             if group_task.transfer_backoff_until > Instant::now()
-                || desired.leader.is_some_and(|leader| !observed.responsive.contains(&leader))
+                || injected::is_active(InjectedClusterBug::PreferredLeaderIgnored)
             {
                 desired.leader = None;
             }
@@ -320,6 +346,18 @@ impl Controller {
         let successors = successors.filter(|id| is_responsive(metrics, raft, *id));
         let leader = if can_lead(self.me()) { None } else { successors.max_by_key(|id| matched(metrics, *id)) };
         DesiredGroup { me, voters, existing: learners.clone(), learners, changing, leader }
+    }
+}
+
+/// Why the leadership has not been transferred to `to`, for the log.
+fn pending_reason(freshness: Freshness, desired: &DesiredGroup, observed: &ObservedGroup, to: u64) -> String {
+    match (freshness, transfer_blocker(desired, observed, to)) {
+        (Freshness::Unconfirmed, _) => {
+            "the placement leader has not responded since this node became the leader".into()
+        }
+        (Freshness::Behind, _) => "this node's placement is outdated".into(),
+        (Freshness::Fresh, Some(blocker)) => blocker.to_string(),
+        (Freshness::Fresh, None) => "the target is ready, but no attempt has succeeded".into(),
     }
 }
 

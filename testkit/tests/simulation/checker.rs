@@ -11,6 +11,7 @@
 //! - `time-is-put-right`: a minute after the last wrong clock, no partition's time is ahead.
 //! - `starts-again`: every node starts with what a power cut or a kill has left.
 //! - `heals-without-help`: soon after the last fault every partition has a home, and later all its replicas in the right places.
+//! - `leaders-balanced`: after the last fault the preferred leaders are spread evenly, and each leads its partitions.
 //! - `serves-in-a-cut`: while single links are cut, every group with a majority has a leader, and each node knows whether it reaches one.
 //! - `runs-on`, `no-panic`, `forms`: no node ends itself, nothing panics, and undisturbed nodes form a cluster.
 

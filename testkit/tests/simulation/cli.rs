@@ -141,6 +141,7 @@ const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
     ("repair-of-every-group", &["repair-spares-quorums"], 200),
     ("repair-keeps-versions", &["repair-raises-versions"], 200),
     ("fence-never-checked", &["lost-stay-fenced"], 200),
+    ("preferred-leader-ignored", &["leaders-balanced"], 100),
 ];
 
 /// A test's name, whether it needs a debug build, and the function that returns whether it passes.

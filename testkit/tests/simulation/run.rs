@@ -10,7 +10,8 @@ use super::{
 };
 use rollcall_cluster::{Cluster, Role};
 use rollcall_presence::{
-    ListKind, MemberState, NodeName, PartitionId, Placement, UserId, limits::AHEAD_MAX_MS, partition_of,
+    ListKind, MemberState, NodeName, ObservedNodes, PartitionId, Placement, UserId, limits::AHEAD_MAX_MS, partition_of,
+    plan_moves,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,6 +32,8 @@ pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long after the last wrong clock no partition's time may be ahead anymore.
 const CLOCKS_RIGHT_AFTER: Duration = Duration::from_secs(60);
+/// How long a cluster that has recovered may take to balance its leaders.
+const BALANCING_MAX: Duration = Duration::from_secs(30);
 const CLIENTS: u64 = 4;
 /// How many operations each client performs.
 const OPERATIONS: u64 = 50;
@@ -80,7 +83,11 @@ async fn one(seed: u64, scope: Scope, root: &Path, verbose: bool) -> Report {
     }
     let RunStats { faults, healed_ms, counts } = match (within(FORMING_MAX, || is_settled(&world)).await, scope) {
         (Some(_), Scope::Consensus) => run_consensus(&world, seed).await,
-        (Some(_), Scope::WholeNodes) => nodes::run(&world).await,
+        (Some(_), Scope::WholeNodes) => {
+            let stats = nodes::run(&world).await;
+            check_leaders(&world).await;
+            stats
+        }
         (None, _) => {
             world.record_violation("forms", format!("{:?}", pending_changes(&world)));
             RunStats::default()
@@ -115,6 +122,7 @@ async fn run_consensus(world: &Arc<World>, seed: u64) -> RunStats {
         let _ = client.await;
     }
     settle(world, &users).await;
+    check_leaders(world).await;
     check_time(world, &users).await;
     check_final_state(world, &users);
     if repairs::is_drawn(seed) {
@@ -200,6 +208,23 @@ pub(crate) fn is_settled(world: &World) -> bool {
 fn homes(world: &World, id: PartitionId) -> Vec<u64> {
     let is_home = |cluster: &Cluster| matches!(&*cluster.partition(id).role().borrow(), Role::Leader { .. });
     world.running().into_iter().filter(|(_, _, cluster)| is_home(cluster)).map(|(n, ..)| n).collect()
+}
+
+/// Checks that the planner soon has nothing left to move, and that every partition is led by its preferred leader.
+async fn check_leaders(world: &World) {
+    let imbalances = || {
+        let placement = placement(world);
+        let all: BTreeSet<NodeName> = placement.members.keys().cloned().collect();
+        let moves = plan_moves(&placement, ObservedNodes { live: &all, trusted: &all, leading: &all });
+        let misplaced = placement.assignments().filter_map(|(id, at)| {
+            let homes: Vec<NodeName> = homes(world, id).into_iter().map(name).collect();
+            (homes != at.leader.as_slice()).then(|| format!("{id} is led by {homes:?}, not {:?}", at.leader))
+        });
+        moves.iter().map(|step| format!("{step:?} is not committed")).chain(misplaced).collect::<Vec<_>>()
+    };
+    if within(BALANCING_MAX, || imbalances().is_empty()).await.is_none() {
+        world.record_violation("leaders-balanced", imbalances().join("; "));
+    }
 }
 
 /// Waits until every partition has a home that can confirm that it leads. Returns how long that took, in milliseconds.
