@@ -107,7 +107,7 @@ fn within(file: Option<&Path>) -> String {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyFingerprint {
     pub(crate) kid: String,
-    digest: [u8; 32],
+    pub(super) digest: [u8; 32],
 }
 
 impl KeyFingerprint {

@@ -10,6 +10,7 @@ use super::{
     key_set::KeySet,
     permitted_rooms::PermittedRooms,
     rejection_log::RejectionLog,
+    signature_cache::SignatureCache,
     token::{self, Identity, TokenError, VerifiedToken},
     token_cache::TokenCache,
 };
@@ -33,6 +34,8 @@ impl ActiveKeys {
 /// The keys that are in use now.
 pub struct Keys {
     pub(super) active: RwLock<Arc<ActiveKeys>>,
+    /// Outlives reloads: its entries are tied to the key that verified them.
+    signatures: SignatureCache,
     changes: Arc<KeyChanges>,
     clock: TokenClock,
     /// `limits.rooms`, which also limits the `rooms` claim.
@@ -52,6 +55,7 @@ impl Keys {
     pub fn load(auth: &Auth, local: Option<&[u8]>) -> Result<Self, KeysError> {
         Ok(Self {
             active: RwLock::new(ActiveKeys::load(auth, local)?),
+            signatures: SignatureCache::new(),
             changes: Arc::default(),
             clock: TokenClock::default(),
             rooms_limit: Limits::default().rooms,
@@ -92,8 +96,8 @@ impl Keys {
         if let Some(identity) = keys.verified.look_up(token, now) {
             return Ok(identity);
         }
-        let verified =
-            token::verify(&keys.set, token, now, self.rooms_limit).map_err(|rejected| self.reject(rejected))?;
+        let verified = token::verify(&keys.set, &self.signatures, token, now, self.rooms_limit)
+            .map_err(|rejected| self.reject(rejected))?;
         self.log_ignored_claims(&verified);
         let identity = Arc::new(verified.identity);
         keys.verified.remember(token, &identity);

@@ -8,6 +8,7 @@ pub mod keys;
 pub(crate) mod loaded_keys;
 pub(crate) mod permitted_rooms;
 pub(crate) mod rejection_log;
+mod signature_cache;
 pub(crate) mod token;
 pub(crate) mod token_cache;
 

@@ -7,6 +7,7 @@ use super::{
     claims::{ClaimError, ClaimMap},
     key_set::{HMAC_MIN_BYTES, Key, KeyFingerprint, KeySet, LOCAL_KID, jwt_algorithm, secret_of},
     permitted_rooms::PermittedRooms,
+    signature_cache::SignatureCache,
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{DecodingKey, EncodingKey, Header, crypto, encode};
@@ -100,13 +101,24 @@ pub(crate) struct VerifiedToken {
 }
 
 /// Verifies `token` at the time `now`. `rooms_limit` is `limits.rooms`.
-pub(crate) fn verify(keys: &KeySet, token: &str, now: UnixMs, rooms_limit: u32) -> Result<VerifiedToken, TokenError> {
+pub(super) fn verify(
+    keys: &KeySet,
+    signatures: &SignatureCache,
+    token: &str,
+    now: UnixMs,
+    rooms_limit: u32,
+) -> Result<VerifiedToken, TokenError> {
     let header = TokenHeader::of(token).filter(|header| header.crit.is_none()).ok_or(TokenError::Untrusted)?;
     let unknown = if header.kid.is_none() { TokenError::NoKid } else { TokenError::Untrusted };
     let key = keys.find(header.kid.as_deref()).ok_or(unknown)?;
-    let payload = verified_payload(token, &header, key).ok_or(TokenError::Untrusted)?;
+    let digest = signatures.digest(key, token);
+    let is_cached = digest.is_some_and(|digest| signatures.contains(digest));
+    let payload = verified_payload(token, &header, key, is_cached).ok_or(TokenError::Untrusted)?;
     let claims = ClaimMap::parse(&payload).map_err(TokenError::Claim)?;
     let claimed = keys.claim_rules.validate(&claims, now).map_err(TokenError::Claim)?;
+    if let Some(digest) = digest.filter(|_| !is_cached) {
+        signatures.insert(digest, claimed.until, now);
+    }
     if claimed.has_unchecked_audience {
         keys.warn_unchecked_audience();
     }
@@ -118,15 +130,16 @@ pub(crate) fn verify(keys: &KeySet, token: &str, now: UnixMs, rooms_limit: u32) 
     Ok(VerifiedToken { identity, dropped_scopes: dropped(&requested, scopes) })
 }
 
-/// The payload of `token` if `key` signed it. A token with more than three parts fails, because `.` is not valid in base64.
-fn verified_payload(token: &str, header: &TokenHeader, key: &Key) -> Option<Vec<u8>> {
+/// The payload of `token` if `key` signed it. A token with more than three parts fails, because `.` is not valid in base64. With
+/// `is_cached`, the signature is known to be valid.
+fn verified_payload(token: &str, header: &TokenHeader, key: &Key, is_cached: bool) -> Option<Vec<u8>> {
     let (message, signature) = token.rsplit_once('.')?;
     let (_, payload) = message.split_once('.')?;
     let algorithm = jwt_algorithm(key.algorithm);
     let is_signed_by =
         |key: &DecodingKey| crypto::verify(signature, message.as_bytes(), key, algorithm).unwrap_or(false);
-    let is_valid =
-        header.alg == algorithm && (is_signed_by(&key.decoding) || key.trimmed.as_ref().is_some_and(is_signed_by));
+    let is_valid = header.alg == algorithm
+        && (is_cached || is_signed_by(&key.decoding) || key.trimmed.as_ref().is_some_and(is_signed_by));
     URL_SAFE_NO_PAD.decode(payload).ok().filter(|_| is_valid)
 }
 

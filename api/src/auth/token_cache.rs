@@ -1,6 +1,8 @@
 //! Caches tokens that were verified recently. Clients send the same token with every request, and a signature check
 //! costs more than the rest of a small request.
 //!
+//! This serves the busiest clients. For the others, [`signature_cache`](super::signature_cache) saves the signature check.
+//!
 //! Each set of keys has its own cache, so a reload clears it. Two generations limit its size: when the young one is
 //! full, the old one is dropped.
 
