@@ -12,6 +12,9 @@ pub const ACTOR_IDLE_MS: u64 = 2_000;
 pub const ACTORS_PASSIVATED_PER_CHECK: usize = 20_000;
 /// Deadlines handled per tick and partition. This spreads mass expiries to 2,000 a second for each partition.
 pub const DUE_PER_TICK: usize = 200;
+/// Session timers that a partition checks per tick, including those that are only set again because of a heartbeat: a few milliseconds of
+/// work. This covers 40,000 sessions a second.
+pub const TIMERS_CHECKED_PER_TICK: usize = 4_000;
 /// How often deadlines are checked, ms: a tenth of the shortest useful TTL.
 pub const TICK_MS: u64 = 100;
 /// Failures of a partition's actor within [`FAILURES_WITHIN_MS`] after which it stays stopped for the same time. Restarting it again and
@@ -55,6 +58,9 @@ pub const PEER_REQUESTS_MAX: usize = 8_192;
 pub const LAST_SEEN_MAX: usize = 100_000;
 /// Sessions in one message about last liveness signals: 200 bytes each, well below the limit of a peer frame.
 pub const LAST_SEEN_PER_MESSAGE: usize = 4_000;
+/// Sessions whose last-seen times are reported together. A partition with fewer sends one message per interval, and a larger one spreads
+/// its slices over the interval.
+pub const LAST_SEEN_SLICE: u32 = 1_000;
 /// The length of a pause of this process after which other nodes may have declared it dead, ms: its lease of 5 s, less the part of it
 /// that may have passed before the pause.
 pub const PAUSE_THRESHOLD_MS: u64 = 4_000;

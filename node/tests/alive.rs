@@ -1,24 +1,14 @@
 //! Until when a partition counts as alive. After all memory is lost, this is the only trace of when its users were online.
 
-use crate::single_home::{DEADLINE, SingleHome, open, write};
-use futures::future::BoxFuture;
-use rollcall_cluster::{
-    NotHosted, NotLeader, Observer as _, Partition, PartitionReport, ProposeError, Role, View,
-    backup::{BackupPage, BackupReader, ReadBackupError},
-};
-use rollcall_node::home::{
-    group::RaftGroup,
-    partition::{HomeConfig, HomePartition},
-};
+use crate::single_home::{DEADLINE, SingleHome, observed::ObservedGroup, open, until, write};
+use rollcall_cluster::Observer as _;
+use rollcall_node::home::partition::{HomeConfig, HomePartition};
 use rollcall_presence::{
-    Command, CommandReply, Intent, Ledger, NodeName, Outcome, PartitionId, SessionId, UnixMs, UserId, Visibility,
+    Command, CommandReply, Intent, Ledger, Outcome, PartitionId, SessionId, UserId, Visibility,
     command::HISTORY_AGE_NEVER,
 };
-use std::sync::{
-    Arc, Mutex,
-    atomic::{AtomicUsize, Ordering},
-};
-use tokio::sync::{oneshot, watch};
+use std::sync::{Arc, atomic::Ordering};
+use tokio::sync::oneshot;
 
 const DAY_MS: u64 = 86_400_000;
 const MINUTE_MS: u64 = 60_000;
@@ -39,15 +29,6 @@ async fn online() -> SingleHome {
     let single_home = SingleHome::start(rules).await;
     write(&single_home.home, &alice(), open()).await;
     single_home
-}
-
-async fn until(what: &str, condition: impl AsyncFn() -> bool) {
-    let met = async {
-        while !condition().await {
-            tokio::task::yield_now().await;
-        }
-    };
-    assert!(tokio::time::timeout(DEADLINE, met).await.is_ok(), "never: {what}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -94,60 +75,11 @@ async fn a_machine_that_starts_in_1970_still_knows_until_when_its_users_were_onl
     single_home.stop().await;
 }
 
-/// A partition's group that runs a function right after a new home has read its first users. The read before that is of the revision.
-struct Read {
-    inner: Arc<Partition>,
-    reads: AtomicUsize,
-    then: Mutex<Option<Box<dyn FnOnce() + Send>>>,
-}
-
-impl RaftGroup for Read {
-    fn id(&self) -> PartitionId {
-        self.inner.id()
-    }
-
-    fn role(&self) -> watch::Receiver<Role> {
-        self.inner.role()
-    }
-
-    fn set_leader_hint(&self, _: Option<NodeName>) {}
-
-    fn propose(self: Arc<Self>, _: Command) -> BoxFuture<'static, Result<Arc<Outcome>, ProposeError>> {
-        Box::pin(std::future::ready(Err(ProposeError::Busy)))
-    }
-
-    fn confirm(&self) -> BoxFuture<'_, Result<u64, NotLeader>> {
-        Box::pin(self.inner.confirm())
-    }
-
-    fn view(&self, read: &mut dyn FnMut(&View<'_>)) -> Result<(), NotHosted> {
-        self.inner.read(|view| read(view))?;
-        let is_later = self.reads.fetch_add(1, Ordering::Relaxed) > 0;
-        let then = self.then.lock().unwrap().take_if(|_| is_later);
-        if let Some(then) = then {
-            then();
-        }
-        Ok(())
-    }
-
-    fn begin_backup(&self, _: u64, _: UnixMs) -> Result<BackupReader, NotHosted> {
-        Err(NotHosted)
-    }
-
-    fn read_backup(&self, reader: &mut BackupReader) -> Result<BackupPage, ReadBackupError> {
-        self.inner.read_backup(reader)
-    }
-
-    fn status(&self) -> Option<PartitionReport> {
-        None
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
     let mut single_home = online().await;
     let inner = single_home.cluster.partition(PartitionId(0)).clone();
-    let group = Arc::new(Read { inner, reads: AtomicUsize::new(0), then: Mutex::default() });
+    let group = ObservedGroup::new(inner);
     let (reported, ended) = oneshot::channel();
     let fanout = single_home.fanout.clone();
     let prepare = |_: &Arc<HomePartition>| {
@@ -155,39 +87,13 @@ async fn a_session_that_ends_while_a_home_takes_over_is_not_waited_for() {
         let command = Command { user: alice(), term: 1, at: 0, key: None, intent };
         let nothing = Outcome::unchanged(&Ledger::default(), &command, Ok(CommandReply::Done));
         let outcome = Outcome { ended: vec![SessionId::new("a-session").unwrap()], ..nothing };
-        *group.then.lock().unwrap() = Some(Box::new(move || {
+        group.during_recovery(move || {
             fanout.applied(PartitionId(0), 1, &[Arc::new(outcome)]);
             reported.send(()).unwrap();
-        }));
+        });
     };
     single_home.take_over(group.clone(), prepare).await;
     tokio::time::timeout(DEADLINE, ended).await.unwrap().unwrap();
     assert!(single_home.home.leader_term().is_some() && single_home.home.last_seen(true).await.is_empty());
-    single_home.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sweeps_that_are_requested_during_a_takeover_read_the_users_once() {
-    let mut single_home = online().await;
-    let inner = single_home.cluster.partition(PartitionId(0)).clone();
-    let group = Arc::new(Read { inner, reads: AtomicUsize::new(0), then: Mutex::default() });
-    let (reported, requested) = oneshot::channel();
-    let prepare = |home: &Arc<HomePartition>| {
-        let home = home.clone();
-        *group.then.lock().unwrap() = Some(Box::new(move || {
-            (0..10).for_each(|_| home.sweep());
-            reported.send(()).unwrap();
-        }));
-    };
-    single_home.take_over(group.clone(), prepare).await;
-    tokio::time::timeout(DEADLINE, requested).await.unwrap().unwrap();
-    until("the sweep has ended", async || group.reads.load(Ordering::Relaxed) >= 5).await;
-    // Another sweep would begin in the same turn of the actor.
-    single_home.settle().await;
-    assert_eq!(
-        group.reads.load(Ordering::Relaxed),
-        5,
-        "the revision, and two steps each for the takeover and one sweep"
-    );
     single_home.stop().await;
 }

@@ -17,3 +17,4 @@ mod idle_actors;
 mod layers;
 mod pauses;
 mod unknown_outcomes;
+mod virtual_actors;

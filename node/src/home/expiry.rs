@@ -4,13 +4,15 @@
 //! `apply` decides what is deleted, the home decides when. Each pass covers all users of a partition in steps of a fixed size, and
 //! proposes nothing for users without expired data.
 
-use super::{actors::messages::LeaderMsg, partition::HomePartition};
-use crate::limits::{EXPIRY_PASS_MS, EXPIRY_SCAN_MS, EXPIRY_SCAN_USERS, EXPIRY_SKIPPED_SCANS_MAX, HOME_DEADLINE_MS};
+use super::partition::HomePartition;
+use crate::{
+    limits::{EXPIRY_PASS_MS, EXPIRY_SCAN_MS, EXPIRY_SCAN_USERS, EXPIRY_SKIPPED_SCANS_MAX},
+    messages::request::HomeRequest,
+};
 use futures::future::join_all;
 use rollcall_cluster::aligned_interval;
-use rollcall_presence::{Command, Intent, Outcome, UnixMs, UserId};
+use rollcall_presence::{Intent, UnixMs, UserId};
 use std::{sync::Arc, time::Duration};
-use tokio::time::timeout;
 
 /// The progress of a partition's pass.
 #[derive(Debug, Default)]
@@ -62,19 +64,12 @@ impl HomePartition {
         (self.history_age_ms() / 8).clamp(EXPIRY_SCAN_MS, EXPIRY_PASS_MS)
     }
 
-    /// Has the user's actor read the record again, if the outcome has changed it.
-    fn notify(&self, outcome: Arc<Outcome>) {
-        if outcome.record_changed {
-            self.mailbox.tell(LeaderMsg::Refresh(outcome.user.clone()));
-        }
-    }
-
-    async fn drop_some_expired(&self, pass: &mut ExpiryPass) {
+    async fn drop_some_expired(self: &Arc<Self>, pass: &mut ExpiryPass) {
         let now_ms = self.clock.monotonic_ms();
-        let Some(term) = self.term().filter(|_| !self.is_suspended()) else {
+        if self.term().is_none() || self.is_suspended() {
             *pass = ExpiryPass::default(); // another home goes through its users
             return;
-        };
+        }
         let ahead_until = self.group.read(|view| view.ahead_until()).unwrap_or_default();
         if ahead_until > 0 && ahead_until != pass.ahead_until {
             pass.begin(ahead_until); // the time was corrected: start over, so that no user keeps a time in the future
@@ -96,13 +91,9 @@ impl HomePartition {
             Ok(Err(error)) => return tracing::error!(partition = %self.id(), %error, "failed to read expired rows"),
             Err(_) => return, // the replica was dropped, and the home with it
         };
-        let drops = found.users.into_iter().map(|user| {
-            let command = Command { user, term, at: now, key: None, intent: Intent::DropExpired };
-            self.group.clone().propose(command)
-        });
+        let drop_of = |user| self.serve(HomeRequest::Write { user, intent: Intent::DropExpired, key: None });
         // The next pass finds again what fails, or what one command does not delete.
-        let done = timeout(Duration::from_millis(HOME_DEADLINE_MS), join_all(drops)).await;
-        done.unwrap_or_default().into_iter().flatten().for_each(|outcome| self.notify(outcome));
+        join_all(found.users.into_iter().map(drop_of)).await;
         pass.found_ahead |= found.is_ahead;
         match (found.is_end, pass.found_ahead) {
             (false, _) => pass.after = found.last,

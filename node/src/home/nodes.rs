@@ -1,6 +1,9 @@
 //! What a home is given by its node: the operator's settings, and the other nodes of the cluster.
 
-use crate::messages::{leader_term::LeaderTerm, peer::UpdateBatch};
+use crate::messages::{
+    leader_term::LeaderTerm,
+    peer::{SessionSeen, UpdateBatch},
+};
 use rollcall_presence::{NodeInstance, PartitionId, Visibility};
 
 /// The operator's settings for a home.
@@ -24,6 +27,8 @@ pub trait Nodes: Send + Sync + 'static {
     fn this(&self) -> &NodeInstance;
     /// Sends `instance` a batch. Batches arrive in order, but are lost while the node cannot be reached.
     fn send(&self, instance: &NodeInstance, batch: UpdateBatch);
+    /// Sends last-seen times to the other replicas of `partition`. A replica that cannot be reached misses them.
+    fn replicate(&self, partition: PartitionId, last_seen: Vec<SessionSeen>);
     /// The live nodes of the cluster that this node has had contact with recently. A node that has just died is not among them, although it
     /// is not declared dead yet.
     fn reachable(&self) -> Vec<NodeInstance>;

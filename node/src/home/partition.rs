@@ -6,7 +6,7 @@
 pub use super::nodes::{HomeConfig, Nodes};
 
 use super::{
-    actors::messages::{LeaderMsg, PartitionMsg},
+    actors::messages::PartitionMsg,
     effective_settings::EffectiveSettings,
     group::RaftGroup,
     last_seen::ReportedLastSeen,
@@ -202,10 +202,10 @@ impl HomePartition {
         self.mailbox.event(TermEvent::QuorumChecked { has_quorum });
     }
 
-    /// Looks for sessions that no node will end. Needed after a node was declared dead, and after an announcement. A sweep reads every
-    /// user with a session, so calls during one are merged into the next.
+    /// Looks for sessions that no node will end. Needed after a node was declared dead, and after an announcement. It reads nothing from
+    /// the store, and looks only at the sessions of those nodes.
     pub fn sweep(&self) {
-        self.mailbox.tell(LeaderMsg::Sweep);
+        self.mailbox.event(TermEvent::Sweep);
     }
 
     /// Until when the partition is known to have been alive. At its home that is usually now. At a replica it is what the home reported
@@ -224,10 +224,23 @@ impl HomePartition {
         self.reported.lock().restore_alive_until(until, self.clock.unix_ms());
     }
 
-    /// When the sessions at this home were last seen, in parts that fit a message: all of them, or what is new for the replicas.
+    /// When the sessions at this home were last seen, in parts that fit a message. Without `all` it is a single session, which tells the
+    /// replicas until when the partition was alive. The partition's actor sends them new times by itself.
     pub async fn last_seen(&self, all: bool) -> Vec<Vec<SessionSeen>> {
-        let alive_until = self.alive_until().await;
-        self.mailbox.ask(move |state, cx| state.sessions.report(all, alive_until, cx.now)).await.unwrap_or_default()
+        if !all {
+            let alive_until = self.alive_until().await;
+            let report = self.mailbox.ask(move |state, _| state.sessions.alive_report(alive_until)).await;
+            return report.ok().flatten().map(|seen| vec![seen]).into_iter().collect();
+        }
+        // One page at a time, so that the actor handles other messages in between.
+        let (mut parts, mut next) = (Vec::new(), Some(0));
+        while let Some(from) = next {
+            let page;
+            (page, next) =
+                self.mailbox.ask(move |state, cx| state.sessions.page(from, cx.now)).await.unwrap_or_default();
+            parts.extend((!page.is_empty()).then_some(page));
+        }
+        parts
     }
 
     /// Merges last-seen times from the partition's home.

@@ -72,7 +72,9 @@ impl HomePartition {
             HomeRequest::Sessions(user) => {
                 self.confirm_lease().await?;
                 let record = self.record(&user)?;
-                self.mailbox.ask(move |state, cx| HomeReply::Sessions(state.sessions.list(&record, cx.now))).await
+                self.mailbox
+                    .ask(move |state, cx| HomeReply::Sessions(state.sessions.list(&user, &record, cx.now)))
+                    .await
             }
             HomeRequest::UsersByStatus { statuses, after, limit } => {
                 let home = self.clone();
@@ -103,7 +105,7 @@ impl HomePartition {
     pub fn handle_message(&self, request: HomeRequest) {
         self.mailbox.event(match request {
             HomeRequest::Disconnect { user, at } => TermEvent::Disconnected { user, at },
-            HomeRequest::Touch { session, at, .. } => TermEvent::Touched { session, at },
+            HomeRequest::Touch { user, session, at } => TermEvent::Touched { user, session, at },
             HomeRequest::Unsubscribe { instance, subjects } => TermEvent::Unwatched { instance, subjects },
             other => {
                 return tracing::debug!(partition = %self.id(), ?other, "dropped a request that needs a response but arrived as a one-way message");

@@ -5,7 +5,7 @@ use crate::{
     home::partition::Nodes,
     messages::{
         leader_term::LeaderTerm,
-        peer::{PeerMessage, UpdateBatch},
+        peer::{PeerMessage, SessionSeen, UpdateBatch},
         request::{PROTOCOL_WITH_LOST_SESSIONS, Update},
     },
     peers::PeerNodes,
@@ -61,6 +61,13 @@ impl Nodes for AllNodes {
             }
             // If this fails, the node notices the missing number, or announces everything again when the link is back.
             self.peers.send(&instance.node, &PeerMessage::UpdateBatch(batch));
+        }
+    }
+
+    fn replicate(&self, partition: PartitionId, last_seen: Vec<SessionSeen>) {
+        let message = PeerMessage::LastSeen { partition, last_seen };
+        for node in self.peers.placement().replicas_of(partition).filter(|node| **node != self.peers.this().node) {
+            self.peers.send(node, &message);
         }
     }
 

@@ -5,10 +5,11 @@ use super::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage},
 };
+use crate::single_home::until;
 use rollcall_api::service::{Disconnect, GoodbyeReason, PresenceService};
 use rollcall_node::{
     clock::Clock,
-    home::partition::HomePartition,
+    home::partition::{HomePartition, Nodes},
     limits::PAUSE_THRESHOLD_MS,
     messages::{peer::SessionSeen, request::HomeRequest},
 };
@@ -277,6 +278,18 @@ async fn replicas_know_when_sessions_were_last_heard() {
     stage.make_home(partition, 1);
     stage.until("taken up", || stage.group_home(1, partition).leader_term().is_some()).await;
     assert_eq!(heard().await, last);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_report_of_last_seen_times_reaches_the_other_replicas() {
+    let stage = Stage::new().await;
+    let (user, session) = (Stage::user_at(0, 0), SessionId::new("http").unwrap());
+    let (partition, at) = (partition_of(&user, PARTITIONS), 1_234);
+    Nodes::replicate(&*stage.nodes[0].assembled.nodes, partition, vec![SessionSeen { user, session, at, ago_ms: 0 }]);
+    for replica in [1, 2] {
+        until("the report has arrived", async || stage.group_home(replica, partition).alive_until().await == at).await;
+    }
     stage.end().await;
 }
 

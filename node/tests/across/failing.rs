@@ -6,7 +6,7 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use rollcall_api::service::{PresenceService, ServiceError};
-use rollcall_node::home::partition::HomePartition;
+use rollcall_node::{home::partition::HomePartition, messages::request::HomeRequest};
 use rollcall_presence::{
     Activity, Device, Intent, ListKind, PartitionId, SessionId, SessionKind, UserId, partition_of,
 };
@@ -33,10 +33,13 @@ async fn fail(stage: &Stage, user: &UserId, breaking: impl FnOnce()) {
     stage.until("the partition was taken up anew", is_anew).await;
 }
 
-/// Makes the partition's actor panic `times` times. The actor reads its group during a sweep, and whenever it starts as the home.
+/// Makes the partition's actor panic `times` times. The actor reads its group for a heartbeat of an unknown session, and whenever it
+/// starts as the home.
 fn break_its_actor(stage: &Stage, user: &UserId, times: u32) {
     stage.group(0, user).breaks.store(times, Ordering::Relaxed);
-    home_of(stage, user).sweep();
+    let (home, session) = (home_of(stage, user).clone(), SessionId::new("unknown").unwrap());
+    let heartbeat = HomeRequest::Heartbeat { user: user.clone(), session, activity: None, key: None };
+    tokio::spawn(async move { home.serve(heartbeat).await });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

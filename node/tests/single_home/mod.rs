@@ -1,6 +1,8 @@
 //! A home in a cluster of one node, with a clock that the test moves.
 #![allow(dead_code, reason = "each test file uses a part of it")]
 
+pub mod observed;
+
 use ractor::{Actor, ActorRef};
 use rollcall_cluster::{Cluster, Environment, NoPresence, Options};
 use rollcall_node::{
@@ -11,7 +13,11 @@ use rollcall_node::{
         group::RaftGroup,
         partition::{HomeConfig, HomePartition, Nodes},
     },
-    messages::{leader_term::LeaderTerm, peer::UpdateBatch, request::HomeRequest},
+    messages::{
+        leader_term::LeaderTerm,
+        peer::{SessionSeen, UpdateBatch},
+        request::HomeRequest,
+    },
 };
 use rollcall_presence::{
     Activity, Device, Intent, ManualStatus, Meta, NodeInstance, NodeName, PartitionId, SessionId, SessionKind, UnixMs,
@@ -19,7 +25,7 @@ use rollcall_presence::{
 };
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
@@ -55,10 +61,13 @@ impl Clock for ManualClock {
 }
 
 /// The nodes of a cluster in which no node holds a socket.
-struct NoPeers(NodeInstance);
+struct NoPeers(NodeInstance, Replicated);
 
-fn no_peers() -> Arc<dyn Nodes> {
-    Arc::new(NoPeers(NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }))
+/// The last-seen times that were sent to replicas.
+type Replicated = Arc<Mutex<Vec<SessionSeen>>>;
+
+fn no_peers(replicated: &Replicated) -> Arc<dyn Nodes> {
+    Arc::new(NoPeers(NodeInstance { node: NodeName::new("n1").unwrap(), generation: 1 }, replicated.clone()))
 }
 
 impl Nodes for NoPeers {
@@ -67,6 +76,10 @@ impl Nodes for NoPeers {
     }
 
     fn send(&self, _: &NodeInstance, _: UpdateBatch) {}
+
+    fn replicate(&self, _: PartitionId, last_seen: Vec<SessionSeen>) {
+        self.1.lock().unwrap().extend(last_seen);
+    }
 
     fn reachable(&self) -> Vec<NodeInstance> {
         Vec::new()
@@ -91,6 +104,16 @@ impl Nodes for NoPeers {
     fn term_started(&self, _: PartitionId, _: &LeaderTerm) {}
 }
 
+/// Waits for a condition, at most until the deadline.
+pub async fn until(what: &str, condition: impl AsyncFn() -> bool) {
+    let met = async {
+        while !condition().await {
+            tokio::task::yield_now().await;
+        }
+    };
+    assert!(tokio::time::timeout(DEADLINE, met).await.is_ok(), "never: {what}");
+}
+
 pub async fn write(home: &Arc<HomePartition>, user: &UserId, intent: Intent) {
     let write = async {
         while home.serve(HomeRequest::Write { user: user.clone(), intent: intent.clone(), key: None }).await.is_err() {
@@ -106,6 +129,7 @@ pub struct SingleHome {
     pub cluster: Arc<Cluster>,
     pub hands: Arc<ManualClock>,
     pub fanout: Arc<Fanout>,
+    pub replicated: Replicated,
     config: HomeConfig,
     actor: ActorRef<PartitionMsg>,
     _folder: tempfile::TempDir,
@@ -137,8 +161,10 @@ impl SingleHome {
         let group = cluster.partition(PartitionId(0)).clone();
         let home = HomePartition::new(group, config, hands.clone());
         fanout.register(home.clone());
-        let (actor, _) = PartitionActor::spawn(None, PartitionActor, (home.clone(), no_peers())).await.unwrap();
-        Self { home, cluster, hands, fanout, config, actor, _folder: folder }
+        let replicated = Replicated::default();
+        let (actor, _) =
+            PartitionActor::spawn(None, PartitionActor, (home.clone(), no_peers(&replicated))).await.unwrap();
+        Self { home, cluster, hands, fanout, replicated, config, actor, _folder: folder }
     }
 
     /// Replaces the home by a new one for the same users, after `prepare` was called with it.
@@ -147,7 +173,8 @@ impl SingleHome {
         self.home = HomePartition::new(group, self.config, self.hands.clone());
         self.fanout.register(self.home.clone());
         prepare(&self.home);
-        (self.actor, _) = PartitionActor::spawn(None, PartitionActor, (self.home.clone(), no_peers())).await.unwrap();
+        (self.actor, _) =
+            PartitionActor::spawn(None, PartitionActor, (self.home.clone(), no_peers(&self.replicated))).await.unwrap();
     }
 
     /// Stops the partition's actor once it has finished its current work.
@@ -168,8 +195,13 @@ impl SingleHome {
 
 /// An intent that opens an HTTP session.
 pub fn open() -> Intent {
+    open_as(SessionId::new("a-session").unwrap())
+}
+
+/// The same, for a session with this id.
+pub fn open_as(session: SessionId) -> Intent {
     Intent::OpenSession {
-        session: SessionId::new("a-session").unwrap(),
+        session,
         device: Device::new("web").unwrap(),
         activity: Activity::Active,
         kind: SessionKind::Http,

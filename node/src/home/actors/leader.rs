@@ -13,8 +13,9 @@ use crate::{
         partition::HomePartition,
         reads::list_changes,
         rooms::Moment,
-        term::{Context, TermEffect, TermEvent, TermState},
+        term::{Context, TermEffect, TermEvent, TermState, UserTimer},
     },
+    limits::{DUE_PER_TICK, TIMER_RETRY_MS},
     messages::{
         announcement::HeldSession,
         request::{HomeError, HomeReply},
@@ -22,24 +23,14 @@ use crate::{
 };
 use ractor::{ActorId, ActorRef};
 use rollcall_cluster::{ReadError, View};
-use rollcall_presence::{ConnectionRef, NodeInstance, SessionKind, UserId, UserRecord};
-use std::sync::Arc;
+use rollcall_presence::{ConnectionRef, Rejection, SessionKind, UserId, UserRecord};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::Semaphore;
 
-/// Users read in one step when a home takes over or sweeps: a millisecond or two if none is cached, during which no entry can be applied.
+/// Users read in one step when a home takes over: a millisecond or two if none is cached, during which no entry can be applied.
 const SCAN_STEP_USERS: usize = 64;
 /// A state with this many entries takes too long to free on a worker.
 const LARGE_STATE: usize = 1_000;
-
-/// A pass over all users with live sessions. Other messages are handled between its steps.
-struct Scan {
-    /// Whether it takes the users over from the previous home. Later passes only look for sessions that no node will end.
-    is_recovery: bool,
-    after: Option<UserId>,
-    /// The live nodes when it began.
-    live: Vec<NodeInstance>,
-    /// Whether a sweep was requested in the meantime, and follows it.
-    is_repeated: bool,
-}
 
 /// This node as the home of a partition, for one leader term.
 pub(super) struct Leader {
@@ -47,7 +38,10 @@ pub(super) struct Leader {
     nodes: Arc<dyn Nodes>,
     state: TermState,
     users: UserActors,
-    scan: Option<Scan>,
+    /// The last user that was taken over from the previous home.
+    recovered_up_to: Option<UserId>,
+    /// Limits the sessions whose expiry is not committed yet. Each has an actor, so a mass expiry must not outrun the disk.
+    ending: Arc<Semaphore>,
 }
 
 /// The next users with live sessions, and the last one that was looked at unless there are no others.
@@ -55,7 +49,7 @@ type ScanStep = (Vec<(UserId, UserRecord)>, Option<UserId>);
 
 fn read_live_users(view: &View<'_>, after: Option<&UserId>) -> Result<ScanStep, ReadError> {
     let users = view.live_users(after, SCAN_STEP_USERS)?;
-    let last = users.last().cloned();
+    let last = users.last().filter(|_| users.len() == SCAN_STEP_USERS).cloned();
     let with_record = |user| {
         let record = view.record(&user).inspect_err(|error| tracing::error!(%error, "failed to read a user"));
         Some((user, record.ok()??))
@@ -84,10 +78,11 @@ impl Leader {
             nodes: nodes.clone(),
             state: TermState::new(home.id(), leader_term.clone(), home.config, revision, now),
             users: UserActors::new(home.clone(), leader_term.clone(), actor.get_cell(), now.monotonic_ms),
-            scan: None,
+            recovered_up_to: None,
+            ending: Arc::new(Semaphore::new(DUE_PER_TICK)),
         };
         nodes.term_started(home.id(), &leader_term);
-        leader.begin_scan(true);
+        leader.continue_recovery();
         Some(leader)
     }
 
@@ -141,11 +136,7 @@ impl Leader {
             }
             LeaderMsg::Refresh(user) => self.users.notify(&user, UserMsg::Refresh),
             LeaderMsg::Idle { user, actor, handled } => self.users.stop_if_idle(&user, actor, handled),
-            LeaderMsg::Sweep => match &mut self.scan {
-                Some(scan) => scan.is_repeated = true,
-                None => self.begin_scan(false),
-            },
-            LeaderMsg::ContinueScan => self.continue_scan(),
+            LeaderMsg::ContinueRecovery => self.continue_recovery(),
         }
     }
 
@@ -164,6 +155,7 @@ impl Leader {
         for effect in effects {
             match effect {
                 TermEffect::Send { to, batch } => self.nodes.send(&to, batch),
+                TermEffect::Replicate(last_seen) => self.nodes.replicate(self.home.id(), last_seen),
                 TermEffect::ReadLists(outcome) => match self.home.group.read(|view| list_changes(view, &outcome)) {
                     Ok(Ok(changes)) => self.on(TermEvent::ListsRead { user: outcome.user.clone(), changes }),
                     // The user's connections would miss a block. The next leader term checks all of them.
@@ -178,7 +170,9 @@ impl Leader {
                     if self.users.is_full(&user) {
                         self.on(TermEvent::TimerFailed { user, timer });
                     } else {
-                        self.send_to_user(&user, UserMsg::Expire { timer, intent: *intent });
+                        let is_session = matches!(timer, UserTimer::Session(_));
+                        let permit = is_session.then(|| self.ending.clone().try_acquire_owned().ok()).flatten();
+                        self.send_to_user(&user, UserMsg::Expire { timer, intent: *intent, permit });
                     }
                 }
             }
@@ -189,7 +183,8 @@ impl Leader {
         for user in self.users.passivate_idle(now.monotonic_ms) {
             self.restart_user(user);
         }
-        let effects = self.state.on(TermEvent::Tick { is_clock_trusted }, Context { now, nodes: &*self.nodes });
+        let tick = TermEvent::Tick { is_clock_trusted, may_end: self.ending.available_permits() };
+        let effects = self.state.on(tick, Context { now, nodes: &*self.nodes });
         self.execute(effects);
     }
 
@@ -225,21 +220,27 @@ impl Leader {
     /// Records a heartbeat. The user's actor gets it only if it may change something.
     fn heartbeat(&mut self, user: &UserId, heartbeat: Heartbeat, reply: Responder) {
         let Heartbeat { session, activity, session_status, key } = &heartbeat;
-        let stored = |home: &HomePartition| home.record(user).ok()?.session(session).cloned();
-        if self.state.sessions.heartbeat(user, session, self.home.now()) {
-            // While the user has an actor, a change of the activity may be in flight.
-            let is_unchanged = |activity| {
-                !self.users.contains(user)
-                    && self.home.record(user).is_ok_and(|r| r.session(session).is_some_and(|s| s.activity == activity))
-            };
-            if key.is_none() && session_status.is_none() && activity.is_none_or(is_unchanged) {
-                reply.send(Ok(HomeReply::Done));
-                return;
+        if !self.state.sessions.heartbeat(user, session, self.home.now()) {
+            // The session may not be recovered yet.
+            match self.home.record(user).map(|record| record.session(session).cloned()) {
+                Ok(Some(stored)) if stored.kind == SessionKind::Http => {
+                    self.on(TermEvent::Found { user: user.clone(), session: Box::new(stored) });
+                }
+                Ok(None) if key.is_none() && !self.users.contains(user) => {
+                    reply.send(Err(HomeError::Rejected(Rejection::UnknownSession)));
+                    return;
+                }
+                Ok(_) | Err(_) => {}
             }
-        } else if let Some(session) = stored(&self.home).filter(|session| session.kind == SessionKind::Http) {
-            self.on(TermEvent::Found { user: user.clone(), session: Box::new(session) });
         }
-        self.forward(user, UserMsg::Heartbeat { heartbeat, reply });
+        // Repeated values may undo a change that the user's actor has in flight. With a key, the response to them must be stored.
+        let has_values = activity.is_some() || session_status.is_some();
+        let needs_actor = has_values && (key.is_some() || self.users.contains(user));
+        if !needs_actor && self.state.sessions.has(user, session, *activity, session_status.as_ref()) {
+            reply.send(Ok(HomeReply::Done));
+        } else {
+            self.forward(user, UserMsg::Heartbeat { heartbeat, reply });
+        }
     }
 
     /// Links a session that was opened or resumed to its connection, and responds to the request.
@@ -255,41 +256,35 @@ impl Leader {
         }
     }
 
-    fn begin_scan(&mut self, is_recovery: bool) {
-        self.scan = Some(Scan { is_recovery, after: None, live: self.nodes.live(), is_repeated: false });
-        self.continue_scan();
+    /// Takes over the next users from the previous home, without starting their actors. Other messages are handled between two steps.
+    fn continue_recovery(&mut self) {
+        let (users, last) = match self.home.group.read(|view| read_live_users(view, self.recovered_up_to.as_ref())) {
+            Ok(Ok(step)) => step,
+            Ok(Err(error)) => {
+                // Without another try, the remaining sessions would never expire.
+                tracing::error!(partition = %self.home.id(), %error, "failed to read live sessions");
+                return self.continue_recovery_after(tokio::time::sleep(Duration::from_millis(TIMER_RETRY_MS)));
+            }
+            Err(_) => ScanStep::default(), // the replica was dropped, and the home with it
+        };
+        let cx = Context { now: self.home.now(), nodes: &*self.nodes };
+        for (user, record) in &users {
+            self.state.recover(user, record, &mut self.home.reported.lock(), cx);
+        }
+        if last.is_some() {
+            self.recovered_up_to = last;
+            self.continue_recovery_after(tokio::task::yield_now()); // other tasks get their turn between two steps
+        } else {
+            self.home.reported.lock().clear();
+            self.on(TermEvent::Recovered);
+        }
     }
 
-    fn continue_scan(&mut self) {
-        let Some(mut scan) = self.scan.take() else { return };
-        match self.home.group.read(|view| read_live_users(view, scan.after.as_ref())) {
-            Ok(Ok((users, last @ Some(_)))) => {
-                let cx = Context { now: self.home.now(), nodes: &*self.nodes };
-                for (user, record) in &users {
-                    if scan.is_recovery {
-                        self.state.recover(user, record, &mut self.home.reported.lock(), cx);
-                    } else {
-                        self.state.sweep(user, record, cx);
-                    }
-                }
-                scan.after = last;
-                self.scan = Some(scan);
-                let (home, number) = (self.home.clone(), self.state.leader_term().number);
-                tokio::spawn(async move {
-                    tokio::task::yield_now().await; // other tasks get their turn between two steps
-                    home.mailbox.tell_term(number, LeaderMsg::ContinueScan);
-                });
-                return;
-            }
-            // All users were read, or the replica was dropped, and the home with it.
-            Ok(Ok((_, None))) | Err(_) => self.on(TermEvent::Scanned { live: scan.live }),
-            Ok(Err(error)) => tracing::error!(partition = %self.home.id(), %error, "failed to read live sessions"),
-        }
-        if scan.is_recovery {
-            self.home.reported.lock().clear();
-        }
-        if scan.is_repeated {
-            self.begin_scan(false);
-        }
+    fn continue_recovery_after(&self, pause: impl Future<Output = ()> + Send + 'static) {
+        let (home, number) = (self.home.clone(), self.state.leader_term().number);
+        tokio::spawn(async move {
+            pause.await;
+            home.mailbox.tell_term(number, LeaderMsg::ContinueRecovery);
+        });
     }
 }

@@ -35,8 +35,8 @@ pub(crate) enum UserMsg {
     Heartbeat { heartbeat: Heartbeat, reply: Responder },
     /// Open or resume a session for a connection.
     Connect { at: ConnectionRef, wanted: RequestedSession, reply: Responder },
-    /// Propose what a timer requires.
-    Expire { timer: UserTimer, intent: Intent },
+    /// Propose what a timer requires. The end of a session holds a permit until its result is known.
+    Expire { timer: UserTimer, intent: Intent, permit: Option<OwnedSemaphorePermit> },
     /// Report as idle once there is no work in flight.
     Passivate,
     /// Read the record again: it was changed without this actor.
@@ -62,7 +62,7 @@ pub(crate) enum AfterCommit {
     /// Remember the connection, and respond to the request.
     Connected { at: ConnectionRef, wanted: RequestedSession, resumes: bool, reply: Responder },
     /// Set the timer again if the proposal failed.
-    Reschedule(UserTimer),
+    Reschedule { timer: UserTimer, _permit: Option<OwnedSemaphorePermit> },
 }
 
 impl AfterCommit {
@@ -79,7 +79,7 @@ impl AfterCommit {
         match self {
             Self::Reply(reply) => reply.set_result(result),
             Self::Connected { reply, .. } if result.is_err() => reply.set_result(result),
-            Self::Connected { .. } | Self::Reschedule(_) => {}
+            Self::Connected { .. } | Self::Reschedule { .. } => {}
         }
     }
 }
@@ -114,10 +114,8 @@ pub(crate) enum LeaderMsg {
     Refresh(UserId),
     /// A user's actor is idle after it has handled this many messages.
     Idle { user: UserId, actor: ActorId, handled: u64 },
-    /// Look for sessions that no node will end.
-    Sweep,
-    /// Do the next step of the pass over all live users.
-    ContinueScan,
+    /// Take over the next users from the previous home.
+    ContinueRecovery,
 }
 
 /// When a message is handled. Otherwise it is dropped.

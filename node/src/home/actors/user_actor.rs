@@ -1,8 +1,8 @@
 //! The actor of a user. It turns the user's requests and timers into commands, and keeps the live status in memory.
 //!
 //! The actor exists while the user has work in flight. If the user has sessions, it stays until it has been idle for a while, or a new
-//! connection has got its contacts. It never awaits a commit: it proposes in the order of its mailbox, and the outcome comes back as a
-//! message. Everything here can be read from the store again.
+//! connection has got its contacts. Heartbeats do not keep it. It never awaits a commit: it proposes in the order of its mailbox, and the
+//! outcome comes back as a message. Everything here can be read from the store again.
 
 use super::{
     messages::{AfterCommit, Heartbeat, LeaderMsg, UserMsg},
@@ -46,7 +46,7 @@ pub(super) struct UserState {
     in_flight: u32,
     /// Sessions of which a change was proposed since nothing was in flight: the record may not have it yet.
     changing: Vec<SessionId>,
-    /// Whether no request has arrived since the actor was asked to passivate.
+    /// Whether no request other than a heartbeat has arrived since the actor was asked to passivate.
     may_passivate: bool,
 }
 
@@ -72,14 +72,16 @@ impl Actor for UserActor {
         if !matches!(message, UserMsg::Committed { .. }) {
             state.args.handled.fetch_add(1, Ordering::Relaxed);
         }
-        if !matches!(message, UserMsg::Committed { .. } | UserMsg::Refresh) {
+        if !matches!(message, UserMsg::Committed { .. } | UserMsg::Refresh | UserMsg::Heartbeat { .. }) {
             state.may_passivate = matches!(message, UserMsg::Passivate);
         }
         match message {
             UserMsg::Write { intent, key, reply } => state.propose(intent, key, AfterCommit::Reply(reply)),
             UserMsg::Heartbeat { heartbeat, reply } => state.heartbeat(heartbeat, reply),
             UserMsg::Connect { at, wanted, reply } => state.connect(at, wanted, reply),
-            UserMsg::Expire { timer, intent } => state.propose(intent, None, AfterCommit::Reschedule(timer)),
+            UserMsg::Expire { timer, intent, permit } => {
+                state.propose(intent, None, AfterCommit::Reschedule { timer, _permit: permit });
+            }
             UserMsg::Passivate => {}
             UserMsg::Refresh => state.refresh()?,
             UserMsg::Committed { result, then } => {
@@ -147,13 +149,16 @@ impl UserState {
     fn respond(&mut self, result: &Result<Arc<Outcome>, ProposeError>, then: AfterCommit) {
         let (home, user) = (&self.args.home, &self.args.user);
         match (then, responder::response(result)) {
-            (AfterCommit::Reschedule(timer), Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown)) => {
+            (
+                AfterCommit::Reschedule { timer, .. },
+                Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown),
+            ) => {
                 home.mailbox.tell_term(
                     self.args.number,
                     LeaderMsg::Event(TermEvent::TimerFailed { user: user.clone(), timer }),
                 );
             }
-            (AfterCommit::Reschedule(_), _) => {}
+            (AfterCommit::Reschedule { .. }, _) => {}
             (AfterCommit::Connected { at, resumes, mut reply, .. }, Ok(CommandReply::Session(session))) => {
                 let held = HeldSession { id: session.id.clone(), attachment: session.attachment };
                 // If the leader term has ended, the next home learns of the connection from its node.

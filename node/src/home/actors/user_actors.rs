@@ -26,7 +26,7 @@ struct UserEntry {
     sent: u64,
     /// How many of them it has taken from its mailbox.
     handled: Arc<AtomicU64>,
-    /// Idle checks since its last request.
+    /// Idle checks since it started, or since its last request other than a heartbeat.
     idle_checks: u32,
 }
 
@@ -73,7 +73,10 @@ impl UserActors {
             self.start(user);
         }
         self.actors.get_mut(user).is_some_and(|entry| {
-            entry.idle_checks = 0;
+            // Otherwise a client with a short heartbeat interval would keep its actor forever.
+            if !matches!(message, UserMsg::Heartbeat { .. }) {
+                entry.idle_checks = 0;
+            }
             entry.send(message)
         })
     }

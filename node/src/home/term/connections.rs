@@ -2,7 +2,7 @@
 
 use crate::messages::announcement::HeldSession;
 use rollcall_presence::{ConnectionRef, NodeInstance, UserId};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// A connection of a user, on any node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,24 +19,29 @@ pub(super) struct UserConnection {
 
 /// The connections of a partition's users.
 #[derive(Debug, Default)]
-pub(super) struct UserConnections(HashMap<UserId, Vec<UserConnection>>);
+pub(super) struct UserConnections {
+    by_user: HashMap<UserId, Vec<UserConnection>>,
+    /// The users that have a connection on each node.
+    by_node: HashMap<NodeInstance, HashSet<UserId>>,
+}
 
 impl UserConnections {
     /// The connections of `user`.
     pub(super) fn of(&self, user: &UserId) -> &[UserConnection] {
-        self.0.get(user).map_or(&[], Vec::as_slice)
+        self.by_user.get(user).map_or(&[], Vec::as_slice)
     }
 
     /// Whether `at` is a connection of `user`.
     pub(super) fn has(&self, user: &UserId, at: &ConnectionRef) -> bool {
-        self.0.get(user).is_some_and(|all| all.iter().any(|c| c.at == *at))
+        self.by_user.get(user).is_some_and(|all| all.iter().any(|c| c.at == *at))
     }
 
     /// Remembers `at` as a connection of `user`, and applies `change` to the entry.
     pub(super) fn upsert(&mut self, user: &UserId, at: &ConnectionRef, change: impl FnOnce(&mut UserConnection)) {
         // Most users have one connection, and an empty list would grow to four places.
-        let all = self.0.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
+        let all = self.by_user.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
         let index = all.iter().position(|c| c.at == *at).unwrap_or_else(|| {
+            self.by_node.entry(at.instance.clone()).or_default().insert(user.clone());
             all.push(UserConnection { at: at.clone(), session: None, follows: false, follows_status: false });
             all.len() - 1
         });
@@ -50,24 +55,39 @@ impl UserConnections {
 
     /// Removes and returns the connections of `user` for which `gone` is true.
     pub(super) fn take(&mut self, user: &UserId, mut gone: impl FnMut(&UserConnection) -> bool) -> Vec<UserConnection> {
-        let Some(all) = self.0.get_mut(user) else { return Vec::new() };
-        let taken = all.extract_if(.., |c| gone(c)).collect();
+        let Some(all) = self.by_user.get_mut(user) else { return Vec::new() };
+        let taken: Vec<_> = all.extract_if(.., |c| gone(c)).collect();
+        for node in taken.iter().map(|c| &c.at.instance) {
+            if all.iter().all(|c| c.at.instance != *node)
+                && let Some(users) = self.by_node.get_mut(node)
+                && users.remove(user)
+                && users.is_empty()
+            {
+                self.by_node.remove(node);
+            }
+        }
         if all.is_empty() {
-            self.0.remove(user);
+            self.by_user.remove(user);
         }
         taken
     }
 
     /// Forgets the connections of a node for which `retain` is false.
     pub(super) fn retain(&mut self, instance: &NodeInstance, mut retain: impl FnMut(&UserConnection) -> bool) {
-        self.0.retain(|_, all| {
-            all.retain(|c| c.at.instance != *instance || retain(c));
-            !all.is_empty()
-        });
+        let mut is_gone = |c: &UserConnection| c.at.instance == *instance && !retain(c);
+        let affected: Vec<UserId> =
+            self.users_of(instance).filter(|user| self.of(user).iter().any(&mut is_gone)).cloned().collect();
+        for user in affected {
+            self.take(&user, &mut is_gone);
+        }
     }
 
     /// Calls `visit` for each connection of a node.
     pub(super) fn for_each_of(&self, instance: &NodeInstance, visit: impl FnMut(&UserConnection)) {
-        self.0.values().flatten().filter(|c| c.at.instance == *instance).for_each(visit);
+        self.users_of(instance).flat_map(|user| self.of(user)).filter(|c| c.at.instance == *instance).for_each(visit);
+    }
+
+    fn users_of(&self, instance: &NodeInstance) -> impl Iterator<Item = &UserId> {
+        self.by_node.get(instance).into_iter().flatten()
     }
 }

@@ -8,7 +8,7 @@ use crate::{
     messages::{
         announcement::HeldSession,
         grace::UserSnapshot,
-        peer::UpdateBatch,
+        peer::{SessionSeen, UpdateBatch},
         request::{CheckedUser, Permission},
     },
 };
@@ -79,11 +79,11 @@ pub(crate) enum TermEvent {
     /// A connection is gone.
     Disconnected { user: UserId, at: ConnectionRef },
     /// A node reports when it last saw a WebSocket session.
-    Touched { session: SessionId, at: UnixMs },
+    Touched { user: UserId, session: SessionId, at: UnixMs },
     /// A heartbeat has arrived for a session that is in the store, but was not recovered yet.
     Found { user: UserId, session: Box<Session> },
-    /// Time has passed. Manual statuses expire only while the wall clock can be trusted.
-    Tick { is_clock_trusted: bool },
+    /// Time has passed. Manual statuses expire only while the wall clock can be trusted. At most `may_end` sessions expire.
+    Tick { is_clock_trusted: bool, may_end: usize },
     /// The home could confirm its lease, or not. Without a quorum it receives no liveness signals, so session timers pause.
     QuorumChecked { has_quorum: bool },
     /// The result of [`TermEffect::ReadRecord`].
@@ -92,8 +92,10 @@ pub(crate) enum TermEvent {
     TimerFailed { user: UserId, timer: UserTimer },
     /// A user's actor has failed, and may have lost timers that had fired.
     ActorFailed { user: UserId, record: Arc<UserRecord> },
-    /// A pass over all live users has ended. It began while these nodes were live.
-    Scanned { live: Vec<NodeInstance> },
+    /// The live nodes have changed, or an announcement has ended, so there may be sessions that no node will end.
+    Sweep,
+    /// All users were taken over from the previous home.
+    Recovered,
     /// The user of a room member whose node is gone was read.
     OrphanRead { orphan: Orphan, user: UserSnapshot },
 }
@@ -103,6 +105,8 @@ pub(crate) enum TermEvent {
 pub(crate) enum TermEffect {
     /// Send a node a batch.
     Send { to: NodeInstance, batch: UpdateBatch },
+    /// Send the replicas these last-seen times.
+    Replicate(Vec<SessionSeen>),
     /// Read the list entries that this outcome has changed, and report [`TermEvent::ListsRead`].
     ReadLists(Arc<Outcome>),
     /// Read the user's record, and report [`TermEvent::TimerFired`].

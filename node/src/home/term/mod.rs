@@ -7,6 +7,10 @@ mod connections;
 mod events;
 mod publish;
 mod recent_changes;
+mod report_schedule;
+mod session_table;
+#[cfg(test)]
+mod session_tests;
 mod sessions;
 #[cfg(test)]
 mod tests;
@@ -31,6 +35,7 @@ use crate::{
 use connections::{UserConnection, UserConnections};
 use recent_changes::RecentChanges;
 use rollcall_presence::{ConnectionRef, EndCause, NodeInstance, PartitionId, Session, SessionKind, UserId, UserRecord};
+use session_table::Slot;
 use sessions::Sessions;
 use watch_table::WatchTable;
 
@@ -57,6 +62,8 @@ pub(crate) struct TermState {
     published: u64,
     watches: WatchTable,
     connections: UserConnections,
+    /// The nodes whose announcement has ended since the last sweep.
+    unswept: Vec<NodeInstance>,
     pub(crate) sessions: Sessions,
     pub(crate) rooms: PartitionRooms,
     pub(crate) changes: RecentChanges,
@@ -80,6 +87,7 @@ impl TermState {
             published: revision,
             watches: WatchTable::default(),
             connections: UserConnections::default(),
+            unswept: Vec::new(),
             sessions: Sessions::new(config, now),
             changes: RecentChanges::new(revision),
         }
@@ -91,7 +99,7 @@ impl TermState {
 
     /// The number of entries in the large tables.
     pub(crate) fn size(&self) -> usize {
-        self.sessions.count() + self.watches.count() + self.changes.indexed()
+        self.sessions.table().count() + self.watches.count() + self.changes.indexed()
     }
 
     /// Handles an event.
@@ -106,20 +114,26 @@ impl TermState {
             TermEvent::FollowsContacts { user, at } => self.connections.upsert(&user, &at, |c| c.follows = true),
             TermEvent::FollowsStatus { user, at } => self.connections.upsert(&user, &at, |c| c.follows_status = true),
             TermEvent::Disconnected { user, at } => self.connections.remove(&user, &at),
-            TermEvent::Touched { session, at } => self.sessions.touch(&session, at, cx.now),
+            TermEvent::Touched { user, session, at } => self.sessions.touch(&user, &session, at, cx.now),
             TermEvent::Found { user, session } => {
                 self.track(&user, &session, cx);
-                self.sessions.touch(&session.id, cx.now.unix_ms, cx.now);
+                self.sessions.touch(&user, &session.id, cx.now.unix_ms, cx.now);
             }
-            TermEvent::Tick { is_clock_trusted } => self.tick(is_clock_trusted, cx),
+            TermEvent::Tick { is_clock_trusted, may_end } => self.tick(is_clock_trusted, may_end, cx),
             TermEvent::QuorumChecked { has_quorum } => self.sessions.set_quorum(has_quorum, cx.now),
             TermEvent::TimerFired { user, timer, record } => self.timer_fired(user, timer, &record, cx),
             TermEvent::TimerFailed { user, timer } => self.sessions.retry(user, timer, cx.now),
             TermEvent::ActorFailed { user, record } => {
-                record.sessions.iter().for_each(|session| self.ensure_timer(&user, session, cx));
+                for session in &record.sessions {
+                    let (slot, is_changed) = self.sessions.upsert(&user, session, cx.now);
+                    if is_changed || !self.sessions.has_timer(slot) {
+                        self.start_timer(slot, 0, cx);
+                    }
+                }
                 self.sessions.schedule_status(&user, &record);
             }
-            TermEvent::Scanned { live } => self.sessions.scanned(live),
+            TermEvent::Sweep => self.sweep(self.sessions.is_recovered(), cx),
+            TermEvent::Recovered => self.sweep(true, cx),
             TermEvent::OrphanRead { orphan, user } => {
                 let mut updates = RoomUpdates::new();
                 self.rooms.update_orphan(&orphan, &user, cx.now, self.config.room_members, &mut updates);
@@ -129,7 +143,7 @@ impl TermState {
         std::mem::take(&mut self.effects)
     }
 
-    fn tick(&mut self, is_clock_trusted: bool, cx: Context<'_>) {
+    fn tick(&mut self, is_clock_trusted: bool, may_end: usize, cx: Context<'_>) {
         if self.rooms.is_due(cx.now) {
             let mut updates = RoomUpdates::new();
             self.check_room_nodes(&mut updates, cx);
@@ -137,17 +151,20 @@ impl TermState {
             self.publish_rooms(updates, cx);
         }
         self.changes.drop_idle_index(cx.now.monotonic_ms);
-        for (user, timer) in self.sessions.tick(is_clock_trusted, cx.now) {
+        for (user, timer) in self.sessions.tick(is_clock_trusted, may_end, cx.now) {
             self.effects.push(TermEffect::ReadRecord { user, timer });
         }
+        self.effects.extend(self.sessions.due_reports(cx.now).into_iter().map(TermEffect::Replicate));
     }
 
     fn timer_fired(&mut self, user: UserId, timer: UserTimer, record: &UserRecord, cx: Context<'_>) {
         let intent = match &timer {
             UserTimer::ManualStatus => self.sessions.expire_status(&user, record, cx.now),
-            UserTimer::Session(id) => record
-                .session(id)
-                .and_then(|session| self.sessions.expire(session, self.orphan_cause(&user, session, cx))),
+            UserTimer::Session(id) => record.session(id).and_then(|session| {
+                let is_websocket = session.kind == SessionKind::WebSocket;
+                let orphan = is_websocket.then(|| self.orphan_cause(&user, session.held_by.as_ref(), cx));
+                self.sessions.expire(&user, session, orphan.flatten())
+            }),
         };
         if let Some(intent) = intent {
             self.effects.push(TermEffect::Propose { user, timer, intent: Box::new(intent) });
@@ -155,29 +172,27 @@ impl TermState {
     }
 
     /// Why no node will end a WebSocket session: its node is dead, or has announced its connections without this one. `None` while a live
-    /// node may still hold the session, since that node times it, and for HTTP sessions.
-    fn orphan_cause(&self, user: &UserId, session: &Session, cx: Context<'_>) -> Option<EndCause> {
-        if session.kind != SessionKind::WebSocket {
-            return None;
-        }
-        let Some(at) = &session.held_by else { return Some(EndCause::Expired) };
+    /// node may still hold the session, since that node times it.
+    fn orphan_cause(&self, user: &UserId, held_by: Option<&ConnectionRef>, cx: Context<'_>) -> Option<EndCause> {
+        let Some(at) = held_by else { return Some(EndCause::Expired) };
         if !cx.nodes.is_live(&at.instance) {
             return Some(EndCause::NodeLost);
         }
         (self.watches.has_announced(at) && !self.connections.has(user, at)).then_some(EndCause::Expired)
     }
 
-    /// Starts to track a live session, with a full timer, unless it is tracked already.
+    /// Starts to track a live session, with a full timer, or updates it from its record.
     fn track(&mut self, user: &UserId, session: &Session, cx: Context<'_>) {
-        if self.sessions.insert(user, session, cx.now) {
-            self.sessions.schedule(user, session, self.orphan_cause(user, session, cx), 0, cx.now);
+        if let (slot, true) = self.sessions.upsert(user, session, cx.now) {
+            self.start_timer(slot, 0, cx);
         }
     }
 
-    fn ensure_timer(&mut self, user: &UserId, session: &Session, cx: Context<'_>) {
-        if !self.sessions.has_timer(user, &session.id) {
-            self.sessions.schedule(user, session, self.orphan_cause(user, session, cx), 0, cx.now);
-        }
+    /// Sets the timer of a session that has been silent for `ago_ms`, or clears it if a node times the session.
+    fn start_timer(&mut self, slot: Slot, ago_ms: u64, cx: Context<'_>) {
+        let websocket = self.sessions.table().get(slot).filter(|live| !live.is_http());
+        let orphan = websocket.and_then(|live| self.orphan_cause(&live.user, live.held_by(), cx));
+        self.sessions.schedule(slot, orphan, ago_ms, cx.now);
     }
 
     /// Takes over a user from the previous home, with what that home reported.
@@ -189,16 +204,24 @@ impl TermState {
         cx: Context<'_>,
     ) {
         for session in &record.sessions {
-            let ago_ms = self.sessions.recover(user, session, reported, cx.now);
-            self.sessions.schedule(user, session, self.orphan_cause(user, session, cx), ago_ms, cx.now);
+            if let Some((slot, ago_ms)) = self.sessions.recover(user, session, reported, cx.now) {
+                self.start_timer(slot, ago_ms, cx);
+            }
         }
         self.sessions.schedule_status(user, record);
     }
 
-    /// Starts the grace period of each session of a user that no node will end.
-    pub(crate) fn sweep(&mut self, user: &UserId, record: &UserRecord, cx: Context<'_>) {
-        for session in record.sessions.iter().filter(|session| session.kind == SessionKind::WebSocket) {
-            self.ensure_timer(user, session, cx);
+    /// Starts the grace period of each session that no node will end. It looks only at the sessions of nodes that are dead or have just
+    /// announced their connections. A session that is not recovered yet is checked when it is.
+    fn sweep(&mut self, is_recovered: bool, cx: Context<'_>) {
+        let (live, announced) = (cx.nodes.live(), std::mem::take(&mut self.unswept));
+        let table = self.sessions.table();
+        let nodes = table.nodes().filter(|node| announced.contains(node) || !cx.nodes.is_live(node));
+        let mut untimed: Vec<Slot> = nodes.flat_map(|node| table.of_node(node)).collect();
+        untimed.retain(|slot| !self.sessions.has_timer(*slot));
+        untimed.into_iter().for_each(|slot| self.start_timer(slot, 0, cx));
+        if is_recovered {
+            self.sessions.set_checked(live);
         }
     }
 
@@ -224,7 +247,8 @@ impl TermState {
         }
         // If the session's connection was lost before, its grace period ends here.
         if let Some(live) = live {
-            self.sessions.schedule(user, live, self.orphan_cause(user, live, cx), 0, cx.now);
+            let (slot, _) = self.sessions.upsert(user, live, cx.now);
+            self.start_timer(slot, 0, cx);
         }
     }
 
@@ -269,7 +293,7 @@ impl TermState {
             Some(live) if stale || live.attachment <= held.attachment => {
                 if live.kind == SessionKind::WebSocket {
                     self.track(&entry.user, live, cx);
-                    self.sessions.touch(&live.id, entry.last_contact, cx.now);
+                    self.sessions.touch(&entry.user, &live.id, entry.last_contact, cx.now);
                 }
                 Verdict::Keep
             }
@@ -290,10 +314,13 @@ impl TermState {
     }
 
     /// Ends the announcement of a node, and forgets its watches and its connections below the number `below` that it did not name. Returns
-    /// `false` if none was in flight.
+    /// `false` if none was in flight. The next [`TermEvent::Sweep`] starts the grace period of their sessions.
     pub(crate) fn end_announcement(&mut self, instance: &NodeInstance, below: u64) -> bool {
         let Some(named) = self.watches.end(instance, below) else { return false };
         self.connections.retain(instance, |c| c.at.number >= below || named.connections.contains(&c.at.number));
+        if !self.unswept.contains(instance) {
+            self.unswept.push(instance.clone());
+        }
         true
     }
 

@@ -3,55 +3,45 @@
 //! A heartbeat only updates a number, and leaves the timer alone. When the timer fires, it is set again if the session was seen in the
 //! meantime. Session timers do not count pauses of this process, or time without a quorum.
 
-use super::events::UserTimer;
+use super::{
+    events::UserTimer,
+    report_schedule::ReportSchedule,
+    session_table::{LiveSession, SessionTable, Slot},
+};
 use crate::{
     home::{last_seen::ReportedLastSeen, nodes::HomeConfig, rooms::Moment},
     injected_bugs::{self, InjectedBug},
-    limits::{DUE_PER_TICK, LAST_SEEN_PER_MESSAGE, ROOM_REJOIN_MS, SESSION_WAIT_MS, TICK_MS, TIMER_RETRY_MS},
+    limits::{
+        DUE_PER_TICK, LAST_SEEN_PER_MESSAGE, ROOM_REJOIN_MS, SESSION_WAIT_MS, TICK_MS, TIMER_RETRY_MS,
+        TIMERS_CHECKED_PER_TICK,
+    },
     messages::{peer::SessionSeen, request::ListedSession},
 };
 use rollcall_presence::{
-    EndCause, Intent, NodeInstance, Session, SessionId, SessionKind, UnixMs, UserId, UserRecord, deadline::Deadlines,
+    Activity, EndCause, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs, UserId,
+    UserRecord, deadline::Deadlines,
 };
-use std::collections::HashMap;
 
-/// The last liveness signal of a session.
-#[derive(Debug)]
-struct LastSeen {
-    user: UserId,
-    kind: SessionKind,
-    /// By the clock of the session timers.
-    own_ms: u64,
-    unix_ms: UnixMs,
-    /// Whether the replicas know it.
-    is_replicated: bool,
-    /// Whether it only comes from the previous home: this home has not seen the session itself yet.
-    is_awaited: bool,
-}
-
-impl LastSeen {
-    /// Records a signal that was given `at`. It is never later than `now`, even if the clock of the node that reports it is ahead.
-    fn refresh(&mut self, at: UnixMs, own_ms: u64, now: UnixMs) {
-        // If the last signal lies in the future, the clock was ahead then, and it does not count.
-        let (at, before) = (at.min(now), if self.unix_ms > now { 0 } else { self.unix_ms });
-        self.own_ms = self.own_ms.max(own_ms);
-        self.is_replicated &= at <= before;
-        self.unix_ms = before.max(at);
-        self.is_awaited = false;
-    }
+fn seen(live: &LiveSession, ago_ms: u64) -> SessionSeen {
+    SessionSeen { user: live.user.clone(), session: live.id.clone(), at: live.unix_ms, ago_ms }
 }
 
 /// The live sessions of a partition, and the timers of its users.
 #[derive(Debug)]
 pub(crate) struct Sessions {
     config: HomeConfig,
-    seen: HashMap<SessionId, LastSeen>,
-    timers: Deadlines<(UserId, SessionId)>,
+    table: SessionTable,
+    timers: Deadlines<Slot>,
     /// When manual statuses expire. This uses the wall clock, as the API guarantees, so a pause of this process does not delay them.
     expiries: Deadlines<UserId>,
+    reports: ReportSchedule,
     has_quorum: bool,
-    /// The live nodes at the start of the last complete pass over all sessions. Empty before the first.
-    checked_against: Vec<NodeInstance>,
+    /// How many sessions of the previous home were not seen again yet.
+    awaited: usize,
+    /// When the last of them has had its time for that, by the clock of the session timers.
+    awaited_until: u64,
+    /// The live nodes at the last sweep. `None` until all sessions are recovered.
+    checked_against: Option<Vec<NodeInstance>>,
     /// When the last session of a lost node must have joined its rooms again, ms of the monotonic clock.
     lost_until: u64,
 }
@@ -60,102 +50,127 @@ impl Sessions {
     pub(super) fn new(config: HomeConfig, now: Moment) -> Self {
         Self {
             config,
-            seen: HashMap::new(),
+            table: SessionTable::default(),
             timers: Deadlines::new(now.monotonic_ms, TICK_MS),
             expiries: Deadlines::new(0, u64::MAX), // no tick counts as late
+            reports: ReportSchedule::new(now.monotonic_ms),
             has_quorum: true,
-            checked_against: Vec::new(),
+            awaited: 0,
+            awaited_until: 0,
+            checked_against: None,
             lost_until: 0,
         }
     }
 
-    pub(super) fn count(&self) -> usize {
-        self.seen.len()
+    pub(super) fn table(&self) -> &SessionTable {
+        &self.table
     }
 
     fn own_ms(&self, now: Moment) -> u64 {
         self.timers.unpaused_time(now.monotonic_ms)
     }
 
-    /// Adds a session whose silence counts from now. Returns `false`, and changes nothing, if it is known.
-    pub(super) fn insert(&mut self, user: &UserId, session: &Session, now: Moment) -> bool {
-        if self.seen.contains_key(&session.id) {
-            return false;
-        }
-        let (user, kind, own_ms) = (user.clone(), session.kind, self.own_ms(now));
-        let unix_ms = session.last_contact.min(now.unix_ms);
-        let seen = LastSeen { user, kind, own_ms, unix_ms, is_replicated: false, is_awaited: false };
-        self.seen.insert(session.id.clone(), seen);
-        true
+    fn get(&self, user: &UserId, session: &SessionId) -> Option<&LiveSession> {
+        self.table.get(self.table.find(user, session)?)
     }
 
-    /// Adds a session of the previous home. Returns for how long it counts as silent already: 0, unless that home has just transferred it.
+    /// Adds a session whose silence counts from now, or updates a known one from its record. Also returns whether its timer must be
+    /// started anew: it is new, or another connection holds it.
+    pub(super) fn upsert(&mut self, user: &UserId, session: &Session, now: Moment) -> (Slot, bool) {
+        if let Some(slot) = self.table.find(user, &session.id) {
+            return (slot, self.table.update(slot, session));
+        }
+        let live = LiveSession::new(user, session, self.own_ms(now), session.last_contact.min(now.unix_ms));
+        (self.table.insert(live), true)
+    }
+
+    /// Adds a session of the previous home. Also returns for how long it counts as silent already: 0, unless that home has just transferred
+    /// it. `None` if the session is known, because a heartbeat, a change or an announcement came first.
     pub(super) fn recover(
         &mut self,
         user: &UserId,
         session: &Session,
         reported: &mut ReportedLastSeen,
         now: Moment,
-    ) -> u64 {
+    ) -> Option<(Slot, u64)> {
+        let (unix_ms, mut ago_ms) = reported.take(&session.id, now.monotonic_ms);
         if injected_bugs::is_active(InjectedBug::TtlNotRestartedAtTakeover) {
-            return now.unix_ms.saturating_sub(session.last_contact);
+            ago_ms = now.unix_ms.saturating_sub(session.last_contact);
         }
-        let (unix_ms, ago_ms) = reported.take(&session.id, now.monotonic_ms);
-        let (user, kind, own_ms) = (user.clone(), session.kind, self.own_ms(now).saturating_sub(ago_ms));
-        let recovered = LastSeen { user, kind, own_ms, unix_ms, is_replicated: false, is_awaited: true };
-        // The session may be known already, from its record alone.
-        let later = |seen: &mut LastSeen| seen.unix_ms = seen.unix_ms.max(unix_ms);
-        self.seen.entry(session.id.clone()).and_modify(later).or_insert(recovered);
-        ago_ms
+        if let Some(live) = self.table.find(user, &session.id).and_then(|slot| self.table.get_mut(slot)) {
+            live.is_replicated &= unix_ms <= live.unix_ms;
+            live.unix_ms = live.unix_ms.max(unix_ms);
+            return None;
+        }
+        let mut live = LiveSession::new(user, session, self.own_ms(now).saturating_sub(ago_ms), unix_ms);
+        live.is_awaited = true;
+        self.awaited += 1;
+        self.awaited_until = self.awaited_until.max(live.own_ms + SESSION_WAIT_MS);
+        Some((self.table.insert(live), ago_ms))
     }
 
     /// Forgets a session that has ended.
     pub(super) fn remove(&mut self, user: &UserId, session: &SessionId) {
-        self.seen.remove(session);
-        self.timers.clear(&(user.clone(), session.clone()));
+        let Some(slot) = self.table.find(user, session) else { return };
+        self.timers.clear(&slot);
+        self.awaited -= usize::from(self.table.remove(slot).is_some_and(|live| live.is_awaited));
     }
 
     /// Records a liveness signal that was given `at`, if the session is known.
-    pub(super) fn touch(&mut self, session: &SessionId, at: UnixMs, now: Moment) {
-        let own_ms = self.own_ms(now);
-        if let Some(seen) = self.seen.get_mut(session) {
-            seen.refresh(at, own_ms, now.unix_ms);
+    pub(super) fn touch(&mut self, user: &UserId, session: &SessionId, at: UnixMs, now: Moment) {
+        if let Some(slot) = self.table.find(user, session) {
+            self.refresh(slot, at, now);
         }
     }
 
     /// Records a heartbeat. Returns `false` if `user` has no such HTTP session, as far as is known here.
     pub(crate) fn heartbeat(&mut self, user: &UserId, session: &SessionId, now: Moment) -> bool {
+        let is_http = |slot: &Slot| self.table.get(*slot).is_some_and(LiveSession::is_http);
+        let Some(slot) = self.table.find(user, session).filter(is_http) else { return false };
+        self.refresh(slot, now.unix_ms, now);
+        true
+    }
+
+    /// The signal is never later than `now`, even if the clock of the node that reports it is ahead.
+    fn refresh(&mut self, slot: Slot, at: UnixMs, now: Moment) {
         let own_ms = self.own_ms(now);
-        let known = self.seen.get_mut(session).filter(|seen| seen.kind == SessionKind::Http && seen.user == *user);
-        known.map(|seen| seen.refresh(now.unix_ms, own_ms, now.unix_ms)).is_some()
+        let Some(live) = self.table.get_mut(slot) else { return };
+        // If the last signal lies in the future, the clock was ahead then, and it does not count.
+        let (at, before) = (at.min(now.unix_ms), if live.unix_ms > now.unix_ms { 0 } else { live.unix_ms });
+        live.own_ms = live.own_ms.max(own_ms);
+        live.is_replicated &= at <= before;
+        live.unix_ms = before.max(at);
+        self.awaited -= usize::from(std::mem::take(&mut live.is_awaited));
+    }
+
+    /// Whether `user` has this HTTP session, and it already has the values that are given.
+    pub(crate) fn has(
+        &self,
+        user: &UserId,
+        session: &SessionId,
+        activity: Option<Activity>,
+        session_status: Option<&SessionStatus>,
+    ) -> bool {
+        self.get(user, session).is_some_and(|live| live.has(activity, session_status))
     }
 
     /// Starts the timer of a session: what `ago_ms` of silence leave of the TTL for an HTTP session, and the full grace period for a
     /// WebSocket session that is an `orphan`. Other WebSocket sessions are timed by their own node, and need no timer here.
-    pub(super) fn schedule(
-        &mut self,
-        user: &UserId,
-        session: &Session,
-        orphan: Option<EndCause>,
-        ago_ms: u64,
-        now: Moment,
-    ) {
+    pub(super) fn schedule(&mut self, slot: Slot, orphan: Option<EndCause>, ago_ms: u64, now: Moment) {
         if orphan == Some(EndCause::NodeLost) {
             self.start_lost_node_grace(now);
         }
-        let in_ms = match session.kind {
-            SessionKind::Http => Some(self.config.session_ttl_ms.saturating_sub(ago_ms)),
-            SessionKind::WebSocket => orphan.map(|_| self.config.grace_ms),
-        };
-        let key = (user.clone(), session.id.clone());
-        match in_ms {
-            Some(in_ms) => self.timers.set(key, now.monotonic_ms + in_ms),
-            None => self.timers.clear(&key),
+        if self.table.get(slot).is_some_and(LiveSession::is_http) {
+            self.timers.set(slot, now.monotonic_ms + self.config.session_ttl_ms.saturating_sub(ago_ms));
+        } else if orphan.is_some() {
+            self.timers.set(slot, now.monotonic_ms + self.config.grace_ms);
+        } else {
+            self.timers.clear(&slot);
         }
     }
 
-    pub(super) fn has_timer(&self, user: &UserId, session: &SessionId) -> bool {
-        self.timers.contains(&(user.clone(), session.clone()))
+    pub(super) fn has_timer(&self, slot: Slot) -> bool {
+        self.timers.contains(&slot)
     }
 
     /// Whether any session has a timer.
@@ -174,23 +189,20 @@ impl Sessions {
     /// Sets a timer again, a little later, because nothing could be done when it fired.
     pub(super) fn retry(&mut self, user: UserId, timer: UserTimer, now: Moment) {
         match timer {
-            UserTimer::Session(session) => self.timers.set((user, session), now.monotonic_ms + TIMER_RETRY_MS),
+            UserTimer::Session(session) => {
+                if let Some(slot) = self.table.find(&user, &session) {
+                    self.timers.set(slot, now.monotonic_ms + TIMER_RETRY_MS);
+                }
+            }
             UserTimer::ManualStatus => self.expiries.set(user, now.unix_ms + TIMER_RETRY_MS),
         }
     }
 
-    /// Advances the timers, and returns those that have fired. HTTP sessions that were seen within their TTL get a new timer instead.
-    pub(super) fn tick(&mut self, is_clock_trusted: bool, now: Moment) -> Vec<(UserId, UserTimer)> {
+    /// Advances the timers, and returns those that have fired, with at most `may_end` of sessions. The others stay due.
+    pub(super) fn tick(&mut self, is_clock_trusted: bool, may_end: usize, now: Moment) -> Vec<(UserId, UserTimer)> {
         let mut fired = Vec::new();
         if self.has_quorum {
-            for (user, session) in self.timers.tick(now.monotonic_ms, DUE_PER_TICK) {
-                let seen = self.seen.get(&session).filter(|seen| seen.kind == SessionKind::Http);
-                let until = seen.map_or(0, |seen| seen.own_ms + self.config.session_ttl_ms);
-                match until.saturating_sub(self.own_ms(now)) {
-                    0 => fired.push((user, UserTimer::Session(session))),
-                    left_ms => self.timers.set((user, session), now.monotonic_ms + left_ms),
-                }
-            }
+            fired = self.silent_sessions(may_end, now);
         } else {
             self.timers.pause_until(now.monotonic_ms);
         }
@@ -201,9 +213,26 @@ impl Sessions {
         fired
     }
 
+    /// HTTP sessions that were seen within their TTL get a new timer instead, and do not count against `max`. After a failover all timers
+    /// are due at about the same time, and the few silent sessions must not wait for the pace of commits behind the others.
+    fn silent_sessions(&mut self, max: usize, now: Moment) -> Vec<(UserId, UserTimer)> {
+        let mut silent = Vec::new();
+        for _ in 0..TIMERS_CHECKED_PER_TICK {
+            let wanted = usize::from(silent.len() < max); // the timers' clock must advance even if none is wanted
+            let Some(slot) = self.timers.tick(now.monotonic_ms, wanted).pop() else { break };
+            let Some(live) = self.table.get(slot) else { continue };
+            let until = if live.is_http() { live.own_ms + self.config.session_ttl_ms } else { 0 };
+            match until.saturating_sub(self.own_ms(now)) {
+                0 => silent.push((live.user.clone(), UserTimer::Session(live.id.clone()))),
+                left_ms => self.timers.set(slot, now.monotonic_ms + left_ms),
+            }
+        }
+        silent
+    }
+
     /// The intent that ends a session whose timer has fired. There is none for a WebSocket session that is no longer an `orphan`: it was
     /// resumed in the meantime, and its new node decides.
-    pub(super) fn expire(&self, session: &Session, orphan: Option<EndCause>) -> Option<Intent> {
+    pub(super) fn expire(&self, user: &UserId, session: &Session, orphan: Option<EndCause>) -> Option<Intent> {
         let (cause, attachment) = match session.kind {
             SessionKind::Http => (EndCause::Expired, None),
             SessionKind::WebSocket => (orphan?, Some(session.attachment)),
@@ -212,7 +241,7 @@ impl Sessions {
             session: session.id.clone(),
             attachment,
             cause,
-            last_contact: self.last_contact(session),
+            last_contact: self.last_contact(user, session),
         })
     }
 
@@ -225,15 +254,15 @@ impl Sessions {
         expired.map(|expires_at| Intent::ExpireStatus { expires_at })
     }
 
-    fn last_contact(&self, session: &Session) -> UnixMs {
-        self.seen.get(&session.id).map_or(session.last_contact, |seen| seen.unix_ms.max(session.last_contact))
+    fn last_contact(&self, user: &UserId, session: &Session) -> UnixMs {
+        self.get(user, &session.id).map_or(0, |live| live.unix_ms).max(session.last_contact)
     }
 
     /// The sessions of a user with this record, and when each was last seen.
-    pub(crate) fn list(&self, record: &UserRecord, now: Moment) -> Vec<ListedSession> {
+    pub(crate) fn list(&self, user: &UserId, record: &UserRecord, now: Moment) -> Vec<ListedSession> {
         // A clock that was ahead may have left a time in the future.
         let listed =
-            |s: &Session| ListedSession { session: s.clone(), last_seen: self.last_contact(s).min(now.unix_ms) };
+            |s: &Session| ListedSession { session: s.clone(), last_seen: self.last_contact(user, s).min(now.unix_ms) };
         record.sessions.iter().map(listed).collect()
     }
 
@@ -248,13 +277,18 @@ impl Sessions {
         self.lost_until = now.monotonic_ms + self.config.grace_ms + ROOM_REJOIN_MS;
     }
 
-    pub(super) fn scanned(&mut self, live: Vec<NodeInstance>) {
-        self.checked_against = live;
+    pub(super) fn is_recovered(&self) -> bool {
+        self.checked_against.is_some()
+    }
+
+    /// Notes that all sessions are recovered, and that those of nodes other than `live` are in their grace period.
+    pub(super) fn set_checked(&mut self, live: Vec<NodeInstance>) {
+        self.checked_against = Some(live);
     }
 
     /// How much longer sessions of lost nodes are in their grace period, ms. `None` until all sessions were checked against `live`.
     pub(crate) fn remaining_grace(&self, live: &[NodeInstance], now: Moment) -> Option<u64> {
-        let checked = &self.checked_against;
+        let checked = self.checked_against.as_ref()?;
         let is_same = checked.len() == live.len() && live.iter().all(|node| checked.contains(node));
         is_same.then(|| self.lost_until.saturating_sub(now.monotonic_ms))
     }
@@ -262,26 +296,18 @@ impl Sessions {
     /// Whether the partition counts as alive now: a user is online, and every session of the previous home was seen again or had its time
     /// for that.
     pub(crate) fn is_alive(&self, now: Moment) -> bool {
-        let own_ms = self.own_ms(now);
-        let is_awaited = |seen: &LastSeen| seen.is_awaited && own_ms.saturating_sub(seen.own_ms) < SESSION_WAIT_MS;
-        !self.seen.is_empty() && !self.seen.values().any(is_awaited)
+        self.is_recovered() && self.table.count() > 0 && (self.awaited == 0 || self.own_ms(now) >= self.awaited_until)
     }
 
-    /// When the sessions were last seen, in parts that fit a message. With `all`, every session and how long ago it was seen. Otherwise
-    /// only what is new for the replicas, with how much longer the partition was alive. If nothing is new, one session is sent again to
-    /// carry that time.
-    pub(crate) fn report(&mut self, all: bool, alive_until: UnixMs, now: Moment) -> Vec<Vec<SessionSeen>> {
-        let own_ms = self.own_ms(now);
+    /// The times that the replicas do not know yet, of the sessions whose turn has come, in parts that fit a message. Call it on every
+    /// tick. Each entry also says how much longer the partition was alive.
+    pub(super) fn due_reports(&mut self, now: Moment) -> Vec<Vec<SessionSeen>> {
+        let alive_until = if self.is_alive(now) { now.unix_ms } else { 0 };
         let mut parts: Vec<Vec<SessionSeen>> = Vec::new();
-        let mut resend_one = self.seen.values().all(|seen| seen.is_replicated);
-        for (session, seen) in &mut self.seen {
-            if seen.is_replicated && !all && !std::mem::take(&mut resend_one) {
-                continue;
-            }
-            seen.is_replicated = true;
-            let ago_ms =
-                if all { own_ms.saturating_sub(seen.own_ms) } else { alive_until.saturating_sub(seen.unix_ms) };
-            let entry = SessionSeen { user: seen.user.clone(), session: session.clone(), at: seen.unix_ms, ago_ms };
+        for slot in self.reports.due(self.table.end(), now.monotonic_ms) {
+            let Some(live) = self.table.get_mut(slot).filter(|live| !live.is_replicated) else { continue };
+            live.is_replicated = true;
+            let entry = seen(live, alive_until.saturating_sub(live.unix_ms));
             match parts.last_mut().filter(|part| part.len() < LAST_SEEN_PER_MESSAGE) {
                 Some(part) => part.push(entry),
                 None => parts.push(vec![entry]),
@@ -290,8 +316,21 @@ impl Sessions {
         parts
     }
 
+    /// Any one session, with how much longer the partition was alive. It carries that time to the replicas while no session is seen.
+    pub(crate) fn alive_report(&self, alive_until: UnixMs) -> Option<SessionSeen> {
+        self.table.iter().next().map(|live| seen(live, alive_until.saturating_sub(live.unix_ms)))
+    }
+
+    /// A page of all sessions that fits a message, with how long ago each was seen, and where the next page begins. The first begins at 0.
+    pub(crate) fn page(&self, from: u32, now: Moment) -> (Vec<SessionSeen>, Option<u32>) {
+        let (own_ms, to) = (self.own_ms(now), self.table.end().min(from + LAST_SEEN_PER_MESSAGE as u32));
+        let sessions = (from..to).filter_map(|slot| self.table.get(slot));
+        let page = sessions.map(|live| seen(live, own_ms.saturating_sub(live.own_ms))).collect();
+        (page, (to < self.table.end()).then_some(to))
+    }
+
     /// Leaves what was seen with this node's replica: the node may be the home again before another one has reported anything.
-    pub(crate) fn hand_over(&mut self, reported: &mut ReportedLastSeen) {
-        self.seen.drain().for_each(|(session, seen)| reported.keep(session, seen.unix_ms));
+    pub(crate) fn hand_over(&self, reported: &mut ReportedLastSeen) {
+        self.table.iter().for_each(|live| reported.keep(&live.id, live.unix_ms));
     }
 }

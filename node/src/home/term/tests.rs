@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     home::nodes::Nodes,
-    limits::{TICK_MS, TIMER_RETRY_MS},
+    limits::{DUE_PER_TICK, TICK_MS, TIMER_RETRY_MS},
     messages::{
         peer::{SessionSeen, UpdateBatch},
         request::Permission,
@@ -15,28 +15,28 @@ use rollcall_presence::{
 };
 use std::sync::Arc;
 
-const TTL_MS: u64 = 30_000;
-const GRACE_MS: u64 = 5_000;
+pub(super) const TTL_MS: u64 = 30_000;
+pub(super) const GRACE_MS: u64 = 5_000;
 const EPOCH_MS: u64 = 1_700_000_000_000;
 
-fn node(name: &str) -> NodeInstance {
+pub(super) fn node(name: &str) -> NodeInstance {
     NodeInstance { node: NodeName::new(name).unwrap(), generation: 1 }
 }
 
-fn alice() -> UserId {
+pub(super) fn alice() -> UserId {
     UserId::new("alice").unwrap()
 }
 
-fn at(name: &str, number: u64) -> ConnectionRef {
+pub(super) fn at(name: &str, number: u64) -> ConnectionRef {
     ConnectionRef { instance: node(name), number }
 }
 
-fn id() -> SessionId {
+pub(super) fn id() -> SessionId {
     SessionId::new("s").unwrap()
 }
 
 /// Alice's record with one session: a WebSocket session if a connection holds it.
-fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<UserRecord> {
+pub(super) fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<UserRecord> {
     let session = Session {
         id: id(),
         device: Device::new("web").unwrap(),
@@ -53,7 +53,7 @@ fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<UserRecord> {
 }
 
 /// An outcome that changes Alice's presence.
-fn change(revision: u64) -> Outcome {
+pub(super) fn change(revision: u64) -> Outcome {
     let command = Command { user: alice(), term: 1, at: EPOCH_MS, key: None, intent: Intent::ClearStatus };
     let presence = Some(PublicPresence { version: revision, ..PublicPresence::never_seen(alice()) });
     let unchanged = Outcome::unchanged(&Ledger::default(), &command, Ok(CommandReply::Done));
@@ -70,7 +70,7 @@ fn batches(effects: Vec<TermEffect>) -> Vec<(NodeInstance, u64, Vec<Update>)> {
 }
 
 /// The live nodes. The first is the home.
-struct Members(Vec<NodeInstance>);
+pub(super) struct Members(pub(super) Vec<NodeInstance>);
 
 impl Nodes for Members {
     fn this(&self) -> &NodeInstance {
@@ -78,6 +78,10 @@ impl Nodes for Members {
     }
 
     fn send(&self, _: &NodeInstance, _: UpdateBatch) {
+        panic!("sending is an effect");
+    }
+
+    fn replicate(&self, _: PartitionId, _: Vec<SessionSeen>) {
         panic!("sending is an effect");
     }
 
@@ -107,14 +111,14 @@ impl Nodes for Members {
 }
 
 /// A home on `n1`, with `n2` and `n3` beside it.
-struct Home {
-    state: TermState,
-    members: Members,
-    now: Moment,
+pub(super) struct Home {
+    pub(super) state: TermState,
+    pub(super) members: Members,
+    pub(super) now: Moment,
 }
 
 impl Home {
-    fn new() -> Self {
+    pub(super) fn new() -> Self {
         let config = HomeConfig {
             visibility: Some(Visibility::Contacts),
             session_ttl_ms: TTL_MS,
@@ -128,11 +132,11 @@ impl Home {
         Self { state, members: Members(["n1", "n2", "n3"].map(node).into()), now }
     }
 
-    fn with<R>(&mut self, work: impl FnOnce(&mut TermState, Context<'_>) -> R) -> R {
+    pub(super) fn with<R>(&mut self, work: impl FnOnce(&mut TermState, Context<'_>) -> R) -> R {
         work(&mut self.state, Context { now: self.now, nodes: &self.members })
     }
 
-    fn on(&mut self, event: TermEvent) -> Vec<TermEffect> {
+    pub(super) fn on(&mut self, event: TermEvent) -> Vec<TermEffect> {
         self.with(|state, cx| state.on(event, cx))
     }
 
@@ -140,21 +144,25 @@ impl Home {
         assert!(self.with(|state, cx| state.watch(&node(name), vec![alice()], cx)));
     }
 
-    fn apply(&mut self, outcome: Outcome, record: &Arc<UserRecord>) -> Vec<TermEffect> {
+    pub(super) fn apply(&mut self, outcome: Outcome, record: &Arc<UserRecord>) -> Vec<TermEffect> {
         let command = AppliedCommand { outcome: Arc::new(outcome), record: Some(record.clone()), viewers: Vec::new() };
         self.on(TermEvent::Applied { commands: vec![command], visibility: Visibility::Contacts })
     }
 
-    fn connect(&mut self, at: ConnectionRef, attachment: u32, record: &Arc<UserRecord>) -> Vec<TermEffect> {
+    pub(super) fn connect(&mut self, at: ConnectionRef, attachment: u32, record: &Arc<UserRecord>) -> Vec<TermEffect> {
         let held = HeldSession { id: id(), attachment };
         self.on(TermEvent::Connected { user: alice(), at, held, record: record.clone() })
     }
 
+    pub(super) fn tick(&mut self) -> Vec<TermEffect> {
+        self.now = Moment { unix_ms: self.now.unix_ms + TICK_MS, monotonic_ms: self.now.monotonic_ms + TICK_MS };
+        self.on(TermEvent::Tick { is_clock_trusted: true, may_end: DUE_PER_TICK })
+    }
+
     /// Ticks for at most `ms`, while the store holds `record`. Returns the first intent that is proposed, and after how long.
-    fn run(&mut self, ms: u64, record: &Arc<UserRecord>) -> Option<(u64, Intent)> {
+    pub(super) fn run(&mut self, ms: u64, record: &Arc<UserRecord>) -> Option<(u64, Intent)> {
         for passed in (1..=ms / TICK_MS).map(|tick| tick * TICK_MS) {
-            self.now = Moment { unix_ms: self.now.unix_ms + TICK_MS, monotonic_ms: self.now.monotonic_ms + TICK_MS };
-            for effect in self.on(TermEvent::Tick { is_clock_trusted: true }) {
+            for effect in self.tick().into_iter().filter(|effect| !matches!(effect, TermEffect::Replicate(_))) {
                 let TermEffect::ReadRecord { user, timer } = effect else { panic!("{effect:?}") };
                 let fired = self.on(TermEvent::TimerFired { user, timer, record: record.clone() });
                 if let Some(TermEffect::Propose { intent, .. }) = fired.into_iter().next() {
@@ -166,7 +174,7 @@ impl Home {
     }
 
     /// After how long Alice's session is ended, and why.
-    fn end_of_session(&mut self, record: &Arc<UserRecord>) -> Option<(u64, EndCause)> {
+    pub(super) fn end_of_session(&mut self, record: &Arc<UserRecord>) -> Option<(u64, EndCause)> {
         self.run(3 * TTL_MS, record).map(|(passed, intent)| match intent {
             Intent::EndSession { cause, .. } => (passed, cause),
             other => panic!("{other:?}"),
@@ -261,7 +269,7 @@ fn a_recovered_session_has_a_full_ttl_unless_it_was_transferred() {
         let seen = SessionSeen { user: alice(), session: id(), at: home.now.unix_ms - 10_000, ago_ms: 10_000 };
         reported.merge(vec![seen.clone()], is_transfer, home.now);
         home.with(|state, cx| state.recover(&alice(), &record, &mut reported, cx));
-        assert_eq!(home.state.sessions.list(&record, home.now)[0].last_seen, seen.at);
+        assert_eq!(home.state.sessions.list(&alice(), &record, home.now)[0].last_seen, seen.at);
         assert_eq!(home.end_of_session(&record), Some((left_ms, EndCause::Expired)));
     }
 }
@@ -273,7 +281,7 @@ fn a_websocket_session_is_timed_only_when_no_node_will_end_it() {
         let mut home = Home::new();
         home.apply(change(1), &record);
         happens(&mut home);
-        home.with(|state, cx| state.sweep(&alice(), &record, cx));
+        home.on(TermEvent::Sweep);
         home.end_of_session(&record)
     };
     assert_eq!(after(|_| ()), None);
@@ -360,6 +368,6 @@ fn a_manual_status_expires_by_the_wall_clock_only_while_that_is_trusted() {
     let record = Arc::new(record);
     home.apply(change(1), &record);
     home.now.unix_ms = expires_at;
-    assert_eq!(home.on(TermEvent::Tick { is_clock_trusted: false }), []);
+    assert_eq!(home.on(TermEvent::Tick { is_clock_trusted: false, may_end: DUE_PER_TICK }), []);
     assert_eq!(home.run(TTL_MS, &record), Some((TICK_MS, Intent::ExpireStatus { expires_at })));
 }
