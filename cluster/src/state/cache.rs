@@ -108,6 +108,14 @@ impl UserCache {
         }
     }
 
+    /// Like [`record`](Self::record), but without a copy of the stored form.
+    pub(super) fn decoded_record(&self, user: &UserId) -> Option<Option<Arc<UserRecord>>> {
+        match self.entries.lock().get(&KeyRef(user, UserRowKind::Record as u8))? {
+            Value::Record(stored) => Some(stored.record.clone()),
+            Value::Contacts(_) => None,
+        }
+    }
+
     pub(super) fn contacts(&self, user: &UserId) -> Option<Arc<PackedIds>> {
         match self.entries.lock().get(&KeyRef(user, UserRowKind::Contact as u8))? {
             Value::Contacts(contacts) => Some(Arc::clone(contacts)),

@@ -75,7 +75,10 @@ impl<'a> View<'a> {
     /// # Errors
     /// When it cannot be read.
     pub fn cached_record(&self, user: &UserId) -> Result<Option<Arc<UserRecord>>, ReadError> {
-        Ok(self.state.rows.record(user)?.record)
+        let rows = &self.state.rows;
+        let Some(cached) = rows.cache.decoded_record(user) else { return Ok(rows.record(user)?.record) };
+        debug_assert_eq!(cached, rows.load_record(user)?.record);
+        Ok(cached)
     }
 
     /// The first `limit` contacts of the user, in byte order.
