@@ -84,10 +84,11 @@ impl PresenceLane for LaneServer {
             let request = peer::decode_request(&request)?;
             let of = match &request {
                 PeerRequest::Announce { instance, .. } | PeerRequest::Compare { instance, .. } => Some(instance),
+                PeerRequest::Subscribe(batch) => Some(&batch.instance),
                 _ => None,
             };
             if of.is_some_and(|instance| instance.node != from.name || instance.generation != from.generation) {
-                return None; // a node can only announce for itself
+                return None; // a node can only announce and subscribe for itself
             }
             let reply = match request {
                 PeerRequest::Report => PeerReply::Report(report::of(&parts.node, parts.started).await),
@@ -115,6 +116,9 @@ impl PresenceLane for LaneServer {
         let Some(parts) = self.parts.get() else { return };
         match peer::decode_message(&message) {
             Some(PeerMessage::Request { partition, request }) => parts.homes.handle_message(partition, request),
+            Some(PeerMessage::Requests(requests)) => {
+                requests.into_iter().for_each(|item| parts.homes.handle_message(item.partition, item.request));
+            }
             Some(PeerMessage::UpdateBatch(batch)) if batch.leader_term.instance.node == from.name => {
                 parts.home_sync.receive(batch)
             }

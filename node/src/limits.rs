@@ -54,6 +54,10 @@ pub const EXPIRY_PASS_MS: u64 = 3_600_000;
 pub const TIMER_RETRY_MS: u64 = 1_000;
 /// Requests in flight to one peer; more are rejected as busy. A partition accepts as many concurrent writes.
 pub const PEER_REQUESTS_MAX: usize = 8_192;
+/// Users that the subscribes in flight to one peer may name. A response takes up to 3.6 KiB for each, and a peer closes its lane when
+/// 16 MiB of responses wait. Further subscribes wait in order, for as long as the peer responds. A connection has at most two watches in
+/// flight, and new connections are rejected once `limits.connects_in_flight` of them wait.
+pub const PEER_SUBJECTS_MAX: usize = 4_000;
 /// Sessions of a partition for which a replica remembers the last liveness signal: 100 bytes each.
 pub const LAST_SEEN_MAX: usize = 100_000;
 /// Sessions in one message about last liveness signals: 200 bytes each, well below the limit of a peer frame.

@@ -8,8 +8,9 @@ use crate::{
     home_sync::delivery::AllNodes,
     limits::{GRANT_RENEWALS_MAX, RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
     messages::{
-        call::{self, AtRevision, Call},
-        request::{CheckedUser, Grant, HomeError, HomeRequest},
+        batch::{KnownSubject, PartitionGrants, PartitionSubjects},
+        call::{self, AtRevision},
+        request::{CheckedUser, HomeError},
     },
     recent_stats::RecentPoints,
     routing::homes::Homes,
@@ -23,10 +24,9 @@ use crate::{
         subject::Subject,
     },
 };
-use futures::future::try_join_all;
-use rollcall_api::{service::ServiceError, warnings::Warnings};
-use rollcall_presence::{PartitionId, Rejection, UserId, Viewer};
-use std::{collections::BTreeMap, sync::Arc};
+use rollcall_api::{service::ServiceError, warnings::Warnings, wire::EncodedPresence};
+use rollcall_presence::{PartitionId, Rejection, UserId, Viewer, visibility::viewer_allows};
+use std::sync::Arc;
 
 /// The viewer's half of the visibility decision: the users that the viewer blocks.
 pub struct CheckedSubjects {
@@ -55,19 +55,37 @@ pub struct Node {
     /// Decides whether this node accepts new connections.
     pub admission: Admission,
     /// Limits how many connections are opened at once.
-    pub connect_queue: ConnectQueue,
+    pub connect_queue: Arc<ConnectQueue>,
     /// Recent statistics.
     pub recent: RecentPoints,
     /// The conditions that this node reports to operators.
     pub warnings: Warnings,
 }
 
-/// Subjects of one partition, whose home decides on their visibility.
-struct Subscription<'a> {
-    of: &'a [CheckedUser],
-    /// The subjects as they are when the request is sent. One that is dropped and watched again before the response comes has sent its own
+/// A watch that waits for the decision of the subject's home.
+struct PendingWatch {
+    partition: PartitionId,
+    /// The subject as it is when the request is sent. One that is dropped and watched again before the response comes has sent its own
     /// request, and this response is too old for it.
-    held: Vec<Option<Arc<Subject>>>,
+    subject: Arc<Subject>,
+    /// Its presence at that time. The home does not send it again.
+    known: Option<Arc<EncodedPresence>>,
+    /// Whether the viewer blocks the subject.
+    blocked: bool,
+}
+
+/// The request for `watches`, which all belong to the same partition.
+fn partition_subjects(watches: &[PendingWatch]) -> PartitionSubjects {
+    let is_shared = |registration: &u64| watches.iter().all(|of| of.subject.registration() == Some(*registration));
+    let known = |of: &PendingWatch| KnownSubject {
+        user: of.subject.user().clone(),
+        version: of.known.as_ref().map(|presence| presence.version),
+    };
+    PartitionSubjects {
+        partition: watches[0].partition,
+        registration: watches[0].subject.registration().filter(is_shared),
+        subjects: watches.iter().map(known).collect(),
+    }
 }
 
 impl Node {
@@ -120,9 +138,7 @@ impl Node {
             granted = self.grants(outbox, &outdated, revision).await;
         }
         if granted.is_err() {
-            for user in new {
-                self.unwatch(outbox, user, if explicit { WatchReason::Explicit } else { WatchReason::Contact });
-            }
+            self.unwatch(outbox, new, if explicit { WatchReason::Explicit } else { WatchReason::Contact });
         } else if !*self.homes.peers().links().reaches_majority().borrow() {
             self.mark_stale(checked);
         }
@@ -145,92 +161,81 @@ impl Node {
     async fn grants(&self, outbox: &Outbox, checked: &[CheckedUser], revision: u64) -> Result<(), ServiceError> {
         // The viewer's home may have decided again after it checked the subjects, but before they were in the outbox. Such a decision is
         // lost, so check again.
+        let rechecked;
         let (checked, revision) = if outbox.decided_since(revision) {
-            let checked = self
-                .check_blocks(outbox.viewer(), checked.iter().map(|subject| subject.user.clone()).collect())
-                .await?;
-            if checked.stale {
+            let subjects = checked.iter().map(|subject| subject.user.clone()).collect();
+            rechecked = self.check_blocks(outbox.viewer(), subjects).await?;
+            if rechecked.stale {
                 self.registry.flag_unconfirmed(self.homes.partition_of(&outbox.viewer().user));
             }
-            (checked.subjects, checked.revision)
+            (&rechecked.subjects[..], rechecked.revision)
         } else {
-            (checked.to_vec(), revision)
+            (checked, revision)
         };
-        let mut by_partition: BTreeMap<PartitionId, Vec<CheckedUser>> = BTreeMap::new();
-        for subject in checked {
-            by_partition.entry(self.homes.partition_of(&subject.user)).or_default().push(subject);
+        let mut pending = Vec::with_capacity(checked.len());
+        for CheckedUser { user, blocked } in checked {
+            // The client may have stopped watching it in the meantime.
+            let Some(subject) = outbox.subject(user) else { continue };
+            let (partition, known) = (self.homes.partition_of(user), subject.latest());
+            pending.push(PendingWatch { partition, subject, known, blocked: *blocked });
         }
-        let mut waiting = Vec::new();
-        for of in by_partition.values().flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)) {
-            let (subscription, request) = self.subscription(outbox, of);
-            match self.homes.read_now(&of[0].user, &request) {
-                Some(Ok(reply)) => self.subscribed(outbox, &subscription, reply, revision),
-                // A failed read is retried on the normal path, which records the failure for the log.
-                Some(Err(_)) | None => waiting.push((subscription, request)),
-            }
-            // Many contacts take a while. Others get their turn in between.
-            tokio::task::consume_budget().await;
-        }
-        let requests = waiting.into_iter().map(|(subscription, request)| async move {
-            let reply = self.homes.request(&subscription.of[0].user, request).await?;
-            self.subscribed(outbox, &subscription, reply, revision);
-            Ok::<_, HomeError>(())
-        });
-        try_join_all(requests).await?;
-        Ok(())
+        pending.sort_by_key(|watch| watch.partition);
+        let by_partition = pending.chunk_by(|one, other| one.partition == other.partition);
+        let parts: Vec<&[PendingWatch]> = by_partition.flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST)).collect();
+        let wanted = parts.iter().copied().map(partition_subjects).collect();
+        let store = |index: usize, grants, stale| self.subscribed(outbox, parts[index], grants, stale, revision);
+        Ok(self.homes.subscribe(outbox.viewer(), wanted, &store).await?)
     }
 
-    /// The request to the home of the subjects `of`, which all belong to the same partition.
-    fn subscription<'a>(
-        &self,
-        outbox: &Outbox,
-        of: &'a [CheckedUser],
-    ) -> (Subscription<'a>, Call<AtRevision<Vec<Grant>>>) {
-        let held = of.iter().map(|subject| self.registry.subjects().get(&subject.user)).collect();
-        let subjects = of.iter().map(|subject| subject.user.clone()).collect();
-        (
-            Subscription { of, held },
-            call::subscribe(self.registry.instance().clone(), outbox.viewer().clone(), subjects),
-        )
-    }
-
-    /// Stores a home's response. The viewer's home checked the subjects at `checked_at`.
+    /// Stores a home's response for `watches`. The viewer's home checked the subjects at `checked_at`.
     fn subscribed(
         &self,
         outbox: &Outbox,
-        Subscription { of, held }: &Subscription<'_>,
-        AtRevision { value: grants, revision, stale }: AtRevision<Vec<Grant>>,
+        watches: &[PendingWatch],
+        PartitionGrants { revision, registration, grants }: PartitionGrants,
+        stale: bool,
         checked_at: u64,
     ) {
-        for ((CheckedUser { user, blocked }, granted), subject) in of.iter().zip(grants).zip(held) {
-            if let Some(subject) = subject {
-                subject.set_presence(&granted.presence, revision, stale, KnownDecisions::Ahead);
+        for (PendingWatch { subject, known, blocked, .. }, grant) in watches.iter().zip(grants) {
+            match (&grant.presence, known) {
+                (Some(presence), _) => subject.set_presence(&**presence, revision, stale, KnownDecisions::Ahead),
+                (None, Some(known)) => subject.set_presence(&**known, revision, stale, KnownDecisions::Ahead),
+                (None, None) => continue, // a home leaves out only a presence that the request named
             }
-            let viewer = outbox.viewer();
-            let by_viewer = rollcall_presence::visibility::viewer_allows(user, viewer, *blocked);
-            let by_viewer = Decision { allowed: by_viewer, revision: checked_at };
-            outbox.granted(user, by_viewer, Decision { allowed: granted.allowed, revision }, stale);
+            if let Some(registration) = registration {
+                subject.set_registration(registration);
+            }
+            let user = subject.user();
+            let by_viewer = Decision { allowed: viewer_allows(user, outbox.viewer(), *blocked), revision: checked_at };
+            outbox.granted(user, by_viewer, Decision { allowed: grant.allowed, revision }, stale);
         }
         if stale {
             // Only after the presences are stored: the announcement that clears the doubt also makes them fresh again.
-            self.registry.flag_unconfirmed(self.homes.partition_of(&of[0].user));
+            self.registry.flag_unconfirmed(watches[0].partition);
         }
     }
 
-    /// Removes the reasons `reason` for watching `user`. Returns `true` if the user is no longer watched.
-    pub fn unwatch(&self, outbox: &Outbox, user: &UserId, reason: WatchReason) -> bool {
-        outbox.remove(self.registry.subjects(), user, reason, |gone| {
-            let request =
-                HomeRequest::Unsubscribe { instance: self.registry.instance().clone(), subjects: vec![gone.clone()] };
-            self.homes.send(gone, request);
-        })
+    /// Removes the reasons `reason` for watching `users`. Returns those that are no longer watched.
+    pub fn unwatch<'a>(
+        &self,
+        outbox: &Outbox,
+        users: impl IntoIterator<Item = &'a UserId>,
+        reason: WatchReason,
+    ) -> Vec<UserId> {
+        let unwatched = users.into_iter().filter(|user| self.remove_watch(outbox, user, reason)).cloned().collect();
+        self.homes.flush_unsubscribes();
+        unwatched
     }
 
-    /// Stops watching all users.
-    pub fn unwatch_all(&self, outbox: &Outbox) {
+    /// Stops watching all users. The caller must send the queued unsubscribes.
+    pub(crate) fn remove_watches(&self, outbox: &Outbox) {
         for user in outbox.watched() {
-            self.unwatch(outbox, &user, WatchReason::Any);
+            self.remove_watch(outbox, &user, WatchReason::Any);
         }
+    }
+
+    fn remove_watch(&self, outbox: &Outbox, user: &UserId, reason: WatchReason) -> bool {
+        outbox.remove(self.registry.subjects(), user, reason, |gone| self.homes.queue_unsubscribe(gone))
     }
 }
 

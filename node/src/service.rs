@@ -18,7 +18,7 @@ use crate::{
     },
     node::Node,
     status::ClusterView,
-    subscriptions::{outbox::Outbox, registry::ConnectionOutbox},
+    subscriptions::{connect_queue::ConnectPermit, outbox::Outbox, registry::ConnectionOutbox},
     token,
     webhooks::Webhooks,
 };
@@ -262,14 +262,14 @@ impl PresenceService for NodeService {
 
     async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
         self.node.admission.admit_connection()?;
-        let _opening = self.node.connect_queue.begin()?;
+        let opening = self.node.connect_queue.begin()?;
         let outbox = Outbox::new(request.viewer);
         if request.setting {
             outbox.follow_manual_status();
         }
         let admitted = ConnectionGuard::new(self.node.clone(), &outbox)?;
         // In its own task, so that nothing stays half open if the client gives up in the middle.
-        let connecting = spawn_detached(connect(admitted, outbox, request.session, request.watch_contacts));
+        let connecting = spawn_detached(connect(admitted, opening, outbox, request.session, request.watch_contacts));
         connecting.await.ok_or(ServiceError::Internal)?
     }
 
@@ -398,6 +398,7 @@ impl Drop for ConnectionGuard {
 /// may have opened ends like any lost session.
 async fn connect(
     mut admitted: ConnectionGuard,
+    opening: ConnectPermit,
     outbox: Arc<Outbox>,
     session: Option<NewSession>,
     watch_contacts: bool,
@@ -440,7 +441,8 @@ async fn connect(
         node.registry.set_session(at.number, held);
     }
     admitted.at = None;
-    let connection = LiveConnection::new(node.clone(), at, outbox, held.clone(), device);
+    let mut connection = LiveConnection::new(node.clone(), at, outbox, held.clone(), device);
+    connection.opening = watch_contacts.then_some(opening);
     let session = held.map(|held| held.id);
     // A session keeps its first resume token for life. The home stores only the hash, so after a resume the client's own token is
     // returned.

@@ -22,6 +22,7 @@ pub mod partition;
 pub mod reads;
 mod requests;
 mod rooms;
+mod subscribe;
 mod term;
 mod users_by_status;
 mod webhook_progress;

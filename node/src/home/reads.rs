@@ -153,7 +153,7 @@ impl HomePartition {
 
     /// Like [`allows`](Self::allows), but cached contacts may say yes. Reads do without them: a query may name a user hundreds of times,
     /// and its duration would then reveal whether that user's contacts are cached.
-    fn allows_watch(
+    pub(super) fn allows_watch(
         &self,
         view: &View<'_>,
         viewer: &Viewer,

@@ -1,6 +1,7 @@
 //! What nodes send each other: requests to homes, updates from homes, and the envelopes around them.
 
 pub mod announcement;
+pub mod batch;
 pub mod call;
 pub mod change_feed;
 pub mod grace;

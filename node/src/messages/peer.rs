@@ -5,6 +5,7 @@
 
 use super::{
     announcement::{AnnouncementDigest, AnnouncementPage, Corrections, HeldSession},
+    batch::{self, PartitionGrants, PartitionRequest, SubscribeBatch},
     leader_term::LeaderTerm,
     request::{HomeError, HomeReply, HomeRequest, Update},
     resume::{HomeDigest, PageChanges, ResumePage},
@@ -106,6 +107,22 @@ pub enum PeerRequest {
     Settings(SettingsExchange),
     /// The replicas that are too far behind the node. Available since [`PROTOCOL_WITH_WARNINGS`].
     LaggingReplicas,
+    /// For the homes of several partitions. Available since [`PROTOCOL_WITH_BATCHES`](batch::PROTOCOL_WITH_BATCHES).
+    Subscribe(SubscribeBatch),
+}
+
+impl PeerRequest {
+    /// How many users this request subscribes to.
+    pub(crate) fn subscribed_users(&self) -> usize {
+        match self {
+            Self::Subscribe(batch) => batch.partitions.iter().map(|of| of.subjects.len()).sum(),
+            Self::Home { request, .. } | Self::Replica { request, .. } | Self::Relay { request, .. } => match request {
+                HomeRequest::Subscribe { subjects, .. } => subjects.len(),
+                _ => 0,
+            },
+            _ => 0,
+        }
+    }
 }
 
 /// The first protocol version whose nodes report warnings.
@@ -218,6 +235,8 @@ pub enum PeerReply {
     Settings(SettingsExchange),
     /// To `LaggingReplicas`.
     LaggingReplicas(Vec<rollcall_cluster::ReplicaLag>),
+    /// To `Subscribe`, in request order. `None` for a partition that the node cannot serve at once.
+    Subscribed(Vec<Option<PartitionGrants>>),
     /// To `Announce` with `Resume`; `None` if the home cannot resume from that point.
     Resumed(Option<PageChanges>),
     /// To `Announce` with `Digest`.
@@ -331,6 +350,8 @@ pub enum PeerMessage {
         /// The session, with the attachment that the sender holds.
         session: HeldSession,
     },
+    /// For the homes of several partitions, in order. Available since [`PROTOCOL_WITH_BATCHES`](batch::PROTOCOL_WITH_BATCHES).
+    Requests(Vec<PartitionRequest>),
 }
 
 /// All updates that one log entry, or one user's actor, has for one node.
@@ -360,6 +381,11 @@ fn decode_envelope<T: Decode<()>>(kind: EnvelopeKind, bytes: &[u8]) -> Option<T>
     codec::decode(body).map_err(|error| tracing::warn!(%error, "received a malformed peer message")).ok()
 }
 
+fn reject_oversized<T>() -> Option<T> {
+    tracing::warn!("received a peer message with too many subjects");
+    None
+}
+
 /// Encodes a request: the value, then its kind and the version.
 #[must_use]
 pub fn encode_request(request: &PeerRequest) -> Vec<u8> {
@@ -369,7 +395,10 @@ pub fn encode_request(request: &PeerRequest) -> Vec<u8> {
 /// Decodes a request.
 #[must_use]
 pub fn decode_request(bytes: &[u8]) -> Option<PeerRequest> {
-    decode_envelope(EnvelopeKind::Request, bytes)
+    match decode_envelope(EnvelopeKind::Request, bytes)? {
+        PeerRequest::Subscribe(subscribe) if !batch::fits(&subscribe.partitions) => reject_oversized(),
+        request => Some(request),
+    }
 }
 
 /// Encodes a reply.
@@ -393,7 +422,10 @@ pub fn encode_message(message: &PeerMessage) -> Vec<u8> {
 /// Decodes a message.
 #[must_use]
 pub fn decode_message(bytes: &[u8]) -> Option<PeerMessage> {
-    decode_envelope(EnvelopeKind::Message, bytes)
+    match decode_envelope(EnvelopeKind::Message, bytes)? {
+        PeerMessage::Requests(requests) if !batch::fits(&requests) => reject_oversized(),
+        message => Some(message),
+    }
 }
 
 /// Decodes untrusted bytes as each kind of message. The fuzz target calls it, and so does the test over its stored inputs. Nothing may

@@ -6,6 +6,7 @@ use crate::messages::{
         ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest, HeldSession, SubjectCorrection,
         SubjectEntry,
     },
+    batch::{KnownSubject, PartitionSubjects, SubjectGrant},
     change_feed::{ChangesReply, ChangesRequest},
     request::{ConnectedUser, Permission},
     room::{
@@ -256,10 +257,10 @@ fn resume_messages_have_pinned_bytes() {
     assert_eq!(sealed(AnnouncementStep::Digest), "0205026e3102040101");
     let (connections, presences) = (Vec::new(), Vec::new());
     let changes = PageChanges { connections, presences, recheck: vec![user("b")], revision: 8, stale: false };
-    assert_eq!(hex(&encode_reply(&PeerReply::Resumed(Some(changes)))), "0c01000001016208000201");
+    assert_eq!(hex(&encode_reply(&PeerReply::Resumed(Some(changes)))), "0d01000001016208000201");
     let digest = BucketDigest([9; 64]);
     let digest = HomeDigest { leader_term: leader_term(), number: 6, point: from, digest, stale: true };
-    let expected = format!("0d026e31020304060701{}010201", "09".repeat(64));
+    let expected = format!("0e026e31020304060701{}010201", "09".repeat(64));
     assert_eq!(hex(&encode_reply(&PeerReply::Digest(Box::new(digest)))), expected);
 }
 
@@ -268,6 +269,41 @@ fn warnings_have_the_bytes_that_they_had() {
     assert_eq!(hex(&encode_request(&PeerRequest::Warnings)), "0b0101");
     let warning = ReportedWarning { code: "c".into(), detail: "d".into(), nodes: vec![leader_term().instance.node] };
     assert_eq!(hex(&encode_reply(&PeerReply::Warnings(vec![warning]))), "09010163016401026e310201");
+}
+
+/// A subscribe to `subjects` users in each of `partitions` partitions.
+fn subscribe_batch(partitions: usize, subjects: usize) -> PeerRequest {
+    let subjects = vec![KnownSubject { user: user("b"), version: Some(7) }; subjects];
+    let partitions = vec![PartitionSubjects { partition: PartitionId(5), registration: Some(6), subjects }; partitions];
+    let viewer = Viewer { user: user("a"), service: false };
+    PeerRequest::Subscribe(SubscribeBatch { instance: leader_term().instance, viewer, partitions })
+}
+
+fn unsubscribe_batch(partitions: usize, subjects: usize) -> PeerMessage {
+    let request = HomeRequest::Unsubscribe { instance: leader_term().instance, subjects: vec![user("b"); subjects] };
+    PeerMessage::Requests(vec![PartitionRequest { partition: PartitionId(5), request }; partitions])
+}
+
+#[test]
+fn batches_have_pinned_bytes() {
+    assert_eq!(hex(&encode_request(&subscribe_batch(1, 1))), "0e026e31020161000105010601016201070101");
+    assert_eq!(hex(&encode_message(&unsubscribe_batch(1, 1))), "06010508026e31020101620301");
+    let presence = Some(Box::new(PublicPresence::never_seen(user("b"))));
+    let grants = vec![SubjectGrant { allowed: true, presence: None }, SubjectGrant { allowed: false, presence }];
+    let reply = PeerReply::Subscribed(vec![None, Some(PartitionGrants { revision: 8, registration: Some(6), grants })]);
+    assert_eq!(hex(&encode_reply(&reply)), "0c020001080106020100000101620300027b7d000000000201");
+    assert_eq!(decode_reply(&encode_reply(&reply)), Some(reply));
+}
+
+#[test]
+fn a_batch_with_too_many_subjects_or_partitions_is_rejected() {
+    const MAX: usize = crate::limits::SUBJECTS_PER_REQUEST;
+    let cases = [(1, MAX, true), (MAX, 1, true), (1, MAX + 1, false), (2, MAX / 2 + 1, false), (MAX + 1, 0, false)];
+    for (partitions, subjects, fits) in cases {
+        let (request, message) = (subscribe_batch(partitions, subjects), unsubscribe_batch(partitions, subjects));
+        assert_eq!(decode_request(&encode_request(&request)), fits.then_some(request));
+        assert_eq!(decode_message(&encode_message(&message)), fits.then_some(message));
+    }
 }
 
 #[test]

@@ -3,17 +3,19 @@
 //! Relies on [`PeerLinks`] for the connections. Guarantees that nothing was sent if the result is `Unreachable` or `Busy`.
 
 pub mod cluster_links;
+mod error;
+mod load;
 
-use crate::{
-    limits::PEER_REQUESTS_MAX,
-    messages::peer::{self, PeerMessage, PeerReply, PeerRequest},
-};
+pub use error::PeerError;
+
+use crate::messages::peer::{self, PeerMessage, PeerReply, PeerRequest};
 use futures::future::BoxFuture;
+use load::PeerLoad;
 use parking_lot::Mutex;
 use rollcall_cluster::{LinkError, ReplicationStats};
 use rollcall_presence::{NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
 use std::{collections::HashMap, sync::Arc, time::Duration};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 /// The links to other nodes, and what the cluster has committed about its members.
 pub trait PeerLinks: Send + Sync + 'static {
@@ -67,25 +69,11 @@ pub trait PeerLinks: Send + Sync + 'static {
     }
 }
 
-/// Why there is no response from a peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum PeerError {
-    /// Too many requests to this node are in flight. Nothing was sent.
-    #[error("too many requests in flight to the node")]
-    Busy,
-    /// There is no link to it. Nothing was sent.
-    #[error("the node is unreachable")]
-    Unreachable,
-    /// The request was sent, and may have taken effect.
-    #[error("the node did not respond")]
-    NoResponse,
-}
-
 /// The other nodes.
 pub struct PeerNodes {
     this: NodeInstance,
     links: Arc<dyn PeerLinks>,
-    in_flight: Mutex<HashMap<NodeName, Arc<Semaphore>>>,
+    in_flight: Mutex<HashMap<NodeName, Arc<PeerLoad>>>,
 }
 
 impl PeerNodes {
@@ -121,7 +109,7 @@ impl PeerNodes {
         if placement.members.is_empty() { PROTOCOL_VERSION } else { placement.protocol_version.min(PROTOCOL_VERSION) }
     }
 
-    /// Sends `node` a request, and waits for the response.
+    /// Sends `node` a request, and waits for the response. A subscribe may have to wait for its turn before `deadline` begins.
     ///
     /// # Errors
     /// [`PeerError`]. The request may have taken effect only after `NoResponse`.
@@ -131,15 +119,13 @@ impl PeerNodes {
         request: &PeerRequest,
         deadline: Duration,
     ) -> Result<PeerReply, PeerError> {
-        let permits = {
-            let mut table = self.in_flight.lock();
-            let permits = table.entry(node.clone()).or_insert_with(|| Arc::new(Semaphore::new(PEER_REQUESTS_MAX)));
-            Arc::clone(permits).try_acquire_owned().map_err(|_| PeerError::Busy)?
-        };
-        let response = self.links.request(node, peer::encode_request(request), deadline).await;
-        drop(permits);
-        match response {
-            Ok(bytes) => peer::decode_reply(&bytes).ok_or(PeerError::NoResponse),
+        let load = Arc::clone(self.in_flight.lock().entry(node.clone()).or_default());
+        let admitted = load.admit(request.subscribed_users(), deadline).await?;
+        match self.links.request(node, peer::encode_request(request), deadline).await {
+            Ok(bytes) => {
+                admitted.responded();
+                peer::decode_reply(&bytes).ok_or(PeerError::NoResponse)
+            }
             Err(LinkError::Unreachable(_)) => Err(PeerError::Unreachable),
             Err(LinkError::NoResponse(_)) => Err(PeerError::NoResponse),
         }

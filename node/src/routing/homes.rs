@@ -17,6 +17,7 @@ use crate::{
     },
     peers::{PeerError, PeerNodes},
 };
+use parking_lot::Mutex;
 use rollcall_api::{FailedRequest, NotifyHome, record_failed_home};
 use rollcall_cluster::Role;
 use rollcall_presence::{NodeName, PROTOCOL_WITH_ROOMS, PartitionId, RoomId, UserId, partition_of, partition_of_room};
@@ -32,6 +33,8 @@ pub struct Homes {
     peers: Arc<PeerNodes>,
     backup_sections: BackupSections,
     leader_lookup: LeaderLookup,
+    /// Users that this node no longer watches, until their homes are notified.
+    pub(super) unsubscribes: Mutex<Vec<(PartitionId, UserId)>>,
 }
 
 /// The result of one attempt.
@@ -72,7 +75,13 @@ impl Homes {
     #[must_use]
     pub fn new(partitions: Vec<Arc<HomePartition>>, peers: Arc<PeerNodes>) -> Arc<Self> {
         let leader_lookup = LeaderLookup::new(partitions.len());
-        Arc::new(Self { partitions, peers, backup_sections: BackupSections::default(), leader_lookup })
+        Arc::new(Self {
+            partitions,
+            peers,
+            backup_sections: BackupSections::default(),
+            leader_lookup,
+            unsubscribes: Mutex::default(),
+        })
     }
 
     /// The partition of a user.
@@ -127,10 +136,21 @@ impl Homes {
         call.reply.extract(self.request_home(self.of(user), call.request).await?)
     }
 
-    /// Serves a read about `user` at once, if this node is surely the home. `None` means that [`request`](Self::request) has to be used.
-    #[must_use]
-    pub fn read_now<R>(&self, user: &UserId, call: &Call<R>) -> Option<Result<R, HomeError>> {
-        Some(self.of(user).read_now(&call.request)?.and_then(|reply| call.reply.extract(reply)))
+    /// Continues a request that has `waited` for the home of `partition` already.
+    pub(super) async fn request_after<R>(
+        &self,
+        waited: Duration,
+        partition: PartitionId,
+        Call { request, reply: expected }: Call<R>,
+    ) -> Result<R, HomeError> {
+        let (home, now) = (self.partition(partition).ok_or(HomeError::NoHome)?, Instant::now());
+        let reply = if waited >= Duration::from_millis(self.wait_ms(&request)) {
+            Box::pin(self.without_home(home, request)).await
+        } else {
+            Box::pin(self.request_with_retry(home, request, now.checked_sub(waited).unwrap_or(now))).await
+        };
+        self.record_failure(home, &reply);
+        expected.extract(reply?)
     }
 
     /// Sends a request to the home of a partition. If there is no home, waits a little for one.
@@ -168,13 +188,19 @@ impl Homes {
         self.request_partition(partition, call::changes(request)).await
     }
 
-    /// Sends a request in its wire form. A home that fails is noted for the log.
+    /// Sends a request in its wire form.
     async fn request_home(&self, partition: &Arc<HomePartition>, request: HomeRequest) -> Result<HomeReply, HomeError> {
         let reply = match partition.read_now(&request) {
             Some(reply) => reply,
             // Boxed, so that a read does not pay for the large future that other requests need.
-            None => Box::pin(self.request_with_retry(partition, request)).await,
+            None => Box::pin(self.request_with_retry(partition, request, Instant::now())).await,
         };
+        self.record_failure(partition, &reply);
+        reply
+    }
+
+    /// Notes for the log if a home has failed to serve a request.
+    fn record_failure(&self, partition: &HomePartition, reply: &Result<HomeReply, HomeError>) {
         if matches!(reply, Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown | HomeError::Storage)) {
             let home = match partition.role() {
                 Role::Leader { .. } => Some(self.peers.this().node.clone()),
@@ -182,7 +208,6 @@ impl Homes {
             };
             record_failed_home(partition.id(), home.clone(), self.failure_notifier(partition.id(), home));
         }
-        reply
     }
 
     /// Sends `home` the id of a request that it did not serve, for its log. The message is lost if the home cannot be reached.
@@ -202,8 +227,9 @@ impl Homes {
         &self,
         partition: &Arc<HomePartition>,
         request: HomeRequest,
+        began: Instant,
     ) -> Result<HomeReply, HomeError> {
-        let mut tries = Attempts { began: Instant::now(), relayed: false };
+        let mut tries = Attempts { began, relayed: false };
         let wait_ms = self.wait_ms(&request);
         let mut role = partition.role_changes();
         loop {
@@ -370,6 +396,7 @@ impl Homes {
                 Some(home) => self.backup_sections.read(home, backup, ticket).await,
                 None => PeerReply::NotLeader { leader: None },
             },
+            PeerRequest::Subscribe(batch) => self.serve_subscribe(batch).await,
             PeerRequest::Report
             | PeerRequest::Recent
             | PeerRequest::Warnings

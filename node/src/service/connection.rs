@@ -9,11 +9,13 @@ use crate::{
     limits::END_RETRY_MS,
     messages::{
         announcement::HeldSession,
+        batch::PartitionRequest,
         call,
         request::{CheckedUser, HomeError, HomeRequest},
     },
     node::Node,
     subscriptions::{
+        connect_queue::ConnectPermit,
         contact_changes::ContactChange,
         outbox::{Outbox, OutboxItem},
         slot::WatchReason,
@@ -53,6 +55,8 @@ pub struct LiveConnection {
     /// When the client was last seen, by the cluster's clock. The API goes by this machine's, which may be wrong.
     last_contact: UnixMs,
     following: Option<BoxFuture<'static, ()>>,
+    /// Held until the contacts are watched, if the connection was opened to watch them.
+    pub(super) opening: Option<ConnectPermit>,
     cleaned_up: bool,
 }
 
@@ -75,6 +79,7 @@ impl LiveConnection {
             reported_at,
             last_contact: reported_at,
             following: None,
+            opening: None,
             cleaned_up: false,
         }
     }
@@ -98,17 +103,22 @@ impl LiveConnection {
             return None;
         }
         self.following = None;
-        self.node.unwatch_all(&self.outbox);
+        self.node.remove_watches(&self.outbox);
         self.node.leave_all_rooms(self.at.number, matches!(ending, Disconnect::Lost { .. }));
         let user = self.user().clone();
         let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
-        if let (Some(held), Disconnect::Lost { last_contact: at }) = (&self.session, ending) {
+        let touch = match (&self.session, ending) {
             // Report to the home when the session was last seen: what it knows may be older, and this node may be gone before the grace
             // period is over.
-            self.node.homes.send(&user, HomeRequest::Touch { user: user.clone(), session: held.id.clone(), at });
-        }
+            (Some(held), Disconnect::Lost { last_contact: at }) => {
+                Some(HomeRequest::Touch { user: user.clone(), session: held.id.clone(), at })
+            }
+            _ => None,
+        };
         self.node.registry.forget(self.at.number);
-        self.node.homes.send(&user, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() });
+        let requests = touch.into_iter().chain([HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() }]);
+        let partition = self.node.homes.partition_of(&user);
+        self.node.homes.send_with_unsubscribes(requests.map(|request| PartitionRequest { partition, request }));
         let held = self.session.take()?;
         let runtime = tokio::runtime::Handle::try_current().ok()?;
         let node = self.node.clone();
@@ -169,7 +179,7 @@ pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession
 /// Watches added contacts, and stops watching removed ones. If the homes do not respond, the added contacts go back to the outbox for a
 /// later attempt, where an `unwatch` can still remove them.
 async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, ContactChange>) {
-    let mut unwatched = Vec::new();
+    let mut removed = Vec::new();
     let mut added = Vec::new();
     // Watch all of them at once, before anything is awaited, and treat all as checked at the oldest revision among them. If the viewer's
     // home has decided anything since then, `watch` checks again.
@@ -180,13 +190,10 @@ async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, 
                 checked_at = checked_at.min(revision);
                 added.push(CheckedUser { user, blocked });
             }
-            ContactChange::Removed => {
-                if node.unwatch(&outbox, &user, WatchReason::Contact) {
-                    unwatched.push(user);
-                }
-            }
+            ContactChange::Removed => removed.push(user),
         }
     }
+    let unwatched = node.unwatch(&outbox, &removed, WatchReason::Contact);
     if !unwatched.is_empty() {
         outbox.notify_unwatched(unwatched);
     }
@@ -256,6 +263,7 @@ impl Connection for LiveConnection {
     }
 
     async fn contacts_snapshot(&mut self) -> Result<Vec<Arc<EncodedPresence>>, ServiceError> {
+        let _opening = self.opening.take();
         let users: Vec<_> = self.follow_contacts().await?.into_iter().map(|user| (user, None)).collect();
         Ok(self.outbox.snapshot(&users))
     }
@@ -266,9 +274,7 @@ impl Connection for LiveConnection {
 
     async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError> {
         self.outbox.unfollow(&users);
-        for user in &users {
-            self.node.unwatch(&self.outbox, user, WatchReason::Any);
-        }
+        self.node.unwatch(&self.outbox, &users, WatchReason::Any);
         Ok(())
     }
 

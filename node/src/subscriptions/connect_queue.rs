@@ -6,7 +6,7 @@
 
 use parking_lot::Mutex;
 use rollcall_api::service::ServiceError;
-use std::time::Instant;
+use std::{sync::Arc, time::Instant};
 
 /// The shortest wait of a rejected client, ms: the openings in flight have ended by then.
 const DELAY_MIN_MS: u64 = 500;
@@ -86,17 +86,17 @@ pub struct ConnectQueue {
 impl ConnectQueue {
     /// Allows at most `max` openings at once.
     #[must_use]
-    pub fn new(max: u32) -> Self {
-        Self { queue: Mutex::new(TurnQueue::new(max)), started: Instant::now() }
+    pub fn new(max: u32) -> Arc<Self> {
+        Arc::new(Self { queue: Mutex::new(TurnQueue::new(max)), started: Instant::now() })
     }
 
     /// Begins an opening. It ends when the returned value is dropped.
     ///
     /// # Errors
     /// `Unavailable`, with the time until the client's turn.
-    pub fn begin(&self) -> Result<ConnectPermit<'_>, ServiceError> {
+    pub fn begin(self: &Arc<Self>) -> Result<ConnectPermit, ServiceError> {
         match self.queue.lock().enter(self.now_ms()) {
-            Ok(()) => Ok(ConnectPermit(self)),
+            Ok(()) => Ok(ConnectPermit(self.clone())),
             Err(after_ms) => {
                 let reason = "too many connections are being opened; retry after the indicated delay";
                 Err(ServiceError::Unavailable { why: reason, after_ms })
@@ -109,11 +109,11 @@ impl ConnectQueue {
     }
 }
 
-/// A connection that is being opened.
+/// A connection that is being opened. If it watches its user's contacts, that includes subscribing to them.
 #[derive(Debug)]
-pub struct ConnectPermit<'a>(&'a ConnectQueue);
+pub struct ConnectPermit(Arc<ConnectQueue>);
 
-impl Drop for ConnectPermit<'_> {
+impl Drop for ConnectPermit {
     fn drop(&mut self) {
         self.0.queue.lock().leave(self.0.now_ms());
     }

@@ -22,6 +22,34 @@ pub enum KnownDecisions {
     Ahead,
 }
 
+/// A presence that a home has sent, or one that this node had already and the home has confirmed.
+pub trait Presence {
+    /// Its version.
+    fn version(&self) -> u64;
+    /// The form in which clients get it.
+    fn encoded(&self, stale: bool) -> Arc<EncodedPresence>;
+}
+
+impl Presence for PublicPresence {
+    fn version(&self) -> u64 {
+        self.version
+    }
+
+    fn encoded(&self, stale: bool) -> Arc<EncodedPresence> {
+        Arc::new(EncodedPresence::new(self, stale))
+    }
+}
+
+impl Presence for EncodedPresence {
+    fn version(&self) -> u64 {
+        self.version
+    }
+
+    fn encoded(&self, stale: bool) -> Arc<EncodedPresence> {
+        Arc::new(self.with_stale(stale))
+    }
+}
+
 /// What a watcher was last sent of a user, and what it may see.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WatcherProgress {
@@ -111,22 +139,18 @@ impl LatestPresence {
     /// Applies a presence read at `revision`, unless it is older than the latest. Returns whether there may be an update for a watcher.
     pub(super) fn take(
         &mut self,
-        presence: &PublicPresence,
+        presence: &impl Presence,
         revision: u64,
         stale: bool,
         decisions: KnownDecisions,
     ) -> bool {
-        let new = || KnownPresence {
-            presence: Arc::new(EncodedPresence::new(presence, stale)),
-            from: revision,
-            until: revision,
-        };
+        let new = || KnownPresence { presence: presence.encoded(stale), from: revision, until: revision };
         let Some(held) = &mut self.held else {
             // This is the first presence, so no watcher has an earlier permission that may have ended.
             *self = Self { held: Some(new()), ..Self::default() };
             return true;
         };
-        if held.version() != presence.version {
+        if held.version() != presence.version() {
             if revision <= held.until {
                 if stale {
                     self.keep(new()); // watchers that a replica has allowed see what that replica has

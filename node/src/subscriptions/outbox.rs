@@ -264,6 +264,12 @@ impl Outbox {
         true
     }
 
+    /// The subject of `user`, if this connection watches it.
+    #[must_use]
+    pub fn subject(&self, user: &UserId) -> Option<Arc<Subject>> {
+        self.inner.lock().slot(user).map(|slot| slot.subject.clone())
+    }
+
     /// Applies the first decisions of both homes, unless newer ones have come in the meantime. `stale` means that no home has confirmed the
     /// subject's decision.
     pub fn granted(&self, subject: &UserId, by_viewer: Decision, by_subject: Decision, stale: bool) {

@@ -4,14 +4,14 @@
 //! leaves, the subject is removed and its home is notified.
 
 use super::{
-    latest::{KnownDecisions, LatestPresence, WatcherProgress},
+    latest::{KnownDecisions, LatestPresence, Presence, WatcherProgress},
     outbox::Outbox,
     slot::Decision,
 };
 use crate::messages::{request::Permission, resume::ResumedSubject};
 use parking_lot::Mutex;
 use rollcall_api::wire::EncodedPresence;
-use rollcall_presence::{PartitionId, PublicPresence, UserId, partition_of};
+use rollcall_presence::{PartitionId, UserId, partition_of};
 use std::{
     collections::HashMap,
     hash::{BuildHasher, RandomState},
@@ -44,6 +44,8 @@ pub struct Subject {
     latest: Mutex<LatestPresence>,
     /// Whether the presence or a permission came from a replica, and no announcement has verified it since.
     is_unverified: AtomicBool,
+    /// See [`registration`](Self::registration); 0 for none.
+    registration: AtomicU64,
 }
 
 impl Subject {
@@ -51,6 +53,17 @@ impl Subject {
     #[must_use]
     pub fn user(&self) -> &UserId {
         &self.user
+    }
+
+    /// Identifies a leader term whose watch table has had this subject since a subscribe. That term may have ended.
+    #[must_use]
+    pub fn registration(&self) -> Option<u64> {
+        Some(self.registration.load(Ordering::Acquire)).filter(|registration| *registration != 0)
+    }
+
+    /// Stores the registration that the response to a subscribe names.
+    pub fn set_registration(&self, registration: u64) {
+        self.registration.store(registration, Ordering::Release);
     }
 
     /// The latest presence known; `None` until the home has responded.
@@ -94,11 +107,11 @@ impl Subject {
     }
 
     /// Applies a presence read at `revision` of the subject's partition. If it is newer, it is marked for every watcher.
-    pub fn set_presence(&self, presence: &PublicPresence, revision: u64, stale: bool, decisions: KnownDecisions) {
+    pub fn set_presence(&self, presence: &impl Presence, revision: u64, stale: bool, decisions: KnownDecisions) {
         tracing::trace!(target: "rollcall::path", hop = "Subject::set_presence");
         let watchers = self.watchers.lock();
         // After the watchers are locked: a new watcher then either is marked, or reads this presence itself.
-        let keeps = self.latest.lock().keeps(presence.version, revision, stale, decisions);
+        let keeps = self.latest.lock().keeps(presence.version(), revision, stale, decisions);
         if keeps {
             self.keep_access(&watchers);
             let progress: Vec<WatcherProgress> =
@@ -270,8 +283,13 @@ impl Subjects {
     pub fn add(&self, user: &UserId, outbox: &Arc<Outbox>, slot: impl FnOnce(Arc<Subject>, u32) -> u32) {
         let mut shard = self.shard(user).lock();
         let subject = shard.entry(user.clone()).or_insert_with(|| {
-            let (watchers, latest, is_unverified) = Default::default();
-            Arc::new(Subject { user: user.clone(), watchers, latest, is_unverified })
+            Arc::new(Subject {
+                user: user.clone(),
+                watchers: Mutex::default(),
+                latest: Mutex::default(),
+                is_unverified: AtomicBool::new(false),
+                registration: AtomicU64::new(0),
+            })
         });
         let mut watchers = subject.watchers.lock();
         let position = u32::try_from(watchers.len()).unwrap_or(u32::MAX);

@@ -2,16 +2,26 @@
 
 use futures::future::BoxFuture;
 use rollcall_cluster::{LinkError, PeerLink};
-use rollcall_node::peers::PeerLinks;
+use rollcall_node::{
+    messages::peer::{PeerMessage, PeerRequest, decode_message, decode_request},
+    peers::PeerLinks,
+};
 use rollcall_presence::{NodeName, Placement};
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 use tokio::sync::watch;
+
+/// What a node has sent another one.
+#[derive(Debug, Clone)]
+pub enum Sent {
+    Request(Box<PeerRequest>),
+    Message(Box<PeerMessage>),
+}
 
 /// The links of one node.
 pub struct StagedLinks {
@@ -20,6 +30,8 @@ pub struct StagedLinks {
     pub confirmed: watch::Sender<bool>,
     /// How often the placement has declared this node dead, and how many of these deaths the node knows of.
     pub deaths: [AtomicU64; 2],
+    /// Everything that the node has sent, in order.
+    pub sent: Mutex<Vec<(NodeName, Sent)>>,
 }
 
 impl PeerLinks for StagedLinks {
@@ -29,10 +41,14 @@ impl PeerLinks for StagedLinks {
         request: Vec<u8>,
         wait: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, LinkError>> {
+        let sent = Sent::Request(Box::new(decode_request(&request).unwrap()));
+        self.sent.lock().unwrap().push((to.clone(), sent));
         self.link.request_presence(to, request, wait)
     }
 
     fn send(&self, to: &NodeName, message: Vec<u8>) -> bool {
+        let sent = Sent::Message(Box::new(decode_message(&message).unwrap()));
+        self.sent.lock().unwrap().push((to.clone(), sent));
         self.link.notify_presence(to, message)
     }
 

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 #![allow(unreachable_pub, reason = "modules of one test")]
 
+mod batching;
 mod change_feed;
 mod client;
 mod clustered;

@@ -45,6 +45,8 @@ pub struct SharedGroup {
     role: watch::Sender<Role>,
     pub held: AtomicBool,
     pub confirms: AtomicBool,
+    /// Whether the leader holds a lease, and so serves reads without confirming it first.
+    pub has_lease: AtomicBool,
     /// How many of the next reads panic.
     pub breaks: AtomicU32,
     /// Whether the next attempt to confirm the lease panics.
@@ -102,6 +104,10 @@ impl RaftGroup for SharedGroup {
             let _turn = self.proposals.lock().await;
             self.inner.propose_until_applied(Command { term, ..command }).await
         })
+    }
+
+    fn is_confirmed(&self) -> bool {
+        self.has_lease.load(Ordering::Relaxed) && self.term().is_ok()
     }
 
     fn confirm(&self) -> BoxFuture<'_, Result<u64, NotLeader>> {
@@ -316,6 +322,7 @@ async fn node(
                 role: watch::Sender::new(Role::Follower { leader: None }),
                 held: AtomicBool::new(true),
                 confirms: AtomicBool::new(true),
+                has_lease: AtomicBool::new(false),
                 breaks: AtomicU32::new(0),
                 breaks_confirming: AtomicBool::new(false),
                 proposed: AtomicU32::new(0),
@@ -328,7 +335,7 @@ async fn node(
     let lane = Arc::<LaneServer>::default();
     let link = net.attach_lane(Peer { name: node_name(index), raft_id: 0, generation: 1 }, lane.clone());
     let (confirmed, deaths) = (watch::Sender::new(true), Default::default());
-    let links = Arc::new(StagedLinks { link, placement: placement.clone(), confirmed, deaths });
+    let links = Arc::new(StagedLinks { link, placement: placement.clone(), confirmed, deaths, sent: Mutex::default() });
     let (clock, fatal) = (Arc::<NodeClock>::default(), Arc::<Mutex<Vec<String>>>::default());
     let reasons = fatal.clone();
     let assembled = AssembledNode::new(NodeParts {

@@ -1,0 +1,23 @@
+//! Groups what is meant for the homes of many partitions into as few messages for each node as the size limit allows.
+
+use crate::{limits::SUBJECTS_PER_REQUEST, messages::batch::BatchItem};
+use rollcall_presence::NodeName;
+
+/// The items of one message.
+pub(super) struct NodeBatch<T> {
+    pub(super) node: NodeName,
+    pub(super) items: Vec<T>,
+    weight: usize,
+}
+
+/// Appends `item` to the last batch for `node`, or to a new one if that is full. The items for one node keep their order.
+pub(super) fn add<T: BatchItem>(batches: &mut Vec<NodeBatch<T>>, node: NodeName, item: T) {
+    let weight = item.weight();
+    match batches.iter_mut().rfind(|batch| batch.node == node) {
+        Some(batch) if batch.weight + weight <= SUBJECTS_PER_REQUEST => {
+            batch.weight += weight;
+            batch.items.push(item);
+        }
+        _ => batches.push(NodeBatch { node, items: vec![item], weight }),
+    }
+}

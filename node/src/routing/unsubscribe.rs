@@ -1,0 +1,68 @@
+//! Tells homes which users this node no longer watches, in one message for each node.
+//!
+//! An unsubscribe must reach the home before a later subscribe of the same user. It is queued before the user can be watched again, and
+//! every subscribe first sends what is queued.
+
+use super::{batches, homes::Homes};
+use crate::{
+    limits::SUBJECTS_PER_REQUEST,
+    messages::{
+        batch::{PROTOCOL_WITH_BATCHES, PartitionRequest},
+        peer::PeerMessage,
+        request::HomeRequest,
+    },
+};
+use rollcall_cluster::Role;
+use rollcall_presence::{PartitionId, UserId};
+
+impl Homes {
+    /// Queues an unsubscribe. Call it while no new watch of `user` can be added, and [`flush_unsubscribes`](Self::flush_unsubscribes)
+    /// afterward, without an await in between.
+    pub fn queue_unsubscribe(&self, user: &UserId) {
+        self.unsubscribes.lock().push((self.partition_of(user), user.clone()));
+    }
+
+    /// Sends the queued unsubscribes.
+    pub fn flush_unsubscribes(&self) {
+        self.send_with_unsubscribes([]);
+    }
+
+    /// Sends the queued unsubscribes, and `others` in the same messages. They are lost if a home cannot be reached.
+    pub(crate) fn send_with_unsubscribes(&self, others: impl IntoIterator<Item = PartitionRequest>) {
+        // Held until they are sent, so that a subscribe that finds the queue empty cannot overtake them.
+        let mut queued = self.unsubscribes.lock();
+        let mut users = std::mem::take(&mut *queued);
+        users.sort_by_key(|(partition, _)| *partition);
+        let by_partition = users.chunk_by(|one, other| one.0 == other.0).flat_map(|of| of.chunks(SUBJECTS_PER_REQUEST));
+        self.send_all(by_partition.map(|of| self.unsubscribe(of)).chain(others));
+    }
+
+    /// The request for users of one partition.
+    fn unsubscribe(&self, users: &[(PartitionId, UserId)]) -> PartitionRequest {
+        let (instance, subjects) = (self.peers().this().clone(), users.iter().map(|(_, user)| user.clone()).collect());
+        PartitionRequest { partition: users[0].0, request: HomeRequest::Unsubscribe { instance, subjects } }
+    }
+
+    fn send_all(&self, requests: impl Iterator<Item = PartitionRequest>) {
+        let mut remote = Vec::new();
+        for item in requests {
+            let Some(home) = self.partition(item.partition) else { continue };
+            match home.role() {
+                Role::Leader { .. } => home.handle_message(item.request),
+                Role::Follower { leader: Some(node) } if node != self.peers().this().node => {
+                    batches::add(&mut remote, node, item);
+                }
+                Role::Follower { .. } => {} // the next home learns it from this node's announcement
+            }
+        }
+        for batch in remote {
+            if self.peers().protocol_version() >= PROTOCOL_WITH_BATCHES {
+                self.peers().send(&batch.node, &PeerMessage::Requests(batch.items));
+                continue;
+            }
+            for PartitionRequest { partition, request } in batch.items {
+                self.peers().send(&batch.node, &PeerMessage::Request { partition, request });
+            }
+        }
+    }
+}

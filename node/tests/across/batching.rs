@@ -1,0 +1,295 @@
+//! A connection subscribes with one request for each node, and its end is one message for each node.
+
+use super::{
+    client::{Client, Services},
+    links::Sent,
+    stage::{PARTITIONS, Stage, batches, node_name},
+};
+use rollcall_api::service::{ConnectRequest, PresenceService, ServiceError};
+use rollcall_cluster::{Peer, PresenceLane};
+use rollcall_config::Settings;
+use rollcall_node::{
+    limits::{PEER_SUBJECTS_MAX, SUBJECTS_PER_REQUEST},
+    messages::{
+        batch::{KnownSubject, PROTOCOL_WITH_BATCHES, PartitionGrants, PartitionSubjects, SubscribeBatch},
+        peer::{PeerMessage, PeerReply, PeerRequest, decode_reply, encode_request},
+        request::HomeRequest,
+    },
+};
+use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, Viewer, partition_of};
+use std::{
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+};
+
+/// The node of the connections in these tests.
+const HERE: usize = 2;
+
+/// The `nth` user of a partition.
+fn user_in(partition: u16, nth: usize) -> UserId {
+    let users = (0..).map(|n| UserId::new(&format!("user{n}")).unwrap());
+    users.filter(|user| partition_of(user, PARTITIONS).0 == partition).nth(nth).unwrap()
+}
+
+/// A cluster whose homes hold leases and know [`HERE`] as a watching node, and the connection that keeps it so.
+async fn stage(protocol_version: u16, change: impl FnOnce(&mut Settings)) -> (Stage, Client) {
+    let stage = Stage::with(change).await;
+    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = protocol_version);
+    stage.nodes.iter().flat_map(|node| &node.groups).for_each(|group| group.has_lease.store(true, Ordering::Relaxed));
+    let others: Vec<UserId> = (0..PARTITIONS).map(|partition| user_in(partition, 9)).collect();
+    let mut first = Client::connect(&stage, HERE, &others[HERE]).await;
+    first.watch(&others.iter().collect::<Vec<_>>()).await;
+    take_sent(&stage);
+    (stage, first)
+}
+
+/// A viewer whose home is node 0, and two mutual contacts in every partition.
+async fn viewer_with_contacts(stage: &Stage) -> (UserId, Vec<UserId>) {
+    let viewer = user_in(0, 5);
+    let contacts: Vec<UserId> = (0..PARTITIONS).flat_map(|p| [user_in(p, 0), user_in(p, 1)]).collect();
+    stage.list(0, &viewer, ListKind::Contacts, &contacts.iter().collect::<Vec<_>>(), &[]).await;
+    for contact in &contacts {
+        stage.list(0, contact, ListKind::Contacts, &[&viewer], &[]).await;
+    }
+    (viewer, contacts)
+}
+
+/// The subscribes, unsubscribes and disconnects that [`HERE`] has sent since the last call.
+fn take_sent(stage: &Stage) -> Vec<(NodeName, Sent)> {
+    let is_of_watches = |(_, sent): &(NodeName, Sent)| match sent {
+        Sent::Request(request) => matches!(
+            **request,
+            PeerRequest::Subscribe(_) | PeerRequest::Home { request: HomeRequest::Subscribe { .. }, .. }
+        ),
+        Sent::Message(message) => matches!(**message, PeerMessage::Request { .. } | PeerMessage::Requests(_)),
+    };
+    stage.nodes[HERE].links.sent.lock().unwrap().drain(..).filter(is_of_watches).collect()
+}
+
+/// How many of `sent` went to node 0 and to node 1.
+fn per_node(sent: &[(NodeName, Sent)]) -> [usize; 2] {
+    [0, 1].map(|index| sent.iter().filter(|(to, _)| *to == node_name(index)).count())
+}
+
+fn subscribe_batches(sent: &[(NodeName, Sent)]) -> Vec<&SubscribeBatch> {
+    let requests =
+        sent.iter().filter_map(|(_, sent)| if let Sent::Request(request) = sent { Some(request) } else { None });
+    requests
+        .filter_map(|request| if let PeerRequest::Subscribe(batch) = &**request { Some(batch) } else { None })
+        .collect()
+}
+
+/// Whether the home of `user` notifies [`HERE`] when the user connects. A change is published before the response to its write.
+async fn is_published_here(stage: &Stage, user: &UserId) -> (bool, Client) {
+    let count = || batches(stage).get(&node_name(HERE)).copied();
+    let before = count();
+    let online = Client::connect(stage, 0, user).await;
+    (count() > before, online)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_connection_and_its_end_take_one_message_for_each_node() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (viewer, contacts) = viewer_with_contacts(&stage).await;
+    let mut client = Client::connect(&stage, HERE, &viewer).await;
+    client.follow().await;
+    assert_eq!(client.held.len(), contacts.len());
+    assert_eq!(per_node(&take_sent(&stage)), [1, 1]);
+    let (is_published, online) = is_published_here(&stage, &contacts[0]).await;
+    assert!(is_published);
+    client.until("a change", |c| c.sees(&contacts[0], "status", "online")).await;
+
+    drop(client);
+    assert_eq!(per_node(&take_sent(&stage)), [1, 1]);
+    // This write follows the unsubscribes on the same lane.
+    stage.put(HERE, &contacts[1], "later").await;
+    assert!(!is_published_here(&stage, &contacts[1]).await.0, "the home has dropped the watch");
+    drop((first, online));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_with_older_nodes_gets_one_message_for_each_partition() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES - 1, |_| ()).await;
+    let (viewer, contacts) = viewer_with_contacts(&stage).await;
+    let mut client = Client::connect(&stage, HERE, &viewer).await;
+    client.follow().await;
+    assert_eq!(client.held.len(), contacts.len());
+    let sent = take_sent(&stage);
+    assert_eq!((per_node(&sent), subscribe_batches(&sent).len()), ([2, 2], 0));
+    drop(client);
+    // The viewer's home also gets the last liveness signal and the disconnect.
+    assert_eq!(per_node(&take_sent(&stage)), [4, 2]);
+    drop(first);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn subjects_beyond_the_size_of_a_batch_take_another_one() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let users = (0..).map(|n| UserId::new(&format!("other{n}")).unwrap());
+    let users = users.filter(|user| partition_of(user, PARTITIONS).0.is_multiple_of(3));
+    let users: Vec<UserId> = users.take(SUBJECTS_PER_REQUEST + 1).collect();
+    let mut client = Client::connect(&stage, HERE, &user_in(2, 0)).await;
+    client.watch(&users.iter().collect::<Vec<_>>()).await;
+    assert_eq!((client.held.len(), per_node(&take_sent(&stage))), (users.len(), [2, 0]));
+    client.connection.unwatch(users).await.unwrap();
+    assert_eq!(per_node(&take_sent(&stage)), [2, 0]);
+    drop((first, client));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_queued_unsubscribe_is_sent_before_a_later_subscribe() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (viewer, contacts) = viewer_with_contacts(&stage).await;
+    let mut client = Client::connect(&stage, HERE, &viewer).await;
+    // As if another thread had removed the last watcher, and were preempted before it sends the queue.
+    let homes = &stage.nodes[HERE].assembled.node.homes;
+    homes.queue_unsubscribe(&contacts[0]);
+    client.watch(&[&contacts[0]]).await;
+    homes.flush_unsubscribes();
+    let sent = take_sent(&stage);
+    assert!(matches!(sent[..], [(_, Sent::Message(_)), (_, Sent::Request(_))]), "{sent:?}");
+    let online = Client::connect(&stage, HERE, &contacts[0]).await;
+    client.until("the change", |c| c.sees(&contacts[0], "status", "online")).await;
+    drop((first, client, online));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_partition_that_moved_or_has_no_lease_does_not_affect_the_others_of_its_batch() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (viewer, contacts) = viewer_with_contacts(&stage).await;
+    let mut client = Client::connect(&stage, HERE, &viewer).await;
+    let (moved, unconfirmed) = (user_in(3, 0), user_in(4, 0));
+    stage.make_home(PartitionId(3), 1);
+    stage.set_known_leader(PartitionId(3), HERE, Some(0));
+    let group = stage.group(1, &unconfirmed);
+    group.has_lease.store(false, Ordering::Relaxed);
+    group.confirms.store(false, Ordering::Relaxed);
+    client.follow().await;
+    assert!(client.sees(&moved, "stale", false), "{:?}", client.held);
+    for contact in &contacts {
+        assert!(client.sees(contact, "stale", partition_of(contact, PARTITIONS).0 == 4), "{:?}", client.held);
+    }
+    // The two batches, the partition without a lease, and the moved one at its old home and at its new one.
+    assert_eq!(per_node(&take_sent(&stage)), [2, 3]);
+    drop((first, client));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn subscribes_are_relayed_around_a_cut_link_and_marked_stale() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (viewer, contacts) = viewer_with_contacts(&stage).await;
+    let mut client = Client::connect(&stage, HERE, &viewer).await;
+    // Without replicas here, the presences can only come from their homes.
+    [1, 4].into_iter().for_each(|p| stage.nodes[HERE].groups[p].held.store(false, Ordering::Relaxed));
+    stage.net.cut(&node_name(HERE), &node_name(1));
+    client.follow().await;
+    for contact in &contacts {
+        assert!(client.sees(contact, "stale", partition_of(contact, PARTITIONS).0 % 3 == 1), "{:?}", client.held);
+    }
+    drop((first, client));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_presence_that_the_node_has_is_shown_only_to_viewers_that_the_home_allows() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (viewer, contacts) = viewer_with_contacts(&stage).await;
+    let (subject, online) = (&contacts[0], Client::connect(&stage, 0, &contacts[0]).await);
+    let mut clients = Vec::new();
+    for (user, status) in [(&viewer, "online"), (&user_in(1, 5), "offline"), (&viewer, "online")] {
+        let mut client = Client::connect(&stage, HERE, user).await;
+        client.watch(&[subject]).await;
+        assert!(client.sees(subject, "status", status), "{user}: {:?}", client.held);
+        clients.push(client);
+    }
+    let sent = take_sent(&stage);
+    let is_known = |of: &PartitionSubjects| (of.registration.is_some(), of.subjects[0].version.is_some());
+    let known: Vec<_> = subscribe_batches(&sent).iter().map(|batch| is_known(&batch.partitions[0])).collect();
+    assert_eq!(known, [(false, false), (true, true), (true, true)]);
+    stage.list(0, subject, ListKind::Blocks, &[&viewer], &[]).await;
+    clients[2].until("the block", |c| c.sees(subject, "version", 0)).await;
+    drop((first, online, clients));
+    stage.end().await;
+}
+
+/// Sends node 0 a batch from [`HERE`] for one user of partition 0.
+async fn subscribe(stage: &Stage, user: &UserId, version: Option<u64>, registration: Option<u64>) -> PartitionGrants {
+    let subjects = vec![KnownSubject { user: user.clone(), version }];
+    let request = PeerRequest::Subscribe(SubscribeBatch {
+        instance: stage.nodes[HERE].instance.clone(),
+        viewer: Viewer { user: user.clone(), service: false },
+        partitions: vec![PartitionSubjects { partition: PartitionId(0), registration, subjects }],
+    });
+    let from = Peer { name: node_name(HERE), raft_id: 0, generation: 1 };
+    let reply = stage.lane(0).on_request(&from, encode_request(&request)).await.unwrap();
+    let Some(PeerReply::Subscribed(mut replies)) = decode_reply(&reply) else { panic!("{reply:?}") };
+    replies.remove(0).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_home_leaves_out_known_presences_and_watches_that_its_term_has_registered() {
+    let (stage, mut first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let granted = subscribe(&stage, &user_in(0, 0), Some(7), None).await;
+    assert!(granted.grants[0].presence.is_some());
+    let again = subscribe(&stage, &user_in(0, 1), Some(0), granted.registration).await;
+    assert_eq!((&again.grants[0].presence, again.registration), (&None, granted.registration));
+    let (is_published, unregistered) = is_published_here(&stage, &user_in(0, 1)).await;
+    assert!(!is_published, "the actor was not sent this watch");
+
+    let (home_sync, term) =
+        (&stage.nodes[HERE].assembled.home_sync, || stage.group_home(0, PartitionId(0)).leader_term());
+    let (resyncs, before) = (home_sync.resyncs(), term());
+    stage.make_home(PartitionId(0), 0);
+    // An announcement would drop the watch below, which no connection has.
+    let is_announced =
+        || term().is_some() && term() != before && home_sync.resyncs() > resyncs && home_sync.is_settled();
+    stage.until("the announcement to the next term", is_announced).await;
+    first.watch(&[&user_in(0, 8)]).await;
+    assert_ne!(subscribe(&stage, &user_in(0, 2), None, granted.registration).await.registration, granted.registration);
+    assert!(is_published_here(&stage, &user_in(0, 2)).await.0, "a registration of an earlier term does not count");
+    drop((first, unregistered));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_opening_lasts_until_the_contacts_are_watched() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |settings| settings.limits.connects_in_flight = 1).await;
+    let viewer = Viewer { user: user_in(0, 0), service: false };
+    let request = ConnectRequest { viewer, session: None, watch_contacts: true, setting: false };
+    let connect = async || stage.service(HERE).connect(request.clone()).await.map(|(_, connection)| connection);
+    let mut opening = connect().await.unwrap();
+    assert!(matches!(connect().await, Err(ServiceError::Unavailable { .. })));
+    opening.contacts_snapshot().await.unwrap();
+    drop(connect().await.unwrap());
+    assert!(connect().await.is_ok(), "a connection that ends early frees its place");
+    drop((first, opening));
+    stage.end().await;
+}
+
+/// On one thread, so that no response arrives between the polls.
+#[tokio::test]
+async fn subscribes_beyond_the_limit_of_a_peer_wait_for_their_turn() {
+    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let users = (0..).map(|n| UserId::new(&format!("other{n}")).unwrap());
+    let users = users.filter(|user| partition_of(user, PARTITIONS).0 == 0);
+    let users: Vec<_> = users.take(SUBJECTS_PER_REQUEST).map(|user| (user, None)).collect();
+    let admitted = PEER_SUBJECTS_MAX / SUBJECTS_PER_REQUEST;
+    let mut clients = Vec::new();
+    for nth in 0..admitted + 2 {
+        clients.push(Client::connect(&stage, HERE, &user_in(2, nth)).await);
+    }
+    {
+        let watches = clients.iter_mut().map(|client| client.connection.watch(users.clone()));
+        let mut watches = pin!(tokio::task::unconstrained(futures::future::join_all(watches)));
+        assert!(futures::poll!(&mut watches).is_pending());
+        assert_eq!(per_node(&take_sent(&stage)), [admitted, 0]);
+        assert!(watches.await.into_iter().all(|snapshot| snapshot.unwrap().len() == users.len()));
+    }
+    drop((first, clients));
+    stage.end().await;
+}
