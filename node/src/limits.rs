@@ -131,6 +131,9 @@ pub const RECONNECT_JITTER_MS: u64 = 2_000;
 pub const DRAIN_BATCH: usize = 200;
 /// The time between two such batches, ms.
 pub const DRAIN_BATCH_MS: u64 = 100;
+/// How long a stopping node may take for those batches, ms. With more than 30,000 connections the batches are larger. The shutdown delay
+/// and the other steps of a stop take up to 30 s, and the files in `deploy/` allow 60 s.
+pub const STOP_DRAIN_MS: u64 = 15_000;
 /// How long a draining node waits until its partitions have other homes, ms.
 pub const DRAIN_WAIT_MS: u64 = 10_000;
 /// How long one attempt of a repeatable request may take, ms: a home that vanished silently has a successor by then.

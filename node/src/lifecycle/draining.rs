@@ -1,11 +1,14 @@
-//! Sends clients to other nodes while this node is cut off from the cluster, or is being drained.
+//! Sends clients to other nodes while this node is cut off from the cluster, is being drained, or stops.
 //!
 //! Clients are instructed to connect to another node, and reconnect with jitter. The only node of a cluster never sends its clients away.
 
 use crate::{
-    limits::{DRAIN_BATCH, DRAIN_BATCH_MS, DRAIN_WAIT_MS, ISOLATED_AFTER_MS, RECONNECT_JITTER_MS, TICK_MS},
+    limits::{
+        DRAIN_BATCH, DRAIN_BATCH_MS, DRAIN_WAIT_MS, ISOLATED_AFTER_MS, RECONNECT_JITTER_MS, STOP_DRAIN_MS, TICK_MS,
+    },
     node::Node,
     peers::PeerNodes,
+    subscriptions::outbox::Outbox,
 };
 use rollcall_api::service::GoodbyeReason;
 use rollcall_cluster::Role;
@@ -94,13 +97,58 @@ pub async fn watch_drain(node: Arc<Node>, peers: Arc<PeerNodes>) {
             tracing::warn!("this node still leads partitions; moving its clients to other nodes anyway");
         }
         for batch in node.registry.outboxes().chunks(DRAIN_BATCH) {
-            let after = crate::token::jitter(RECONNECT_JITTER_MS);
-            batch.iter().for_each(|outbox| outbox.goodbye(GoodbyeReason::Drain, after()));
-            sleep(Duration::from_millis(DRAIN_BATCH_MS)).await;
+            if node.admission.is_stopping() {
+                break; // `drain_before_stop` closes the rest
+            }
+            close_batch(batch).await;
         }
         if placement.wait_for(|placement| !is_draining(placement)).await.is_err() {
             return;
         }
         node.admission.set_draining(false);
+    }
+}
+
+/// Sends the clients of a stopping node to other nodes at the pace of a drain, or faster if that would take over [`STOP_DRAIN_MS`].
+/// Does nothing if they are one batch at most, or have nowhere to go. The caller closes the connections that remain.
+pub(super) async fn drain_before_stop(node: &Node) {
+    if node.registry.count() <= DRAIN_BATCH || node.homes.peers().placement().members.len() <= 1 {
+        return;
+    }
+    tracing::info!(connections = node.registry.count(), "moving clients to other nodes before stopping");
+    node.admission.set_stopping();
+    node.withdraw_counted_members().await;
+    let outboxes = node.registry.outboxes();
+    let closing = async {
+        for batch in outboxes.chunks(stop_batch_size(outboxes.len())) {
+            close_batch(batch).await;
+        }
+    };
+    // The pauses between the batches take longer on a busy node.
+    let _ = timeout(Duration::from_millis(STOP_DRAIN_MS), closing).await;
+}
+
+fn stop_batch_size(connections: usize) -> usize {
+    connections.div_ceil((STOP_DRAIN_MS / DRAIN_BATCH_MS) as usize).max(DRAIN_BATCH)
+}
+
+/// Sends some clients to other nodes, and waits until the next batch is due.
+async fn close_batch(batch: &[Arc<Outbox>]) {
+    let after = crate::token::jitter(RECONNECT_JITTER_MS);
+    batch.iter().for_each(|outbox| outbox.goodbye(GoodbyeReason::Drain, after()));
+    sleep(Duration::from_millis(DRAIN_BATCH_MS)).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_grow_only_when_the_pace_of_a_drain_would_miss_the_deadline() {
+        assert_eq!([0, 201, 30_000].map(stop_batch_size), [DRAIN_BATCH; 3]);
+        for connections in [30_001, 1_000_000_usize] {
+            let batches = connections.div_ceil(stop_batch_size(connections)) as u64;
+            assert!(batches * DRAIN_BATCH_MS <= STOP_DRAIN_MS, "{batches} batches for {connections}");
+        }
     }
 }

@@ -46,7 +46,8 @@ pub async fn run(settings: Settings, source: SettingsSource) -> Result<(), Serve
             _ = stop.changed() => {}
         },
     }
-    started.stop().await;
+    // The channel closes with the second signal, so this is also ready if that signal has ended the delay above.
+    started.stop_with(stop.changed()).await;
     Ok(())
 }
 

@@ -13,7 +13,7 @@ use tokio::{
 
 /// The signals received so far.
 pub(crate) struct Signals {
-    /// Changes when the node must stop, and again when it must stop at once.
+    /// Changes when the node must stop, and again when it must stop at once. The channel is closed then.
     pub(crate) stop: watch::Receiver<bool>,
     /// Notified when keys and certificates must be read again.
     pub(crate) reload: Arc<Notify>,

@@ -1,4 +1,4 @@
-//! Decides whether this node accepts connections. It accepts none while it starts, is cut off from the cluster, or is being drained.
+//! Decides whether this node accepts connections. It accepts none while it starts, is cut off from the cluster, is being drained, or stops.
 
 use crate::limits::RETRY_AFTER_MS;
 use rollcall_api::service::ServiceError;
@@ -13,6 +13,7 @@ pub struct Admission {
     starting: AtomicBool,
     isolated: AtomicBool,
     draining: AtomicBool,
+    stopping: AtomicBool,
     /// Whether a load balancer probes this node's readiness.
     is_probed: AtomicBool,
     drain_delay_ms: AtomicU64,
@@ -33,6 +34,16 @@ impl Admission {
     /// Sets whether the node is being drained.
     pub fn set_draining(&self, is: bool) {
         self.draining.store(is, Ordering::Release);
+    }
+
+    /// Notes that the node stops, and has begun to close its connections.
+    pub fn set_stopping(&self) {
+        self.stopping.store(true, Ordering::Release);
+    }
+
+    /// Whether [`set_stopping`](Self::set_stopping) was called.
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
     }
 
     /// Sets how long load balancers may take to notice that this node is not ready anymore.
@@ -66,14 +77,14 @@ impl Admission {
     /// Admits a connection.
     ///
     /// # Errors
-    /// `Unavailable` while the node is starting, cut off, or being drained.
+    /// `Unavailable` while the node is starting, cut off, being drained, or stopping.
     pub fn admit_connection(&self) -> Result<(), ServiceError> {
         self.admit_request()?;
         let rejected = |reason| Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
         if self.isolated.load(Ordering::Acquire) {
             return rejected("this node is isolated from the cluster; connect to another node");
         }
-        if self.draining.load(Ordering::Acquire) {
+        if self.draining.load(Ordering::Acquire) || self.is_stopping() {
             return rejected("this node is draining; connect to another node");
         }
         Ok(())

@@ -17,5 +17,6 @@ mod room_grace;
 mod rooms;
 mod settings;
 mod stage;
+mod stopping;
 mod users_by_status;
 mod watching;

@@ -1,7 +1,8 @@
-//! Stops a node. First load balancers get time to notice, and leadership is transferred. Then requests in flight are completed, and
-//! clients are sent a goodbye. The actors, the groups and the store end last.
+//! Stops a node. First load balancers get time to notice, and leadership is transferred. Then clients are sent a goodbye, in batches if
+//! there are many, and requests in flight are completed. The actors, the groups and the store end last.
 
 use super::RunningNode;
+use crate::lifecycle::draining::drain_before_stop;
 use futures::future::join_all;
 use std::time::Duration;
 use tokio::{task::JoinHandle, time::sleep};
@@ -32,9 +33,19 @@ impl RunningNode {
 
     /// Stops the node: transfers leadership, disconnects clients, and then ends actors, groups and the store.
     pub async fn stop(self) {
+        self.stop_with(std::future::pending::<()>()).await;
+    }
+
+    /// Like [`stop`](Self::stop), but once `hurry` is ready, all remaining connections are closed at once.
+    pub async fn stop_with(self, hurry: impl Future) {
         tracing::info!("stopping");
         let _ = self.api.announce_shutdown();
         self.core.transfer_leadership().await;
+        tokio::select! {
+            biased;
+            _ = hurry => {}
+            () = drain_before_stop(self.node()) => {}
+        }
         self.stopping.send_replace(true);
         self.core.shut_down(join_all(self.serving)).await;
     }
