@@ -211,15 +211,18 @@ impl TermState {
         self.sessions.schedule_status(user, record);
     }
 
-    /// Starts the grace period of each session that no node will end. It looks only at the sessions of nodes that are dead or have just
-    /// announced their connections. A session that is not recovered yet is checked when it is.
+    /// Starts the grace period of each session that no node will end, and cancels it where a node is back. It looks only at the sessions of
+    /// nodes that are dead, were dead at the last sweep, or have just announced. A session that is not recovered yet is checked when it is.
     fn sweep(&mut self, is_recovered: bool, cx: Context<'_>) {
         let (live, announced) = (cx.nodes.live(), std::mem::take(&mut self.unswept));
         let table = self.sessions.table();
-        let nodes = table.nodes().filter(|node| announced.contains(node) || !cx.nodes.is_live(node));
-        let mut untimed: Vec<Slot> = nodes.flat_map(|node| table.of_node(node)).collect();
-        untimed.retain(|slot| !self.sessions.has_timer(*slot));
-        untimed.into_iter().for_each(|slot| self.start_timer(slot, 0, cx));
+        let is_settled = |node: &NodeInstance| cx.nodes.is_live(node) && self.sessions.was_live(node);
+        let nodes = table.nodes().filter(|node| announced.contains(node) || !is_settled(node));
+        let is_orphan =
+            |slot| table.get(slot).is_some_and(|live| self.orphan_cause(&live.user, live.held_by(), cx).is_some());
+        let mut changed: Vec<Slot> = nodes.flat_map(|node| table.of_node(node)).collect();
+        changed.retain(|slot| is_orphan(*slot) != self.sessions.has_timer(*slot));
+        changed.into_iter().for_each(|slot| self.start_timer(slot, 0, cx));
         if is_recovered {
             self.sessions.set_checked(live);
         }

@@ -132,6 +132,21 @@ fn a_sweep_follows_a_session_to_the_node_that_resumed_it() {
 }
 
 #[test]
+fn a_node_that_dies_again_gives_its_sessions_a_new_grace_period() {
+    let (mut home, record) = (recovered(0), online(Some(at("n3", 1)), 1));
+    home.connect(at("n3", 1), 1, &record);
+    let set_live = |home: &mut Home, names: &[&str]| {
+        home.members.0 = names.iter().copied().map(node).collect();
+        home.on(TermEvent::Sweep);
+    };
+    set_live(&mut home, &["n1", "n2"]);
+    assert_eq!(home.run(GRACE_MS / 2, &record), None);
+    set_live(&mut home, &["n1", "n2", "n3"]);
+    set_live(&mut home, &["n1", "n2"]);
+    assert_eq!(home.end_of_session(&record), Some((GRACE_MS, EndCause::NodeLost)));
+}
+
+#[test]
 fn the_remaining_grace_is_unknown_until_all_sessions_are_recovered() {
     let mut home = Home::new();
     home.on(TermEvent::Sweep);

@@ -281,6 +281,11 @@ impl Sessions {
         self.checked_against.is_some()
     }
 
+    /// Whether `node` was live at the last sweep.
+    pub(super) fn was_live(&self, node: &NodeInstance) -> bool {
+        self.checked_against.as_ref().is_some_and(|live| live.contains(node))
+    }
+
     /// Notes that all sessions are recovered, and that those of nodes other than `live` are in their grace period.
     pub(super) fn set_checked(&mut self, live: Vec<NodeInstance>) {
         self.checked_against = Some(live);
