@@ -145,6 +145,13 @@ impl Node {
         granted
     }
 
+    /// Marks subjects as stale for one viewer, until its home has confirmed what a replica said about its blocks.
+    pub(crate) fn doubt_blocks(&self, outbox: &Outbox, checked: &[CheckedUser]) {
+        outbox.set_blocks_confirmed(checked.iter().map(|subject| &subject.user), false);
+        // Only after the mark: the announcement removes it.
+        self.registry.flag_unconfirmed(self.homes.partition_of(&outbox.viewer().user));
+    }
+
     /// Marks subjects as stale until their homes have confirmed them again. Needed when this node was cut off from the cluster while it
     /// waited for responses: the first of them may be outdated by now.
     fn mark_stale(&self, subjects: &[CheckedUser]) {
@@ -166,7 +173,7 @@ impl Node {
             let subjects = checked.iter().map(|subject| subject.user.clone()).collect();
             rechecked = self.check_blocks(outbox.viewer(), subjects).await?;
             if rechecked.stale {
-                self.registry.flag_unconfirmed(self.homes.partition_of(&outbox.viewer().user));
+                self.doubt_blocks(outbox, &rechecked.subjects);
             }
             (&rechecked.subjects[..], rechecked.revision)
         } else {

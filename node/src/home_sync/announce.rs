@@ -184,6 +184,7 @@ impl HomeSync {
                 let allowed = viewer_allows(subject, viewer, blocked);
                 outbox.viewer_decides(subject, Decision { allowed, revision });
             }
+            outbox.set_blocks_confirmed(subjects.iter(), true);
         }
         Ok(())
     }

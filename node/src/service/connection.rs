@@ -257,7 +257,7 @@ impl Connection for LiveConnection {
         self.node.registry.check_watch_limit(&self.outbox, users.iter().map(|(user, _)| user))?;
         self.node.watch(&self.outbox, &checked.subjects, checked.revision, true).await?;
         if checked.stale {
-            self.node.registry.flag_unconfirmed(self.node.homes.partition_of(&self.outbox.viewer().user));
+            self.node.doubt_blocks(&self.outbox, &checked.subjects);
         }
         Ok(self.outbox.snapshot(&users))
     }

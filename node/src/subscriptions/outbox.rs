@@ -311,7 +311,7 @@ impl Outbox {
             let Some(slot) = inner.find(user) else { continue };
             let Some(Some(held)) = inner.slots.get_mut(slot as usize) else { continue };
             held.put(LIVE, true);
-            let Some(presence) = held.snapshot(*known) else { continue };
+            let Some(presence) = held.snapshot(*known).map(|presence| held.as_sent(presence)) else { continue };
             held.sent(&presence);
             if let Some(known) = known.filter(|known| (1..*known).contains(&presence.version)) {
                 // The client knows a newer version than this node can confirm. Send it nothing older until this node has caught up.
@@ -453,7 +453,7 @@ impl OutboxState {
         }
     }
 
-    fn mark_changed(&mut self, slot: u32) {
+    pub(super) fn mark_changed(&mut self, slot: u32) {
         let Some(Some(held)) = self.slots.get_mut(slot as usize) else { return };
         if held.is(DIRTY) || !held.is(LIVE) {
             self.conflated += u64::from(held.is(DIRTY));
@@ -515,7 +515,7 @@ impl OutboxState {
                 continue; // its state was sent with a snapshot
             }
             held.put(DIRTY, false);
-            let Some(presence) = held.pending_presence() else { continue };
+            let Some(presence) = held.pending_presence().map(|presence| held.as_sent(presence)) else { continue };
             if presence.stale && held.was_sent_more_than(&presence) {
                 continue;
             }

@@ -3,7 +3,7 @@
 use super::{
     contact_changes::{ContactChange, ContactsState},
     outbox::Outbox,
-    slot::{CONTACT, VIEWER_ALLOWS},
+    slot::{BLOCK_UNCONFIRMED, CONTACT, VIEWER_ALLOWS},
 };
 use crate::{limits::CONTACT_CHANGES_MAX, messages::request::CheckedUser};
 use rollcall_api::service::GoodbyeReason;
@@ -131,7 +131,20 @@ impl Outbox {
     /// Whether the viewer blocks a watched user, or may do so because its home has not responded yet.
     #[must_use]
     pub fn has_blocks(&self) -> bool {
-        self.inner.lock().slots.iter().flatten().any(|slot| !slot.is(VIEWER_ALLOWS))
+        self.inner.lock().slots.iter().flatten().any(|slot| !slot.is(VIEWER_ALLOWS) || slot.is(BLOCK_UNCONFIRMED))
+    }
+
+    /// Notes whether it was the viewer's home, and not a replica, that has said which of `users` the viewer blocks.
+    pub(crate) fn set_blocks_confirmed<'a>(&self, users: impl Iterator<Item = &'a UserId>, is_confirmed: bool) {
+        let mut inner = self.inner.lock();
+        for user in users {
+            let Some(slot) = inner.find(user) else { continue };
+            let Some(held) = &mut inner.slots[slot as usize] else { continue };
+            if held.is(BLOCK_UNCONFIRMED) == is_confirmed {
+                held.put(BLOCK_UNCONFIRMED, !is_confirmed);
+                inner.mark_changed(slot);
+            }
+        }
     }
 
     /// Notifies the client that contacts are no longer watched.

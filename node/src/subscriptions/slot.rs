@@ -25,6 +25,9 @@ pub(super) const ALWAYS: u16 = 128;
 pub(super) const KEEPS_ACCESS: u16 = 256;
 /// The permission comes from a replica: the home may not know of this watch, and would not report the end of the permission.
 pub(super) const UNCONFIRMED: u16 = 512;
+/// Only a replica has said whether the viewer blocks the subject, so the subject is sent as stale.
+pub(super) const BLOCK_UNCONFIRMED: u16 = 1_024;
+
 /// Why a user is watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WatchReason {
@@ -102,6 +105,11 @@ impl WatchSlot {
             self.put(SENT_STALE, false);
         }
         self.pending_presence().or_else(|| known.is_none().then(|| self.hidden(true)))
+    }
+
+    /// The presence as this viewer is sent it.
+    pub(super) fn as_sent(&self, presence: Arc<EncodedPresence>) -> Arc<EncodedPresence> {
+        if self.is(BLOCK_UNCONFIRMED) && !presence.stale { Arc::new(presence.with_stale(true)) } else { presence }
     }
 
     pub(super) fn progress(&self) -> WatcherProgress {

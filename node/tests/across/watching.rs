@@ -235,6 +235,21 @@ async fn a_watch_that_began_stale_is_fresh_once_the_home_can_confirm_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_watch_is_stale_until_the_viewers_own_home_has_confirmed_its_blocks() {
+    let stage = Stage::new().await;
+    let (alice, bob) = friends(&stage).await;
+    let online = Client::connect(&stage, 0, &alice).await;
+    let mut friend = Client::connect(&stage, 2, &bob).await;
+    stage.group(1, &bob).confirms.store(false, Ordering::Relaxed);
+    friend.watch(&[&alice]).await;
+    assert!(friend.sees(&alice, "stale", true), "{:?}", friend.held);
+    stage.group(1, &bob).confirms.store(true, Ordering::Relaxed);
+    friend.until("fresh", |c| c.sees(&alice, "stale", false) && c.sees(&alice, "status", "online")).await;
+    drop((online, friend));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn contacts_that_cannot_be_followed_leave_the_connection_as_it_was() {
     let stage = Stage::new().await;
     let (alice, bob) = friends(&stage).await;
