@@ -102,8 +102,12 @@ fn one(args: &Args, seed: u64) -> Result<bool, String> {
     }
     if args.verbose && std::env::var_os("RUST_LOG").is_some() {
         // Prints the nodes' logs between the lines of the run. They have no time, since only the simulated time would make sense.
-        let filter = tracing_subscriber::EnvFilter::from_default_env();
-        tracing_subscriber::fmt().with_env_filter(filter).without_time().init();
+        // Set up in another thread: hash maps that are created in this one would change the order of those in the run.
+        let setup = std::thread::spawn(|| {
+            let filter = tracing_subscriber::EnvFilter::from_default_env();
+            tracing_subscriber::fmt().with_env_filter(filter).without_time().init();
+        });
+        setup.join().map_err(|_| "cannot set up logging")?;
     }
     let own = temp_dir().map_err(|error| error.to_string())?;
     let root = args.here.as_deref().unwrap_or(own.path());
