@@ -10,7 +10,7 @@ pub const PARTITION_REQUESTS_MAX: usize = 16_384;
 pub const ACTOR_IDLE_MS: u64 = 2_000;
 /// Idle actors that a partition stops in one check: more than it can start between two checks, and some milliseconds of work.
 pub const ACTORS_PASSIVATED_PER_CHECK: usize = 20_000;
-/// Deadlines handled per tick and partition. This spreads mass expiries to 2,000 a second for each partition.
+/// Expiries that a partition starts per tick, and has in flight. This spreads mass expiries to 2,000 a second for each partition.
 pub const DUE_PER_TICK: usize = 200;
 /// Session timers that a partition checks per tick, including those that are only set again because of a heartbeat: a few milliseconds of
 /// work. This covers 40,000 sessions a second.
@@ -58,7 +58,7 @@ pub const PEER_REQUESTS_MAX: usize = 8_192;
 /// 16 MiB of responses wait. Further subscribes wait in order, for as long as the peer responds. A connection has at most two watches in
 /// flight, and new connections are rejected once `limits.connects_in_flight` of them wait.
 pub const PEER_SUBJECTS_MAX: usize = 4_000;
-/// Sessions of a partition for which a replica remembers the last liveness signal: 100 bytes each.
+/// Sessions of a partition for which a replica remembers the last liveness signal: 17 bytes each.
 pub const LAST_SEEN_MAX: usize = 100_000;
 /// Sessions in one message about last liveness signals: 200 bytes each, well below the limit of a peer frame.
 pub const LAST_SEEN_PER_MESSAGE: usize = 4_000;

@@ -10,7 +10,6 @@ use crate::{
     messages::{
         leader_term::LeaderTerm,
         peer::{AnnouncementStep, PeerReply, PeerRequest, UpdateBatch},
-        request::HomeRequest,
         resume::{BucketDigest, DIGEST_BUCKETS, HomeDigest, PROTOCOL_WITH_RESUME},
     },
     routing::homes::Homes,
@@ -224,11 +223,9 @@ impl HomeSync {
             self.was_isolated.store(false, Ordering::Release);
         }
         for unwatched_user in std::mem::take(&mut *self.unwatched_users.lock()) {
-            self.registry.subjects().unless_watched(&unwatched_user, || {
-                let (instance, subjects) = (self.registry.instance().clone(), vec![unwatched_user.clone()]);
-                self.homes.send(&unwatched_user, HomeRequest::Unsubscribe { instance, subjects });
-            });
+            self.registry.subjects().unless_watched(&unwatched_user, || self.homes.queue_unsubscribe(&unwatched_user));
         }
+        self.homes.flush_unsubscribes();
     }
 
     /// Other nodes may have declared this node dead. Until everything is announced, sessions that ended may have ended because of that,

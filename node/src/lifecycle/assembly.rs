@@ -240,7 +240,7 @@ async fn follow_majority(home_sync: Arc<HomeSync>, peers: Arc<PeerNodes>) {
     }
 }
 
-/// Periodically sends last-seen times to the replicas of the partitions that this node leads.
+/// Periodically tells the replicas of the partitions that this node leads until when those were alive.
 async fn send_last_seen(node: Arc<Node>) {
     let mut ticks = aligned_interval(Duration::from_millis(crate::limits::LAST_SEEN_INTERVAL_MS));
     loop {

@@ -432,8 +432,7 @@ impl Homes {
         }
     }
 
-    /// Sends new last-seen times to the replicas of the partitions that this node leads. Yields after each partition, which may have
-    /// tens of thousands of them to encode.
+    /// Tells the replicas of the partitions that this node leads until when those were alive, even if no session was seen.
     pub async fn replicate_last_seen(&self) {
         for home in self.partitions.iter().filter(|home| home.leader_term().is_some()) {
             home.guard_async("replicating last-seen times", self.replicate_last_seen_of(home)).await;

@@ -243,11 +243,11 @@ async fn a_home_leaves_out_known_presences_and_watches_that_its_term_has_registe
 
     let (home_sync, term) =
         (&stage.nodes[HERE].assembled.home_sync, || stage.group_home(0, PartitionId(0)).leader_term());
-    let (resyncs, before) = (home_sync.resyncs(), term());
+    let announcements = || home_sync.full_announcements() + home_sync.resumed_announcements();
+    let (announced, before) = (announcements(), term());
     stage.make_home(PartitionId(0), 0);
     // An announcement would drop the watch below, which no connection has.
-    let is_announced =
-        || term().is_some() && term() != before && home_sync.resyncs() > resyncs && home_sync.is_settled();
+    let is_announced = || term().is_some() && term() != before && announcements() > announced && home_sync.is_settled();
     stage.until("the announcement to the next term", is_announced).await;
     first.watch(&[&user_in(0, 8)]).await;
     assert_ne!(subscribe(&stage, &user_in(0, 2), None, granted.registration).await.registration, granted.registration);
