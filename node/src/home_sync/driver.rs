@@ -122,8 +122,9 @@ impl HomeSync {
     pub fn receive(self: &Arc<Self>, batch: UpdateBatch) {
         tracing::trace!(target: "rollcall::path", hop = "HomeSync::receive");
         let UpdateBatch { partition, leader_term, number, updates } = batch;
-        if updates.is_empty() {
-            self.on(partition, SyncEvent::VisibilityChanged); // a home sends no other empty batch
+        // Homes of older releases also send empty batches for other reasons.
+        if updates.is_empty() && self.homes.peers().protocol_version() >= PROTOCOL_WITH_RESUME {
+            self.on(partition, SyncEvent::VisibilityChanged);
         }
         if number > 0 {
             self.on(partition, SyncEvent::UpdateBatch(leader_term.clone(), number));
