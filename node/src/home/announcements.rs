@@ -42,10 +42,10 @@ pub(crate) async fn handle(home: &Arc<HomePartition>, instance: NodeInstance, st
         }
         AnnouncementStep::Resume(of, page) => resume_page(home, instance, of, page, stale).await,
         AnnouncementStep::Digest => {
-            let visibility = home.visibility();
+            let visibility = home.knows_visibility().then(|| home.visibility());
             let digesting = home.mailbox.ask(move |state, _| {
                 let (digest, number) = state.digest(&instance);
-                let point = ResumePoint { revision: state.published(), visibility };
+                let point = visibility.map(|visibility| ResumePoint { revision: state.published(), visibility });
                 HomeDigest { leader_term: state.leader_term().clone(), number, point, digest, stale }
             });
             digesting.await.ok().map(|digest| PeerReply::Digest(Box::new(digest)))

@@ -16,7 +16,7 @@ pub(super) const OVERTAKING_DIGESTS_MAX: u64 = 3;
 /// The result of a comparison so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// Both sides agree, and the node has every change up to this point. A home of an older release names none.
+    /// Both sides agree, and the node has every change up to this point. A home may name none.
     Agreed(Option<ResumePoint>),
     /// More digests are needed.
     Undecided,

@@ -309,7 +309,7 @@ impl HomeSync {
             return None;
         };
         let HomeDigest { leader_term, number, point, digest, stale } = *reply;
-        Some(Compared { leader_term, number, point: Some(point), difference: own.difference(&digest), stale })
+        Some(Compared { leader_term, number, point, difference: own.difference(&digest), stale })
     }
 
     /// A home of an older release says only whether the digests are equal. All differences then count as the same one.

@@ -21,7 +21,7 @@ pub(crate) struct Compared {
     pub(crate) leader_term: LeaderTerm,
     /// The number of the last batch that the home has sent.
     pub(crate) number: u64,
-    /// The point that the batches reach; `None` from a home of an older release.
+    /// The point that the batches reach; `None` if the home names none.
     pub(crate) point: Option<ResumePoint>,
     /// The connections and watches that only one side knows.
     pub(crate) difference: BucketDigest,

@@ -259,8 +259,8 @@ fn resume_messages_have_pinned_bytes() {
     let changes = PageChanges { connections, presences, recheck: vec![user("b")], revision: 8, stale: false };
     assert_eq!(hex(&encode_reply(&PeerReply::Resumed(Some(changes)))), "0d01000001016208000201");
     let digest = BucketDigest([9; 64]);
-    let digest = HomeDigest { leader_term: leader_term(), number: 6, point: from, digest, stale: true };
-    let expected = format!("0e026e31020304060701{}010201", "09".repeat(64));
+    let digest = HomeDigest { leader_term: leader_term(), number: 6, point: Some(from), digest, stale: true };
+    let expected = format!("0e026e3102030406010701{}010201", "09".repeat(64));
     assert_eq!(hex(&encode_reply(&PeerReply::Digest(Box::new(digest)))), expected);
 }
 

@@ -62,8 +62,8 @@ pub struct HomeDigest {
     pub leader_term: LeaderTerm,
     /// The number of the last batch sent to the node.
     pub number: u64,
-    /// The batches up to that one cover all changes up to this point.
-    pub point: ResumePoint,
+    /// The batches up to that one cover all changes up to this point. `None` while the home does not know the effective visibility.
+    pub point: Option<ResumePoint>,
     /// The node's connections and watches.
     pub digest: BucketDigest,
     /// Whether the home could not confirm its lease.
