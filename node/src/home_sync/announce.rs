@@ -12,10 +12,12 @@ use crate::{
     injected_bugs::{self, InjectedBug},
     limits::{CONNECTION_FIXES_CONCURRENCY, ENTRIES_PER_PAGE, SUBJECTS_PER_REQUEST},
     messages::{
-        announcement::{AnnouncementPage, ConnectionCorrection, ConnectionFix},
+        announcement::{AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix},
+        batch::PartitionRequest,
         call::{self, AtRevision},
         leader_term::LeaderTerm,
         peer::{AnnouncementStep, PeerReply, PeerRequest},
+        request::HomeRequest,
         resume::ResumePoint,
     },
     subscriptions::{
@@ -26,7 +28,7 @@ use crate::{
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_api::service::GoodbyeReason;
-use rollcall_presence::{ConnectionRef, PartitionId, visibility::viewer_allows};
+use rollcall_presence::{ConnectionRef, PartitionId, UserId, visibility::viewer_allows};
 use std::sync::{Arc, atomic::Ordering};
 
 /// An announcement that has begun.
@@ -38,6 +40,9 @@ struct Announcing<'a> {
     stale: bool,
     /// The corrections that need another request.
     left: Vec<ConnectionCorrection>,
+    /// The watched users and the connections on the pages so far.
+    subjects: Vec<UserId>,
+    connections: Vec<(u64, UserId)>,
 }
 
 impl Announcing<'_> {
@@ -52,6 +57,7 @@ impl Announcing<'_> {
     async fn resume(&mut self, from: ResumePoint) -> Result<Option<u64>, HomeLost> {
         let Resumption { pages, mut recheck, below } = self.sync.registry.resumption(self.partition, from);
         for page in pages {
+            self.note_sent(&page.connections, page.subjects.iter().map(|entry| &entry.user));
             let step = AnnouncementStep::Resume(self.leader_term.clone(), page);
             let PeerReply::Resumed(changes) = self.sync.send_step(self.partition, step).await? else {
                 return Err(HomeLost);
@@ -67,6 +73,7 @@ impl Announcing<'_> {
 
     async fn send_pages(&mut self, pages: Vec<AnnouncementPage>) -> Result<(), HomeLost> {
         for page in pages {
+            self.note_sent(&page.connections, page.subjects.iter().map(|entry| &entry.user));
             let announced = page.subjects.clone();
             let step = AnnouncementStep::Page(self.leader_term.clone(), page);
             let PeerReply::Corrected(mut corrections) = self.sync.send_step(self.partition, step).await? else {
@@ -78,6 +85,26 @@ impl Announcing<'_> {
             self.correct_connections(connections).await;
         }
         Ok(())
+    }
+
+    fn note_sent<'u>(&mut self, connections: &[ConnectionEntry], subjects: impl Iterator<Item = &'u UserId>) {
+        self.connections.extend(connections.iter().map(|entry| (entry.number, entry.user.clone())));
+        self.subjects.extend(subjects.cloned());
+    }
+
+    /// Withdraws the watches and connections that have ended since the pages were built. A page may have reached the home after the message
+    /// about their end, and registered them again.
+    fn withdraw_ended(&self) {
+        let HomeSync { homes, registry, .. } = self.sync;
+        for user in &self.subjects {
+            registry.subjects().unless_watched(user, || homes.queue_unsubscribe(user));
+        }
+        let ended = self.connections.iter().filter(|(number, _)| registry.outbox(*number).is_none());
+        let disconnects = ended.map(|(number, user)| {
+            let at = ConnectionRef { instance: registry.instance().clone(), number: *number };
+            PartitionRequest { partition: self.partition, request: HomeRequest::Disconnect { user: user.clone(), at } }
+        });
+        homes.send_with_unsubscribes(disconnects.collect::<Vec<_>>());
     }
 
     async fn correct_connections(&mut self, corrections: Vec<ConnectionCorrection>) {
@@ -121,7 +148,8 @@ impl HomeSync {
         }
         // Read the state only after `Begin`: it includes every earlier watch, and every later watch goes to a home that has begun to record
         // them.
-        let mut announcing = Announcing { sync: self, partition, leader_term, stale, left: Vec::new() };
+        let (left, subjects, connections) = Default::default();
+        let mut announcing = Announcing { sync: self, partition, leader_term, stale, left, subjects, connections };
         let resumed = match from {
             Some(from) => announcing.resume(from).await?,
             None => None,
@@ -133,6 +161,7 @@ impl HomeSync {
                 (announcing.in_full().await?, &self.full_announcements)
             }
         };
+        announcing.withdraw_ended();
         let Announcing { leader_term, stale, left, .. } = announcing;
         let PeerReply::Done = self.send_step(partition, AnnouncementStep::End(leader_term.clone(), below)).await?
         else {
