@@ -58,6 +58,12 @@ pub const PEER_REQUESTS_MAX: usize = 8_192;
 /// 16 MiB of responses wait. Further subscribes wait in order, for as long as the peer responds. A connection has at most two watches in
 /// flight, and new connections are rejected once `limits.connects_in_flight` of them wait.
 pub const PEER_SUBJECTS_MAX: usize = 4_000;
+/// Connections that subscribe at once, for each worker thread. With 100 uncached contacts each, that is about 50 ms of work.
+pub const WATCH_TURNS_PER_WORKER: usize = 8;
+/// How long a connection keeps its turn, ms: more than that work takes. If a home is unreachable, each worker still starts 32 a second.
+pub const WATCH_TURN_MS: u64 = 250;
+/// An explicit watch of at most this many users needs no turn: it is cheap, and a user is probably waiting for it.
+pub const WATCH_WITHOUT_TURN_MAX: usize = 8;
 /// Sessions of a partition for which a replica remembers the last liveness signal: 17 bytes each.
 pub const LAST_SEEN_MAX: usize = 100_000;
 /// Sessions in one message about last liveness signals: 200 bytes each, well below the limit of a peer frame.

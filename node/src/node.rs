@@ -22,6 +22,7 @@ use crate::{
         registry::ConnectionRegistry,
         slot::{Decision, WatchReason},
         subject::Subject,
+        watch_turns::WatchTurns,
     },
 };
 use rollcall_api::{service::ServiceError, warnings::Warnings, wire::EncodedPresence};
@@ -56,6 +57,8 @@ pub struct Node {
     pub admission: Admission,
     /// Limits how many connections are opened at once.
     pub connect_queue: Arc<ConnectQueue>,
+    /// Limits how many connections subscribe at once.
+    pub watch_turns: WatchTurns,
     /// Recent statistics.
     pub recent: RecentPoints,
     /// The conditions that this node reports to operators.

@@ -26,6 +26,7 @@ use crate::{
         admission::Admission,
         connect_queue::ConnectQueue,
         registry::{ConnectionLimits, ConnectionRegistry},
+        watch_turns::WatchTurns,
     },
 };
 use futures::future::join_all;
@@ -133,6 +134,7 @@ impl AssembledNode {
             nodes: nodes.clone(),
             admission: Admission::default(),
             connect_queue: ConnectQueue::new(limits.connects_in_flight),
+            watch_turns: WatchTurns::new(),
             recent: RecentPoints::default(),
             warnings: Warnings::default(),
         });

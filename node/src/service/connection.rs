@@ -6,7 +6,7 @@
 use super::rooms::JoiningConnection;
 use crate::{
     injected_bugs::{self, InjectedBug},
-    limits::END_RETRY_MS,
+    limits::{END_RETRY_MS, WATCH_WITHOUT_TURN_MAX},
     messages::{
         announcement::HeldSession,
         batch::PartitionRequest,
@@ -176,6 +176,23 @@ pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession
     }
 }
 
+/// Watches the users that a client has named.
+async fn watch_explicitly(
+    node: &Node,
+    outbox: &Arc<Outbox>,
+    users: &[(UserId, Option<u64>)],
+) -> Result<(), ServiceError> {
+    let subjects = users.iter().map(|(user, _)| user.clone()).collect();
+    let checked = node.check_blocks(outbox.viewer(), subjects).await?;
+    // There must be no await between this check and the new watches, which are added before `watch` first waits.
+    node.registry.check_watch_limit(outbox, users.iter().map(|(user, _)| user))?;
+    node.watch(outbox, &checked.subjects, checked.revision, true).await?;
+    if checked.stale {
+        node.doubt_blocks(outbox, &checked.subjects);
+    }
+    Ok(())
+}
+
 /// Watches added contacts, and stops watching removed ones. If the homes do not respond, the added contacts go back to the outbox for a
 /// later attempt, where an `unwatch` can still remove them.
 async fn follow(node: Arc<Node>, outbox: Arc<Outbox>, changes: BTreeMap<UserId, ContactChange>) {
@@ -251,13 +268,11 @@ impl Connection for LiveConnection {
         if self.outbox.explicit_with(users.iter().map(|(user, _)| user)) > max {
             return Err(ServiceError::LimitExceeded { what: "watches", max: u64::from(max) });
         }
-        let subjects = users.iter().map(|(user, _)| user.clone()).collect();
-        let checked = self.node.check_blocks(self.outbox.viewer(), subjects).await?;
-        // There must be no await between this check and the new watches, which are added before `watch` first waits.
-        self.node.registry.check_watch_limit(&self.outbox, users.iter().map(|(user, _)| user))?;
-        self.node.watch(&self.outbox, &checked.subjects, checked.revision, true).await?;
-        if checked.stale {
-            self.node.doubt_blocks(&self.outbox, &checked.subjects);
+        let watching = watch_explicitly(&self.node, &self.outbox, &users);
+        if users.len() > WATCH_WITHOUT_TURN_MAX {
+            self.node.watch_turns.run(watching).await?;
+        } else {
+            watching.await?;
         }
         Ok(self.outbox.snapshot(&users))
     }

@@ -12,6 +12,11 @@ impl LiveConnection {
     /// # Errors
     /// `LimitExceeded`, `Unavailable`. The home may keep sending contact changes to this connection.
     pub(super) async fn follow_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
+        let node = self.node.clone();
+        node.watch_turns.run(self.subscribe_to_contacts()).await
+    }
+
+    async fn subscribe_to_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
         let user = self.user().clone();
         // Before the request, so that a home that takes over in the meantime learns it from the announcement.
         self.node.registry.record_followed(self.at.number, true);

@@ -15,6 +15,7 @@ pub(crate) mod registry;
 pub(crate) mod rooms;
 pub(crate) mod slot;
 pub(crate) mod subject;
+pub(crate) mod watch_turns;
 
 #[cfg(test)]
 mod latest_tests;
