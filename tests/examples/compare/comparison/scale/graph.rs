@@ -1,4 +1,4 @@
-//! Who watches whom in the socket scenarios, and the import of those contacts.
+//! Generates and imports the contact graph of the socket scenarios.
 //!
 //! A viewer has a socket and watches its contacts. Each of them has the viewer as a contact too, so every watch needs a real permission
 //! check. Viewer `v` watches a run of consecutive users that starts where that of `v - 1` ends, and wraps around.
