@@ -1,7 +1,10 @@
 //! Rooms and their members, as the service reports them.
 
 use crate::wire::raw;
-use rollcall_presence::{Device, MemberId, Meta, RoomId, UnixMs, UserId};
+use rollcall_presence::{
+    Device, MemberId, Meta, RoomId, UnixMs, UserId,
+    occupancy::{Occupant, RoomEvent},
+};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::sync::Arc;
@@ -116,4 +119,22 @@ pub struct RoomTotal {
     pub total: u64,
     /// The room.
     pub room: RoomId,
+}
+
+#[derive(Serialize)]
+struct RoomChangeJson<'a> {
+    room: &'a RoomId,
+    user: &'a UserId,
+    present: bool,
+    users: u32,
+    at: UnixMs,
+    version: u64,
+}
+
+/// Encodes an element of `changes` in the webhook event `room.changed`.
+#[must_use]
+pub fn room_change_json(Occupant { room, user }: &Occupant, event: RoomEvent) -> Box<str> {
+    let RoomEvent { is_present: present, users, at, version } = event;
+    // A struct of strings and numbers always serializes.
+    serde_json::to_string(&RoomChangeJson { room, user, present, users, at, version }).unwrap_or_default().into()
 }

@@ -20,6 +20,6 @@ pub mod validate;
 pub use load::{CLIENT_VARIABLES, Effective, LoadError, Loaded, Origin, Override, load, load_auth, log_format};
 pub use settings::{
     Algorithm, Auth, AuthKey, AuthProvider, Cluster, Http, Limits, Log, LogFormat, Node, Peer, Presence, Scope,
-    Settings, Webhook,
+    Settings, Webhook, WebhookEvents,
 };
 pub use validate::{InvalidSetting, InvalidSettings};

@@ -68,11 +68,13 @@ const PROVIDERS: &str = "\
 ";
 
 const WEBHOOKS: &str = "\
-# Endpoints that receive every change to a public presence. Configure the same webhooks on every node.
+# Endpoints that receive changes of public presences or of who is in rooms. Configure the same webhooks on every node.
 #   name         Identifies the delivery progress. A new name starts with the changes made after it is added.
 #   url          The URL to post to.
 #   secret_file  The signing secret: `whsec_` followed by base64. During rotation, both secrets, one per line.
-#   users        Optional. Limits deliveries to user ids with this prefix.
+#   users        Optional. Limits presence events to user ids with this prefix.
+#   events       Optional. \"presence\", \"rooms\" or both. The default is [\"presence\"].
+#   rooms        Required for room events. Room ids and patterns, such as [\"call-*\"].
 #
 # [[webhooks]]
 # name = \"crm\"

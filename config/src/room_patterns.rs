@@ -6,8 +6,8 @@ use rollcall_presence::{GroupId, RoomId};
 const PREFIX_ENDS: [char; 4] = [':', '-', '.', '_'];
 /// The placeholder for each of a user's groups.
 const GROUP: &str = "{group}";
-/// The maximum number of patterns of a key. Each `join` is compared with all of them.
-const PATTERNS_MAX: usize = 100;
+/// The maximum number of patterns of a key or a webhook. Each `join` is compared with all of them.
+pub(crate) const PATTERNS_MAX: usize = 100;
 
 /// Why a text is not a [`RoomPattern`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

@@ -247,7 +247,7 @@ fn user_scope() -> Vec<Scope> {
     vec![Scope::User]
 }
 
-/// An endpoint that receives every change to a public presence.
+/// An endpoint that receives changes of public presences, or of who is in rooms.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Webhook {
@@ -257,16 +257,36 @@ pub struct Webhook {
     pub url: String,
     /// The file with the signing secret: `whsec_` followed by base64. During rotation it holds both secrets, one per line.
     pub secret_file: PathBuf,
-    /// Limits deliveries to user ids with this prefix.
+    /// Limits presence events to user ids with this prefix.
     #[serde(default)]
     pub users: Option<String>,
+    /// The kinds of events that it receives.
+    #[serde(default = "presence_events")]
+    pub events: Vec<WebhookEvents>,
+    /// The rooms that it receives room events for: ids and patterns.
+    #[serde(default)]
+    pub rooms: Vec<String>,
+}
+
+/// A kind of webhook events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum WebhookEvents {
+    /// Changes of public presences.
+    Presence,
+    /// Users who enter or leave rooms.
+    Rooms,
+}
+
+fn presence_events() -> Vec<WebhookEvents> {
+    vec![WebhookEvents::Presence]
 }
 
 /// The one row of the webhooks, which have no section.
 pub(crate) const WEBHOOKS: &[SettingRow] = &[SettingRow {
     section: "webhooks",
     key: "webhooks",
-    what: "Endpoints that receive every change to a public presence, signed according to Standard Webhooks 1.0.",
+    what: "Endpoints that receive changes of public presences or of who is in rooms, signed according to Standard Webhooks 1.0.",
     constraint: Constraint::Webhooks,
     reason: "Lets a backend react to changes without holding a connection. Configure the same webhooks on every node",
 }];

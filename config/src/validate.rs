@@ -4,7 +4,8 @@
 
 use crate::{
     auth_rules,
-    settings::Settings,
+    room_patterns::{PATTERNS_MAX, RoomPattern},
+    settings::{Settings, Webhook, WebhookEvents},
     table::{as_toml, table},
 };
 use rollcall_presence::{NodeName, UserId};
@@ -156,6 +157,7 @@ impl Settings {
             if webhook.secret_file.as_os_str().is_empty() {
                 reject(format!("webhooks[{i}].secret_file (\"\") must be a path"));
             }
+            bad_webhook_events(webhook).into_iter().for_each(|rule| reject(format!("webhooks[{i}].{rule}")));
         }
         violations
     }
@@ -206,6 +208,26 @@ fn bad_certificates(files: &[(&'static str, &Option<PathBuf>)]) -> Option<Invali
 
 /// Longest `kid`, bytes. Every token's header contains it.
 const KID_MAX_BYTES: usize = 128;
+/// The rules that a webhook's `events` and `rooms` break, each starting with the name of the field.
+fn bad_webhook_events(Webhook { events, rooms, .. }: &Webhook) -> Vec<String> {
+    let mut rules = Vec::new();
+    if events.is_empty() {
+        rules.push("events ([]) must contain \"presence\", \"rooms\" or both".to_owned());
+    }
+    match (events.contains(&WebhookEvents::Rooms), rooms.len()) {
+        (true, 0) => rules.push("rooms is required with the events \"rooms\", such as rooms = [\"call-*\"]".into()),
+        (false, 1..) => rules.push("rooms has no effect; add \"rooms\" to the webhook's events".into()),
+        (true, count) if count > PATTERNS_MAX => {
+            rules.push(format!("rooms has {count} entries, but must have at most {PATTERNS_MAX}"));
+        }
+        _ => {}
+    }
+    for (i, pattern) in rooms.iter().enumerate() {
+        rules.extend(RoomPattern::parse(pattern).err().map(|error| format!("rooms[{i}] ({pattern:?}) {error}")));
+    }
+    rules
+}
+
 /// The maximum number of webhooks. Each one reads the whole change feed.
 const WEBHOOKS_MAX: usize = 16;
 
@@ -219,7 +241,7 @@ fn has_valid_port(address: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::{Algorithm, AuthKey, Scope, Webhook};
+    use crate::settings::{Algorithm, AuthKey, Scope};
 
     fn rejection(change: impl FnOnce(&mut Settings)) -> String {
         let mut settings = Settings::default();
@@ -269,6 +291,8 @@ mod tests {
             url: url.into(),
             secret_file: "s".into(),
             users: None,
+            events: vec![WebhookEvents::Presence],
+            rooms: Vec::new(),
         };
         let url = "https://crm.example.net/presence";
         assert!(rejection(|s| s.webhooks = vec![hook("a b", url)]).contains("webhooks[0].name (\"a b\")"));

@@ -29,10 +29,14 @@ pub enum InjectedBug {
     GroupLeaseIgnored,
     /// When a node lists a group again, it keeps the members who have left or gone offline in the meantime.
     GroupListOnlyAdds,
+    /// A new home records the exit of every stored occupant that it has no member of, without waiting for announcements or grace periods.
+    ExitsNotHeld,
+    /// A new home does not read the stored occupants, so it never records the exit of one who does not return.
+    StoredOccupantsIgnored,
 }
 
 /// All bugs by name.
-pub const ALL: [(&str, InjectedBug); 11] = [
+pub const ALL: [(&str, InjectedBug); 13] = [
     ("ttl-not-restarted-at-takeover", InjectedBug::TtlNotRestartedAtTakeover),
     ("re-announce-dropped", InjectedBug::ReAnnounceDropped),
     ("late-frame-after-revoke", InjectedBug::LateFrameAfterRevoke),
@@ -44,6 +48,8 @@ pub const ALL: [(&str, InjectedBug); 11] = [
     ("group-kept-after-leaving", InjectedBug::GroupKeptAfterLeaving),
     ("group-lease-ignored", InjectedBug::GroupLeaseIgnored),
     ("group-list-only-adds", InjectedBug::GroupListOnlyAdds),
+    ("exits-not-held", InjectedBug::ExitsNotHeld),
+    ("stored-occupants-ignored", InjectedBug::StoredOccupantsIgnored),
 ];
 
 /// Whether bugs can be injected in this build.

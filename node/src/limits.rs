@@ -215,6 +215,14 @@ pub const ROOM_UNTHROTTLED_MAX: usize = 200;
 pub const ROOM_NODE_SILENT_MS: u64 = 10_000;
 /// How much longer than its session a member stays, ms, so that a client that comes back at the last moment can join again.
 pub const ROOM_REJOIN_MS: u64 = 1_000;
+/// Invisible members in one page of an announcement: under a megabyte with the longest ids.
+pub const INVISIBLE_MEMBERS_PER_PAGE: usize = 2_000;
+/// The minimum interval between the log entries that record a partition's entries and exits for room webhooks, ms.
+pub const OCCUPANCY_BATCH_MS: u64 = 20;
+/// How often an idle home checks whether the room webhooks of its partition have changed, ms. It is usually notified before that.
+pub const OCCUPANCY_CHECK_MS: u64 = 1_000;
+/// How long a home keeps recording for a room webhook that no running node has in its settings, ms: longer than a restart of a node.
+pub const ROOM_WEBHOOK_UNUSED_MS: u64 = 300_000;
 /// How often a node maintains its rooms, ms: grace periods that ended, members that were only counted, rooms that are empty.
 pub const ROOMS_CHECK_MS: u64 = 1_000;
 /// How long a node keeps a room that no one on it is in, ms. Who leaves a room often comes back.

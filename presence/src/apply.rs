@@ -276,6 +276,7 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::ExpireStatus { .. }
             | Intent::SaveWebhookProgress { .. }
             | Intent::UpdateWebhook { .. }
+            | Intent::UpdateOccupancy(_)
             | Intent::ConvertRows { .. } => Ok(CommandReply::Done),
             Intent::ChangeList(changes) => self.change_list(changes),
             Intent::ChangeGroups { add, remove, max } => self.change_groups(add, remove, *max),

@@ -5,9 +5,10 @@
 
 use crate::{
     PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_HISTORY_AGE,
-    PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS, UnixMs,
+    PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_SESSION_STATUS, UnixMs,
     id::{Device, GroupId, SessionId, UserId},
     limits,
+    occupancy::OccupancyUpdate,
     record::{Activity, ConnectionRef, Meta, Privacy, Profile, SessionKind, SessionStatus},
     restored::RestorePart,
     status::ManualStatus,
@@ -314,6 +315,8 @@ pub enum Intent {
         /// Maximum groups per user.
         max: u32,
     },
+    /// Changes what the partition stores for room webhooks. It concerns no user.
+    UpdateOccupancy(Box<OccupancyUpdate>),
 }
 
 impl Intent {
@@ -344,6 +347,7 @@ impl Intent {
             Self::UpdateWebhook { .. } => PROTOCOL_WITH_WEBHOOK_STATE,
             Self::ConvertRows { .. } => PROTOCOL_WITH_PACKED_ROWS,
             Self::ChangeGroups { .. } | Self::SetGroups { .. } => PROTOCOL_WITH_GROUPS,
+            Self::UpdateOccupancy(_) => PROTOCOL_WITH_ROOM_EVENTS,
             _ => 1,
         }
     }

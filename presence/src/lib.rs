@@ -18,6 +18,7 @@ pub mod id;
 pub mod idempotency;
 pub mod ledger;
 pub mod limits;
+pub mod occupancy;
 pub mod outcome;
 pub mod placement;
 pub mod public;
@@ -86,8 +87,11 @@ pub const PROTOCOL_WITH_ZONES: u16 = 4;
 /// The first protocol version that supports listing users by status.
 pub const PROTOCOL_WITH_USERS_BY_STATUS: u16 = 4;
 
-/// The first protocol version that supports rooms. Rooms are never stored.
+/// The first protocol version that supports rooms.
 pub const PROTOCOL_WITH_ROOMS: u16 = 4;
+
+/// The first protocol version in which homes know the invisible members of rooms, and store who is in the rooms that webhooks name.
+pub const PROTOCOL_WITH_ROOM_EVENTS: u16 = 5;
 
 /// The first protocol version in which the ids of deleted users are kept for a day.
 pub const PROTOCOL_WITH_DELETIONS: u16 = 4;

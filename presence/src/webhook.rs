@@ -44,8 +44,10 @@ pub struct WebhookState {
     pub reports: RequestCounter,
     /// Resets to send. Only those of partition 0 count.
     pub resets: RequestCounter,
-    /// Listings of all users who are not offline.
+    /// Listings of all users who are not offline, or of all occupants of rooms.
     pub listings: RequestCounter,
+    /// Events to send that mark the end of all listings. Only room webhooks have them, and only those of partition 0 count.
+    pub syncs: RequestCounter,
 }
 
 /// A user whose presence the receiver rejects.
@@ -91,6 +93,10 @@ pub enum WebhookUpdate {
     ScheduleListing,
     /// This listing was delivered.
     FinishListing(u64),
+    /// Schedules the event that follows the listings of all partitions.
+    ScheduleSync,
+    /// The receiver has accepted that event.
+    FinishSync(u64),
 }
 
 impl WebhookUpdate {
@@ -114,6 +120,8 @@ impl WebhookUpdate {
                 state.is_paused = false;
             }
             Self::FinishListing(request) => state.listings.finish(request),
+            Self::ScheduleSync => state.syncs.made += 1,
+            Self::FinishSync(request) => state.syncs.finish(request),
         }
         progress
     }
@@ -134,6 +142,12 @@ impl WebhookUpdate {
 }
 
 impl WebhookState {
+    /// Whether the partition has delivered everything that the latest reset requires.
+    #[must_use]
+    pub fn is_listed(&self) -> bool {
+        !self.is_paused && self.reports.pending().is_none() && self.listings.pending().is_none()
+    }
+
     fn require_reset(&mut self) {
         self.reports.made += 1;
         self.is_paused = true;

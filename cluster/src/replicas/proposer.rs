@@ -136,6 +136,7 @@ fn size_of_command(command: &Command) -> usize {
             Intent::PutProfile(profile) => profile.name.as_ref().map_or(0, |n| n.len()) + profile.meta.as_json().len(),
             Intent::Restore(part) => rollcall_presence::codec::encode(part).len(),
             Intent::UpdateWebhook { update, .. } => rollcall_presence::codec::encode(update).len(),
+            Intent::UpdateOccupancy(update) => rollcall_presence::codec::encode(update).len(),
             _ => 0,
         }
 }

@@ -9,6 +9,7 @@ mod history;
 mod list_editor;
 mod lists;
 mod merge;
+mod occupancy;
 mod old_rows;
 mod packed_ids;
 mod packed_user;

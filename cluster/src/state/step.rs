@@ -5,7 +5,7 @@
 
 use super::{
     cache::StoredRecord,
-    conversion,
+    conversion, occupancy,
     packed_user::{PackedUser, pack},
     partition_state::State,
     pieces::Pieces,
@@ -63,6 +63,9 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
         }
         if entry.protocol_version >= PROTOCOL_WITH_WEBHOOK_STATE {
             webhooks::apply(state, command, &outcome)?;
+        }
+        if let (Intent::UpdateOccupancy(update), Ok(_)) = (&command.intent, &outcome.reply) {
+            occupancy::apply(state, update)?;
         }
         state.changes.record(&outcome);
         outcomes.push(Arc::new(outcome));

@@ -10,6 +10,7 @@ use crate::{
 use rollcall_presence::{
     GroupId, HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserGroups, UserId, UserRecord,
     limits::USER_ID_MAX_BYTES,
+    occupancy::{Occupancy, Occupant, RoomEvent},
     webhook::{RejectedUser, WebhookState},
 };
 use std::sync::Arc;
@@ -359,6 +360,44 @@ impl<'a> View<'a> {
     /// When they cannot be read.
     pub fn rejected_users(&self, webhook: &str) -> Result<Vec<RejectedUser>, ReadError> {
         Ok(self.state.rows.get_long(&key::rejected_users(webhook))?.unwrap_or_default())
+    }
+
+    /// The room webhooks and their counters.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn occupancy(&self) -> Result<Occupancy, ReadError> {
+        self.state.rows.occupancy()
+    }
+
+    /// Up to `limit` occupants after `after` of the rooms that webhooks name.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn occupants(&self, after: Option<&Occupant>, limit: usize) -> Result<Vec<Occupant>, ReadError> {
+        let rows = self.state.rows.by_occupant::<UnixMs>(&key::occupants(), after, limit)?;
+        Ok(rows.into_iter().map(|(occupant, _)| occupant).collect())
+    }
+
+    /// Up to `limit` events in the outbox of a room webhook, for the occupants after `after`.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn room_events(
+        &self,
+        webhook: &str,
+        after: Option<&Occupant>,
+        limit: usize,
+    ) -> Result<Vec<(Occupant, RoomEvent)>, ReadError> {
+        self.state.rows.by_occupant(&key::room_events(webhook), after, limit)
+    }
+
+    /// The event of `occupant` in the outbox of a room webhook.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn room_event(&self, webhook: &str, occupant: &Occupant) -> Result<Option<RoomEvent>, ReadError> {
+        self.state.rows.get(&key::with_occupant(&key::room_events(webhook), occupant))
     }
 
     /// A user that was deleted over a day before `now`, and whose deletion record still exists.

@@ -23,7 +23,7 @@ pub(super) fn apply(state: &mut State, command: &Command, outcome: &Outcome) -> 
     }
 }
 
-fn store(state: &mut State, webhook: &str, update: &WebhookUpdate) -> Result<(), ReadError> {
+pub(super) fn store(state: &mut State, webhook: &str, update: &WebhookUpdate) -> Result<(), ReadError> {
     let (progress_key, state_key) = (key::progress(webhook), key::webhook_state(webhook));
     let mut stored: WebhookState = state.rows.get(&state_key)?.unwrap_or_default();
     let progress = update.apply(&mut stored, state.rows.get(&progress_key)?, state.ledger.revision);

@@ -3,7 +3,7 @@
 //! Numbers are big-endian, so that byte order is numeric order. The tags are on disk and must not change. A zero byte
 //! ends a user id, which never contains one, so that the rows of two users never mix.
 
-use rollcall_presence::{GroupId, ListKind, PartitionId, UserId};
+use rollcall_presence::{GroupId, ListKind, PartitionId, RoomId, UserId, occupancy::Occupant};
 
 const TAG_META: u8 = 0;
 const TAG_LOG: u8 = 1;
@@ -132,6 +132,10 @@ const FAMILY_WEBHOOK: u8 = 8;
 const FAMILY_REJECTED: u8 = 9;
 const FAMILY_CONVERSION: u8 = 10;
 const FAMILY_MEMBER: u8 = 11;
+const FAMILY_OCCUPANCY: u8 = 16;
+const FAMILY_ROOM: u8 = 17;
+const FAMILY_OCCUPANT: u8 = 18;
+const FAMILY_ROOM_EVENT: u8 = 19;
 
 /// The kinds of a user's rows. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -222,6 +226,40 @@ pub(crate) fn webhook_state(webhook: &str) -> Vec<u8> {
 pub(crate) fn rejected_users(webhook: &str) -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();
     [&[a, b, FAMILY_REJECTED], webhook.as_bytes(), &[0]].concat()
+}
+
+/// The prefix of the room webhooks and their counters. The number of the piece follows.
+#[must_use]
+pub(crate) fn occupancy() -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    vec![a, b, FAMILY_OCCUPANCY]
+}
+
+/// The number of occupants of a room that a webhook names. An empty room has no row.
+#[must_use]
+pub(crate) fn room(room: &RoomId) -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    [&[a, b, FAMILY_ROOM], room.as_bytes()].concat()
+}
+
+/// The prefix of the occupants of all rooms that webhooks name.
+#[must_use]
+pub(crate) fn occupants() -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    vec![a, b, FAMILY_OCCUPANT]
+}
+
+/// The prefix of the outbox of a room webhook.
+#[must_use]
+pub(crate) fn room_events(webhook: &str) -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    [&[a, b, FAMILY_ROOM_EVENT], webhook.as_bytes(), &[0]].concat()
+}
+
+/// The row of `occupant` under [`occupants`] or [`room_events`].
+#[must_use]
+pub(crate) fn with_occupant(prefix: &[u8], occupant: &Occupant) -> Vec<u8> {
+    [prefix, occupant.room.as_bytes(), &[0], occupant.user.as_bytes()].concat()
 }
 
 /// The revision in the key of a deletion's row.

@@ -51,9 +51,11 @@ impl LocalSettings {
         }
         add_token_rules(&settings.auth, &mut entries, &mut values);
         for webhook in &settings.webhooks {
-            let Webhook { name, url, users, secret_file: _ } = webhook;
+            let Webhook { name, url, users, events, rooms, secret_file: _ } = webhook;
             let name = format!("webhooks[{name}]");
             values.insert(format!("{name}.users"), users.as_ref().map_or("none".into(), |users| format!("{users:?}")));
+            values.insert(format!("{name}.events"), format!("{:?}", BTreeSet::from_iter(events)).to_lowercase());
+            values.insert(format!("{name}.rooms"), format!("{:?}", BTreeSet::from_iter(rooms)));
             // Any part of a URL may be a credential.
             secrets.insert(format!("{name}.url"), url.clone().into_bytes());
             secrets.insert(format!("{name}.secret_file"), codec::encode(&webhooks::secrets_of(webhook)));

@@ -44,6 +44,7 @@ impl HomePartition {
                 ChangesReply::At(self.serve_webhook_update(&webhook, update).await?)
             }
             ChangesRequest::ClaimReset { webhook, node } => ChangesReply::At(self.claim_reset(webhook, node)?),
+            ChangesRequest::WebhookState { webhook } => ChangesReply::WebhookState(self.webhook_state(&webhook)?),
             ChangesRequest::Since { revision, after, is_shown } => {
                 self.changed_since(revision, after, is_shown).await?
             }

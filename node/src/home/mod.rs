@@ -20,6 +20,7 @@ mod last_seen;
 mod mailbox;
 mod member_feed;
 mod nodes;
+pub(crate) mod occupancy;
 pub mod partition;
 pub mod reads;
 mod requests;

@@ -15,16 +15,17 @@ const PLACEHOLDER_USER: &str = "webhooks";
 impl HomePartition {
     /// Stores up to which revision everything was posted to a webhook's receiver. Returns whether that worked.
     pub(crate) async fn save_progress(&self, webhook: &str, revision: u64) -> bool {
-        self.propose_for_webhook(Intent::SaveWebhookProgress { webhook: webhook.into(), revision }).await
+        self.propose_for_webhook(self.term(), Intent::SaveWebhookProgress { webhook: webhook.into(), revision }).await
     }
 
     /// Stores an update of a webhook. Returns whether that worked.
     pub(crate) async fn update_webhook(&self, webhook: &str, update: WebhookUpdate) -> bool {
-        self.propose_for_webhook(Intent::UpdateWebhook { webhook: webhook.into(), update }).await
+        self.propose_for_webhook(self.term(), Intent::UpdateWebhook { webhook: webhook.into(), update }).await
     }
 
-    async fn propose_for_webhook(&self, intent: Intent) -> bool {
-        let (Some(term), Ok(user)) = (self.term(), UserId::new(PLACEHOLDER_USER)) else { return false };
+    /// Commits `intent`, which takes effect only in `term`. Returns whether that is known to have worked.
+    pub(super) async fn propose_for_webhook(&self, term: Option<u64>, intent: Intent) -> bool {
+        let (Some(term), Ok(user)) = (term, UserId::new(PLACEHOLDER_USER)) else { return false };
         let proposal = self.group.clone().propose(Command { user, term, at: self.clock.unix_ms(), key: None, intent });
         let outcome = tokio::time::timeout(Duration::from_millis(HOME_DEADLINE_MS), proposal).await;
         matches!(outcome, Ok(Ok(outcome)) if outcome.reply.is_ok())
@@ -65,9 +66,10 @@ impl HomePartition {
         Ok(self.webhook_state(webhook)?.resets.pending().unwrap_or_default())
     }
 
-    /// Lets `node` send the pending reset unless another node does. Returns the number of that reset, or 0.
+    /// Lets `node` send the pending reset, or the event that completes it, unless another node does. Returns its number, or 0.
     pub(super) fn claim_reset(&self, webhook: String, node: NodeName) -> Result<u64, HomeError> {
-        let pending = self.webhook_state(&webhook)?.resets.pending();
+        let state = self.webhook_state(&webhook)?;
+        let pending = state.resets.pending().or(state.syncs.pending());
         Ok(self.webhooks.claim(webhook, pending, node, self.clock.monotonic_ms()))
     }
 

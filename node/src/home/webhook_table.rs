@@ -25,6 +25,8 @@ struct ByName {
 pub(super) struct WebhookTable {
     by_name: Mutex<ByName>,
     resets: watch::Sender<()>,
+    /// Signals when the occupants of rooms, or the webhooks that name rooms, have changed.
+    pub(super) occupancy: watch::Sender<()>,
 }
 
 impl WebhookTable {

@@ -3,15 +3,16 @@
 use super::driver::{HomeLost, HomeSync};
 use crate::{
     injected_bugs::{self, InjectedBug},
+    limits::INVISIBLE_MEMBERS_PER_PAGE,
     messages::{
         grace::PROTOCOL_WITH_GRACE_CHECKS,
         leader_term::LeaderTerm,
         peer::{PeerReply, PeerRequest},
         request::{HomeReply, HomeRequest},
-        room::{RoomAnnouncement, RoomReply, RoomRequest},
+        room::{InvisibleAnnouncement, RoomAnnouncement, RoomReply, RoomRequest},
     },
 };
-use rollcall_presence::{PROTOCOL_WITH_ROOMS, PartitionId};
+use rollcall_presence::{PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_ROOMS, PartitionId};
 
 impl HomeSync {
     /// Reports to the home of a partition which members of its rooms are on this node, even if there are none: the home waits for that.
@@ -28,9 +29,18 @@ impl HomeSync {
         if rooms.is_stopping() && self.homes.peers().protocol_version() >= PROTOCOL_WITH_GRACE_CHECKS {
             self.send_to_rooms(partition, RoomRequest::Stopping(instance.clone())).await?;
         }
-        let pages = rooms.announcement(partition, instance, leader_term);
-        let last = pages.len() - 1;
+        let mut pages = rooms.announcement(partition, instance, leader_term);
+        let with_invisible = self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOM_EVENTS;
+        let invisible = if with_invisible { rooms.invisible_members(partition) } else { Vec::new() };
+        // They go between the first page and the last.
+        pages.extend((!invisible.is_empty()).then(Vec::new));
+        let (last, order) = (pages.len() - 1, rooms.next_order());
         for (number, rooms) in pages.into_iter().enumerate() {
+            for members in invisible.chunks(INVISIBLE_MEMBERS_PER_PAGE).filter(|_| number == last) {
+                let (instance, leader_term) = (instance.clone(), leader_term.clone());
+                let page = InvisibleAnnouncement { instance, leader_term, order, members: members.to_vec() };
+                self.send_to_rooms(partition, RoomRequest::AnnounceInvisible(page)).await?;
+            }
             let page = RoomAnnouncement {
                 instance: instance.clone(),
                 leader_term: leader_term.clone(),

@@ -44,7 +44,8 @@ mod tests {
         current.node.zone = Some("a".into());
         current.presence.grace_ms += 1;
         let (name, url) = ("crm".into(), "https://crm.example/".into());
-        current.webhooks.push(Webhook { name, url, secret_file: "crm.secret".into(), users: None });
+        let (events, rooms) = Default::default();
+        current.webhooks.push(Webhook { name, url, secret_file: "crm.secret".into(), users: None, events, rooms });
         assert_eq!(changed_settings(&started, &current), ["node.zone", "presence.grace_ms", "webhooks"]);
     }
 

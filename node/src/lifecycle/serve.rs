@@ -206,7 +206,7 @@ async fn start_from(
     };
     core.adopt([spawn_supervised("reloading keys and certificates", move || reloading.clone().run())]);
     core.wait_ready().await?;
-    core.adopt(webhooks.start(core.node()).await);
+    core.start_webhooks(&webhooks).await;
     core.admit_clients();
     WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
     let (warnings, advice) = (core.node().warnings.clone(), core.cluster.compaction_advice());

@@ -2,7 +2,10 @@
 //! [`PROTOCOL_WITH_DELETIONS`](rollcall_presence::PROTOCOL_WITH_DELETIONS).
 
 use bincode::{Decode, Encode};
-use rollcall_presence::{NodeName, PublicPresence, UserId, webhook::WebhookUpdate};
+use rollcall_presence::{
+    NodeName, PublicPresence, UserId,
+    webhook::{WebhookState, WebhookUpdate},
+};
 
 /// A request to a home about the changes of its users.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -47,6 +50,11 @@ pub enum ChangesRequest {
         /// The node that offers.
         node: NodeName,
     },
+    /// Reads the stored state of a webhook. Since protocol version 5.
+    WebhookState {
+        /// The webhook's name.
+        webhook: String,
+    },
 }
 
 /// The response of a home.
@@ -67,4 +75,6 @@ pub enum ChangesReply {
     Evicted,
     /// The changes since that revision are unknown: users were lost or restored.
     Unknown,
+    /// To `WebhookState`.
+    WebhookState(WebhookState),
 }

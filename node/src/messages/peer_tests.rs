@@ -315,6 +315,7 @@ fn webhook_requests_have_pinned_bytes() {
     assert_eq!(sealed(ChangesRequest::UpdateWebhook { webhook: "w".into(), update }), "000514050177050301");
     let node = leader_term().instance.node;
     assert_eq!(sealed(ChangesRequest::ClaimReset { webhook: "w".into(), node }), "000514060177026e310301");
+    assert_eq!(sealed(ChangesRequest::WebhookState { webhook: "w".into() }), "0005140701770301");
 }
 
 #[test]

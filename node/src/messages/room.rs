@@ -149,6 +149,15 @@ pub struct JoiningSession {
     pub not_before: UnixMs,
 }
 
+/// A session that would be a listed member if its user were visible. The home knows it only for room webhooks.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct InvisibleSession {
+    /// The session, and the connection's place among those that have held it.
+    pub session: HeldSession,
+    /// Its user.
+    pub user: UserId,
+}
+
 /// What a node reports about one of its sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MemberChange {
@@ -158,6 +167,8 @@ pub enum MemberChange {
     Joins(JoiningSession),
     /// The session is not a listed member.
     Leaves(HeldSession),
+    /// The session is an invisible member. Available since [`PROTOCOL_WITH_ROOM_EVENTS`](rollcall_presence::PROTOCOL_WITH_ROOM_EVENTS).
+    JoinsInvisibly(InvisibleSession),
 }
 
 /// A change of a room on one node.
@@ -234,6 +245,19 @@ pub struct RoomAnnouncement {
     pub rooms: Vec<AnnouncedRoom>,
 }
 
+/// A page of an announcement with invisible members. It is neither the first page nor the last.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct InvisibleAnnouncement {
+    /// The node.
+    pub instance: NodeInstance,
+    /// The home that it is for.
+    pub leader_term: LeaderTerm,
+    /// As in [`RoomReport`].
+    pub order: u64,
+    /// The members, each with its room.
+    pub members: Vec<(RoomId, InvisibleSession)>,
+}
+
 /// A room, and the version that a node knows.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KnownRoom {
@@ -301,6 +325,8 @@ pub enum RoomRequest {
     /// The node is stopping. Its counted members are about to be counted on other nodes. Available since
     /// [`PROTOCOL_WITH_GRACE_CHECKS`](super::grace::PROTOCOL_WITH_GRACE_CHECKS).
     Stopping(NodeInstance),
+    /// Available since [`PROTOCOL_WITH_ROOM_EVENTS`](rollcall_presence::PROTOCOL_WITH_ROOM_EVENTS).
+    AnnounceInvisible(InvisibleAnnouncement),
 }
 
 /// The response of a home.

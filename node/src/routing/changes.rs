@@ -86,7 +86,9 @@ impl ChangesFollower {
             }
             Ok(ChangesReply::Unknown) => return Some(PartitionEvent::Unknown),
             // Without a home there is nothing new.
-            Ok(ChangesReply::At(_)) | Err(_) => tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await,
+            Ok(ChangesReply::At(_) | ChangesReply::WebhookState(_)) | Err(_) => {
+                tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await
+            }
         }
         None
     }

@@ -1,40 +1,47 @@
-//! Posts each change of a public presence to the receivers in the settings. Source: See docs/reference/webhooks.md.
+//! Posts changes of public presences, and of who is in rooms, to the receivers in the settings. See docs/reference/webhooks.md.
 //!
-//! The home of each partition posts the changes of its own users. The partition's group stores how far a receiver
-//! is, so that the next home goes on from there. Each change is posted at least once.
+//! The home of each partition posts the changes of its own users and rooms. The partition's group stores what a receiver lacks, so that
+//! the next home goes on from there. Each change is posted at least once.
 //!
-//! `attempt`, `rejections` and `backoff` are pure and know nothing of presences.
+//! `attempt`, `rejections` and `backoff` are pure, and independent of the kind of events.
 
 mod attempt;
 mod backoff;
+mod delivery;
 mod http;
 mod monitor;
 mod receiver;
 mod registration;
 mod rejections;
 mod reset;
+mod room_sender;
 mod sender;
 mod signature;
+mod stream;
 
 use crate::{
+    home::partition::HomePartition,
     messages::change_feed::{ChangesReply, ChangesRequest},
     node::Node,
 };
 use futures::future::join_all;
+pub use receiver::InProcessReceiver;
 use receiver::Receiver;
 use registration::Registration;
 use reset::ResetSender;
 use rollcall_api::stats::WebhookStats;
-use rollcall_cluster::spawn_supervised;
-use rollcall_config::Webhook;
+use rollcall_cluster::{Role, spawn_supervised};
+use rollcall_config::{Webhook, WebhookEvents};
 use rollcall_presence::{
     PartitionId,
     webhook::{PROTOCOL_WITH_WEBHOOK_STATE, WebhookUpdate},
 };
+use room_sender::RoomSender;
 use sender::PartitionSender;
 pub(crate) use signature::SecretError;
 use signature::Secrets;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use stream::Stream;
 use tokio::task::JoinHandle;
 
 /// The partition that schedules the resets of all partitions.
@@ -77,7 +84,7 @@ impl WebhookError {
 /// All receivers of a node.
 #[derive(Default)]
 pub struct Webhooks {
-    receivers: Vec<Arc<Receiver>>,
+    streams: Vec<Arc<Stream>>,
 }
 
 /// The current secrets of a webhook, for comparison with other nodes. `None` if the file cannot be used.
@@ -111,6 +118,31 @@ async fn update(node: &Node, partition: PartitionId, webhook: &str, update: Webh
     }
 }
 
+/// Posts the events of a partition whenever this node is its home.
+async fn send(node: Arc<Node>, home: Arc<HomePartition>, stream: Arc<Stream>) {
+    let mut role = home.role_changes();
+    loop {
+        let Ok(led) = role.wait_for(|role| matches!(role, Role::Leader { .. })).await.map(|role| (*role).clone())
+        else {
+            return;
+        };
+        let sending = async {
+            match stream.events {
+                WebhookEvents::Presence => PartitionSender::run(&node, &home, &stream).await,
+                WebhookEvents::Rooms => RoomSender::run(&node, &home, &stream).await,
+            };
+            tokio::time::sleep(TICK).await;
+        };
+        tokio::select! {
+            () = sending => {}
+            _ = role.wait_for(|role| *role != led) => {}
+        }
+        // The next home posts what is left.
+        stream.backlogs.lock().remove(&home.id());
+        home.forget_reset(&stream.name);
+    }
+}
+
 impl Webhooks {
     /// The receivers in the settings.
     ///
@@ -118,32 +150,40 @@ impl Webhooks {
     /// [`WebhookError`].
     pub fn new(webhooks: &[Webhook]) -> Result<Self, WebhookError> {
         check(webhooks)?;
-        let receivers = webhooks.iter().map(|settings| Receiver::new(settings).map(Arc::new));
-        Ok(Self { receivers: receivers.collect::<Result<_, _>>()? })
+        let mut streams = Vec::new();
+        for settings in webhooks {
+            streams.extend(Stream::all_of(&Arc::new(Receiver::new(settings)?)));
+        }
+        Ok(Self { streams })
     }
 
-    /// Registers the webhooks and starts to post. Call it before clients are admitted, so that no change precedes the registration. The
-    /// tasks run until they are aborted.
+    /// One webhook whose receiver runs in this process, for a simulation. Its URL and secret are not used.
+    #[must_use]
+    pub fn in_process(settings: &Webhook, receiver: InProcessReceiver) -> Self {
+        Self { streams: Stream::all_of(&Arc::new(Receiver::in_process(settings, receiver))) }
+    }
+
+    /// Registers the webhooks and starts to post. The tasks run until they are aborted.
     pub(crate) async fn start(&self, node: &Arc<Node>) -> Vec<JoinHandle<()>> {
         let mut tasks = Vec::new();
-        let registrations = self.receivers.iter().map(|receiver| Registration::start(node, &receiver.settings.name));
-        for (receiver, registration) in self.receivers.iter().zip(join_all(registrations).await) {
-            let resets = ResetSender::new(node, receiver, registration.is_new_cluster);
+        let registrations = self.streams.iter().map(|stream| Registration::start(node, stream));
+        for (stream, registration) in self.streams.iter().zip(join_all(registrations).await) {
+            let resets = ResetSender::new(node, stream, registration.is_new_cluster);
             tasks.push(spawn_supervised("resetting a webhook", move || resets.clone().run()));
             tasks.push(spawn_supervised("registering a webhook", move || registration.clone().run()));
             for home in node.homes.partitions() {
-                let (node, home, receiver) = (node.clone(), home.clone(), receiver.clone());
-                let run = move || PartitionSender::run(node.clone(), home.clone(), receiver.clone());
+                let (node, home, stream) = (node.clone(), home.clone(), stream.clone());
+                let run = move || send(node.clone(), home.clone(), stream.clone());
                 tasks.push(spawn_supervised("posting to a webhook", run));
             }
         }
-        let (node, receivers) = (node.clone(), self.receivers.clone());
-        tasks.push(spawn_supervised("monitoring webhooks", move || monitor::run(node.clone(), receivers.clone())));
+        let (node, streams) = (node.clone(), self.streams.clone());
+        tasks.push(spawn_supervised("monitoring webhooks", move || monitor::run(node.clone(), streams.clone())));
         tasks
     }
 
     /// The metrics of each webhook by its name, including those that only other nodes have.
     pub(crate) fn stats(&self, node: &Node) -> BTreeMap<String, WebhookStats> {
-        monitor::metrics(node, &self.receivers)
+        monitor::metrics(node, &self.streams)
     }
 }

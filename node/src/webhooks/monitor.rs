@@ -2,11 +2,15 @@
 //!
 //! It covers the partitions that this node leads, and also the webhooks that only other nodes have.
 
-use super::{TICK, receiver::Receiver, stores_state};
+use super::{
+    TICK, stores_state,
+    stream::{Stream, parse_stream_name},
+};
 use crate::{home::partition::HomePartition, node::Node};
 use futures::future::join_all;
 use rollcall_api::{stats::WebhookStats, warnings::WarningCode};
 use rollcall_cluster::{Role, aligned_sleep};
+use rollcall_config::WebhookEvents;
 use rollcall_presence::{
     UnixMs,
     webhook::{REJECTED_USERS_MAX, WebhookUpdate},
@@ -22,68 +26,78 @@ const STORED_LAG_MIN_MS: u64 = 1_000;
 /// Since when a receiver has lacked a change of one partition.
 struct Lag<'a> {
     home: &'a HomePartition,
-    webhook: String,
+    stream: String,
     since: Option<UnixMs>,
     stored: Option<UnixMs>,
 }
 
-/// The lag of every webhook in every partition that this node leads.
-fn lags<'a>(node: &'a Node, receivers: &[Arc<Receiver>]) -> Vec<Lag<'a>> {
+/// The lag of every stream in every partition that this node leads.
+fn lags<'a>(node: &'a Node, streams: &[Arc<Stream>]) -> Vec<Lag<'a>> {
     let mut lags = Vec::new();
     for home in node.homes.partitions().iter().filter(|home| matches!(home.role(), Role::Leader { .. })) {
-        let configured = receivers.iter().map(|receiver| receiver.settings.name.clone());
-        for webhook in configured.chain(home.registered_webhooks()).collect::<BTreeSet<_>>() {
-            let Ok(state) = home.webhook_state(&webhook) else { continue };
+        let configured = streams.iter().map(|stream| stream.name.clone());
+        for name in configured.chain(home.registered_webhooks()).collect::<BTreeSet<_>>() {
+            let Ok(state) = home.webhook_state(&name) else { continue };
             let stored = state.behind_since;
-            let since = match receivers.iter().find(|receiver| receiver.settings.name == webhook) {
-                Some(receiver) => {
-                    receiver.status.lock().backlogs.get(&home.id()).map_or(stored, |own| own.behind_since)
-                }
+            let since = match streams.iter().find(|stream| stream.name == name) {
+                Some(stream) => stream.backlogs.lock().get(&home.id()).map_or(stored, |own| own.behind_since),
                 None => {
-                    // Nothing is sent from here, so every write since the stored progress counts.
-                    let progress = home.webhook_progress(&webhook).ok().flatten();
-                    let has_changed = progress.zip(home.revision().ok()).is_some_and(|(sent, latest)| sent < latest);
-                    stored.or((has_changed || state.listings.pending().is_some()).then(|| node.clock.unix_ms()))
+                    let is_behind = has_unsent(home, &name) || state.listings.pending().is_some();
+                    stored.or(is_behind.then(|| node.clock.unix_ms()))
                 }
             };
-            lags.push(Lag { home, webhook, since, stored });
+            lags.push(Lag { home, stream: name, since, stored });
         }
     }
     lags
 }
 
+/// Whether the receiver of a stream that is not sent from here lacks something.
+fn has_unsent(home: &HomePartition, stream: &str) -> bool {
+    match parse_stream_name(stream).1 {
+        // Every write since the stored progress counts.
+        WebhookEvents::Presence => {
+            let progress = home.webhook_progress(stream).ok().flatten();
+            progress.zip(home.revision().ok()).is_some_and(|(sent, latest)| sent < latest)
+        }
+        WebhookEvents::Rooms => home
+            .occupancy()
+            .is_ok_and(|occupancy| occupancy.subscriptions.get(stream).is_none_or(|it| it.undelivered > 0)),
+    }
+}
+
 /// The metrics of each webhook, by its name.
-pub(super) fn metrics(node: &Node, receivers: &[Arc<Receiver>]) -> BTreeMap<String, WebhookStats> {
+pub(super) fn metrics(node: &Node, streams: &[Arc<Stream>]) -> BTreeMap<String, WebhookStats> {
     let mut metrics = BTreeMap::new();
-    for receiver in receivers {
+    for receiver in streams.iter().map(|stream| &stream.receiver) {
         let status = receiver.status.lock();
         let counts = WebhookStats { sent: status.accepted, failed: status.failed, behind_s: None };
         metrics.insert(receiver.settings.name.clone(), counts);
     }
-    for Lag { webhook, since, .. } in lags(node, receivers) {
-        let behind_s = &mut metrics.entry(webhook).or_default().behind_s;
+    for Lag { stream, since, .. } in lags(node, streams) {
+        let behind_s = &mut metrics.entry(parse_stream_name(&stream).0.to_owned()).or_default().behind_s;
         *behind_s = (*behind_s).max(since.map(|since| node.clock.unix_ms().saturating_sub(since) / 1_000));
     }
     metrics
 }
 
 /// Keeps the stored lags and the warnings up to date.
-pub(super) async fn run(node: Arc<Node>, receivers: Vec<Arc<Receiver>>) {
+pub(super) async fn run(node: Arc<Node>, streams: Vec<Arc<Stream>>) {
     loop {
         aligned_sleep(TICK).await;
-        for receiver in &receivers {
-            update_warnings(&node, receiver);
+        for of_webhook in streams.chunk_by(|one, other| Arc::ptr_eq(&one.receiver, &other.receiver)) {
+            update_warnings(&node, of_webhook);
         }
         if !stores_state(&node) {
             continue;
         }
-        let (now, lags) = (node.clock.unix_ms(), lags(&node, &receivers));
+        let (now, lags) = (node.clock.unix_ms(), lags(&node, &streams));
         let mut updates = Vec::new();
         for lag in &lags {
-            let is_sent_here = receivers.iter().any(|receiver| receiver.settings.name == lag.webhook);
+            let is_sent_here = streams.iter().any(|stream| stream.name == lag.stream);
             let since = lag.since.filter(|since| !is_sent_here || since + STORED_LAG_MIN_MS <= now);
             if since != lag.stored {
-                updates.push(lag.home.update_webhook(&lag.webhook, WebhookUpdate::SetBehind(since)));
+                updates.push(lag.home.update_webhook(&lag.stream, WebhookUpdate::SetBehind(since)));
             }
         }
         // The next tick repeats what fails.
@@ -91,14 +105,17 @@ pub(super) async fn run(node: Arc<Node>, receivers: Vec<Arc<Receiver>>) {
     }
 }
 
-fn update_warnings(node: &Node, receiver: &Receiver) {
+/// Updates the warnings about the webhook that has these streams.
+fn update_warnings(node: &Node, streams: &[Arc<Stream>]) {
+    let Some(receiver) = streams.first().map(|stream| &stream.receiver) else { return };
     let name = &receiver.settings.name;
-    let (is_gone, most_rejected) = {
+    let backlogs: Vec<_> = streams.iter().flat_map(|it| Vec::from_iter(it.backlogs.lock().values().copied())).collect();
+    let is_gone = {
         let status = receiver.status.lock();
         // With nothing left to send, this node would never learn that the receiver is back.
         let is_waiting = status.held_until > node.clock.monotonic_ms()
-            || status.backlogs.values().any(|backlog| backlog.behind_since.is_some());
-        (status.is_gone && is_waiting, status.backlogs.values().map(|backlog| backlog.rejected_users).max())
+            || backlogs.iter().any(|backlog| backlog.behind_since.is_some());
+        status.is_gone && is_waiting
     };
     if is_gone {
         let detail = format!(
@@ -108,12 +125,12 @@ fn update_warnings(node: &Node, receiver: &Receiver) {
     } else {
         node.warnings.clear(WarningCode::WebhookGone, name);
     }
-    let problem = match most_rejected.unwrap_or_default() {
+    let problem = match backlogs.iter().map(|backlog| backlog.rejected_users).max().unwrap_or_default() {
         0 => return node.warnings.clear(WarningCode::WebhookRejectsUsers, name),
         REJECTED_USERS_MAX.. => {
             format!("{REJECTED_USERS_MAX} users of one partition (one more stops deliveries for that partition)")
         }
-        _ => "the presences of some users".to_owned(),
+        _ => "the changes of some users".to_owned(),
     };
     let detail = format!("webhook {name}: the receiver rejects {problem}: find them in the log, and fix the receiver");
     node.warnings.raise(WarningCode::WebhookRejectsUsers, name, detail);

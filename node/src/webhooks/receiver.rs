@@ -8,13 +8,15 @@ use super::{
     signature::Secrets,
 };
 use crate::{clock::Clock, http_client::with_causes, token::jitter};
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reqwest::{StatusCode, header::RETRY_AFTER};
 use rollcall_config::Webhook;
-use rollcall_presence::{PartitionId, UnixMs};
+use rollcall_presence::UnixMs;
 use sha2::{Digest, Sha256};
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::HashMap,
+    sync::Arc,
     time::{Duration, UNIX_EPOCH},
 };
 use tokio::sync::Semaphore;
@@ -45,15 +47,21 @@ pub(super) struct ReceiverStatus {
     pub(super) probes: ProbeLimit,
     /// Limits the attempts that retry rejected users while it seems down. Separate from `probes`, which new changes need.
     pub(super) retries: ProbeLimit,
-    /// The backlog of each partition whose sender runs here.
-    pub(super) backlogs: BTreeMap<PartitionId, Backlog>,
+}
+
+/// A receiver in this process. It gets the body of a request, and returns the HTTP status, or `None` for a timeout.
+pub type InProcessReceiver = Arc<dyn Fn(String) -> BoxFuture<'static, Option<u16>> + Send + Sync>;
+
+enum Transport {
+    Http(reqwest::Client),
+    InProcess(InProcessReceiver),
 }
 
 /// One receiver.
 pub(super) struct Receiver {
     pub(super) settings: Webhook,
     pub(super) status: Mutex<ReceiverStatus>,
-    client: reqwest::Client,
+    transport: Transport,
     permits: Semaphore,
 }
 
@@ -86,7 +94,15 @@ pub(super) fn random() -> u64 {
 impl Receiver {
     pub(super) fn new(settings: &Webhook) -> Result<Self, WebhookError> {
         let client = http::client(&settings.url).map_err(|error| WebhookError::Client(with_causes(&error)))?;
-        Ok(Self { settings: settings.clone(), status: Mutex::default(), client, permits: Semaphore::new(CONCURRENCY) })
+        Ok(Self::with_transport(settings, Transport::Http(client)))
+    }
+
+    pub(super) fn in_process(settings: &Webhook, receiver: InProcessReceiver) -> Self {
+        Self::with_transport(settings, Transport::InProcess(receiver))
+    }
+
+    fn with_transport(settings: &Webhook, transport: Transport) -> Self {
+        Self { settings: settings.clone(), status: Mutex::default(), transport, permits: Semaphore::new(CONCURRENCY) }
     }
 
     pub(super) fn moment(&self, clock: &dyn Clock) -> Moment {
@@ -103,29 +119,25 @@ impl Receiver {
                 format!("the receiver requested a delay; {} s remaining", (moment.held_until - moment.now) / 1_000);
             return Response::Deferred;
         }
-        // Read each time, so that a changed secret takes effect.
-        let secrets = match Secrets::read(&self.settings.secret_file) {
-            Ok(secrets) => secrets,
-            Err(error) => {
-                log.error = format!("cannot sign the request: {error}");
-                return Response::Deferred;
-            }
-        };
         let (now, digest): (UnixMs, [u8; 32]) = (clock.unix_ms(), Sha256::digest(data.as_bytes()).into());
-        let created = log.failed.remove(&digest).unwrap_or(now);
-        log.latest = now;
+        let created = log.failed.get(&digest).copied().unwrap_or(now);
         let (id, body) = envelope(event, data, created);
-        let request = self.client.post(&self.settings.url);
-        let request = request
-            .header("content-type", "application/json")
-            .header("webhook-id", &id)
-            .header("webhook-timestamp", now / 1_000)
-            .header("webhook-signature", secrets.sign(&id, now / 1_000, &body));
-        let (response, error) = match request.body(body).send().await {
-            Ok(response) => (self.read(clock, &response), format!("status {}", response.status().as_u16())),
-            // The URL may contain a secret.
-            Err(error) => (classify_error(&error), with_causes(&error.without_url())),
+        let (response, error) = match &self.transport {
+            // The file is read each time, so that a changed secret takes effect.
+            Transport::Http(client) => match Secrets::read(&self.settings.secret_file) {
+                Ok(secrets) => self.send(clock, client, &secrets, id, body).await,
+                Err(error) => {
+                    log.error = format!("cannot sign the request: {error}");
+                    return Response::Deferred;
+                }
+            },
+            Transport::InProcess(receiver) => match receiver(body).await {
+                Some(status) => (classify_status(status), format!("status {status}")),
+                None => (Response::Unavailable, "timed out".into()),
+            },
         };
+        log.failed.remove(&digest);
+        log.latest = now;
         let mut status = self.status.lock();
         if response == Response::Accepted {
             status.accepted += 1;
@@ -139,6 +151,29 @@ impl Receiver {
             log.error = error;
         }
         response
+    }
+
+    /// Signs and sends a request. Returns its result, and a description in case that is a failure.
+    async fn send(
+        &self,
+        clock: &dyn Clock,
+        client: &reqwest::Client,
+        secrets: &Secrets,
+        id: String,
+        body: String,
+    ) -> (Response, String) {
+        let timestamp = clock.unix_ms() / 1_000;
+        let request = client
+            .post(&self.settings.url)
+            .header("content-type", "application/json")
+            .header("webhook-id", &id)
+            .header("webhook-timestamp", timestamp)
+            .header("webhook-signature", secrets.sign(&id, timestamp, &body));
+        match request.body(body).send().await {
+            Ok(response) => (self.read(clock, &response), format!("status {}", response.status().as_u16())),
+            // The URL may contain a secret.
+            Err(error) => (classify_error(&error), with_causes(&error.without_url())),
+        }
     }
 
     /// Classifies a response, and notes the delay that it requests.
@@ -155,13 +190,17 @@ impl Receiver {
         if let Some(wait) = wait.filter(|_| !code.is_success()) {
             status.held_until = status.held_until.max(now + u64::try_from(wait.as_millis()).unwrap_or_default());
         }
-        match code.as_u16() {
-            200..=299 => Response::Accepted,
-            413 => Response::TooLarge,
-            410 | 429 => Response::Deferred,
-            408 | 502..=504 => Response::Unavailable,
-            _ => Response::Rejected,
-        }
+        classify_status(code.as_u16())
+    }
+}
+
+fn classify_status(status: u16) -> Response {
+    match status {
+        200..=299 => Response::Accepted,
+        413 => Response::TooLarge,
+        410 | 429 => Response::Deferred,
+        408 | 502..=504 => Response::Unavailable,
+        _ => Response::Rejected,
     }
 }
 

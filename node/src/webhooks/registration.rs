@@ -1,13 +1,14 @@
 //! Registers a webhook with every partition, repeatedly. A partition whose home lacks the webhook thus keeps its progress and shows its
 //! lag for as long as some node has the webhook.
 
-use super::{FIRST, UPDATE_CONCURRENCY, stores_state, update};
+use super::{FIRST, UPDATE_CONCURRENCY, stores_state, stream::Stream, update};
 use crate::{
     limits::HOME_WAIT_MS,
     messages::change_feed::{ChangesReply, ChangesRequest},
     node::Node,
 };
 use futures::{StreamExt as _, future::join_all, stream};
+use rollcall_config::WebhookEvents;
 use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -30,9 +31,13 @@ pub(super) struct Registration {
 
 impl Registration {
     /// Makes the first attempt.
-    pub(super) async fn start(node: &Arc<Node>, webhook: &str) -> Self {
-        let is_new_cluster = stores_state(node) && timeout(START_TIMEOUT, is_unused(node)).await == Ok(true);
-        let mut registration = Self { node: node.clone(), webhook: webhook.into(), is_new_cluster, is_complete: false };
+    pub(super) async fn start(node: &Arc<Node>, stream: &Stream) -> Self {
+        // A room webhook starts with a reset in every cluster. Its senders request that.
+        let is_new_cluster = stream.events == WebhookEvents::Presence
+            && stores_state(node)
+            && timeout(START_TIMEOUT, is_unused(node)).await == Ok(true);
+        let mut registration =
+            Self { node: node.clone(), webhook: stream.name.clone(), is_new_cluster, is_complete: false };
         // `run` repeats what is unfinished.
         let _ = timeout(START_TIMEOUT, registration.register()).await;
         registration

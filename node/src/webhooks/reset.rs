@@ -1,34 +1,52 @@
 //! Sends the resets that the first partition has scheduled, and then has every partition list its users again.
 //!
 //! Every node with the webhook offers to do so, and the home of the first partition picks one. A reset stays scheduled until all listings
-//! are, so another node repeats it if this one fails in between.
+//! are, so another node repeats it if this one fails in between. For rooms, the same node sends `room.synced` once all listings are delivered.
 
 use super::{
     FIRST, TICK, UPDATE_CONCURRENCY,
     attempt::Response,
     backoff::Backoff,
-    receiver::{Receiver, RequestLog, random},
-    stores_state, update,
+    receiver::{RequestLog, random},
+    stores_state,
+    stream::Stream,
+    update,
 };
 use crate::{
+    home::partition::HomePartition,
+    limits::SYNC_RETRY_MS,
     messages::change_feed::{ChangesReply, ChangesRequest},
     node::Node,
 };
 use futures::{StreamExt as _, stream};
 use rollcall_api::warnings::WarningCode;
-use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
-use std::sync::Arc;
+use rollcall_config::WebhookEvents;
+use rollcall_presence::{
+    PartitionId,
+    webhook::{WebhookState, WebhookUpdate},
+};
+use std::{sync::Arc, time::Duration};
 
 /// For how many ticks a reset waits while more are requested. A restore requests many, and one reset should cover them.
 const DEBOUNCE_MAX_TICKS: u32 = 30;
 /// After how many rejections of a reset a warning is raised. A single one may be a passing fault.
 const WARN_AFTER_REJECTIONS: u32 = 2;
 
-/// The resets of one webhook.
+/// Has the first partition schedule the reset that `home` has requested, which replaces all changes up to `revision`. Returns whether that
+/// worked.
+pub(super) async fn report(node: &Node, home: &HomePartition, stream: &str, request: u64, revision: u64) -> bool {
+    let is_reported = update(node, FIRST, stream, WebhookUpdate::ScheduleReset).await.is_some()
+        && home.update_webhook(stream, WebhookUpdate::FinishReport { request, revision }).await;
+    // A restore requires a reset for every user. One report covers many.
+    tokio::time::sleep(Duration::from_millis(SYNC_RETRY_MS)).await;
+    is_reported
+}
+
+/// The resets of one stream.
 #[derive(Clone)]
 pub(super) struct ResetSender {
     node: Arc<Node>,
-    receiver: Arc<Receiver>,
+    stream: Arc<Stream>,
     /// The number of the reset that was last seen pending, and for how many ticks it has kept rising.
     seen: u64,
     debounced_ticks: u32,
@@ -43,10 +61,10 @@ pub(super) struct ResetSender {
 
 impl ResetSender {
     /// The first reset of a new cluster is sent without delay.
-    pub(super) fn new(node: &Arc<Node>, receiver: &Arc<Receiver>, is_new_cluster: bool) -> Self {
+    pub(super) fn new(node: &Arc<Node>, stream: &Arc<Stream>, is_new_cluster: bool) -> Self {
         Self {
             node: node.clone(),
-            receiver: receiver.clone(),
+            stream: stream.clone(),
             seen: u64::from(is_new_cluster),
             debounced_ticks: 0,
             accepted: None,
@@ -59,14 +77,34 @@ impl ResetSender {
 
     pub(super) async fn run(mut self) {
         loop {
-            if let Some(reset) = self.claim().await
-                && self.accepted != Some(reset)
-                && self.is_settled(reset).await
-            {
-                self.send(reset).await;
+            if let Some(claimed) = self.claim().await {
+                self.serve(claimed).await;
             }
             self.schedule_listings().await;
             tokio::time::sleep(TICK).await;
+        }
+    }
+
+    /// Sends the pending reset, or else the event that completes the last one.
+    async fn serve(&mut self, claimed: u64) {
+        let (reset, sync) = match self.stream.events {
+            WebhookEvents::Presence => (Some(claimed), None),
+            WebhookEvents::Rooms => {
+                self.state_of(FIRST).await.map_or((None, None), |state| (state.resets.pending(), state.syncs.pending()))
+            }
+        };
+        match (reset, sync) {
+            (Some(reset), _) if self.accepted != Some(reset) => self.send(reset).await,
+            (None, Some(sync)) => self.send_synced(sync).await,
+            _ => {}
+        }
+    }
+
+    async fn state_of(&self, partition: PartitionId) -> Option<WebhookState> {
+        let request = ChangesRequest::WebhookState { webhook: self.stream.name.clone() };
+        match self.node.homes.request_changes(partition, request).await {
+            Ok(ChangesReply::WebhookState(state)) => Some(state),
+            _ => None,
         }
     }
 
@@ -75,7 +113,7 @@ impl ResetSender {
         if !stores_state(&self.node) {
             return None;
         }
-        let (webhook, node) = (self.receiver.settings.name.clone(), self.node.homes.peers().this().node.clone());
+        let (webhook, node) = (self.stream.name.clone(), self.node.homes.peers().this().node.clone());
         match self.node.homes.request_changes(FIRST, ChangesRequest::ClaimReset { webhook, node }).await {
             Ok(ChangesReply::At(reset)) if reset > 0 => Some(reset),
             Ok(_) => {
@@ -98,50 +136,80 @@ impl ResetSender {
     }
 
     async fn send(&mut self, reset: u64) {
-        let clock = &*self.node.clock;
-        if !self.backoff.is_due(self.receiver.moment(clock)) {
-            return;
-        }
-        let response = self.receiver.post(clock, &mut self.log, "presence.reset", "{}").await;
-        if response == Response::Accepted {
-            self.clear_warning();
-            (self.accepted, self.debounced_ticks, self.backoff) = (Some(reset), 0, Backoff::default());
-            self.unlisted = self.node.homes.partitions().iter().map(|home| home.id()).collect();
-        } else {
-            let (webhook, error) = (&self.receiver.settings.name, &self.log.error);
-            tracing::warn!(%webhook, %error, "webhook reset failed and will be retried");
-            self.backoff.fail(self.receiver.moment(clock), random());
-            if matches!(response, Response::Rejected | Response::TooLarge) {
-                self.record_rejection();
-            }
+        if self.is_settled(reset).await && self.post(self.stream.reset_event()).await {
+            (self.accepted, self.debounced_ticks) = (Some(reset), 0);
+            self.unlisted = self.partitions();
         }
     }
 
-    fn record_rejection(&mut self) {
+    /// Sends `room.synced` if every partition has delivered its listing.
+    async fn send_synced(&mut self, sync: u64) {
+        let states = stream::iter(self.partitions()).map(|id| self.state_of(id));
+        let states: Vec<Option<WebhookState>> = states.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
+        // After another node has begun the next reset, this event would come too early.
+        if states.iter().all(|state| state.is_some_and(|state| state.is_listed()))
+            && self.claim().await.is_some()
+            && self.post("room.synced").await
+        {
+            // If this fails, the event is repeated.
+            update(&self.node, FIRST, &self.stream.name, WebhookUpdate::FinishSync(sync)).await;
+        }
+    }
+
+    fn partitions(&self) -> Vec<PartitionId> {
+        self.node.homes.partitions().iter().map(|home| home.id()).collect()
+    }
+
+    /// Posts an event without data if an attempt is due. Returns whether it was accepted.
+    async fn post(&mut self, event: &str) -> bool {
+        let (clock, receiver) = (&*self.node.clock, &self.stream.receiver);
+        if !self.backoff.is_due(receiver.moment(clock)) {
+            return false;
+        }
+        let response = receiver.post(clock, &mut self.log, event, "{}").await;
+        if response == Response::Accepted {
+            self.clear_warning();
+            self.backoff = Backoff::default();
+            return true;
+        }
+        let (webhook, error) = (&self.stream.name, &self.log.error);
+        tracing::warn!(%webhook, event, %error, "webhook reset failed and will be retried");
+        self.backoff.fail(receiver.moment(clock), random());
+        if matches!(response, Response::Rejected | Response::TooLarge) {
+            self.record_rejection(event);
+        }
+        false
+    }
+
+    fn record_rejection(&mut self, event: &str) {
         self.rejections = self.rejections.saturating_add(1);
         if self.rejections >= WARN_AFTER_REJECTIONS {
-            let (name, error) = (&self.receiver.settings.name, &self.log.error);
+            let (name, error) = (&self.stream.receiver.settings.name, &self.log.error);
             let detail = format!(
-                "webhook {name}: the receiver rejects presence.reset ({error}), which blocks all deliveries; make it respond with 2xx"
+                "webhook {name}: the receiver rejects {event} ({error}), so it cannot be brought up to date; make it respond with 2xx"
             );
-            self.node.warnings.raise(WarningCode::WebhookRejectsReset, name, detail);
+            self.node.warnings.raise(WarningCode::WebhookRejectsReset, &self.stream.name, detail);
         }
     }
 
     fn clear_warning(&mut self) {
         self.rejections = 0;
-        self.node.warnings.clear(WarningCode::WebhookRejectsReset, &self.receiver.settings.name);
+        self.node.warnings.clear(WarningCode::WebhookRejectsReset, &self.stream.name);
     }
 
     async fn schedule_listings(&mut self) {
         let Some(reset) = self.accepted else { return };
-        let (node, webhook) = (&*self.node, self.receiver.settings.name.as_str());
+        let (node, webhook) = (&*self.node, self.stream.name.as_str());
         let updates = stream::iter(std::mem::take(&mut self.unlisted)).map(|id| async move {
             update(node, id, webhook, WebhookUpdate::ScheduleListing).await.is_none().then_some(id)
         });
         let failed: Vec<Option<PartitionId>> = updates.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
         self.unlisted = failed.into_iter().flatten().collect();
-        if self.unlisted.is_empty() && update(node, FIRST, webhook, WebhookUpdate::FinishReset(reset)).await.is_some() {
+        let has_no_sync = self.stream.events == WebhookEvents::Presence;
+        if self.unlisted.is_empty()
+            && (has_no_sync || update(node, FIRST, webhook, WebhookUpdate::ScheduleSync).await.is_some())
+            && update(node, FIRST, webhook, WebhookUpdate::FinishReset(reset)).await.is_some()
+        {
             self.accepted = None;
         }
     }

@@ -15,6 +15,7 @@ mod history;
 mod idempotency;
 mod invisibility;
 mod lists;
+mod occupancy;
 mod placement_balance;
 mod placement_bytes;
 mod placement_commands;

@@ -45,9 +45,11 @@ fn webhook_updates_and_state_have_pinned_bytes() {
         (WebhookUpdate::FinishReset(0), "0600"),
         (WebhookUpdate::ScheduleListing, "07"),
         (WebhookUpdate::FinishListing(0), "0800"),
+        (WebhookUpdate::ScheduleSync, "09"),
+        (WebhookUpdate::FinishSync(0), "0a00"),
     ] {
         update.apply(&mut state, Some(0), 0);
         golden(&Intent::UpdateWebhook { webhook: "w".into(), update }, &format!("120177{bytes}"));
     }
-    golden(&state, "0108 00 0101 0100 0100");
+    golden(&state, "0108 00 0101 0100 0100 0100");
 }

@@ -2,6 +2,7 @@
 
 mod groups;
 mod model;
+mod occupancy;
 mod replica;
 
 pub(crate) use replica::Replica;

@@ -1,6 +1,9 @@
 //! All rooms of one partition in one leader term of their home. It is pure.
 
-use super::room::{HomeRoom, JoinRejection, Orphan, ReportOrigin};
+use super::{
+    occupancy::{Completeness, OccupancyTracker},
+    room::{HomeRoom, JoinRejection, Orphan, ReportOrigin},
+};
 use crate::{
     injected_bugs::{self, InjectedBug},
     limits::{ROOM_NODE_SILENT_MS, ROOM_THROTTLE_MS, ROOMS_PER_MESSAGE_BYTES},
@@ -8,13 +11,18 @@ use crate::{
         grace::UserSnapshot,
         leader_term::LeaderTerm,
         room::{
-            KnownRoom, MemberChange, RoomAnnouncement, RoomDelta, RoomReply, RoomReport, RoomRequest, RoomSize,
-            RoomUpdate, RoomVersion,
+            InvisibleAnnouncement, KnownRoom, MemberChange, RoomAnnouncement, RoomDelta, RoomReply, RoomReport,
+            RoomRequest, RoomSize, RoomUpdate, RoomVersion,
         },
     },
 };
-use rollcall_presence::{NodeInstance, RoomId, UnixMs, limits::ROOM_COUNTED_MAX};
+use rollcall_presence::{
+    NodeInstance, RoomId, UnixMs,
+    limits::ROOM_COUNTED_MAX,
+    occupancy::{NamedRooms, Occupant},
+};
 use std::collections::{BTreeSet, HashMap};
+use tokio::sync::watch;
 
 /// How many rooms there are at a home, and how many sessions are in them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -69,13 +77,25 @@ pub(crate) struct PartitionRooms {
     /// Rooms with a total that was not sent yet.
     unsent: BTreeSet<RoomId>,
     checked_at: u64,
+    /// The generation of the rooms that webhooks name, and their occupants. `None` without room webhooks.
+    occupancy: Option<(u64, OccupancyTracker)>,
 }
 
 impl PartitionRooms {
     /// The rooms in a new leader term, which waits until `waits_until` for the announcements of all nodes.
     pub(crate) fn begin(leader_term: LeaderTerm, waits_until: u64) -> Self {
-        let (rooms, nodes, unsent) = Default::default();
-        Self { leader_term, change: 0, rooms, nodes, all_announced: false, waits_until, unsent, checked_at: 0 }
+        let (rooms, nodes, unsent, occupancy) = Default::default();
+        Self {
+            leader_term,
+            change: 0,
+            rooms,
+            nodes,
+            all_announced: false,
+            waits_until,
+            unsent,
+            checked_at: 0,
+            occupancy,
+        }
     }
 
     /// How many rooms there are, and how many sessions are in them.
@@ -115,6 +135,38 @@ impl PartitionRooms {
         }
     }
 
+    /// Starts to compare the members of the `named` rooms with the `stored` occupants. The result signals when they may differ.
+    pub(crate) fn track_occupancy(
+        &mut self,
+        generation: u64,
+        named: NamedRooms,
+        stored: BTreeSet<Occupant>,
+        grace_ms: u64,
+    ) -> watch::Receiver<()> {
+        let mut tracker = OccupancyTracker::new(named, stored, grace_ms);
+        for (id, room) in &mut self.rooms {
+            room.set_named(tracker.is_named(id));
+            room.take_touched().for_each(|occupant| tracker.note(occupant));
+        }
+        self.occupancy.insert((generation, tracker)).1.wakeups()
+    }
+
+    /// The next entries and exits to record, and whether that is all for now. `None` unless occupancy is tracked.
+    pub(crate) fn take_occupancy_changes(
+        &mut self,
+        completeness: Completeness,
+        now: Moment,
+    ) -> Option<(Vec<(Occupant, bool)>, bool)> {
+        let (_, tracker) = self.occupancy.as_mut()?;
+        let is_member = |of: &Occupant| self.rooms.get(&of.room).is_some_and(|room| room.has_user(&of.user));
+        Some((tracker.take(completeness, now.monotonic_ms, is_member), tracker.is_idle()))
+    }
+
+    /// Whether the store has had everyone who is in the named rooms of this generation, or in their grace period.
+    pub(crate) fn has_recorded_everyone(&self, generation: u64) -> bool {
+        self.occupancy.as_ref().is_some_and(|(of, tracker)| *of == generation && tracker.has_recorded_everyone())
+    }
+
     /// The version of the latest change.
     fn version(&self) -> RoomVersion {
         RoomVersion { term: self.leader_term.term, leader_term: self.leader_term.number, change: self.change }
@@ -125,6 +177,9 @@ impl PartitionRooms {
         let latest = self.version();
         let version = RoomVersion { change: latest.change + 1, ..latest };
         let Some(room) = self.rooms.get_mut(id) else { return };
+        if let Some((_, tracker)) = &mut self.occupancy {
+            room.take_touched().for_each(|occupant| tracker.note(occupant));
+        }
         if let Some(update) = room.take_update(version, now.monotonic_ms) {
             self.change += 1;
             // No updates are sent until all nodes have announced. Each node then requests what it missed.
@@ -149,7 +204,11 @@ impl PartitionRooms {
 
     fn room(&mut self, id: &RoomId) -> &mut HomeRoom {
         let version = self.version();
-        self.rooms.entry(id.clone()).or_insert_with(|| HomeRoom::new(id.clone(), version))
+        self.rooms.entry(id.clone()).or_insert_with(|| {
+            let mut room = HomeRoom::new(id.clone(), version);
+            room.set_named(self.occupancy.as_ref().is_some_and(|(_, tracker)| tracker.is_named(id)));
+            room
+        })
     }
 
     /// Serves a request.
@@ -163,6 +222,7 @@ impl PartitionRooms {
     ) -> RoomReply {
         match request {
             RoomRequest::Announce(announcement) => self.announced(announcement, now, updates),
+            RoomRequest::AnnounceInvisible(page) => self.announced_invisible(page, now, updates),
             RoomRequest::Stopping(instance) => {
                 self.rooms.values_mut().for_each(|room| room.exclude_counted(&instance, true));
                 self.nodes.entry(instance).or_default().is_stopping = true;
@@ -234,6 +294,10 @@ impl PartitionRooms {
                 room.leave(from, &session);
                 None
             }
+            MemberChange::JoinsInvisibly(joining) => {
+                room.join_invisibly(from, joining);
+                None
+            }
             MemberChange::Nothing => None,
         };
         room.count(from, counted);
@@ -277,6 +341,24 @@ impl PartitionRooms {
             let node = self.nodes.entry(instance).or_default();
             (node.has_announced, node.is_complete) = (true, true);
             self.publish_all(now, updates);
+        }
+        RoomReply::Done
+    }
+
+    fn announced_invisible(
+        &mut self,
+        page: InvisibleAnnouncement,
+        now: Moment,
+        updates: &mut RoomUpdates,
+    ) -> RoomReply {
+        let InvisibleAnnouncement { instance, leader_term, order, members } = page;
+        let Some(node) = self.nodes.get(&instance).filter(|_| leader_term == self.leader_term) else {
+            return RoomReply::Outdated;
+        };
+        let from = ReportOrigin { instance: &instance, order, announcement: node.announcement };
+        for (id, joining) in members {
+            self.room(&id).join_invisibly(from, joining);
+            self.publish_changes(&id, now, updates);
         }
         RoomReply::Done
     }

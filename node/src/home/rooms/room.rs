@@ -1,6 +1,7 @@
 //! One room at its home: its members, which nodes hold them, and the latest changes. It is pure: reports and the time go in, updates
 //! come out.
 
+mod occupants;
 mod orphans;
 
 use crate::{
@@ -13,6 +14,7 @@ use crate::{
         },
     },
 };
+use occupants::InvisibleMember;
 pub(crate) use orphans::Orphan;
 use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId, ledger::is_ahead};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -76,6 +78,10 @@ pub(super) struct HomeRoom {
     by_session: HashMap<SessionId, MemberId>,
     /// Orphans whose user is invisible. They are in no list and no total.
     hidden: Vec<HomeMember>,
+    /// The members that nodes have reported as invisible.
+    invisible: HashMap<SessionId, InvisibleMember>,
+    /// The users whose members have joined or left since they were last taken. `None` unless a webhook names the room.
+    touched: Option<Vec<UserId>>,
     nodes: Vec<RoomNode>,
     left: VecDeque<LeftSession>,
     version: RoomVersion,
@@ -115,6 +121,8 @@ impl HomeRoom {
             members: BTreeMap::new(),
             by_session: HashMap::new(),
             hidden: Vec::new(),
+            invisible: HashMap::new(),
+            touched: None,
             nodes: Vec::new(),
             left: VecDeque::new(),
             version,
@@ -152,7 +160,7 @@ impl HomeRoom {
 
     /// Whether the room has no members and no subscribed nodes.
     pub(super) fn is_empty(&self) -> bool {
-        self.members.is_empty() && self.hidden.is_empty() && self.nodes.is_empty()
+        self.members.is_empty() && self.hidden.is_empty() && self.invisible.is_empty() && self.nodes.is_empty()
     }
 
     /// The nodes with clients in the room.
@@ -189,11 +197,7 @@ impl HomeRoom {
         max: u32,
     ) -> Result<Membership, JoinRejection> {
         let JoiningSession { session, user, device, state, not_before } = joining;
-        let has_left = |left: &LeftSession| {
-            let is_later = left.instance == *from.instance && left.order > from.order;
-            left.session.id == session.id && (is_later || left.session.attachment > session.attachment)
-        };
-        if self.left.iter().any(has_left) {
+        if self.has_left(from, &session) {
             return Err(JoinRejection::Outdated);
         }
         self.forget_hidden(&session.id);
@@ -229,9 +233,18 @@ impl HomeRoom {
         Ok(self.admit(from, JoiningSession { session, user, device, state, not_before }, since))
     }
 
+    /// Whether the session has left since the report `from`.
+    fn has_left(&self, from: ReportOrigin<'_>, session: &HeldSession) -> bool {
+        self.left.iter().any(|left| {
+            let is_later = left.instance == *from.instance && left.order > from.order;
+            left.session.id == session.id && (is_later || left.session.attachment > session.attachment)
+        })
+    }
+
     /// Begins a membership.
     fn admit(&mut self, from: ReportOrigin<'_>, joining: JoiningSession, since: UnixMs) -> Membership {
         let JoiningSession { session, user, device, state, .. } = joining;
+        self.forget_invisible(from, &session);
         let member = member_id(&session.id, &self.room, since);
         let node = from.instance.clone();
         self.insert(
@@ -256,6 +269,7 @@ impl HomeRoom {
             self.by_session.insert(session.id.clone(), member.clone());
         }
         self.joined.push(member.clone());
+        self.touch(&shown.user);
         self.members.insert(member, HomeMember { shown, session, order, announcement });
     }
 
@@ -267,6 +281,7 @@ impl HomeRoom {
             self.by_session.remove(&session.id);
         }
         self.gone.push(member.clone());
+        self.touch(&held.shown.user);
         Some(held)
     }
 
@@ -276,10 +291,10 @@ impl HomeRoom {
         for member in &gone {
             self.remove(member);
         }
-        self.hidden.retain(|held| !which(held));
+        self.remove_hidden(which);
     }
 
-    /// Removes a session's listed member, unless a newer connection of the session has joined since.
+    /// Removes a session's member, unless a newer connection of the session has joined since.
     pub(super) fn leave(&mut self, from: ReportOrigin<'_>, session: &HeldSession) {
         self.left.push_back(LeftSession {
             session: session.clone(),
@@ -290,6 +305,7 @@ impl HomeRoom {
             self.left.pop_front();
         }
         self.forget_hidden(&session.id);
+        self.forget_invisible(from, session);
         let is_unclaimed = |held: &&HomeMember| held.session.is_none() && held.belongs_to(&session.id, &self.room);
         let unclaimed = || self.members.values().find(is_unclaimed).map(|held| &held.shown.member);
         let Some(member) = self.by_session.get(&session.id).or_else(unclaimed).cloned() else { return };
@@ -315,6 +331,7 @@ impl HomeRoom {
         self.count(from, announced.counted);
         for AnnouncedMember { session, shown } in announced.own {
             self.forget_hidden(&session.id);
+            self.forget_invisible(from, &session);
             let known = self.by_session.get(&session.id).and_then(|member| self.members.get(member));
             if known.is_some_and(|held| held.session.as_ref().is_some_and(|s| s.attachment > session.attachment)) {
                 continue; // the session has moved on to another node
@@ -349,6 +366,7 @@ impl HomeRoom {
     /// Removes everything of a node that was not part of this announcement.
     pub(super) fn drop_unannounced(&mut self, instance: &NodeInstance, announcement: u64) {
         self.remove_all(|held| held.shown.node == *instance && held.announcement < announcement);
+        self.remove_invisible(|held| held.node == *instance && held.announcement < announcement);
         self.nodes.retain(|node| node.instance != *instance || node.announcement >= announcement);
     }
 
@@ -365,6 +383,7 @@ impl HomeRoom {
     /// Removes the members of a user that are on nodes for which `is_gone` is true.
     pub(super) fn drop_user(&mut self, user: &UserId, is_gone: impl Fn(&NodeInstance) -> bool) {
         self.remove_all(|held| held.shown.user == *user && is_gone(&held.shown.node));
+        self.remove_invisible(|held| held.user == *user && is_gone(&held.node));
     }
 
     /// Whether the total has changed since the last update.

@@ -1,14 +1,17 @@
 //! A room's home with the nodes around it, without a network: even if messages are lost or late, each node ends with the right members.
 
-use super::partition_rooms::{Moment, PartitionRooms, RoomUpdates};
+use super::{
+    Completeness,
+    partition_rooms::{Moment, PartitionRooms, RoomUpdates},
+};
 use crate::{
     limits::ROOM_NODE_SILENT_MS,
     messages::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
         room::{
-            AnnouncedMember, AnnouncedRoom, JoiningSession, MemberChange, Membership, RoomAnnouncement, RoomDelta,
-            RoomMember, RoomReply, RoomReport, RoomRequest, RoomSnapshot, RoomVersion,
+            AnnouncedMember, AnnouncedRoom, InvisibleSession, JoiningSession, MemberChange, Membership,
+            RoomAnnouncement, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSnapshot, RoomVersion,
         },
     },
 };
@@ -327,4 +330,37 @@ fn another_device_is_another_stay() {
     assert!(stay.member != alice.member && stay.since > alice.since);
     let update = &home.sent[0].1;
     assert_eq!((&update.left[..], &*update.joined[0].device), (&[alice.member][..], "unknown"));
+}
+
+#[test]
+fn an_occupant_stays_while_turning_invisible_or_moving_and_leaves_with_the_last_member() {
+    let (mut home, _) = with_two();
+    home.rooms.track_occupancy(1, ["r".into()].iter().collect(), Default::default(), GRACE_MS);
+    let changes = |home: &mut Home| {
+        let (changes, _) = home.rooms.take_occupancy_changes(Completeness::Fresh, home.moment()).unwrap();
+        changes.iter().map(|(of, is_present)| format!("{} {is_present}", of.user)).collect::<Vec<_>>()
+    };
+    let invisibly = |attachment| {
+        let user = UserId::new("bob").unwrap();
+        MemberChange::JoinsInvisibly(InvisibleSession { session: session("bob", attachment), user })
+    };
+    assert_eq!(changes(&mut home), ["alice true", "bob true"]);
+    home.report("n2", invisibly(1), 0);
+    assert_eq!((home.users(), changes(&mut home)), (vec!["alice".into()], Vec::new()));
+    home.report("n1", invisibly(2), 0);
+    home.report("n2", MemberChange::Leaves(session("bob", 1)), 0);
+    assert!(changes(&mut home).is_empty(), "the session has moved to another node");
+    home.enter("n1", session("bob", 2));
+    assert!(changes(&mut home).is_empty());
+    home.report("n1", MemberChange::Leaves(session("bob", 2)), 0);
+    assert_eq!(changes(&mut home), ["bob false"]);
+
+    home.report("n2", invisibly(3), 0);
+    assert_eq!(changes(&mut home), ["bob true"]);
+    home.live.retain(|live| *live != node("n2"));
+    home.pass(1);
+    home.pass(GRACE_MS - 1);
+    assert!(changes(&mut home).is_empty());
+    home.pass(1);
+    assert_eq!(changes(&mut home), ["bob false"]);
 }

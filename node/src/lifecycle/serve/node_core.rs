@@ -1,6 +1,6 @@
 //! A node without its listeners: the cluster layer, the homes and the presence service, and the order in which they start and stop.
 //!
-//! The server adds HTTP, webhooks and reloading to it. The simulation runs it as it is.
+//! The server adds HTTP and reloading to it. The simulation runs it as it is.
 
 use super::error::ServeError;
 use crate::{
@@ -19,6 +19,7 @@ use crate::{
     service::NodeService,
     status::ClusterView,
     token,
+    webhooks::Webhooks,
 };
 use parking_lot::Mutex;
 use rollcall_api::{Keys, TokenClock, service::GoodbyeReason};
@@ -137,6 +138,11 @@ impl NodeCore {
         }
         self.stop().await;
         Err(StartError::Removed(self.data_dir.clone()).into())
+    }
+
+    /// Registers the webhooks and starts to post. Call it before clients are admitted, so that no change precedes the registration.
+    pub async fn start_webhooks(&self, webhooks: &Webhooks) {
+        self.adopt(webhooks.start(self.node()).await);
     }
 
     /// Starts to serve clients.

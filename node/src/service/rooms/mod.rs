@@ -3,6 +3,7 @@
 mod grace;
 mod handover;
 mod maintenance;
+mod occupancy;
 mod queries;
 mod staleness;
 
@@ -30,7 +31,9 @@ use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     service::ServiceError,
 };
-use rollcall_presence::{Audience, Device, MemberState, Meta, NodeName, PROTOCOL_WITH_ROOMS, RoomId, UserId};
+use rollcall_presence::{
+    Audience, Device, MemberState, Meta, NodeName, PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_ROOMS, RoomId, UserId,
+};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::RwLockReadGuard, time::Instant};
 
@@ -266,7 +269,8 @@ impl Node {
                 let reporting = rooms.reporting(partition).await;
                 let room = rooms.open(id);
                 let order = rooms.next_order();
-                let report = room.report(self.registry.instance(), order, number, wanted);
+                let with_invisible = self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOM_EVENTS;
+                let report = room.report(self.registry.instance(), order, number, wanted, with_invisible);
                 let (counted, known) = (report.counted, report.known);
                 let Call { request, reply: expected } = call::room_report(report);
                 let reply = self.homes.request_room(partition, request).await?;

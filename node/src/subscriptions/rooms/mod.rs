@@ -11,7 +11,7 @@ use crate::{
     limits::{ROOM_EMPTY_MS, ROOMS_PER_MESSAGE_BYTES},
     messages::{
         leader_term::LeaderTerm,
-        room::{AnnouncedRoom, RoomUpdate},
+        room::{AnnouncedRoom, InvisibleSession, RoomUpdate},
     },
 };
 use node_losses::NodeLosses;
@@ -209,6 +209,15 @@ impl LocalRooms {
             }
         }
         pages
+    }
+
+    /// The invisible members in the rooms of a partition, each with its room.
+    pub(crate) fn invisible_members(&self, partition: PartitionId) -> Vec<(RoomId, InvisibleSession)> {
+        let mut members = Vec::new();
+        for room in self.of_partition(partition) {
+            members.extend(room.invisible_sessions().into_iter().map(|session| (room.id.clone(), session)));
+        }
+        members
     }
 
     /// Checks all rooms. Returns those with something to do.

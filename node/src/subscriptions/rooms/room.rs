@@ -7,8 +7,8 @@ use crate::{
         announcement::HeldSession,
         leader_term::LeaderTerm,
         room::{
-            AnnouncedMember, AnnouncedRoom, JoiningSession, KnownRoom, MemberChange, Membership, RoomDelta, RoomMember,
-            RoomReport, RoomUpdate, RoomVersion,
+            AnnouncedMember, AnnouncedRoom, InvisibleSession, JoiningSession, KnownRoom, MemberChange, Membership,
+            RoomDelta, RoomMember, RoomReport, RoomUpdate, RoomVersion,
         },
     },
     subscriptions::outbox::{Outbox, Turn},
@@ -94,7 +94,18 @@ impl LocalMember {
 
     /// Whether others are shown it.
     fn is_shown(&self) -> bool {
-        self.is_present() && self.entry.as_ref().is_some_and(|entry| entry.is_listed)
+        !self.is_hidden && self.is_listed()
+    }
+
+    /// Whether others are shown it, or would be if its user were visible.
+    fn is_listed(&self) -> bool {
+        self.session.is_some() && self.entry.as_ref().is_some_and(|entry| entry.is_listed)
+    }
+
+    /// Its session, if others are not shown it only because its user is invisible.
+    fn invisible_session(&self) -> Option<InvisibleSession> {
+        let session = self.session.as_ref().filter(|_| self.is_hidden && self.is_listed())?;
+        Some(InvisibleSession { session: session.clone(), user: self.user.clone() })
     }
 
     /// Whether it is counted only.
@@ -141,11 +152,11 @@ pub(crate) struct LocalRoom {
 pub(crate) enum Departure {
     /// It was not there.
     Absent,
-    /// It was not visible to others.
+    /// It only watched, or was counted while its user was invisible.
     Watcher,
     /// It was only counted.
     Counted,
-    /// Others were shown its session.
+    /// Others were shown its session, unless its user was invisible.
     Listed(HeldSession),
 }
 
@@ -222,13 +233,14 @@ impl LocalRoom {
         state.locals.iter().filter(|(_, local)| local.user == *user).map(|(number, _)| *number).collect()
     }
 
-    /// The report that makes the home know connection `number` as `wanted`, or as gone.
+    /// The report that makes the home know connection `number` as `wanted`, or as gone. Homes of older versions know no invisible members.
     pub(crate) fn report(
         &self,
         instance: &NodeInstance,
         order: u64,
         number: u64,
         wanted: Option<&LocalMember>,
+        with_invisible: bool,
     ) -> RoomReport {
         let state = self.state.lock();
         let session =
@@ -236,8 +248,10 @@ impl LocalRoom {
         // The session may be here already, under the number of a connection that was lost.
         let held = session.as_ref().and_then(|session| state.by_session.get(&session.id)).unwrap_or(&number);
         let held = state.locals.get(held);
-        let change = match (&session, wanted) {
-            (Some(session), Some(wanted)) if wanted.is_shown() => MemberChange::Joins(JoiningSession {
+        let invisible = wanted.filter(|_| with_invisible).and_then(LocalMember::invisible_session);
+        let change = match (&session, wanted, invisible) {
+            (_, _, Some(invisible)) => MemberChange::JoinsInvisibly(invisible),
+            (Some(session), Some(wanted), _) if wanted.is_shown() => MemberChange::Joins(JoiningSession {
                 session: session.clone(),
                 user: wanted.user.clone(),
                 device: wanted.device.clone(),
@@ -245,7 +259,7 @@ impl LocalRoom {
                 not_before: state.past_memberships.get(&session.id).map_or(0, |since| since + 1),
             }),
             // A resumed session may still be listed through the node that held it before.
-            (Some(session), _) if held.map_or(session.is_resumed(), LocalMember::is_shown) => {
+            (Some(session), ..) if held.map_or(session.is_resumed(), LocalMember::is_listed) => {
                 MemberChange::Leaves(session.clone())
             }
             _ => MemberChange::Nothing,
@@ -337,7 +351,7 @@ impl LocalRoom {
         match self.state.lock().remove(number) {
             None => Departure::Absent,
             Some(local) if local.is_counted() => Departure::Counted,
-            Some(local) if local.is_shown() => local.session.map_or(Departure::Watcher, Departure::Listed),
+            Some(local) if local.is_listed() => local.session.map_or(Departure::Watcher, Departure::Listed),
             Some(_) => Departure::Watcher,
         }
     }
@@ -429,6 +443,11 @@ impl LocalRoom {
             own: own.collect(),
             others: if is_new_home { state.mirror.others(instance) } else { Vec::new() },
         }
+    }
+
+    /// The sessions that would be listed if their users were visible.
+    pub(super) fn invisible_sessions(&self) -> Vec<InvisibleSession> {
+        self.state.lock().locals.values().filter_map(LocalMember::invisible_session).collect()
     }
 
     /// Notifies connections of changes that had to wait, and returns the remaining work. Called once a second.

@@ -3,27 +3,26 @@
 //! Every attempt reads the latest states again. The progress moves past a change only once it is accepted or its user is on the list of
 //! rejected users, and both are stored by one command.
 
-mod delivery;
 mod version4;
 
 use super::{
-    FIRST, TICK,
-    attempt::Response,
-    backoff::Backoff,
-    receiver::{Backlog, Receiver, RequestLog},
+    TICK,
+    attempt::Item,
+    delivery::{Delivery, Key, READ_AHEAD_ITEMS},
     rejections::Rejections,
-    stores_state, update,
+    reset, stores_state,
+    stream::{Stream, stream_name},
 };
 use crate::{
     home::partition::HomePartition,
-    limits::SYNC_RETRY_MS,
     node::Node,
     routing::changes::{ChangesFollower, PartitionEvent},
 };
-use rollcall_cluster::Role;
+use rollcall_api::wire::EncodedPresence;
+use rollcall_config::WebhookEvents;
 use rollcall_presence::{
-    PublicPresence, UnixMs, UserId,
-    webhook::{REJECTED_USERS_MAX, RejectedUser, WebhookUpdate},
+    PublicPresence, UserId,
+    webhook::{RejectedUser, WebhookUpdate},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
@@ -33,8 +32,25 @@ use tokio::{
 
 /// How often the group stores how far the receiver is. After a failover, the changes since then are posted again.
 const SAVE_INTERVAL: Duration = Duration::from_secs(15);
-/// How many users a retry reads ahead. More than can be rejected, so that it finds one that the receiver accepts.
-const READ_AHEAD_USERS: usize = REJECTED_USERS_MAX + 1;
+
+/// The presences that the receiver wants, oldest first.
+fn items(stream: &Stream, presences: &[PublicPresence]) -> Vec<Item<UserId>> {
+    let prefix = stream.receiver.settings.users.as_deref().unwrap_or_default();
+    let wanted = presences.iter().filter(|presence| presence.user.starts_with(prefix));
+    let encoded = wanted.map(|presence| EncodedPresence::new(presence, false));
+    let mut items: Vec<_> = encoded.map(|one| Item { key: one.user, version: one.version, json: one.json }).collect();
+    items.sort_by_key(|item| item.version);
+    items
+}
+
+impl Key for UserId {
+    const EVENT: &str = "presence.changed";
+    const FIELD: &str = "presences";
+
+    fn current_items(stream: &Stream, home: &HomePartition, keys: &[Self]) -> Option<Vec<Item<Self>>> {
+        Some(items(stream, &home.current_presences(keys).ok()?))
+    }
+}
 
 /// The listing that follows a reset.
 struct Listing {
@@ -51,93 +67,52 @@ struct Batch {
     up_to: Option<u64>,
 }
 
-/// The last attempt, if it failed.
-#[derive(Clone, Copy)]
-struct Stall {
-    response: Response,
-    /// The revision of the partition at that time.
-    revision: u64,
-}
-
-/// What is posted of one partition to one receiver.
+/// What is posted of one partition's users to one receiver.
 pub(super) struct PartitionSender {
     node: Arc<Node>,
     home: Arc<HomePartition>,
-    receiver: Arc<Receiver>,
+    stream: Arc<Stream>,
     resets: watch::Receiver<()>,
     /// The revision up to which everything is delivered or rejected.
     progress: u64,
     saved: (u64, Instant),
     follower: ChangesFollower,
     listing: Option<Listing>,
-    /// Since when the receiver has lacked a change, not counting rejected users.
-    behind_since: Option<UnixMs>,
-    backoff: Backoff,
-    stall: Option<Stall>,
-    /// The versions that the receiver accepted of a batch that failed later. The retry skips them.
-    accepted: BTreeMap<UserId, u64>,
-    /// The user who was accepted last.
-    canary: Option<UserId>,
-    rejections: Rejections<UserId>,
-    log: RequestLog,
+    delivery: Delivery<UserId>,
 }
 
 impl PartitionSender {
-    /// Posts whenever this node is the home.
-    pub(super) async fn run(node: Arc<Node>, home: Arc<HomePartition>, receiver: Arc<Receiver>) {
-        let mut role = home.role_changes();
-        loop {
-            let Ok(led) = role.wait_for(|role| matches!(role, Role::Leader { .. })).await.map(|role| (*role).clone())
-            else {
-                return;
-            };
-            let sending = async {
-                if let Some(mut sender) = Self::load(&node, &home, &receiver).await {
-                    while sender.step().await.is_some() {}
-                }
-                sleep(TICK).await;
-            };
-            tokio::select! {
-                () = sending => {}
-                _ = role.wait_for(|role| *role != led) => {}
-            }
-            // The next home posts what is left.
-            receiver.status.lock().backlogs.remove(&home.id());
-            home.forget_reset(&receiver.settings.name);
-        }
-    }
-
-    /// A sender that continues from what is stored. `None` until the webhook is registered and the lease is confirmed.
-    async fn load(node: &Arc<Node>, home: &Arc<HomePartition>, receiver: &Arc<Receiver>) -> Option<Self> {
+    /// Continues from what is stored, and posts until the store cannot be read. Returns at once unless the webhook is registered and the
+    /// lease is confirmed.
+    pub(super) async fn run(node: &Arc<Node>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
         home.confirm_lease().await.ok()?;
-        let name = &receiver.settings.name;
+        let name = &stream.name;
         if !stores_state(node) && home.webhook_progress(name).ok()?.is_none() {
             let revision = home.revision().ok()?;
             home.save_progress(name, revision).await;
         }
         let progress = home.webhook_progress(name).ok()??;
         let rejected = home.group().read(|view| view.rejected_users(name)).ok()?.ok()?;
-        Some(Self {
+        let rejections = Rejections::load(rejected.into_iter().map(|RejectedUser { user, since }| (user, since)));
+        let mut sender = Self {
             node: node.clone(),
             home: home.clone(),
-            receiver: receiver.clone(),
+            stream: stream.clone(),
             resets: home.webhook_resets(),
             progress,
             saved: (progress, Instant::now()),
             follower: ChangesFollower::after(home.id(), progress),
             listing: None,
-            behind_since: home.webhook_state(name).ok()?.behind_since,
-            backoff: Backoff::default(),
-            stall: None,
-            accepted: BTreeMap::new(),
-            canary: None,
-            rejections: Rejections::load(rejected.into_iter().map(|RejectedUser { user, since }| (user, since))),
-            log: RequestLog::default(),
-        })
+            delivery: Delivery::new(node, home, stream, rejections)?,
+        };
+        loop {
+            sender.step().await?;
+            sender.delivery.publish_backlog();
+        }
     }
 
     fn name(&self) -> &str {
-        &self.receiver.settings.name
+        &self.stream.name
     }
 
     /// Does the next piece of work, or waits a little. `None` if the store cannot be read.
@@ -145,10 +120,13 @@ impl PartitionSender {
         self.resets.mark_unchanged();
         let state = self.home.webhook_state(self.name()).ok()?;
         if let Some(request) = state.reports.pending() {
-            self.fall_behind();
-            self.report_reset(request).await?;
+            self.delivery.fall_behind();
+            let revision = self.home.revision().ok()?;
+            if reset::report(&self.node, &self.home, self.name(), request, revision).await {
+                self.continue_after(revision);
+            }
         } else if state.is_paused {
-            self.fall_behind();
+            self.delivery.fall_behind();
             self.wait().await;
         } else if !stores_state(&self.node) && self.home.is_reset_requested(self.name()) {
             self.reset_under_version_4().await;
@@ -156,16 +134,15 @@ impl PartitionSender {
             if let Some(request) = state.listings.pending()
                 && self.listing.as_ref().is_none_or(|listing| listing.request != request)
             {
-                self.log.renew_ids(&*self.node.clock).await;
+                self.delivery.log.renew_ids(&*self.node.clock).await;
                 self.continue_after(self.progress);
                 self.listing = Some(Listing { request, follower: ChangesFollower::from_start(self.home.id()) });
             }
-            self.retry_rejected().await;
+            self.delivery.retry_rejected().await;
             self.save().await;
             self.send_next().await?;
             self.save().await;
         }
-        self.publish_backlog();
         Some(())
     }
 
@@ -173,34 +150,16 @@ impl PartitionSender {
         let _ = timeout(TICK, self.resets.changed()).await;
     }
 
-    /// Has the first partition schedule a reset, which replaces all changes so far.
-    async fn report_reset(&mut self, request: u64) -> Option<()> {
-        let revision = self.home.revision().ok()?;
-        if update(&self.node, FIRST, self.name(), WebhookUpdate::ScheduleReset).await.is_some()
-            && self.home.update_webhook(self.name(), WebhookUpdate::FinishReport { request, revision }).await
-        {
-            self.continue_after(revision);
-        }
-        // A restore requires a reset for every user. One report covers many.
-        sleep(Duration::from_millis(SYNC_RETRY_MS)).await;
-        Some(())
-    }
-
     fn continue_after(&mut self, revision: u64) {
         self.progress = revision;
         self.follower = ChangesFollower::after(self.home.id(), revision);
-        self.forget_attempts();
-    }
-
-    fn forget_attempts(&mut self) {
-        (self.backoff, self.stall) = (Backoff::default(), None);
-        self.accepted.clear();
+        self.delivery.forget_attempts();
     }
 
     /// Reads and posts the next batch, if an attempt is due.
     async fn send_next(&mut self) -> Option<()> {
         let revision = self.home.revision().ok()?;
-        let Some(plan) = self.plan(revision) else {
+        let Some(plan) = self.delivery.plan(revision) else {
             self.wait().await;
             return Some(());
         };
@@ -217,11 +176,10 @@ impl PartitionSender {
         // Newer versions follow the listing as changes.
         let is_wanted = |presence: &PublicPresence| self.listing.is_none() || presence.version <= self.progress;
         let presences: Vec<_> = presences.into_values().filter(is_wanted).collect();
-        if let Some(response) = self.deliver(&presences, plan).await {
-            self.stall = Some(Stall { response, revision });
+        if !self.delivery.deliver(items(&self.stream, &presences), plan, revision).await {
             return Some(());
         }
-        self.forget_attempts();
+        self.delivery.forget_attempts();
         match (&mut self.listing, up_to) {
             (Some(listing), None) => listing.follower = follower,
             (Some(listing), Some(_)) => {
@@ -235,7 +193,7 @@ impl PartitionSender {
             }
             (None, _) => {
                 (self.follower, self.progress) = (follower, up_to.unwrap_or(self.progress));
-                self.behind_since = self.behind_since.filter(|_| up_to.is_none());
+                self.delivery.behind_since = self.delivery.behind_since.filter(|_| up_to.is_none());
             }
         }
         Some(())
@@ -253,26 +211,34 @@ impl PartitionSender {
             };
             let is_end = up_to.is_some_and(|up_to| page.is_empty() || up_to >= revision || self.listing.is_some());
             presences.extend(page.into_iter().map(|presence| (presence.user.clone(), presence)));
-            if self.stall.is_none() || is_end || presences.len() >= READ_AHEAD_USERS {
+            if !self.delivery.is_stalled() || is_end || presences.len() >= READ_AHEAD_ITEMS {
                 return Some(Batch { presences, follower, up_to });
             }
         }
     }
 
     async fn require_reset(&mut self) {
-        self.fall_behind();
+        self.delivery.fall_behind();
         if !stores_state(&self.node) {
-            self.reset_under_version_4().await;
-        } else if !self.home.update_webhook(self.name(), WebhookUpdate::RequireReset).await {
-            sleep(TICK).await;
+            return self.reset_under_version_4().await;
+        }
+        // A receiver of both kinds of events gets both resets.
+        let settings = &self.stream.receiver.settings;
+        for events in
+            [WebhookEvents::Rooms, WebhookEvents::Presence].into_iter().filter(|it| settings.events.contains(it))
+        {
+            if !self.home.update_webhook(&stream_name(&settings.name, events), WebhookUpdate::RequireReset).await {
+                return sleep(TICK).await;
+            }
         }
     }
 
     /// Stores the progress now and then, and at once when the rejected users have changed. Returns `false` if that failed.
     async fn save(&mut self) -> bool {
         let (revision, (saved, saved_at)) = (self.progress, self.saved);
-        let is_saved = if self.rejections.is_dirty {
-            let rejected = self.rejections.iter().map(|(user, since)| RejectedUser { user: user.clone(), since });
+        let is_saved = if self.delivery.rejections.is_dirty {
+            let rejected =
+                self.delivery.rejections.iter().map(|(user, since)| RejectedUser { user: user.clone(), since });
             let update = WebhookUpdate::SaveProgress { revision, rejected: Some(rejected.collect()) };
             self.home.update_webhook(self.name(), update).await
         } else if revision != saved && saved_at.elapsed() >= SAVE_INTERVAL {
@@ -281,20 +247,8 @@ impl PartitionSender {
             return true;
         };
         if is_saved {
-            (self.saved, self.rejections.is_dirty) = ((revision, Instant::now()), false);
+            (self.saved, self.delivery.rejections.is_dirty) = ((revision, Instant::now()), false);
         }
         is_saved
-    }
-
-    /// Starts the lag unless it is running.
-    fn fall_behind(&mut self) {
-        self.behind_since.get_or_insert(self.node.clock.unix_ms());
-        self.publish_backlog();
-    }
-
-    fn publish_backlog(&self) {
-        let behind_since = self.rejections.iter().map(|(_, since)| since).chain(self.behind_since).min();
-        let backlog = Backlog { behind_since, rejected_users: self.rejections.iter().len() };
-        self.receiver.status.lock().backlogs.insert(self.home.id(), backlog);
     }
 }

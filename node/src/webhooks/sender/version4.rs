@@ -2,7 +2,7 @@
 //!
 //! The sender of the first partition posts the reset and the users of all partitions, and stores their progress. The others wait for it.
 
-use super::PartitionSender;
+use super::{PartitionSender, items};
 use crate::{
     messages::change_feed::ChangesRequest,
     routing::changes::{ChangesFollower, PartitionEvent},
@@ -42,15 +42,17 @@ impl PartitionSender {
     }
 
     async fn post_reset(&mut self) {
-        self.fall_behind();
-        self.log.renew_ids(&*self.node.clock).await;
-        while self.receiver.post(&*self.node.clock, &mut self.log, "presence.reset", "{}").await != Response::Accepted {
-            let (webhook, error) = (self.name(), &self.log.error);
+        self.delivery.fall_behind();
+        self.delivery.log.renew_ids(&*self.node.clock).await;
+        while self.stream.receiver.post(&*self.node.clock, &mut self.delivery.log, "presence.reset", "{}").await
+            != Response::Accepted
+        {
+            let (webhook, error) = (self.name(), &self.delivery.log.error);
             tracing::warn!(%webhook, %error, "webhook reset failed and will be retried");
-            self.backoff.fail(self.receiver.moment(&*self.node.clock), random());
+            self.delivery.backoff.fail(self.stream.receiver.moment(&*self.node.clock), random());
             self.await_retry().await;
         }
-        self.forget_attempts();
+        self.delivery.forget_attempts();
     }
 
     async fn list_all_partitions(&mut self) {
@@ -60,10 +62,10 @@ impl PartitionSender {
             let revision = loop {
                 // A list from the start is always known.
                 let PartitionEvent::Changed { presences, up_to } = follower.next(&node.homes).await else { continue };
-                while self.deliver(&presences, Plan::default()).await.is_some() {
+                while !self.delivery.deliver(items(&self.stream, &presences), Plan::default(), 0).await {
                     self.await_retry().await;
                 }
-                self.forget_attempts();
+                self.delivery.forget_attempts();
                 if let Some(revision) = up_to {
                     break revision;
                 }
@@ -75,7 +77,7 @@ impl PartitionSender {
     }
 
     async fn await_retry(&self) {
-        while !self.backoff.is_due(self.receiver.moment(&*self.node.clock)) {
+        while !self.delivery.backoff.is_due(self.stream.receiver.moment(&*self.node.clock)) {
             sleep(TICK).await;
         }
     }

@@ -1,6 +1,6 @@
 //! Applies changes of users to orphans: listed members whose node has stopped, died or become unreachable.
 
-use super::{HomeRoom, member_id, next_since};
+use super::{HomeMember, HomeRoom, member_id, next_since};
 use crate::messages::{grace::UserSnapshot, room::RoomMember};
 use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId};
 
@@ -46,6 +46,7 @@ impl HomeRoom {
         if stays_as_it_is {
             return;
         }
+        self.touch(&orphan.user);
         let held = match hidden_at {
             Some(at) => Some(self.hidden.swap_remove(at)),
             None => self.remove(&orphan.member),
@@ -63,6 +64,14 @@ impl HomeRoom {
 
     /// Drops the hidden orphan of a session that a node holds again.
     pub(super) fn forget_hidden(&mut self, session: &SessionId) {
-        self.hidden.retain(|held| !held.belongs_to(session, &self.room));
+        if !self.hidden.is_empty() {
+            let room = self.room.clone();
+            self.remove_hidden(|held| held.belongs_to(session, &room));
+        }
+    }
+
+    pub(super) fn remove_hidden(&mut self, mut which: impl FnMut(&HomeMember) -> bool) {
+        let gone: Vec<HomeMember> = self.hidden.extract_if(.., |held| which(held)).collect();
+        gone.iter().for_each(|held| self.touch(&held.shown.user));
     }
 }

@@ -1,0 +1,227 @@
+//! Posts the events of one partition's rooms to one receiver, while this node is their home.
+//!
+//! The events are in the partition's outbox for the webhook, and leave it once the receiver has accepted them. Rejected events simply stay
+//! there, so the next home finds them without a stored list.
+
+use super::{
+    TICK,
+    attempt::Item,
+    delivery::{Delivery, Key, READ_AHEAD_ITEMS},
+    rejections::Rejections,
+    reset, stores_state,
+    stream::Stream,
+};
+use crate::{home::partition::HomePartition, node::Node};
+use rollcall_api::rooms::room_change_json;
+use rollcall_presence::{
+    limits::RESTORED_VERSION_GAP,
+    occupancy::{NamedRooms, OCCUPANTS_PER_UPDATE, Occupancy, OccupancyUpdate, Occupant, RoomEvent},
+    webhook::WebhookUpdate,
+};
+use std::sync::Arc;
+use tokio::{sync::watch, time::sleep};
+
+/// After how many revisions of the partition the progress is stored. It only serves to notice the jump of a recovery or repair.
+const PROGRESS_STEP: u64 = 1 << 20;
+
+/// The events as items, oldest first.
+fn items(events: impl IntoIterator<Item = (Occupant, RoomEvent)>) -> Vec<Item<Occupant>> {
+    let item =
+        |(key, event): (Occupant, RoomEvent)| Item { json: room_change_json(&key, event), key, version: event.version };
+    let mut items: Vec<_> = events.into_iter().map(item).collect();
+    items.sort_by_key(|item| item.version);
+    items
+}
+
+impl Key for Occupant {
+    const EVENT: &str = "room.changed";
+    const FIELD: &str = "changes";
+
+    fn current_items(stream: &Stream, home: &HomePartition, keys: &[Self]) -> Option<Vec<Item<Self>>> {
+        let mut events = Vec::new();
+        for key in keys {
+            events.extend(home.room_event(&stream.name, key).ok()?.map(|event| (key.clone(), event)));
+        }
+        Some(items(events))
+    }
+}
+
+/// How far the listing that follows a reset has come.
+#[derive(Debug, PartialEq, Eq)]
+enum ListingPhase {
+    /// The occupants after this one have no event yet.
+    Enqueuing(Option<Occupant>),
+    /// The home may not have recorded everyone yet.
+    Recording,
+    /// The listing is done once a pass over the outbox has delivered everything.
+    Delivering,
+}
+
+/// What is posted of one partition's rooms to one receiver.
+pub(super) struct RoomSender {
+    home: Arc<HomePartition>,
+    stream: Arc<Stream>,
+    rooms: NamedRooms,
+    delivery: Delivery<Occupant>,
+    resets: watch::Receiver<()>,
+    changes: watch::Receiver<()>,
+    /// The current pass over the outbox continues after this occupant.
+    cursor: Option<Occupant>,
+    /// The version of the latest event when that pass began.
+    pass_version: u64,
+    /// The number of the request, and its progress.
+    listing: Option<(u64, ListingPhase)>,
+}
+
+impl RoomSender {
+    /// Posts until the store cannot be read. Returns at once unless the lease is confirmed and every member supports room events.
+    pub(super) async fn run(node: &Arc<Node>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
+        stores_state(node).then_some(())?;
+        home.confirm_lease().await.ok()?;
+        let mut sender = Self {
+            home: home.clone(),
+            stream: stream.clone(),
+            rooms: stream.receiver.settings.rooms.iter().collect(),
+            delivery: Delivery::new(node, home, stream, Rejections::load([]))?,
+            resets: home.webhook_resets(),
+            changes: home.occupancy_changes(),
+            cursor: None,
+            pass_version: 0,
+            listing: None,
+        };
+        loop {
+            sender.step().await?;
+            sender.delivery.publish_backlog();
+        }
+    }
+
+    fn name(&self) -> &str {
+        &self.stream.name
+    }
+
+    /// Does the next piece of work, or waits for some. `None` after a failure of the store.
+    async fn step(&mut self) -> Option<()> {
+        self.resets.mark_unchanged();
+        self.changes.mark_unchanged();
+        let occupancy = self.home.occupancy().ok()?;
+        // The settings of the home decide. If every node could set its own, a rolling change would reset the receiver again and again.
+        if occupancy.subscriptions.get(self.name()).is_none_or(|stored| stored.rooms != self.rooms) {
+            let update = OccupancyUpdate::Subscribe { webhook: self.name().into(), rooms: self.rooms.clone() };
+            return self.home.update_occupancy(update).await.then_some(());
+        }
+        let state = self.home.webhook_state(self.name()).ok()?;
+        let (revision, progress) = (self.home.revision().ok()?, self.home.webhook_progress(self.name()).ok()??);
+        if let Some(request) = state.reports.pending() {
+            self.delivery.fall_behind();
+            reset::report(&self.delivery.node, &self.home, self.name(), request, revision).await;
+        } else if revision.saturating_sub(progress) >= RESTORED_VERSION_GAP {
+            self.home.update_webhook(self.name(), WebhookUpdate::RequireReset).await.then_some(())?;
+        } else if revision.saturating_sub(progress) >= PROGRESS_STEP {
+            self.home.save_progress(self.name(), revision).await.then_some(())?;
+        } else if state.is_paused {
+            self.delivery.fall_behind();
+            self.wait().await;
+        } else {
+            if let Some(request) = state.listings.pending() {
+                self.continue_listing(request, occupancy.generation).await?;
+            }
+            let accepted = self.delivery.retry_rejected().await;
+            self.acknowledge(accepted).await?;
+            if !self.send_next(&occupancy).await? {
+                self.delivery.publish_backlog();
+                self.wait().await;
+            }
+        }
+        Some(())
+    }
+
+    async fn wait(&mut self) {
+        tokio::select! {
+            _ = self.resets.changed() => {}
+            _ = self.changes.changed() => {}
+            () = sleep(TICK) => {}
+        }
+    }
+
+    async fn continue_listing(&mut self, request: u64, generation: u64) -> Option<()> {
+        let phase = match self.listing.take() {
+            Some((current, phase)) if current == request => phase,
+            _ => {
+                self.delivery.start_over().await;
+                ListingPhase::Enqueuing(None)
+            }
+        };
+        let mut phase = match phase {
+            ListingPhase::Enqueuing(after) => self.enqueue(after.as_ref()).await?,
+            later => later,
+        };
+        if phase == ListingPhase::Recording && self.home.has_recorded_everyone(generation).await {
+            (phase, self.cursor) = (ListingPhase::Delivering, None);
+        }
+        self.listing = Some((request, phase));
+        Some(())
+    }
+
+    /// Gives the next occupants after `after` an event.
+    async fn enqueue(&self, after: Option<&Occupant>) -> Option<ListingPhase> {
+        let mut occupants = self.home.occupants(after).ok()?;
+        let last = occupants.last().filter(|_| occupants.len() == OCCUPANTS_PER_UPDATE).cloned();
+        occupants.retain(|occupant| self.rooms.contains(&occupant.room));
+        if !occupants.is_empty() {
+            let update = OccupancyUpdate::List { webhook: self.name().into(), occupants };
+            self.home.update_occupancy(update).await.then_some(())?;
+        }
+        Some(if last.is_some() { ListingPhase::Enqueuing(last) } else { ListingPhase::Recording })
+    }
+
+    /// Posts the next events, if an attempt is due. Returns whether there is more to do now.
+    async fn send_next(&mut self, occupancy: &Occupancy) -> Option<bool> {
+        let is_enqueuing = matches!(self.listing, Some((_, ListingPhase::Enqueuing(_))));
+        let Some(plan) = self.delivery.plan(occupancy.version) else { return Some(is_enqueuing) };
+        let limit = if self.delivery.is_stalled() { READ_AHEAD_ITEMS } else { OCCUPANTS_PER_UPDATE };
+        let events = self.home.room_events(self.name(), self.cursor.as_ref(), limit).ok()?;
+        if !events.is_empty() {
+            // A home that was replaced must not repeat old events after a reset.
+            self.home.confirm_lease().await.ok()?;
+        }
+        let last = events.last().filter(|_| events.len() == limit).map(|(occupant, _)| occupant.clone());
+        let (named, unnamed): (Vec<_>, Vec<_>) = events.into_iter().partition(|(of, _)| self.rooms.contains(&of.room));
+        let is_delivered = self.delivery.deliver(items(named), plan, occupancy.version).await;
+        let unnamed = unnamed.into_iter().map(|(occupant, event)| (occupant, event.version));
+        let done = std::mem::take(&mut self.delivery.accepted).into_iter().chain(unnamed).collect();
+        self.acknowledge(done).await?;
+        if !is_delivered {
+            return Some(is_enqueuing);
+        }
+        self.delivery.forget_attempts();
+        if std::mem::replace(&mut self.cursor, last).is_none() {
+            self.pass_version = occupancy.version;
+        }
+        if self.cursor.is_none() {
+            self.finish_pass().await?;
+        }
+        // Events before the cursor may have arrived during this pass.
+        Some(is_enqueuing || self.cursor.is_some() || self.pass_version != occupancy.version)
+    }
+
+    async fn finish_pass(&mut self) -> Option<()> {
+        if let Some((request, ListingPhase::Delivering)) = self.listing
+            && self.delivery.rejections.iter().len() == 0
+        {
+            self.home.update_webhook(self.name(), WebhookUpdate::FinishListing(request)).await.then_some(())?;
+            self.listing = None;
+        }
+        if self.listing.is_none() {
+            self.delivery.behind_since = None;
+        }
+        Some(())
+    }
+
+    async fn acknowledge(&self, events: Vec<(Occupant, u64)>) -> Option<()> {
+        for events in events.chunks(OCCUPANTS_PER_UPDATE) {
+            let update = OccupancyUpdate::Acknowledge { webhook: self.name().into(), events: events.to_vec() };
+            self.home.update_occupancy(update).await.then_some(())?;
+        }
+        Some(())
+    }
+}
