@@ -26,4 +26,4 @@ pub mod service;
 pub mod status;
 mod subscriptions;
 mod token;
-mod webhooks;
+pub mod webhooks;
