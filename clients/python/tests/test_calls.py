@@ -132,6 +132,13 @@ def test_a_room_is_stale_if_any_page_is(connect: Connect, script: Script) -> Non
     assert room == {"room": "call", "total": 2, "members": ["a", "b"], "stale": True}
 
 
+def test_invisible_members_are_requested_only_on_demand(connect: Connect, script: Script) -> None:
+    node = script(Reply(body='{"members":[],"next":null,"stale":false,"total":0}'))
+    connect(node.url).rooms.get("call")
+    connect(node.url).rooms.get("call", invisible=True)
+    assert [request.path.partition("?")[2] for request in node.requests] == ["limit=1000", "invisible=true&limit=1000"]
+
+
 def test_an_error_has_the_details(rollcall: Rollcall) -> None:
     with pytest.raises(RollcallError, match=r"invalid_request: text.*\(request .+\)") as raised:
         rollcall.status.set("alice", "dnd", text="x" * 513)

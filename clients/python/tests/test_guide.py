@@ -123,6 +123,26 @@ def test_the_app_syncs_a_workspace(app: App, backend: Rollcall) -> None:
     assert app.http.get("/workspaces/acme/online").json() == ["carol"]
 
 
+def test_the_app_frees_a_seat_after_an_exit_or_a_sync_that_does_not_name_it(app: App) -> None:
+    path = "/webhooks/calls"
+
+    def change(user: str, present: bool, version: int) -> None:
+        entry = {"room": "call-7", "user": user, "present": present, "users": 1, "at": 1, "version": version}
+        app.deliver(path, "room.changed", changes=[entry])
+
+    for user in ("ann", "ben", "cy", "dee"):
+        change(user, True, 5)
+    change("ann", False, 4)
+    change("ben", False, 6)
+    change("ben", True, 5)
+    app.deliver(path, "room.reset")
+    change("ann", True, 1)
+    change("dee", True, 1)
+    app.deliver(path, "room.synced")
+    change("dee", False, 2)
+    assert app.printed("Freed") == ["Freed call-7/ben", "Freed call-7/cy", "Freed call-7/dee"]
+
+
 def test_the_app_keeps_the_highest_version_of_a_presence(app: App) -> None:
     path = "/webhooks/presence"
     assert app.http.post(path, json={"type": "presence.reset"}).status_code == 400

@@ -121,10 +121,11 @@ export class Rooms {
     this.#transport = transport;
   }
 
-  /** A room with all its listed members. It is `stale` if any page was. */
-  async get(room: string): Promise<Room> {
+  /** A room with all its listed members. It is `stale` if any page was. `invisible` includes invisible users. */
+  async get(room: string, { invisible = false } = {}): Promise<Room> {
     const whole: Room = { room, total: 0, members: [], stale: false };
-    for await (const page of this.#transport.pages<wire.MemberPage>(roomPath(room))) {
+    const query = invisible ? { invisible: 'true' } : {};
+    for await (const page of this.#transport.pages<wire.MemberPage>(roomPath(room), query)) {
       whole.members.push(...page.members);
       whole.total = page.total;
       whole.stale ||= page.stale;

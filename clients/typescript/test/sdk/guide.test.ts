@@ -138,6 +138,22 @@ describe('the app', () => {
     expect(await (await fetch(`${url}/workspaces/acme/online`)).json()).toEqual(['carol']);
   });
 
+  test('frees a seat after an exit, or after a sync that does not name it', async () => {
+    const path = '/webhooks/calls';
+    const change = (user: string, present: boolean, version: number) =>
+      deliver(path, 'room.changed', { changes: [{ room: 'call-7', user, present, users: 1, at: 1, version }] });
+    for (const user of ['ann', 'ben', 'cy', 'dee']) await change(user, true, 5);
+    await change('ann', false, 4);
+    await change('ben', false, 6);
+    await change('ben', true, 5);
+    await deliver(path, 'room.reset');
+    await change('ann', true, 1);
+    await change('dee', true, 1);
+    await deliver(path, 'room.synced');
+    await change('dee', false, 2);
+    await until(() => printed('Freed')).toEqual(['Freed call-7/ben', 'Freed call-7/cy', 'Freed call-7/dee']);
+  });
+
   test('keeps the highest version of a presence', async () => {
     const path = '/webhooks/presence';
     expect((await send('POST', path, { type: 'presence.reset' })).status).toBe(400);

@@ -93,9 +93,10 @@ class SyncRooms:
     def __init__(self, transport: SyncTransport) -> None:
         self._transport = transport
 
-    def get(self, room: str) -> Room:
-        """A room with all its listed members. It is `stale` if any page was."""
-        pages: list[MemberPage] = [page for page in self._transport.pages(room_path(room))]
+    def get(self, room: str, *, invisible: bool = False) -> Room:
+        """A room with all its listed members. It is `stale` if any page was. `invisible` includes invisible users."""
+        query = {"invisible": "true"} if invisible else {}
+        pages: list[MemberPage] = [page for page in self._transport.pages(room_path(room), **query)]
         return {
             "room": room,
             "total": pages[-1]["total"],
