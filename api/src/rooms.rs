@@ -25,6 +25,8 @@ struct MemberJson<'a> {
     device: &'a Device,
     state: &'a RawValue,
     since: UnixMs,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    invisible: Option<bool>,
 }
 
 /// A listed member that is encoded once for all connections of this node.
@@ -42,7 +44,20 @@ impl EncodedMember {
     /// Encodes a member.
     #[must_use]
     pub fn new(member: &MemberId, user: &UserId, device: &Device, state: &Meta, since: UnixMs) -> Self {
-        let json = MemberJson { member, user, device, state: raw(state.as_json()), since };
+        Self::with_invisible(member, user, device, state, since, None)
+    }
+
+    /// Encodes a member, with the field `invisible` unless that is `None`.
+    #[must_use]
+    pub fn with_invisible(
+        member: &MemberId,
+        user: &UserId,
+        device: &Device,
+        state: &Meta,
+        since: UnixMs,
+        invisible: Option<bool>,
+    ) -> Self {
+        let json = MemberJson { member, user, device, state: raw(state.as_json()), since, invisible };
         // A struct of strings, numbers and parsed JSON always serializes.
         let json = serde_json::to_string(&json).unwrap_or_default().into_boxed_str();
         Self { member: member.clone(), state: state.clone(), json }

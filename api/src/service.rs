@@ -530,6 +530,7 @@ pub trait PresenceService: Send + Sync + 'static {
         room: &RoomId,
         after: Option<MemberId>,
         limit: usize,
+        with_invisible: bool,
     ) -> Result<MemberPage, ServiceError>;
 
     /// One page of all rooms, the largest first.

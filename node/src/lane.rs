@@ -102,6 +102,7 @@ impl PresenceLane for LaneServer {
                     parts.node.remove_from_room(&room, &user).await;
                     PeerReply::Done
                 }
+                PeerRequest::LocalMembers(query) => PeerReply::LocalMembers(parts.node.local_members(&query)),
                 PeerRequest::RefreshRoomDevices(user) => {
                     parts.node.refresh_devices(&user).await;
                     PeerReply::Done

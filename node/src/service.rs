@@ -249,9 +249,14 @@ impl PresenceService for NodeService {
         room: &RoomId,
         after: Option<MemberId>,
         limit: usize,
+        with_invisible: bool,
     ) -> Result<MemberPage, ServiceError> {
         self.node.admission.admit_request()?;
-        self.node.room_members(room, after, limit).await
+        if with_invisible {
+            self.node.room_members_with_invisible(room, after, limit).await
+        } else {
+            self.node.room_members(room, after, limit).await
+        }
     }
 
     async fn rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<RoomPage, ServiceError> {

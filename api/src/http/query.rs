@@ -50,6 +50,15 @@ impl Query {
         }
     }
 
+    /// A parameter that is `true` or `false`. The default is `false`.
+    pub(crate) fn flag(&self, name: &str) -> Result<bool, Problem> {
+        match self.get(name) {
+            None | Some("false") => Ok(false),
+            Some("true") => Ok(true),
+            Some(_) => Err(Problem::invalid(name, "must be true or false")),
+        }
+    }
+
     /// The largest number of items on a page.
     pub(crate) fn limit(&self) -> Result<usize, Problem> {
         let limit = self.integer("limit", 1, limits::PAGE_MAX as u64)?;

@@ -300,6 +300,7 @@ pub(crate) fn events() -> RouteDescription {
 pub(crate) fn room_members() -> RouteDescription {
     call(Service, "rooms", "listMembers", "List the members of a room")
         .text("An empty room has a total of 0. Counted members are included in the total but not in the list.")
+        .flag("invisible", "Whether to include invisible members in the list and the total. The default is false.")
         .paginated()
         .responses(200, "A page of members, ordered by member ID.", Json("MemberPage"))
 }

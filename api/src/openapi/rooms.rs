@@ -4,7 +4,7 @@ use super::{
     frames::{request_id, response_id},
     schema::{
         Shape, boolean, constant, list, list_of_at_most, meta_or_null, named, named_as, named_or_null, pattern,
-        request, response, string_or_null,
+        request, response, response_with_optional, string_or_null,
     },
     shapes::{count, next_cursor, timestamp},
 };
@@ -38,7 +38,7 @@ fn member_schemas() -> Vec<(&'static str, Shape)> {
         ),
         (
             "Member",
-            response(
+            response_with_optional(
                 "A session in a room.",
                 [
                     ("member", named("MemberId")),
@@ -53,6 +53,10 @@ fn member_schemas() -> Vec<(&'static str, Shape)> {
                     ),
                     ("since", timestamp("When the member joined")),
                 ],
+                [(
+                    "invisible",
+                    boolean("Whether the user is invisible. Present only in a read with `invisible=true`."),
+                )],
             ),
         ),
         (

@@ -138,10 +138,18 @@ pub(crate) fn map(of: Shape, text: &str) -> Shape {
 
 /// An object in a response. All its members are always present, and later versions may add others.
 pub(crate) fn response<const N: usize>(text: &str, members: [(&str, Shape); N]) -> Shape {
-    members
-        .into_iter()
-        .fold(typed(Type::Object).description(Some(text)), |o, (n, s)| o.property(n, s).required(n))
-        .into()
+    response_with_optional(text, members, [])
+}
+
+/// Like [`response`], with further members that can be absent.
+pub(crate) fn response_with_optional<const N: usize, const M: usize>(
+    text: &str,
+    members: [(&str, Shape); N],
+    optional: [(&str, Shape); M],
+) -> Shape {
+    let object = typed(Type::Object).description(Some(text));
+    let object = members.into_iter().fold(object, |o, (n, s)| o.property(n, s).required(n));
+    optional.into_iter().fold(object, |o, (n, s)| o.property(n, s)).into()
 }
 
 /// An object in a request. Members that are not listed here are rejected.

@@ -41,11 +41,13 @@ struct Totals {
 pub(crate) async fn members(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::read(api, request, Permission::Service).await?;
     let room = call.room()?;
-    let query = call.query(&["limit", "cursor"])?;
+    let query = call.query(&["limit", "cursor", "invisible"])?;
+    let with_invisible = query.flag("invisible")?;
     let after: Option<MemberId> = query.get("cursor").map(cursor::to_member).transpose()?;
     let limit = query.limit()?;
     call.charge(0)?;
-    let MemberPage { total, members, next, stale } = call.service().room_members(&room, after, limit).await?;
+    let MemberPage { total, members, next, stale } =
+        call.service().room_members(&room, after, limit, with_invisible).await?;
     let members = members.iter().map(|member| crate::wire::raw(&member.json)).collect();
     json(StatusCode::OK, &Members { room: &room, total, members, next: next.as_ref().map(cursor::after_member), stale })
 }

@@ -7,6 +7,7 @@ pub mod change_feed;
 pub mod grace;
 pub mod group_members;
 pub mod leader_term;
+pub mod local_members;
 pub mod member_feed;
 pub mod peer;
 pub mod request;

@@ -7,6 +7,7 @@ use super::{
     announcement::{AnnouncementDigest, AnnouncementPage, Corrections, HeldSession},
     batch::{self, PartitionGrants, PartitionRequest, SubscribeBatch},
     leader_term::LeaderTerm,
+    local_members::{LocalMembers, LocalMembersQuery},
     request::{HomeError, HomeReply, HomeRequest, Update},
     resume::{HomeDigest, PageChanges, ResumePage},
     settings::SettingsExchange,
@@ -109,6 +110,9 @@ pub enum PeerRequest {
     LaggingReplicas,
     /// For the homes of several partitions. Available since [`PROTOCOL_WITH_BATCHES`](batch::PROTOCOL_WITH_BATCHES).
     Subscribe(SubscribeBatch),
+    /// The members of a room that the node holds. Available since
+    /// [`PROTOCOL_WITH_LOCAL_MEMBERS`](super::local_members::PROTOCOL_WITH_LOCAL_MEMBERS).
+    LocalMembers(LocalMembersQuery),
 }
 
 impl PeerRequest {
@@ -241,6 +245,8 @@ pub enum PeerReply {
     Resumed(Option<PageChanges>),
     /// To `Announce` with `Digest`.
     Digest(Box<HomeDigest>),
+    /// To `LocalMembers`.
+    LocalMembers(LocalMembers),
 }
 
 /// What a node did and used in the time since the point before.

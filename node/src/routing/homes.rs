@@ -416,6 +416,7 @@ impl Homes {
             | PeerRequest::LaggingReplicas
             | PeerRequest::Settings(_)
             | PeerRequest::RemoveFromRoom { .. }
+            | PeerRequest::LocalMembers(_)
             | PeerRequest::RefreshRoomDevices(_) => PeerReply::Done,
         }
     }

@@ -32,7 +32,7 @@ async fn stage(rules: u16, grace_ms: u64, home: usize) -> (Stage, RoomId) {
 async fn until(stage: &Stage, room: &RoomId, what: &str, wanted: impl Fn(&MemberPage) -> bool) -> MemberPage {
     let met = async {
         loop {
-            match stage.service(0).room_members(room, None, 10).await {
+            match stage.service(0).room_members(room, None, 10, false).await {
                 Ok(page) if wanted(&page) => return page,
                 _ => tokio::time::sleep(Duration::from_millis(10)).await,
             }

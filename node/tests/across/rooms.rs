@@ -14,7 +14,8 @@ use std::{
 /// Waits until the room has this number of members.
 async fn until_members(stage: &Stage, room: &RoomId, count: usize) {
     let met = async {
-        while !matches!(stage.service(0).room_members(room, None, 10).await, Ok(page) if page.members.len() == count) {
+        while !matches!(stage.service(0).room_members(room, None, 10, false).await, Ok(page) if page.members.len() == count)
+        {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };

@@ -62,6 +62,56 @@ async fn a_service_reads_the_members_page_by_page_on_any_node() {
 }
 
 #[tokio::test]
+async fn invisible_members_are_read_only_on_request() {
+    let (room, _visible) = room_with(2).await;
+    let [first, second, counted] = server().people(["hidden", "hidden", "counted"]);
+    let mut sockets = Vec::new();
+    for (person, listed) in [(&first, true), (&second, true), (&counted, false)] {
+        person.set_status(json!({"status": "invisible"})).await;
+        let token = Claims::of(&person.id).with("rooms", json!([room])).sign(server().secret());
+        let mut socket = server().holder(&person.id, token).connect("watch=none&device=web").await;
+        socket.join(&room, json!({"listed": listed, "state": {"n": 2}})).await;
+        sockets.push(socket);
+    }
+    let (service, path) = (server().service(), format!("/v1/rooms/{room}"));
+    until_fresh(&service).await;
+    let usual = service.get(&path).await.must(200);
+    assert_eq!(service.get(&format!("{path}?invisible=false")).await.must(200), usual);
+    assert!(usual["total"] == 2 && !usual["members"].to_string().contains("invisible"), "{usual}");
+    service.get(&format!("{path}?invisible=1")).await.problem(400, "invalid_request");
+    let path = format!("{path}?invisible=true");
+    first.get(&path).await.problem(403, "forbidden");
+    for _ in 0..super::NODES {
+        let page = service.get(&path).await.must(200);
+        assert_eq!((&page["total"], &page["stale"]), (&json!(5), &json!(false)), "{page}");
+        let members = pages(&service, &format!("{path}&limit=1"), "members").await;
+        assert_eq!(json!(members), page["members"]);
+        assert!(members.is_sorted_by_key(|member| member["member"].to_string()), "{page}");
+        let (mut hidden, mut visible): (Vec<Value>, Vec<Value>) =
+            members.into_iter().partition(|member| member["invisible"] == true);
+        for member in &mut visible {
+            assert_eq!(member.as_object_mut().and_then(|fields| fields.remove("invisible")), Some(json!(false)));
+        }
+        assert_eq!(json!(visible), usual["members"]);
+        hidden.sort_by_key(|member| member["user"].to_string());
+        assert_eq!(hidden.len(), 2, "{page}");
+        for (member, person) in hidden.iter().zip([&first, &second]) {
+            let found = json!([member["user"], member["device"], member["state"]]);
+            assert_eq!(found, json!([person.id, "web", {"n": 2}]));
+            assert!(member["since"].as_u64().is_some_and(|since| since > 0), "{member}");
+        }
+    }
+    first.set_status(json!({"status": "online"})).await;
+    eventually("the user is visible", async || {
+        let page = service.get(&path).await.must(200);
+        let members = page["members"].as_array()?;
+        assert!(page["total"] == 5 && members.len() == 4, "each member appears exactly once: {page}");
+        members.iter().any(|member| member["user"] == first.id && member["invisible"] == false).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn rooms_are_listed_by_size_and_asked_for_by_name() {
     let (large, _many) = room_with(4).await;
     let (small, _one) = room_with(1).await;

@@ -120,6 +120,15 @@ async fn an_orderly_stop_inflates_no_count_and_its_members_can_still_be_removed(
     }
     let page = until_read(&service, "the room is served", |_| true).await;
     assert_eq!((&page["total"], &page["stale"]), (&json!(4), &json!(true)), "{page}");
+    let all = service.get("/v1/rooms/room-0?invisible=true").await.must(200);
+    assert_eq!(json!([all["total"], all["stale"], all["members"][0]["user"]]), json!([4, true, "listed"]), "{all}");
+    let totals = service.post("/v1/rooms/query", json!({"rooms": ["room-0"]})).await.must(200);
+    assert_eq!(totals["rooms"][0]["stale"], true, "{totals}");
+    let list = eventually("every home responds", async || {
+        Some(service.get("/v1/rooms").await).filter(|reply| reply.status == 200).map(|reply| reply.json())
+    })
+    .await;
+    assert_eq!(json!([list["stale"], list["rooms"][0]["stale"]]), json!([true, true]), "{list}");
     let _ = service.delete("/v1/rooms/room-0/users/listed").await.must(204);
     until_read(&service, "the member is removed", |page| page["total"] == 3).await;
 }

@@ -278,7 +278,13 @@ impl PresenceService for Fake {
         Ok((Welcome { session, resumed: false, node: name(), resume }, Box::new(connection)))
     }
 
-    async fn room_members(&self, _: &RoomId, _: Option<MemberId>, _: usize) -> Result<MemberPage, ServiceError> {
+    async fn room_members(
+        &self,
+        _: &RoomId,
+        _: Option<MemberId>,
+        _: usize,
+        _: bool,
+    ) -> Result<MemberPage, ServiceError> {
         self.allowed().map(|()| MemberPage { total: 0, members: Vec::new(), next: None, stale: false })
     }
 

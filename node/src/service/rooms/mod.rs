@@ -2,6 +2,7 @@
 
 mod grace;
 mod handover;
+mod invisible;
 mod maintenance;
 mod occupancy;
 mod queries;
@@ -76,6 +77,7 @@ impl Node {
     ) -> Result<RoomList, ServiceError> {
         self.require_room_support()?;
         let known = self.registry.rooms().get(&id).and_then(|room| room.local(of.number));
+        let joined_at = known.as_ref().filter(|local| local.entry.is_some()).map(|local| local.joined_at);
         let changing = known.map(|local| local.changing).unwrap_or_default();
         let _changing = changing.lock().await;
         let max = self.limits.rooms;
@@ -84,6 +86,7 @@ impl Node {
         }
         let mut wanted = LocalMember::new(of.outbox.clone(), of.session.cloned(), of.device.clone());
         wanted.changing = changing.clone();
+        wanted.joined_at = joined_at.unwrap_or_else(|| self.clock.unix_ms());
         if entry.is_some() {
             wanted.device = self.shown_device(of).await?;
             wanted.is_hidden = of.outbox.is_invisible();

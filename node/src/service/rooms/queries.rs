@@ -5,7 +5,7 @@ use crate::{
     limits::{HOME_POLL_MS, HOME_WAIT_MS},
     messages::{
         call::{self, RoomCall},
-        room::{RoomReply, RoomSize},
+        room::{RoomMember, RoomReply, RoomSize},
     },
     node::Node,
 };
@@ -16,6 +16,22 @@ use rollcall_api::{
 use rollcall_presence::{MemberId, NodeInstance, PartitionId, RoomId};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
+
+/// The first `limit` of these members. Each comes with the value of its field `invisible`, if it has that field.
+pub(super) fn member_page(
+    mut members: Vec<(RoomMember, Option<bool>)>,
+    limit: usize,
+    total: u64,
+    stale: bool,
+) -> MemberPage {
+    let more = members.len() > limit;
+    members.truncate(limit);
+    let next = members.last().filter(|_| more).map(|(last, _)| last.member.clone());
+    let encoded = members.iter().map(|(m, invisible)| {
+        Arc::new(EncodedMember::with_invisible(&m.member, &m.user, &m.device, &m.state, m.since, *invisible))
+    });
+    MemberPage { total, members: encoded.collect(), next, stale }
+}
 
 impl Node {
     /// Sends a request to a home, and waits while it does not know all members yet. Also returns whether the response is stale: it is
@@ -58,13 +74,9 @@ impl Node {
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
         let request = call::room_members(id.clone(), after, one_more);
         let live = self.nodes_for_fresh_read();
-        let ((total, mut members), stale) =
+        let ((total, members), stale) =
             self.read_rooms(self.registry.rooms().partition_of(id), request, live.as_deref()).await?;
-        let more = members.len() > limit;
-        members.truncate(limit);
-        let next = members.last().filter(|_| more).map(|last| last.member.clone());
-        let encoded = members.iter().map(|m| EncodedMember::new(&m.member, &m.user, &m.device, &m.state, m.since));
-        Ok(MemberPage { total, members: encoded.map(Arc::new).collect(), next, stale })
+        Ok(member_page(members.into_iter().map(|member| (member, None)).collect(), limit, total, stale))
     }
 
     /// A page of all rooms, the largest first.

@@ -1,5 +1,7 @@
 //! One room on this node: the list that its home keeps, the node's own members, and which of them have something to be sent.
 
+mod listing;
+
 use super::mirror::{Changed, Mirror, Missed};
 use crate::{
     limits::{ROOM_THROTTLE_MS, ROOM_UNTHROTTLED_MAX},
@@ -45,6 +47,8 @@ pub(crate) struct LocalMember {
     pub(crate) is_hidden: bool,
     /// The connection; `None` once it is lost.
     pub(crate) outbox: Option<Arc<Outbox>>,
+    /// When the connection joined. It is the `since` of an invisible member, which has no membership.
+    pub(crate) joined_at: UnixMs,
     /// When a lost member leaves.
     pub(crate) leaves_at: Option<Instant>,
     /// Held while the member changes, which waits for the room's home. Two concurrent changes would overwrite each other.
@@ -69,6 +73,7 @@ impl LocalMember {
             entry: None,
             is_hidden: false,
             outbox: Some(outbox),
+            joined_at: 0,
             leaves_at: None,
             changing: Arc::default(),
             membership: None,

@@ -205,7 +205,7 @@ async fn check_reads(workload: &Workload) {
             // No client has seen whether the ghosts of an empty room have left, so they get their time here.
             let deadline = Instant::now() + if matches!(expected, Ok((0, _))) { GHOSTS_MAX } else { DELIVERY_MAX };
             loop {
-                let page = server.service().room_members(id, None, 100).await;
+                let page = server.service().room_members(id, None, 100, false).await;
                 let found = page.map(|page| (page.total, members_of(&page.members)));
                 if found == expected {
                     break;

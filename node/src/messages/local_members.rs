@@ -1,0 +1,41 @@
+//! The request for the members that one node holds of a room. Only that node knows which of them are invisible.
+
+use super::room::RoomMember;
+use bincode::{Decode, Encode};
+use rollcall_presence::{MemberId, NodeInstance, RoomId};
+
+/// The first protocol version with [`LocalMembersQuery`].
+pub const PROTOCOL_WITH_LOCAL_MEMBERS: u16 = 5;
+
+/// Selects a page of listed members, in the order of their ids.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct LocalMembersQuery {
+    /// The room.
+    pub room: RoomId,
+    /// Only members after this one.
+    pub after: Option<MemberId>,
+    /// The most members to return.
+    pub limit: u32,
+}
+
+/// A listed member whose user may be invisible.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ListedMember {
+    /// The member.
+    pub shown: RoomMember,
+    /// Whether its user is invisible.
+    pub is_invisible: bool,
+}
+
+/// The members of a room on one node, including those in their grace period.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct LocalMembers {
+    /// The node.
+    pub instance: NodeInstance,
+    /// The number of members, listed or counted, visible or not.
+    pub total: u64,
+    /// How many of them are invisible.
+    pub invisible: u64,
+    /// The requested page.
+    pub page: Vec<ListedMember>,
+}
