@@ -27,6 +27,7 @@ mod raw;
 mod reaper;
 mod receiver;
 mod roll;
+pub mod room_events;
 mod room_judge;
 mod roster_checker;
 mod server;

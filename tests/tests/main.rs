@@ -35,6 +35,7 @@ mod reloading;
 mod replay;
 mod replay_faults;
 mod restart;
+mod room_webhooks;
 mod rust_client;
 mod secrets;
 mod several_nodes;
