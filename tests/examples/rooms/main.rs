@@ -5,15 +5,21 @@
 //! - `listed`: a full room whose members change their state now and then, slow readers among them. All must end with the same list.
 //! - `counted`: as many members as the machine opens who are only counted, beside ten listed ones.
 //! - `faults`: kills a room's home, a node full of members, and both in one, and cuts a link, all under load.
+//! - `webhook-faults`: users move between rooms while nodes are killed and the receiver fails. Checks the room webhook's guarantees.
+//! - `joins`: the cost of a join with and without a webhook on the room.
 //!
 //! Exits with 1 if what it checks does not hold. `--help` lists the options. This needs Linux, since it reads `/proc`.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a benchmark prints its results and panics on failure")]
 
 mod counted;
 mod faults;
+mod joins;
 mod listed;
 mod meter;
+mod requests;
 mod sockets;
+mod webhook_faults;
+mod webhook_users;
 
 use clap::{Parser, Subcommand};
 use rollcall_tests::use_program;
@@ -59,6 +65,10 @@ enum Measurement {
         #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u16).range(6..=500))]
         members: u16,
     },
+    /// A room webhook, while users move between rooms, nodes are killed and the receiver fails half of its requests.
+    WebhookFaults(webhook_faults::Options),
+    /// The cost of a join in rooms with and without a webhook.
+    Joins(joins::Options),
 }
 
 #[tokio::main]
@@ -73,6 +83,8 @@ async fn main() -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Measurement::Faults { members } => faults::run(members.into()).await,
+        Measurement::WebhookFaults(plan) => webhook_faults::run(plan).await,
+        Measurement::Joins(plan) => joins::run(plan).await,
     };
     println!("{}", if holds { "kept" } else { "FAILED" });
     if holds { ExitCode::SUCCESS } else { ExitCode::FAILURE }
