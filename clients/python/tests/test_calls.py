@@ -9,7 +9,7 @@ import httpx
 import jwt
 import pytest
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
-from support import DEADLINE_S, KEY, Connect, Reply, Script, Server, someone
+from support import DEADLINE_S, KEY, Connect, Reply, Script, Server, someone, until
 from websockets.sync.client import ClientConnection
 from websockets.sync.client import connect as open_socket
 
@@ -120,6 +120,9 @@ def test_rooms(rollcall: Rollcall, server: Server) -> None:
         assert receive(socket, "members", "error") == "members"
         assert [member["user"] for member in rollcall.rooms.get(room)["members"]] == [user]
         assert (room, 1) in [(each["room"], each["total"]) for each in rollcall.rooms.list()]
+        rollcall.status.set(user, "invisible")
+        until(lambda: [member["invisible"] for member in rollcall.rooms.get(room, invisible=True)["members"]] == [True])
+        assert rollcall.rooms.get(room)["members"] == []
         rollcall.rooms.remove_user(room, user)
         receive(socket, "removed")
 
@@ -130,13 +133,6 @@ def test_a_room_is_stale_if_any_page_is(connect: Connect, script: Script) -> Non
     node = script(*(Reply(body=json.dumps(body)) for body in bodies))
     room: object = connect(node.url).rooms.get("call")
     assert room == {"room": "call", "total": 2, "members": ["a", "b"], "stale": True}
-
-
-def test_invisible_members_are_requested_only_on_demand(connect: Connect, script: Script) -> None:
-    node = script(Reply(body='{"members":[],"next":null,"stale":false,"total":0}'))
-    connect(node.url).rooms.get("call")
-    connect(node.url).rooms.get("call", invisible=True)
-    assert [request.path.partition("?")[2] for request in node.requests] == ["limit=1000", "invisible=true&limit=1000"]
 
 
 def test_an_error_has_the_details(rollcall: Rollcall) -> None:

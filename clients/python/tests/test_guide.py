@@ -7,13 +7,15 @@ import subprocess
 import sys
 import venv
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
 import httpx
 import pytest
-from support import DEADLINE_S, KEY, SECRET, Process, Server, run_server, signed, someone
+from support import DEADLINE_S, KEY, SECRET, Process, Server, run_server, signed, someone, until
+from websockets.sync.client import ClientConnection
+from websockets.sync.client import connect as open_socket
 
 from rollcall_sdk import Rollcall
 
@@ -23,6 +25,7 @@ GUIDE = (PACKAGE / "../../docs/guides/backend.md").read_text()
 BLOCKS: list[str] = re.findall(r"^```python\n(.*?)^```$", GUIDE, re.MULTILINE | re.DOTALL)
 FIRST, FEED = (block for block in BLOCKS if "import Rollcall\n" in block)
 APP = "\n\n".join(block for block in BLOCKS if block not in (FIRST, FEED))
+(CALLS,) = (block for block in re.findall(r"^```toml\n(.*?)^```$", GUIDE, re.MULTILINE | re.DOTALL) if "rooms" in block)
 
 
 def run(folder: Path, *command: str | Path) -> str:
@@ -123,7 +126,41 @@ def test_the_app_syncs_a_workspace(app: App, backend: Rollcall) -> None:
     assert app.http.get("/workspaces/acme/online").json() == ["carol"]
 
 
-def test_the_app_frees_a_seat_after_an_exit_or_a_sync_that_does_not_name_it(app: App) -> None:
+def test_the_app_frees_the_seats_of_a_real_server(app: App, project: Path, tmp_path: Path) -> None:
+    config = CALLS.replace("http://127.0.0.1:8000", str(app.http.base_url)).replace("../my-backend", str(project))
+
+    def start(stack: ExitStack) -> Server:
+        folder = tmp_path / someone("cluster")
+        folder.mkdir()
+        (folder / "auth.key").write_text(f"{KEY}\n")
+        return stack.enter_context(run_server(folder, f"cluster.partitions = 4\n{config}"))
+
+    def join(stack: ExitStack, server: Server, user: str) -> ClientConnection:
+        with Rollcall(server.url, key=server.key) as rollcall:
+            headers = {"authorization": f"Bearer {rollcall.create_token(user, rooms=['call-8'])}"}
+        url = f"{server.url.replace('http', 'ws')}/v1/connect"
+        taken = app.printed("Taken call-8")
+        socket = stack.enter_context(open_socket(url, additional_headers=headers))
+        socket.send(json.dumps({"type": "join", "room": "call-8"}))
+        until(lambda: app.printed("Taken call-8") == [*taken, f"Taken call-8/{user}"])
+        return socket
+
+    # The server is killed before the sockets are closed, so it never reports that Ann left.
+    with ExitStack() as sockets, ExitStack() as servers:
+        lost = start(servers)
+        join(sockets, lost, "ann")
+        join(sockets, lost, "ben").close()
+        until(lambda: app.printed("Freed call-8") == ["Freed call-8/ben"])
+
+    # A new cluster resets the app, and its versions start over.
+    with ExitStack() as stack:
+        rebuilt = start(stack)
+        until(lambda: app.printed("Freed call-8") == ["Freed call-8/ben", "Freed call-8/ann"])
+        join(stack, rebuilt, "ben")
+
+
+def test_the_app_orders_seats_by_version_and_keeps_those_that_a_sync_names(app: App) -> None:
+    """A real server does not reorder its requests on demand, so this test signs its own."""
     path = "/webhooks/calls"
 
     def change(user: str, present: bool, version: int) -> None:
@@ -140,7 +177,7 @@ def test_the_app_frees_a_seat_after_an_exit_or_a_sync_that_does_not_name_it(app:
     change("dee", True, 1)
     app.deliver(path, "room.synced")
     change("dee", False, 2)
-    assert app.printed("Freed") == ["Freed call-7/ben", "Freed call-7/cy", "Freed call-7/dee"]
+    assert app.printed("Freed call-7") == ["Freed call-7/ben", "Freed call-7/cy", "Freed call-7/dee"]
 
 
 def test_the_app_keeps_the_highest_version_of_a_presence(app: App) -> None:

@@ -146,6 +146,11 @@ test('rooms', async () => {
   await until(() => room.status).toBe('joined');
   expect(await rollcall.rooms.get(id)).toMatchObject({ room: id, total: 1, members: [{ user }] });
   expect(await all(rollcall.rooms.list())).toMatchObject([{ room: id, total: 1 }]);
+  await rollcall.status.set(user, 'invisible');
+  await until(() => rollcall.rooms.get(id, { invisible: true })).toMatchObject({
+    members: [{ user, invisible: true }],
+  });
+  expect(await rollcall.rooms.get(id)).toMatchObject({ total: 0, members: [] });
   await rollcall.rooms.removeUser(id, user);
   await until(() => room.status).toBe('removed');
 });

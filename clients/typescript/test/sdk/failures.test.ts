@@ -80,13 +80,6 @@ test('a room is stale if any page is', async () => {
   });
 });
 
-test('invisible members are requested only on demand', async () => {
-  const node = await script({ body: '{"members":[],"next":null}' });
-  await client(node.url).rooms.get('call');
-  await client(node.url).rooms.get('call', { invisible: true });
-  expect(node.requests.map(({ path }) => /invisible=\w+/.exec(path)?.[0])).toEqual([undefined, 'invisible=true']);
-});
-
 test('failed heartbeats do not reach the block', async () => {
   const node = await script({ body: '{"session":"s","heartbeat_ms":1}' }, problem(503, 'unavailable'));
   const errors: Error[] = [];

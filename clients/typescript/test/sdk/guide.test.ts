@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import WebSocket from 'ws';
+import { connect } from '../../src/index.js';
 import { Rollcall } from '../../src/server/index.js';
 import { SECRET, signed, until } from '../support/scripted.js';
 import { Server, someone } from '../support/server.js';
@@ -138,7 +140,40 @@ describe('the app', () => {
     expect(await (await fetch(`${url}/workspaces/acme/online`)).json()).toEqual(['carol']);
   });
 
-  test('frees a seat after an exit, or after a sync that does not name it', async () => {
+  test('frees the seats of a real server', async () => {
+    const blocks = [...guide.matchAll(/^```toml\n(.*?)^```$/gms)].map(([, toml = '']) => toml);
+    const webhook = blocks.filter((toml) => toml.includes('rooms')).join('');
+    const config = join(project, 'calls.toml');
+    await writeFile(config, webhook.replace('http://127.0.0.1:8000', url).replace('../my-backend', project));
+    async function startCluster(): Promise<Server> {
+      const node = await Server.start({ ROLLCALL_CLUSTER__PARTITIONS: '4' }, ['--config', config]);
+      onTestFinished(() => node.remove());
+      return node;
+    }
+    async function enter(node: Server, user: string) {
+      const taken = printed('Taken call-8');
+      const browser = connect({ url: node.url, getToken: () => node.token(user, { rooms: ['call-8'] }), WebSocket });
+      onTestFinished(() => browser.close());
+      browser.on('error', () => {});
+      browser.room('call-8');
+      await until(() => printed('Taken call-8')).toEqual([...taken, `Taken call-8/${user}`]);
+      return browser;
+    }
+
+    const lost = await startCluster();
+    await enter(lost, 'ann');
+    (await enter(lost, 'ben')).close();
+    await until(() => printed('Freed call-8')).toEqual(['Freed call-8/ben']);
+    await lost.kill();
+
+    // A new cluster resets the app, and its versions start over.
+    const rebuilt = await startCluster();
+    await until(() => printed('Freed call-8')).toEqual(['Freed call-8/ben', 'Freed call-8/ann']);
+    await enter(rebuilt, 'ben');
+  });
+
+  // A real server does not reorder its requests on demand, so this test signs its own.
+  test('orders seats by version, and keeps those that a sync names', async () => {
     const path = '/webhooks/calls';
     const change = (user: string, present: boolean, version: number) =>
       deliver(path, 'room.changed', { changes: [{ room: 'call-7', user, present, users: 1, at: 1, version }] });
@@ -151,7 +186,7 @@ describe('the app', () => {
     await change('dee', true, 1);
     await deliver(path, 'room.synced');
     await change('dee', false, 2);
-    await until(() => printed('Freed')).toEqual(['Freed call-7/ben', 'Freed call-7/cy', 'Freed call-7/dee']);
+    await until(() => printed('Freed call-7')).toEqual(['Freed call-7/ben', 'Freed call-7/cy', 'Freed call-7/dee']);
   });
 
   test('keeps the highest version of a presence', async () => {
