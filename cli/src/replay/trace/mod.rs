@@ -1,14 +1,21 @@
 //! Turns recorded messages into the script of a replay.
 //!
-//! Owns the file format and the rule that derives sessions from messages. A line is `source<TAB>target<TAB>seconds`; spaces, commas or
-//! semicolons may replace the tabs, and a header line may come first. Times may be in milliseconds if the column's name says so, or
-//! if they would be thousands of years ahead in seconds. Everything here is a pure function of the text.
+//! Owns the file format and the rule that derives sessions from messages. A line is `source<TAB>target<TAB>seconds`, or what a
+//! spreadsheet makes of it: `rows` splits the text, `columns` reads a header, and `times` parses the times. Everything here is a pure
+//! function of the text.
+
+mod columns;
+mod rows;
+mod times;
 
 use super::script::{Action, Friends, Script, Step, UserIx};
+use columns::Columns;
+use rows::{Row, SPREADSHEET_ERRORS};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
 };
+use times::TimeParser;
 
 /// How long a session lasts after its last message, s.
 pub(crate) const SESSION_TAIL_S: u64 = 300;
@@ -16,15 +23,6 @@ pub(crate) const SESSION_TAIL_S: u64 = 300;
 pub(crate) const GAP_MAX_S: u64 = 900;
 /// Maximum number of messages in a trace. Limits the memory to about a gigabyte.
 const MESSAGES_MAX: usize = 20_000_000;
-
-/// What a column of times is called.
-const TIMES: [&str; 6] = ["time", "timestamp", "seconds", "at", "date", "ts"];
-/// How the name of a column of milliseconds ends.
-const MILLISECONDS: [&str; 4] = ["ms", "millis", "milliseconds", "msec"];
-/// Later times than this count milliseconds since 1970, or even smaller units: in seconds they would lie after the year 5000.
-const SECONDS_MAX: u64 = 100_000_000_000;
-/// The error values of spreadsheets.
-const SPREADSHEET_ERRORS: [&str; 8] = ["#REF!", "#N/A", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#SPILL!"];
 
 /// One recorded message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +36,7 @@ pub(crate) struct Message<'a> {
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub(crate) enum TraceError {
     #[error("line {line}: {rule}")]
-    Line { line: usize, rule: &'static str },
+    Line { line: usize, rule: String },
     #[error("the trace contains no messages")]
     Empty,
     #[error("the trace contains more than {MESSAGES_MAX} messages")]
@@ -47,83 +45,44 @@ pub(crate) enum TraceError {
 
 /// Parses the messages of a trace.
 pub(crate) fn messages(text: &str) -> Result<Vec<Message<'_>>, TraceError> {
-    let mut messages = Vec::new();
-    let (mut is_first, mut in_ms) = (true, false);
-    // Old editors end lines with `\r` alone.
-    let ends = if text.contains('\n') { '\n' } else { '\r' };
-    for (index, line) in text.split(ends).enumerate() {
-        // Spreadsheets add columns without a value.
-        let line = line.trim_end().trim_end_matches([',', ';']).trim_end();
-        // Excel may declare the separator in the first line.
-        if index == 0 && line.to_ascii_lowercase().starts_with("sep=") {
-            continue;
+    let (mut messages, mut times) = (Vec::new(), TimeParser::default());
+    let (mut header, mut last_comment) = (None::<Columns>, None);
+    for row in rows::rows(text) {
+        let at_line = |rule| TraceError::Line { line: row.line, rule };
+        if row.is_comment && !header.as_ref().is_some_and(|columns| columns.is_message(row)) {
+            last_comment = Some(row);
+        } else if let Some(columns) = &header {
+            messages.push(message(row, columns, &mut times).map_err(at_line)?);
+        } else if let Some(columns) = Columns::of_header(row).map_err(at_line)? {
+            header = Some(columns);
+        } else {
+            let columns = last_comment.and_then(|comment| Columns::of_comment(comment, row)).unwrap_or_default();
+            messages.push(message(row, &columns, &mut times).map_err(at_line)?);
+            header = Some(columns);
         }
-        if line.is_empty() || line.starts_with('#') && !SPREADSHEET_ERRORS.iter().any(|cell| line.starts_with(cell)) {
-            continue;
-        }
-        if std::mem::take(&mut is_first) && is_header(line) {
-            let names = fields(line);
-            in_ms = MILLISECONDS.iter().any(|unit| names[2].to_ascii_lowercase().ends_with(unit));
-            if names[..2].iter().any(|name| TIMES.iter().any(|time| time.eq_ignore_ascii_case(name))) {
-                return Err(TraceError::Line {
-                    line: index + 1,
-                    rule: "the time must be the last column: source, target, seconds",
-                });
-            }
-            continue;
-        }
-        messages.push(message(line, in_ms).map_err(|rule| TraceError::Line { line: index + 1, rule })?);
         if messages.len() > MESSAGES_MAX {
             return Err(TraceError::TooLong);
         }
     }
+    times.finish().map_err(|(line, rule)| TraceError::Line { line, rule })?;
     if messages.is_empty() { Err(TraceError::Empty) } else { Ok(messages) }
 }
 
-/// The columns of a line, as text files and spreadsheets separate them.
-fn fields(line: &str) -> Vec<&str> {
-    match ['\t', ',', ';'].into_iter().find(|separator| line.contains(*separator)) {
-        Some(separator) => line.split(separator).map(|field| field.trim().trim_matches('"')).collect(),
-        None => line.split_whitespace().collect(),
+fn message<'a>(row: Row<'a>, columns: &Columns, times: &mut TimeParser) -> Result<Message<'a>, String> {
+    let (cells, separator) = row.cells(columns.separator);
+    let [source, target, time] = columns.select(&cells)?;
+    if [source, target, time].iter().any(|cell| SPREADSHEET_ERRORS.contains(cell)) {
+        return Err("contains a spreadsheet error value: fix the cell or delete the line".into());
     }
-}
-
-/// Whether a line names the columns: a message ends in a number.
-fn is_header(line: &str) -> bool {
-    let is_name = |field: &str| field.contains(|c: char| c.is_ascii_alphabetic());
-    matches!(fields(line)[..], [source, _, at] if is_name(source) && !at.contains(|c: char| c.is_ascii_digit()))
-}
-
-fn message(line: &str, in_ms: bool) -> Result<Message<'_>, &'static str> {
-    let &[source, target, seconds] = &fields(line)[..] else {
-        return Err("expected source, target and seconds, separated by tabs, spaces, commas or semicolons");
-    };
     for id in [source, target] {
         // Checked with a letter before it, because a run puts its prefix there.
-        if SPREADSHEET_ERRORS.contains(&id) {
-            return Err("contains a spreadsheet error value: fix the cell or delete the line");
-        }
         if rollcall_presence::UserId::new(&format!("x{id}")).is_err() || id.is_empty() {
-            return Err("user names must be 1 to 127 bytes of A-Z a-z 0-9 . _ ~ : @ + - | =");
+            let id = rows::quote(id);
+            return Err(format!("{id} is not a valid user name: use 1 to 127 bytes of A-Z a-z 0-9 . _ ~ : @ + - | ="));
         }
     }
-    // The limit keeps every later sum of milliseconds within 64 bits.
-    if SPREADSHEET_ERRORS.contains(&seconds) {
-        return Err("contains a spreadsheet error value: fix the cell or delete the line");
-    }
-    let at = seconds.parse::<u64>().map(|at| in_seconds(if in_ms { at / 1_000 } else { at }));
-    match at {
-        Ok(at_s) if at_s <= 1 << 40 => Ok(Message { source, target, at_s }),
-        _ => Err("the last column must be a whole number of seconds"),
-    }
-}
-
-/// A time since 1970 in seconds, whatever its unit is.
-fn in_seconds(mut at: u64) -> u64 {
-    while at > SECONDS_MAX {
-        at /= 1_000;
-    }
-    at
+    let at = times.parse(time, row.line, separator)?;
+    Ok(Message { source, target, at_s: times::in_seconds(if columns.in_ms { at / 1_000 } else { at }) })
 }
 
 /// Writes messages in the format that [`messages`] reads.
@@ -221,10 +180,78 @@ mod tests {
             matches!(messages("a,b,0\nfrom,to,at\n"), Err(TraceError::Line { line: 2, .. })),
             "only the first line"
         );
-        assert!(
-            matches!(messages("Time,source,target\n5,1,2\n"), Err(TraceError::Line { line: 1, .. })),
-            "another order"
-        );
+    }
+
+    #[test]
+    fn decimal_times_extra_columns_and_other_orders_give_the_same_messages() {
+        let wanted =
+            [Message { source: "1", target: "2", at_s: 0 }, Message { source: "2", target: "ann", at_s: 1_000 }];
+        for text in [
+            "1,2,0.0\n2,ann,1000.0\n",
+            "1 2 0.999\n2 ann 1E+03\n",
+            "1;2;0,00E+00\n2;ann;1000,5\n",
+            "1,2,\"0,5\"\n2,ann,1.000e3\n",
+            "1,2,0,hello\n2,ann,1000,a;b;c\n",
+            "seconds,target,source\n0,2,1\n1000,ann,2\n",
+            "to,from,time\n2,1,0\nann,2,1000\n",
+            "Time;user1;user2\r\n0,5;1;2\r\n1000,5;2;ann\r\n",
+            "user1,user2,time,length\n1,2,0,7\n2,ann,1000\n",
+            ",senderId,Recipient ID,sent_at_ms\n0,1,2,0.0\n1,2,ann,1000000.0\n",
+            "date,source,target,seconds\n2026-01-01,1,2,0\n2026-01-01,2,ann,1000\n",
+            "text,from,to,time\r\n\"a, \"\"b\"\"\r\n3,4,5\",1,2,0\r\n5\" disk,2,ann,1000\r\n",
+            "room,from,to,time\n#general,1,2,0\n# sent by 5\n#random,2,ann,1000\n",
+            "# source\ttarget\tlength\tseconds\n1\t2\t7\t0\n2\tann\t7\t1000\n",
+        ] {
+            assert_eq!(messages(text).as_deref(), Ok(&wanted[..]), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn three_columns_are_positional_unless_a_header_names_another_order() {
+        let wanted = [Message { source: "at", target: "1.0", at_s: 5 }];
+        for text in [
+            "at,1.0,5\n",
+            "user2,user1,offset\nat,1.0,5\n",
+            "works_at,peer,offset\nat,1.0,5\n",
+            "# seconds target source\nat 1.0 5\n",
+            "# a,\"b\nat,1.0,5\n# c\"\n",
+            "A, b, c, d\tE\ttime\nat\t1.0\t5\n",
+            "from,to,time\nat\t1.0\t+5;\n",
+            "\"at,1.0,5\"\n",
+        ] {
+            assert_eq!(messages(text).as_deref(), Ok(&wanted[..]), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn three_digits_after_a_separator_are_decimals_only_if_the_file_shows_it() {
+        for text in ["1,2,1.234\n", "1\t2\t1.234\n1\t2\t1000.500\n", "1;2;1,234\n1;2;0,250\n"] {
+            assert_eq!(messages(text).unwrap()[0].at_s, 1, "{text:?}");
+        }
+        for text in ["1;2;0\n1;2;114.878\n", "1,2,0.5\n1,2,\"114,878\"\n", "1\t2\t0,5\n1\t2\t114.878\n"] {
+            let said = messages(text).unwrap_err().to_string();
+            assert!(said.starts_with("line 2: ") && said.contains("is ambiguous"), "{text:?}: {said}");
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_line_and_the_fix() {
+        for (text, line, fix) in [
+            ("Monthly report,,\nsource,target,seconds\n", 1, "start the line with #"),
+            ("1,2,0\n1,2,1,1000\n", 2, "name every column"),
+            ("source,target,seconds\n1,2,114,878\n", 2, "name every column"),
+            ("id,who,target,seconds\n", 1, "name it `source`"),
+            ("from,to,date,time\n", 1, "rename the right one to `seconds`"),
+            ("from,to,text,time\n1,2,\"a\nb\",0\n1,2,c\n", 4, "the header has 4 columns"),
+            ("1,2,2026-01-01 10:00\n", 1, "format the column as a plain number"),
+            ("1;2;1.234.567\n", 1, "without thousands separators"),
+            ("1,2,NaN\n", 1, "\"NaN\" is not a time"),
+            ("1,2,1e99\n", 1, "is not a time"),
+            ("1,2,1.73241E+12\n", 1, "was rounded"),
+        ] {
+            let said = messages(text).unwrap_err().to_string();
+            assert!(said.starts_with(&format!("line {line}: ")) && said.contains(fix), "{text:?}: {said}");
+        }
     }
 
     #[test]
