@@ -55,9 +55,9 @@ pub(crate) enum Command {
     Recover(RecoverOptions),
     /// Reclaim the free space in the database of a stopped node
     Compact(CompactOptions),
-    /// Back up all users of a running cluster to a file
+    /// Back up all users of a running cluster to a file or a pipe
     Backup(BackupOptions),
-    /// Restore a backup into a running cluster
+    /// Restore a backup into a running cluster, or verify it
     Restore(RestoreOptions),
     /// Print a shell completion script
     Completions(CompletionsOptions),
@@ -230,10 +230,11 @@ pub(crate) struct RemoveOptions {
 #[derive(Debug, Args)]
 #[command(
     after_help = "The backup contains personal data and is readable only by its owner. The file is created atomically, once \
-     the backup is complete.\n\nExamples:\n  rollcall backup users.backup"
+     the backup is complete. In a pipeline, use `set -o pipefail` to notice a failed backup.\n\nExamples:\n  rollcall backup \
+     users.backup\n  rollcall backup - | gzip > users.backup.gz"
 )]
 pub(crate) struct BackupOptions {
-    /// Backup file to write
+    /// Backup file to write, or - for standard output
     pub(crate) file: PathBuf,
     /// Overwrite the file if it exists
     #[arg(long)]
@@ -244,12 +245,17 @@ pub(crate) struct BackupOptions {
 
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The whole file is verified before anything is sent. Existing users are skipped, so it is safe to rerun. The \
-     target cluster can have any number of nodes and partitions.\n\nExamples:\n  rollcall restore users.backup"
+    after_help = "The whole backup is verified before anything is sent; a pipe is copied to a temporary file in $TMPDIR (default \
+     /var/tmp) for that. Existing users are skipped, so it is safe to rerun. The target cluster can have any number of nodes \
+     and partitions.\n\nExamples:\n  rollcall restore users.backup\n  gzip -dc users.backup.gz | rollcall restore -\n  \
+     rollcall restore --check users.backup"
 )]
 pub(crate) struct RestoreOptions {
-    /// Backup file to read
+    /// Backup file to read, or - for standard input
     pub(crate) file: PathBuf,
+    /// Only verify the backup and print what it contains; needs no server or token
+    #[arg(long, conflicts_with = "overwrite")]
+    pub(crate) check: bool,
     /// Overwrite existing users with the data in the backup
     #[arg(long)]
     pub(crate) overwrite: bool,
@@ -287,7 +293,8 @@ pub(crate) struct TokenOptions {
 #[command(group = ArgGroup::new("input").args(["file", "synthetic"]).required(true))]
 #[command(group = ArgGroup::new("pace").args(["lockstep", "fast", "speed"]))]
 pub(crate) struct ReplayOptions {
-    /// Trace file with one message per line: source, target, seconds (tab, space, comma or semicolon separated); `#` starts a comment
+    /// Trace file with one message per line: source, target, seconds (tab, space, comma or semicolon separated). A header
+    /// line with these names allows any order and other columns; `#` starts a comment
     pub(crate) file: Option<PathBuf>,
     /// Generate a one-day trace for this many users instead of reading a file; all are online at midday
     #[arg(long, value_name = "USERS")]

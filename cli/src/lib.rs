@@ -6,6 +6,7 @@
 
 mod atomic_file;
 mod backup;
+mod backup_input;
 mod bench;
 mod client;
 mod command_line;
@@ -19,6 +20,7 @@ mod manual;
 mod open_files;
 mod repair;
 mod replay;
+mod restore;
 mod signing;
 mod status;
 mod stop;
@@ -50,7 +52,7 @@ macro_rules! fails {
     };
 }
 
-fails!(backup::FileError, connect::ConnectError, dev::DevError, replay::ReplayError, watch::WatchError);
+fails!(connect::ConnectError, dev::DevError, replay::ReplayError, restore::RestoreError, watch::WatchError);
 
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
@@ -125,10 +127,10 @@ pub fn run() -> ExitCode {
         Some(Command::Repair(options)) => run_async(repair::run(&options)),
         Some(Command::Recover(options)) => recover::run(&options).map_err(Failure::from),
         Some(Command::Compact(options)) => compact::run(&options).map_err(Failure::from),
-        Some(Command::Backup(options)) => run_async(backup::back_up(&options)),
+        Some(Command::Backup(options)) => run_async(backup::run(&options)),
         Some(Command::Completions(options)) => manual::complete(&options),
         Some(Command::Manual(options)) => manual::write(&options),
-        Some(Command::Restore(options)) => run_async(backup::restore(&options)),
+        Some(Command::Restore(options)) => run_async(restore::run(&options)),
         Some(Command::Watch(options)) => run_async(watch::run(&options)),
         Some(Command::Replay(options)) => run_async(replay::run(&options)).and_then(verdict_to_result),
         Some(Command::Bench(options)) => run_async(bench::run(&options)).and_then(verdict_to_result),

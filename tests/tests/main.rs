@@ -7,6 +7,7 @@
 mod admission;
 mod authentication;
 mod backup;
+mod backup_pipes;
 mod bad_start;
 mod bench;
 mod certificates;

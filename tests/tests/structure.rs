@@ -99,12 +99,14 @@ const RULES: [Rule; 9] = [
 const TESTKIT: &str = "rollcall-testkit";
 
 /// The files of `cli/` that may use a crate of the server, each with its reason. All other commands use only the public API.
-const OF_THE_SERVER: [(&str, &str); 5] = [
-    ("rollcall-node", "lib.rs"),          // runs `serve`, `config` and `recover`
-    ("rollcall-node", "command_line.rs"), // their options
-    ("rollcall-node", "dev.rs"),          // creates the keys and directories of the nodes that it starts
-    ("rollcall-node", "open_files.rs"),   // how many files a load may open
-    ("rollcall-cluster", "backup.rs"),    // the backup format
+const OF_THE_SERVER: [(&str, &str); 7] = [
+    ("rollcall-node", "lib.rs"),             // runs `serve`, `config` and `recover`
+    ("rollcall-node", "command_line.rs"),    // their options
+    ("rollcall-node", "dev.rs"),             // creates the keys and directories of the nodes that it starts
+    ("rollcall-node", "open_files.rs"),      // how many files a load may open
+    ("rollcall-cluster", "backup.rs"),       // the backup format
+    ("rollcall-cluster", "backup_input.rs"), // the same
+    ("rollcall-cluster", "restore.rs"),      // the same
 ];
 
 /// The only crates that `presence` may depend on.

@@ -6,9 +6,11 @@
 mod item_builder;
 mod reader;
 mod validator;
+mod wrapper;
 
 pub use reader::{BackupPage, BackupReader, ReadBackupError};
 pub use validator::{BackupValidator, ValidatedBackup};
+pub use wrapper::Wrapper;
 
 use crate::store::envelope::{self, ContentKind, EnvelopeError, HEADER_BYTES};
 use bincode::{Decode, Encode};

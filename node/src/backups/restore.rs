@@ -11,7 +11,7 @@ use crate::{
 };
 use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
-use rollcall_cluster::backup::Item;
+use rollcall_cluster::backup::{Item, Wrapper};
 use rollcall_presence::{
     HistoryEntry, Intent, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS, Reason,
     RestoreOutcome, RestorePart, UnixMs, UserId,
@@ -65,6 +65,9 @@ fn ids(RestoredUser { user, parts }: &RestoredUser) -> impl Iterator<Item = &Use
 
 /// The users in the request, or the reason why the request is wrong.
 fn users(mut body: &[u8], overwrite: bool, now: UnixMs) -> Result<Vec<RestoredUser>, String> {
+    if let Some(Wrapper { description, command }) = Wrapper::detect(body) {
+        return Err(format!("the data is {description}: run `{command} FILE | rollcall restore -`"));
+    }
     let mut users: Vec<RestoredUser> = Vec::new();
     while !body.is_empty() {
         let (len, item) =
