@@ -18,6 +18,7 @@ RUN apt-get update \
     && useradd --uid 10001 --home-dir /var/lib/rollcall --no-create-home --shell /usr/sbin/nologin rollcall \
     && install -d -o rollcall -g rollcall -m 0700 /etc/rollcall /var/lib/rollcall
 COPY LICENSE-APACHE LICENSE-MIT /usr/share/doc/rollcall/
+COPY deploy/rollcall-backup /usr/bin/rollcall-backup
 COPY --from=build /usr/bin/rollcall /usr/bin/rollcall
 ENV ROLLCALL_NODE__DATA_DIR=/var/lib/rollcall \
     ROLLCALL_HTTP__LISTEN=0.0.0.0:7700

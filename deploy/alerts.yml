@@ -197,6 +197,28 @@ groups:
           summary: "Webhook {{ $labels.webhook }} is behind by {{ $value | humanizeDuration }}"
           action: "Find the receiver's response in the log. Nothing is lost: it gets the latest states once it returns 2xx."
 
+      # Assumes a daily backup, and allows two hours for its duration and retries.
+      - alert: RollcallBackupOld
+        expr: time() - max by (job) (rollcall_last_backup_timestamp_seconds{job="rollcall"} != 0) > 26 * 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The last complete backup was {{ $value | humanizeDuration }} ago"
+          action: "Read the log of the backup job: `journalctl -u rollcall-backup`, or the pods of the CronJob."
+
+      # The uptime gives a new cluster time for its first backup.
+      - alert: RollcallBackupMissing
+        expr: >-
+          max by (job) (rollcall_last_backup_timestamp_seconds{job="rollcall"}) == 0
+          and max by (job) (rollcall_uptime_seconds{job="rollcall"}) > 26 * 3600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster has no record of a backup"
+          action: "Schedule backups (docs/operations/back-up-and-restore.md)."
+
       - alert: RollcallClientsLimited
         expr: >-
           sum by (job, code) (rate(rollcall_refusals_total{job="rollcall", code=~"rate_limited|limit_exceeded"}[5m])) > 1

@@ -329,3 +329,45 @@ tests:
             value: 1
           - labels: '{alertname="RollcallKeySetStale", issuer="down"}'
             value: 1
+
+  # The clock of a test starts at 0, so an earlier backup has a negative timestamp. This one is 26 hours old after 10 minutes.
+  - name: the last backup gets too old, and then one succeeds
+    interval: 1m
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x25"
+      - series: 'rollcall_uptime_seconds{job="rollcall", instance="n1"}'
+        values: "200000+60x25"
+      - series: 'rollcall_last_backup_timestamp_seconds{job="rollcall", instance="n1"}'
+        values: "-93000x20 1260x4"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="RollcallBackupOld"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 22m
+        exp_samples: []
+
+  - name: a cluster without a backup has been up for 26 hours after 10 minutes
+    interval: 1m
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_uptime_seconds{job="rollcall", instance="n1"}'
+        values: "93000+60x20"
+      - series: 'rollcall_last_backup_timestamp_seconds{job="rollcall", instance="n1"}'
+        values: "0x20"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="RollcallBackupMissing"}'
+            value: 1

@@ -5,6 +5,7 @@ import importlib.util
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -84,6 +85,31 @@ def pods(folder):
             settings[variable["name"]] = value.replace("$(ROLLCALL_NODE__NAME)", name)
         made[name] = settings
     return made
+
+
+def manifests() -> str:
+    """The output of Kustomize with the optional resources enabled."""
+    with tempfile.TemporaryDirectory() as place:
+        folder = shutil.copytree(HERE / "kubernetes", Path(place) / "kubernetes")
+        index = folder / "kustomization.yaml"
+        index.write_text(index.read_text().replace("# - ", "- "))
+        return run(tool("kubectl", "kubernetes-client"), "kustomize", folder)
+
+
+def backup_jobs() -> list[tuple[list[str], dict[str, str]]]:
+    """The command and the environment of the systemd service and of the CronJob."""
+    unit = (HERE / "systemd/rollcall-backup.service").read_text()
+    [command] = re.findall(r"^ExecStart=/usr/bin/(.*)", unit, re.MULTILINE)
+    documents = {(document["kind"], document["metadata"]["name"]): document for document in yaml.safe_load_all(manifests())}
+    pod = documents["CronJob", "rollcall-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+    node = documents["StatefulSet", "rollcall"]["spec"]["template"]
+    [container] = pod["spec"]["containers"]
+    assert not node["metadata"]["labels"].items() <= pod["metadata"]["labels"].items(), "the Services would select the backup pod"
+    assert container["image"] == node["spec"]["containers"][0]["image"], "the backup pod needs the image of the nodes"
+    return [
+        (shlex.split(command), dict(re.findall(r"^Environment=(\w+)=(.*)", unit, re.MULTILINE))),
+        (container["command"], {**image_settings(), **{variable["name"]: variable["value"] for variable in container["env"]}}),
+    ]
 
 
 # Local nodes with those settings.
@@ -221,20 +247,21 @@ def kubernetes():
     alone = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": pod["metadata"]["labels"]}}
     assert alone in rules, "two pods may share a machine"
     with tempfile.NamedTemporaryFile("w", suffix=".yaml") as made:
-        made.write(run(tool("kubectl", "kubernetes-client"), "kustomize", HERE / "kubernetes"))
+        made.write(manifests())
         made.flush()
         run("kubernetes-validate", "--strict", made.name)
 
 
 def systemd():
-    """Runs systemd-analyze with the local binary. The Debian package must not start the unit."""
+    """Runs systemd-analyze with the local binary. The Debian package must not start the units."""
     units = tomllib.loads((HERE / "../cli/Cargo.toml").read_text())["package"]["metadata"]["deb"]["systemd-units"]
     assert units.get("enable") is False and units.get("start") is False, "installing the package would create a single-node cluster"
     analyze = tool("systemd-analyze", "systemd")
     with tempfile.TemporaryDirectory() as place:
-        unit = Path(place) / "rollcall.service"
-        unit.write_text((HERE / "systemd/rollcall.service").read_text().replace("/usr/bin/rollcall", ROLLCALL))
-        said = run(analyze, "verify", "--man=no", unit)
+        for unit in (HERE / "systemd").iterdir():
+            text = unit.read_text().replace("/usr/bin/rollcall ", f"{ROLLCALL} ")
+            (Path(place) / unit.name).write_text(text.replace("/usr/bin/rollcall-backup", str(HERE / "rollcall-backup")))
+        said = run(analyze, "verify", "--man=no", *Path(place).iterdir())
         assert not said, said
 
 
@@ -373,7 +400,49 @@ def stateful_set():
             cluster.close()
 
 
-PARTS = [dockerfile, settings, kubernetes, systemd, prometheus, nodes, stateful_set]
+def run_backup_job(cluster: Cluster, command: list[str], env: dict[str, str]) -> None:
+    """A failed run changes nothing. A successful one adds a private backup, and deletes only expired ones."""
+    command = [cluster.here("n1", word) for word in command]
+    env = {name: cluster.here("n1", value).replace("127.0.0.1:7700", cluster.address("n1")) for name, value in env.items()}
+    env["PATH"] = f"{cluster.place / 'bin'}:{HERE}:{os.environ['PATH']}"
+    directory, keep_days = Path(command[1]), int(env["BACKUP_KEEP_DAYS"])
+    directory.mkdir()
+    kept = {"users-2Z.backup.gz": keep_days - 0.1, "users-before-upgrade.backup.gz": keep_days + 1}
+    ages = {**kept, "users-1Z.backup.gz": keep_days + 0.1, ".users-killed.partial": keep_days + 1}
+    for name, days in ages.items():
+        (directory / name).touch()
+        os.utime(directory / name, (time.time() - days * 86400,) * 2)
+    run(*command, "--token", "invalid", env=env, status=1)
+    run(*command, env={**env, "BACKUP_KEEP_DAYS": "0"}, status=2)
+    assert set(os.listdir(directory)) == set(ages), os.listdir(directory)
+    run(*command, env=env)
+    left = set(os.listdir(directory))
+    assert len(left - set(ages)) == 1 and left & set(ages) == set(kept), left
+    backup = directory / (left - set(ages)).pop()
+    assert backup.stat().st_mode & 0o777 == 0o600
+    assert ": 1 users" in run("sh", "-c", 'gzip -dc "$0" | rollcall restore --check -', backup, env=env)
+    shutil.rmtree(directory)
+
+
+def backups() -> None:
+    """The commands of the systemd service and of the CronJob back up a node."""
+    with tempfile.TemporaryDirectory() as place:
+        cluster = Cluster(place, {"n1": "rollcall"})
+        (cluster.place / "bin").mkdir()
+        (cluster.place / "bin/rollcall").symlink_to(ROLLCALL)
+        (cluster.place / "keys/rollcall.toml").write_text(cluster.here("n1", '[auth]\nkey_file = "/etc/rollcall/auth.key"\n'))
+        try:
+            node = {"ROLLCALL_PEER__LISTEN": "0.0.0.0:7701", "ROLLCALL_AUTH__KEY_FILE": "/etc/rollcall/auth.key"}
+            cluster.start({"n1": {**image_settings(), **node}})
+            cluster.wait_ready()
+            assert get(cluster.address("n1"), "/v1/users/me/status", "PUT", cluster.token("alice"), '{"status":"away"}') == 200
+            for command, env in backup_jobs():
+                run_backup_job(cluster, command, env)
+        finally:
+            cluster.close()
+
+
+PARTS = [dockerfile, settings, kubernetes, systemd, prometheus, nodes, stateful_set, backups]
 
 
 def main(chosen):

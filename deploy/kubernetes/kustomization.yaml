@@ -7,6 +7,8 @@ kind: Kustomization
 resources:
   - services.yaml
   - statefulset.yaml
+  # Uncomment for a daily backup.
+  # - backup.yaml
 # Build the image from deploy/Dockerfile, push it to your registry, and set newName.
 images:
   - name: rollcall
