@@ -1,6 +1,7 @@
 //! The state that all requests of a node share: options, limits, metrics and open streams.
 
 use crate::{
+    audit::AuditLog,
     auth::{keys::Keys, synced_groups::SyncedGroups, token::Identity},
     http::{
         certificates::Certificates,
@@ -99,6 +100,7 @@ struct Shared {
     document: OnceLock<Bytes>,
     shutdown: Shutdown,
     failures: FailureLog,
+    audit: Arc<AuditLog>,
     synced_groups: SyncedGroups,
 }
 
@@ -121,6 +123,7 @@ impl Api {
             document: OnceLock::new(),
             shutdown: Shutdown::default(),
             failures: FailureLog::default(),
+            audit: Arc::default(),
             synced_groups: SyncedGroups::default(),
         }))
     }
@@ -135,6 +138,11 @@ impl Api {
     /// Where failed requests are logged.
     pub(crate) fn failures(&self) -> &FailureLog {
         &self.0.failures
+    }
+
+    /// Where administrative calls are logged.
+    pub(crate) fn audit(&self) -> &Arc<AuditLog> {
+        &self.0.audit
     }
 
     /// Whether the node is about to stop.

@@ -5,7 +5,9 @@
 //! [`Keys`], creates an [`Api`] and passes listeners to [`serve`].
 
 mod api;
+mod audit;
 mod auth;
+mod backup;
 pub mod change_feed;
 mod clock;
 #[cfg(any(test, fuzzing))]
@@ -28,12 +30,14 @@ mod websocket;
 pub mod wire;
 
 pub use api::{Api, ApiOptions, Connections};
+pub use audit::AUDIT_TARGET;
 pub use auth::permitted_rooms::{RoomsClaimError, check_rooms_claim};
 pub use auth::{
     keys::{self, Keys},
     loaded_keys::LoadedKey,
     token::{MintError, mint},
 };
+pub use backup::BackupChunk;
 pub use clock::TokenClock;
 pub use http::certificates::{CertificateFiles, Certificates, CertificatesError, certificates_in, read_pem};
 pub use http::connection_limit::max_streams;

@@ -1,8 +1,10 @@
-//! The table of all routes. The router is built from it, and the OpenAPI document describes it. A request without a route is rejected
-//! before its token is checked.
+//! The table of all routes. The router is built from it, the OpenAPI document describes it, and it decides which calls are
+//! audited. A request without a route is rejected before its token is checked.
 
 use crate::{
     api::Api,
+    audit::AuditedRoute,
+    http::request::Permission,
     metrics::meter::Meter,
     openapi::{self, RouteDescription, descriptions},
     problem::{Code, Problem},
@@ -25,6 +27,7 @@ use futures::{
     future::{Join, Map, Ready, join, ready},
 };
 use http::{HeaderValue, Method, header};
+use std::sync::LazyLock;
 
 /// A path with one method, its handler and its description in the OpenAPI document.
 pub(crate) struct Route {
@@ -34,6 +37,8 @@ pub(crate) struct Route {
     pub(crate) describe: fn() -> RouteDescription,
     /// Whether `http.ops_listen` moves the route to a separate address.
     ops: bool,
+    /// Whether its calls are audited although it is not a cluster route.
+    audited: bool,
     /// Builds the route with its response counters.
     call: Box<dyn FnOnce(Meter) -> MethodRouter<Api>>,
 }
@@ -51,11 +56,27 @@ impl Route {
             _ => MethodFilter::GET,
         };
         let call = Box::new(move |meter| on(filter, Metered { handler, meter }));
-        Self { path, method, describe, ops: false, call }
+        Self { path, method, describe, ops: false, audited: false, call }
     }
 
     fn ops_route(self) -> Self {
         Self { ops: true, ..self }
+    }
+
+    fn audited(self) -> Self {
+        Self { audited: true, ..self }
+    }
+
+    /// How the audit log recognizes the route, if it is administrative. Cluster routes are, unless `monitor` may call them.
+    fn audit(self) -> Option<AuditedRoute> {
+        let description = (self.describe)();
+        let is_administrative = match description.need {
+            Some(Permission::Admin) => true,
+            Some(Permission::Monitor) => false,
+            _ => self.path.starts_with("/v1/cluster/"),
+        };
+        (self.audited || is_administrative)
+            .then(|| AuditedRoute::new(description.id, self.method, self.path, description.query_names()))
     }
 }
 
@@ -87,7 +108,7 @@ pub(crate) fn table() -> Vec<Route> {
         get("/v1/rooms", rooms::list, descriptions::rooms),
         post("/v1/rooms/query", rooms::query, descriptions::query_rooms),
         get("/v1/rooms/{room}", rooms::members, descriptions::room_members),
-        delete("/v1/rooms/{room}/users/{user}", rooms::remove_user, descriptions::remove_from_room),
+        delete("/v1/rooms/{room}/users/{user}", rooms::remove_user, descriptions::remove_from_room).audited(),
         get("/v1/cluster/status", cluster::status, descriptions::cluster_status),
         get("/v1/cluster/figures", cluster::stats, descriptions::cluster_stats),
         get("/v1/cluster/locate/{user}", cluster::locate, descriptions::locate),
@@ -111,7 +132,7 @@ pub(crate) fn table() -> Vec<Route> {
 fn users() -> Vec<Route> {
     vec![
         get("/v1/users", users_by_status::list, descriptions::users_by_status),
-        delete("/v1/users/{user}", presence::delete_user, descriptions::delete_user),
+        delete("/v1/users/{user}", presence::delete_user, descriptions::delete_user).audited(),
         get("/v1/users/{user}/presence", presence::presence, descriptions::presence),
         get("/v1/users/{user}/history", presence::history, descriptions::history),
         get("/v1/users/{user}/sessions", sessions::list, descriptions::sessions),
@@ -145,13 +166,20 @@ fn lists() -> Vec<Route> {
 fn groups() -> Vec<Route> {
     vec![
         get("/v1/groups/{group}", groups::size, openapi::groups::size),
-        delete("/v1/groups/{group}", groups::delete, openapi::groups::delete),
+        delete("/v1/groups/{group}", groups::delete, openapi::groups::delete).audited(),
         get("/v1/groups/{group}/members", groups::members, openapi::groups::members),
         post("/v1/groups/{group}/members", groups::change_members, openapi::groups::change_members),
         put("/v1/groups/{group}/members/{user}", groups::add_member, openapi::groups::add_member),
         delete("/v1/groups/{group}/members/{user}", groups::remove_member, openapi::groups::remove_member),
         get("/v1/users/{user}/groups", groups::of_user, openapi::groups::of_user),
     ]
+}
+
+/// The routes whose calls are written to the audit log.
+pub(crate) fn audited_routes() -> &'static [AuditedRoute] {
+    static ROUTES: LazyLock<Vec<AuditedRoute>> =
+        LazyLock::new(|| table().into_iter().filter_map(Route::audit).collect());
+    &ROUTES
 }
 
 /// The router for clients. It includes health and metrics unless the settings move them to a separate address.

@@ -4,6 +4,7 @@
 //! `Unavailable` if no home could be reached or if the home's response is unknown.
 
 use crate::{
+    backup::BackupChunk,
     change_feed::{FeedStart, FeedUpdate},
     repair::RepairStatus,
     rooms::{MemberPage, RoomChanges, RoomEntry, RoomList, RoomPage, RoomSummary, RoomTotal},
@@ -578,7 +579,7 @@ pub trait PresenceService: Send + Sync + 'static {
     ///
     /// # Errors
     /// `Unavailable` if another backup is running.
-    async fn backup(&self) -> Result<BoxStream<'static, Bytes>, ServiceError>;
+    async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError>;
 
     /// Restores the users in `items`, which is a part of a backup. Existing users are replaced only with `overwrite`.
     ///

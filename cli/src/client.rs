@@ -66,6 +66,16 @@ impl Credentials {
         self.tokens(SERVICE_USER, "admin")
     }
 
+    /// Tokens for the read-only cluster endpoints. They have `admin` if a key grants it, because older nodes do not know `monitor`.
+    pub(crate) fn monitor_tokens(&self) -> Tokens {
+        match self {
+            Self::Key(minter) if !minter.can_grant("admin") && minter.can_grant("monitor") => {
+                self.tokens(SERVICE_USER, "monitor")
+            }
+            _ => self.admin_tokens(),
+        }
+    }
+
     /// A token for `user` with `scope`, valid for `ttl`. A token that the user gave is returned as it is.
     pub(crate) fn token(&self, user: &str, scope: &str, ttl: Duration) -> Result<String, MintError> {
         match self {

@@ -270,7 +270,7 @@ pub(crate) struct RestoreOptions {
 pub(crate) struct TokenOptions {
     /// User ID (the `sub` claim)
     pub(crate) user: String,
-    /// Space-separated scopes: user, service, admin
+    /// Space-separated scopes: user, service, admin, monitor
     #[arg(long, default_value = "user")]
     pub(crate) scope: String,
     /// Token lifetime, such as 90s, 15m, 1h or 7d

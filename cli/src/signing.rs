@@ -64,8 +64,8 @@ pub(crate) struct Signer {
     /// The name under which the server knows the key.
     pub(crate) kid: String,
     pub(crate) secret: Vec<u8>,
-    /// The widest scope that the key may grant, as a [`scope_rank`].
-    max_scope_rank: u8,
+    /// The key's scopes in the server's settings.
+    scopes: Vec<Scope>,
     /// The claim from which the server reads a user's groups in tokens of this key.
     pub(crate) groups_claim: Option<String>,
 }
@@ -102,8 +102,8 @@ impl Signing {
 
     /// The key that signs for `scope`, a list of words separated by spaces.
     pub(crate) fn signer(&self, scope: &str) -> Result<&Signer, SigningError> {
-        let requested = scope.split(' ').map(scope_rank).max().unwrap_or_default();
-        let fits = self.signers.iter().find(|signer| signer.max_scope_rank >= requested);
+        let requested = || scope.split(' ').map(|word| Scope::named(word).unwrap_or(Scope::User));
+        let fits = self.signers.iter().find(|signer| requested().all(|scope| scope.is_granted_by(&signer.scopes)));
         fits.ok_or_else(|| SigningError::InsufficientScope { scope: scope.to_owned() })
     }
 }
@@ -122,34 +122,16 @@ fn packaged(options: &SigningOptions) -> Option<&'static Path> {
     Some(Path::new(PACKAGED_CONFIG)).filter(|file| !is_here && file.exists())
 }
 
-/// The rank of a scope. A wider scope includes the narrower ones.
-fn scope_rank(scope: &str) -> u8 {
-    match scope {
-        "admin" => 2,
-        "service" => 1,
-        _ => 0,
-    }
-}
-
-fn max_scope_rank(scopes: &[Scope]) -> u8 {
-    let ranks = scopes.iter().map(|scope| match scope {
-        Scope::User => 0,
-        Scope::Service => 1,
-        Scope::Admin => 2,
-    });
-    ranks.max().unwrap_or_default()
-}
-
 /// The key for local commands, which a node generates or `auth.key_file` names. It may grant every scope.
 fn local(file: &Path, auth: &Auth) -> Result<Signer, SigningError> {
-    let (max_scope_rank, groups_claim) = (max_scope_rank(&[Scope::Admin]), auth.groups_claim.clone());
-    Ok(Signer { kid: LOCAL_KID.into(), secret: read(file)?, max_scope_rank, groups_claim })
+    let (scopes, groups_claim) = (Scope::ALL.to_vec(), auth.groups_claim.clone());
+    Ok(Signer { kid: LOCAL_KID.into(), secret: read(file)?, scopes, groups_claim })
 }
 
 /// A key of `auth.keys`.
 fn listed(key: &AuthKey, secret: Vec<u8>) -> Signer {
-    let (max_scope_rank, groups_claim) = (max_scope_rank(&key.scopes), key.groups_claim.clone());
-    Signer { kid: key.kid.clone(), secret, max_scope_rank, groups_claim }
+    let (scopes, groups_claim) = (key.scopes.clone(), key.groups_claim.clone());
+    Signer { kid: key.kid.clone(), secret, scopes, groups_claim }
 }
 
 /// The key that a node generated: in the configured data directory, or else in the default one below the current directory.
@@ -241,6 +223,8 @@ mod tests {
         let kid = |scope| signing.signer(scope).unwrap().kid.clone();
         assert_eq!([kid("user"), kid("service"), kid("user admin"), kid("")], ["spring", "autumn", "autumn", "spring"]);
         assert_eq!((signing.audience.as_deref(), signing.issuer.as_deref()), (Some("here"), None));
+
+        assert!(signing.signer("monitor").is_err(), "the server would treat it as a user's token");
 
         let named = |name| folder.signing(&keys, Some(name)).unwrap().signer("").unwrap().kid.clone();
         assert_eq!([named("autumn"), named("other")], ["autumn", "local"]);

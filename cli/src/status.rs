@@ -38,7 +38,7 @@ const CLEAR: &str = "\x1b[2J\x1b[H";
 pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
     let credentials = Credentials::of(&options.client)?;
-    let client = Client::new(server, credentials.admin_tokens())?;
+    let client = Client::new(server, credentials.monitor_tokens())?;
     let deadline = options.wait.map(|wait_max| Instant::now() + wait_max);
     let (mut leaderless_since, mut catch_up) = (None, CatchUp::default());
     loop {

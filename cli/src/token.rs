@@ -10,6 +10,7 @@ use super::{
 };
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use rollcall_api::{RoomsClaimError, check_rooms_claim};
+use rollcall_config::Scope;
 use rollcall_presence::{GroupId, InvalidId, UserId};
 use serde::Serialize;
 use std::{
@@ -29,7 +30,7 @@ const GROUPS_CLAIM: &str = "groups";
 pub(crate) enum MintError {
     #[error(transparent)]
     Signing(#[from] SigningError),
-    #[error("unknown scope {0:?}: expected user, service or admin")]
+    #[error("unknown scope {0:?}: expected user, service, admin or monitor")]
     Scope(String),
     #[error("--rooms is not a valid rooms claim: {0}")]
     Rooms(RoomsClaimError),
@@ -75,6 +76,11 @@ impl Minter {
         Ok(Self(Signing::of(options, std::env::vars_os())?))
     }
 
+    /// Whether one of the keys may grant `scope`.
+    pub(crate) fn can_grant(&self, scope: &str) -> bool {
+        self.0.signer(scope).is_ok()
+    }
+
     /// Mints a token for `user`, valid for `ttl` from now. The token is valid for every room, since its caller has the key.
     pub(crate) fn mint(&self, user: &str, scope: &str, ttl: Duration) -> Result<String, MintError> {
         self.mint_with(user, scope, ttl, &["*".to_owned()], None)
@@ -105,7 +111,7 @@ impl Minter {
 pub(crate) fn print(options: &TokenOptions) -> Result<(), Failure> {
     let user = UserId::new(&options.user).map_err(|e| Failure::usage(MintError::User(e)))?;
     for word in options.scope.split(' ').filter(|w| !w.is_empty()) {
-        if !matches!(word, "user" | "service" | "admin") {
+        if Scope::named(word).is_none() {
             return Err(Failure::usage(MintError::Scope(word.into())));
         }
     }

@@ -64,7 +64,7 @@ fn origins(given: Value) -> Value {
 /// Normalizes an entry of `auth.keys` or `auth.providers`.
 fn normalize_key(given: Value) -> Value {
     const ALGORITHMS: Constraint = Constraint::OneOf(&["HS256", "ES256", "EdDSA", "RS256"]);
-    const SCOPES: Constraint = Constraint::OneOf(&["user", "service", "admin"]);
+    const SCOPES: Constraint = Constraint::OneOf(&["user", "service", "admin", "monitor"]);
     let Value::Dict(tag, mut entry) = given else { return given };
     for (name, value) in &mut entry {
         let given = std::mem::replace(value, Value::from(""));

@@ -35,7 +35,7 @@ const KEYS: &str = "\
 #   kid        Key id, matched against the token's `kid` header.
 #   algorithm  HS256, ES256, EdDSA or RS256.
 #   file       For HS256, the secret (at least 32 bytes). Otherwise, a public key in PEM format.
-#   scopes     The scopes that this key's tokens can be granted: user (the default), service, admin.
+#   scopes     The scopes that this key's tokens can be granted: user (the default), service, admin, monitor.
 #   default    Whether this key verifies tokens without a `kid`. At most one key can be the default.
 #   groups_claim, rooms  Like `auth.groups_claim` and `auth.rooms`, for this key.
 #
@@ -55,7 +55,7 @@ const PROVIDERS: &str = "\
 #   audience_claim  aud (the default), azp or client_id.
 #   user_claim      The claim with the user id: sub by default.
 #   scope_claim     The claim with the scopes: scope by default.
-#   scopes          The scopes that the provider's tokens can be granted: user (the default), service, admin.
+#   scopes          The scopes that the provider's tokens can be granted: user (the default), service, admin, monitor.
 #   groups_claim    Optional. The claim that lists all groups of the user. A token without it has no groups.
 #   rooms           Optional. Like `auth.rooms`, for this provider.
 #   prefix          Precedes the provider's user and group ids. Required if there are several providers.

@@ -311,6 +311,40 @@ pub enum Scope {
     Service,
     /// Use the cluster endpoints, and everything that a service may do.
     Admin,
+    /// Read the cluster's status, statistics and events, but no user data.
+    Monitor,
+}
+
+impl Scope {
+    /// Every scope. The key `local` grants them all.
+    pub const ALL: [Self; 4] = [Self::User, Self::Service, Self::Admin, Self::Monitor];
+
+    /// The scope's word in a token and in the settings.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::User => "user",
+            Self::Service => "service",
+            Self::Admin => "admin",
+            Self::Monitor => "monitor",
+        }
+    }
+
+    /// The scope with this [`name`](Self::name).
+    #[must_use]
+    pub fn named(word: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|scope| scope.name() == word)
+    }
+
+    /// Whether a key with the scopes `grants` can grant this one. A wider scope includes the narrower ones, but `monitor` must be
+    /// listed: an issuer may use that word for another service, and its tokens must not change their meaning.
+    #[must_use]
+    pub fn is_granted_by(self, grants: &[Self]) -> bool {
+        grants.iter().any(|grant| {
+            *grant == self
+                || matches!((grant, self), (Self::Admin, Self::Service | Self::User) | (Self::Service, Self::User))
+        })
+    }
 }
 
 section! {
@@ -485,7 +519,8 @@ section! {
         /// Log format: human-readable text, or JSON.
         format: LogFormat = LogFormat::Text, Constraint::OneOf(&["text", "json"]),
             "Text is easier to read when getting started";
-        /// Log filter, in `tracing` filter syntax.
+        /// Log filter, in `tracing` filter syntax. A change applies without a restart. The audit log stays on unless the filter names
+        /// `rollcall::audit`.
         filter: String = "warn,openraft=error,rollcall=info".into(), Constraint::Filter,
             "Shows Rollcall's main events and warnings from libraries. `openraft` is limited to errors because it \
              warns about every election";

@@ -30,6 +30,7 @@ use bytes::Bytes;
 use connection::{LiveConnection, LostSession, end_session};
 use futures::stream::BoxStream;
 use rollcall_api::{
+    BackupChunk,
     change_feed::{FeedStart, FeedUpdate},
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
@@ -302,7 +303,7 @@ impl PresenceService for NodeService {
         Ok(self.admin.repair(lost, dry_run).await?)
     }
 
-    async fn backup(&self) -> Result<BoxStream<'static, Bytes>, ServiceError> {
+    async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {
         self.node.admission.admit_request()?;
         self.backups.begin(&self.node, self.view.cluster_id())
     }

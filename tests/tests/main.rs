@@ -5,6 +5,7 @@
 //! binaries, because their shared nodes keep running until the process exits.
 
 mod admission;
+mod audit_log;
 mod authentication;
 mod backup;
 mod backup_pipes;
@@ -25,6 +26,7 @@ mod judged;
 mod last_seen;
 mod limits;
 mod liveness;
+mod monitor_scope;
 mod paused_connections;
 mod private_files;
 mod program;

@@ -188,8 +188,7 @@ impl KeySet {
         }
         let file = auth.key_file.as_ref().map(|file| read(LOCAL_KID, file)).transpose()?;
         if let Some(secret) = file.as_deref().or(local) {
-            let all = [Scope::User, Scope::Service, Scope::Admin];
-            let policy = KeyPolicy::of_key(&all, auth.groups_claim.as_deref(), &auth.rooms);
+            let policy = KeyPolicy::of_key(&Scope::ALL, auth.groups_claim.as_deref(), &auth.rooms);
             let fingerprint = fingerprint_of(LOCAL_KID, Algorithm::HS256, secret_of(secret), auth);
             let secrets = (hmac(LOCAL_KID, auth.key_file.as_deref(), secret)?, trimmed(LOCAL_KID, secret));
             let loaded = keys.add(fingerprint, secrets, Algorithm::HS256, policy)?;

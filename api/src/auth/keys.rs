@@ -291,6 +291,7 @@ mod tests {
             own: true,
             service: true,
             admin: false,
+            monitor: false,
             rooms: Default::default(),
             until: 9,
             key: fingerprint,
@@ -301,6 +302,7 @@ mod tests {
         assert!(trusts(with(&file, &[Scope::User, Scope::Service])));
         assert!(trusts(with(&file, &[Scope::Admin])), "more than it was");
         assert!(!trusts(with(&file, &[Scope::User])));
+        assert!(!trusts(with(&file, &[Scope::Monitor])));
         assert!(!trusts(with(&other, &[Scope::User, Scope::Service])), "another key of that name");
         assert!(!trusts(Auth { issuer: Some("x".into()), ..with(&file, &[Scope::Service]) }));
         assert!(!trusts(Auth { keys: vec![key("b", &file, false)], ..Auth::default() }));

@@ -5,7 +5,7 @@ use crate::{clock::now_ms, keys::Jwks};
 use futures::future::{join, join_all};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, jwk::Jwk};
 use parking_lot::Mutex;
-use rollcall_config::{Auth, AuthProvider};
+use rollcall_config::{Auth, AuthProvider, Scope};
 use rollcall_presence::RoomId;
 use serde_json::json;
 use std::{future::poll_fn, sync::Arc, time::Duration};
@@ -190,4 +190,21 @@ fn an_identity_names_the_group_that_a_room_requires() {
     assert!(identity.may_join(&lobby) && !identity.may_join(&open) && !identity.may_join(&private));
     assert_eq!(identity.group_for_room(&open).as_deref(), Some("acme"));
     assert_eq!((identity.group_for_room(&lobby), identity.group_for_room(&private)), (None, None));
+}
+
+#[test]
+fn a_providers_monitor_token_is_a_users_only_if_the_provider_does_not_grant_monitor() {
+    let got = |scope: &str, grants: &[Scope]| {
+        let keys = Keys::load(&settings(|provider| provider.scopes = grants.to_vec()), SECRET).unwrap();
+        keys.replace_key_set(&keys.remote_key_sets()[0], key_set(&[1]));
+        let claims =
+            json!({"iss": ISSUER, "aud": "app", "sub": "alice", "scope": scope, "exp": now_ms() / 1_000 + 600});
+        let token = jsonwebtoken::encode(&Header::new(Algorithm::EdDSA), &claims, &private_key(1)).unwrap();
+        let identity = keys.verify(&token).unwrap();
+        assert_eq!(identity.issuer(), Some(ISSUER));
+        (identity.own, identity.monitor)
+    };
+    assert_eq!(got("openid monitor", &[Scope::User]), (true, false));
+    assert_eq!(got("openid monitor", &[Scope::User, Scope::Monitor]), (false, true));
+    assert_eq!(got("openid", &[Scope::Monitor]), (false, false));
 }

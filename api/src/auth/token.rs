@@ -81,6 +81,8 @@ pub(crate) struct Identity {
     pub(crate) service: bool,
     /// The token may use the cluster endpoints.
     pub(crate) admin: bool,
+    /// The token may read the cluster's status, statistics and events.
+    pub(crate) monitor: bool,
     /// The rooms that the token names.
     pub(crate) rooms: PermittedRooms,
     /// The first ms at which the token is expired, leeway included.
@@ -119,10 +121,15 @@ impl Identity {
         }
     }
 
-    /// Whether a key that may grant `grants` could still grant all scopes of this identity.
+    /// The identity provider whose key signed the token. `None` for a key from a file.
+    pub(crate) fn issuer(&self) -> Option<&str> {
+        self.policy.provider.as_ref().map(|provider| provider.issuer.as_str())
+    }
+
+    /// Whether a key that may grant `grants` could still grant the scopes that a connection of this identity uses.
     pub(crate) fn within(&self, grants: &[Scope]) -> bool {
-        let GrantedScopes { service, admin, .. } = granted(&["service", "admin"], grants);
-        !grants.is_empty() && (service || !self.service) && (admin || !self.admin)
+        let GrantedScopes { user, service, admin, .. } = granted(&["user", "service", "admin"], grants);
+        user && (service || !self.service) && (admin || !self.admin)
     }
 }
 
@@ -132,6 +139,7 @@ struct GrantedScopes {
     user: bool,
     service: bool,
     admin: bool,
+    monitor: bool,
 }
 
 /// The header parameters that are used. All others are ignored whatever their value, including those that carry a key or point to
@@ -257,12 +265,12 @@ pub(super) fn verify(
     let requested: Vec<&str> = claimed.scope.iter().map(String::as_str).collect();
     let mut scopes = granted(&requested, &policy.grants);
     // A provider's scope words are often meant for other services, so they never lock a user out.
-    scopes.user |= policy.provider.is_some();
-    let GrantedScopes { user: own, service, admin } = scopes;
+    scopes.user |= policy.provider.is_some() && !scopes.monitor && Scope::User.is_granted_by(&policy.grants);
+    let GrantedScopes { user: own, service, admin, monitor } = scopes;
     let groups = if own && !service { ClaimedGroups::read(&claims, policy, limits.groups) } else { Ok(None) };
     let groups = groups.map_err(TokenError::Claim)?.map(Arc::new);
     let (rooms, until, policy) = (claims.rooms(limits.rooms), claimed.until, policy.clone());
-    let identity = Identity { user: claimed.user, own, service, admin, rooms, until, key, policy, groups };
+    let identity = Identity { user: claimed.user, own, service, admin, monitor, rooms, until, key, policy, groups };
     Ok(VerifiedToken { identity, dropped_scopes: dropped(&requested, scopes) })
 }
 
@@ -275,20 +283,22 @@ fn payload_of(token: &str) -> Option<Vec<u8>> {
 
 /// Returns the scopes that the token requests and its key may grant. A wider scope includes the narrower ones.
 fn granted(requested: &[&str], grants: &[Scope]) -> GrantedScopes {
-    let requests = |word: &str| requested.contains(&word);
-    let has = |scope: Scope| grants.contains(&scope);
-    let none = !["user", "service", "admin"].into_iter().any(requests);
-    let admin = requests("admin") && has(Scope::Admin);
-    let service = admin || requests("service") && (has(Scope::Service) || has(Scope::Admin));
-    let user = service || (none || requests("user")) && !grants.is_empty();
-    GrantedScopes { user, service, admin }
+    let requests = |scope: Scope| requested.contains(&scope.name());
+    let gets = |scope: Scope| requests(scope) && scope.is_granted_by(grants);
+    let admin = gets(Scope::Admin);
+    let service = admin || gets(Scope::Service);
+    // Unless the key grants it, `monitor` is ignored like any unknown word.
+    let monitor = admin || gets(Scope::Monitor);
+    let none = !monitor && ![Scope::User, Scope::Service, Scope::Admin].into_iter().any(requests);
+    let user = service || (none || requests(Scope::User)) && Scope::User.is_granted_by(grants);
+    GrantedScopes { user, service, admin, monitor }
 }
 
 /// The scopes that a token would have if its key granted all of them, but does not have. A scope that is only implied by a dropped
 /// one is not listed.
 fn dropped(requested: &[&str], scopes: GrantedScopes) -> Vec<&'static str> {
     let all = [("user", scopes.user), ("service", scopes.service), ("admin", scopes.admin)];
-    let names_none = !all.iter().any(|(name, _)| requested.contains(name));
+    let names_none = !scopes.monitor && !all.iter().any(|(name, _)| requested.contains(name));
     let is_requested = |name: &str| requested.contains(&name) || names_none && name == "user";
     all.into_iter().filter(|(name, is_granted)| is_requested(name) && !is_granted).map(|(name, _)| name).collect()
 }
@@ -321,14 +331,7 @@ pub fn mint(key_file: &[u8], user: &UserId, scopes: &[Scope], now: UnixMs, ttl: 
     if secret.len() < HMAC_MIN_BYTES {
         return Err(MintError::TooShort(secret.len()));
     }
-    let words: Vec<&str> = scopes
-        .iter()
-        .map(|s| match s {
-            Scope::User => "user",
-            Scope::Service => "service",
-            Scope::Admin => "admin",
-        })
-        .collect();
+    let words: Vec<&str> = scopes.iter().map(|scope| scope.name()).collect();
     let iat = now / 1_000;
     let claims = Minted { sub: user, scope: words.join(" "), iat, exp: iat.saturating_add(ttl.as_secs()) };
     let header = Header { kid: Some(LOCAL_KID.to_owned()), ..Header::new(jsonwebtoken::Algorithm::HS256) };
@@ -369,9 +372,23 @@ mod tests {
     }
 
     #[test]
+    fn monitor_counts_only_if_the_key_lists_it_and_then_implies_no_other_scope() {
+        let got = |requested: &[&str], grants: &[Scope]| {
+            let scopes = granted(requested, grants);
+            (scopes.user, scopes.monitor, dropped(requested, scopes).join(" "))
+        };
+        assert_eq!(got(&["monitor"], &Scope::ALL), (false, true, String::new()));
+        assert_eq!(got(&["monitor", "user"], &Scope::ALL), (true, true, String::new()));
+        assert_eq!(got(&["monitor"], &[Scope::User]), (true, false, String::new()));
+        assert_eq!(got(&["monitor"], &[Scope::Admin]), (true, false, String::new()));
+        assert_eq!(got(&[], &[Scope::Monitor]), (false, false, "user".into()));
+        assert_eq!(got(&["monitor", "user"], &[Scope::Monitor]), (false, true, "user".into()));
+    }
+
+    #[test]
     fn scopes_are_granted_as_far_as_the_key_goes() {
         let granted = |requested: &str, grants| granted(&Vec::from_iter(requested.split(' ')), grants);
-        let scopes = |user, service, admin| GrantedScopes { user, service, admin };
+        let scopes = |user, service, admin| GrantedScopes { user, service, admin, monitor: admin };
         let (user, service, admin) = (&[Scope::User][..], &[Scope::Service][..], &[Scope::Admin][..]);
         assert_eq!(granted("", user), scopes(true, false, false));
         assert_eq!(granted("other words", user), scopes(true, false, false));

@@ -73,6 +73,7 @@ mod tests {
             own: true,
             service: false,
             admin: false,
+            monitor: false,
             rooms: Default::default(),
             until,
             key: Arc::default(),

@@ -1,5 +1,5 @@
-//! Completes every response, no matter which part of the server produced it: request id, caching and CORS headers, metrics, and the
-//! body of a problem.
+//! Completes every response, no matter which part of the server produced it: request id, caching and CORS headers, metrics, the
+//! audit line, and the body of a problem.
 
 use super::{
     client_address,
@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     api::Api,
+    audit::{AuditEntry, AuditedRoute},
     metrics::meter::Meter,
     problem::{Code, Problem},
 };
@@ -46,22 +47,40 @@ pub(crate) struct Caller {
 #[derive(Debug, Clone)]
 pub(crate) struct RejectedInFrame(pub(crate) Problem);
 
-/// Responds to a request from `peer`. `rejected` is the problem if the request was rejected before routing.
+/// What is recorded about a request as soon as its headers have arrived.
+pub(crate) struct Arrival {
+    id: HeaderValue,
+    address: IpAddr,
+    audit: Option<AuditEntry>,
+}
+
+impl Arrival {
+    /// Normalizes the path of a request from `peer`, and opens its audit entry if it calls one of the `audited` routes.
+    pub(crate) fn of(api: &Api, audited: &[AuditedRoute], request: &mut Request<Body>, peer: IpAddr) -> Self {
+        if let Some(plain) = path_normalization::plain(request.uri()) {
+            *request.uri_mut() = plain;
+        }
+        let id = request_id::of(request.headers());
+        let address = client_address::of(peer, request.headers(), api.trusted_proxies());
+        let audit = api.audit().open(audited, request, (address, &id));
+        if let Some(entry) = &audit {
+            request.extensions_mut().insert(entry.clone());
+        }
+        Self { id, address, audit }
+    }
+}
+
+/// Responds to a request. `rejected` is the problem if the request was rejected before routing.
 pub(crate) async fn respond(
     api: &Api,
     router: Router,
     mut request: Request<Body>,
-    peer: IpAddr,
+    Arrival { id, address, audit }: Arrival,
     rejected: Option<Problem>,
 ) -> Response {
-    if let Some(plain) = path_normalization::plain(request.uri()) {
-        *request.uri_mut() = plain;
-    }
-    let id = request_id::of(request.headers());
     let origin = request.headers().get(header::ORIGIN).cloned();
     let began = Instant::now();
     let versioned = request.uri().path().starts_with("/v1/");
-    let address = client_address::of(peer, request.headers(), api.trusted_proxies());
     let mut failed_home = None;
     let mut response = if let Some(problem) = rejected {
         problem.into_response()
@@ -85,6 +104,9 @@ pub(crate) async fn respond(
         && let Err(limited) = api.rates().charge_rejection(address)
     {
         response = limited.into_response();
+    }
+    if let Some(entry) = audit {
+        entry.set_response(&response);
     }
     if response.status() == StatusCode::TOO_MANY_REQUESTS {
         tokio::time::sleep(RATE_LIMITED_DELAY).await;

@@ -260,6 +260,7 @@ mod tests {
             own: true,
             service,
             admin: false,
+            monitor: false,
             rooms: Default::default(),
             until: UnixMs::MAX,
             key: std::sync::Arc::default(),

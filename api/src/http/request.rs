@@ -5,6 +5,7 @@
 use super::{header_list, idempotency, json_object::ObjectMembers, query::Query, rates::Cost};
 use crate::{
     api::Api,
+    audit::AuditEntry,
     auth::{self, token::Identity},
     problem::{Code, Problem},
     service::PresenceService,
@@ -43,12 +44,14 @@ pub(crate) type HandlerResult = Result<Response, Problem>;
 /// The permission that a call needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Permission {
-    /// Any valid token with at least one granted scope.
+    /// Any valid token that may act as its user.
     Token,
     /// The user in the path, or a service.
     Own,
     /// A service.
     Service,
+    /// A monitoring tool, or an operator. Such a call returns no user data and changes nothing.
+    Monitor,
     /// An operator.
     Admin,
 }
@@ -110,6 +113,11 @@ impl Call {
         let within = Duration::from_millis(api.options().http.body_timeout_ms);
         let body = if body.is_end_stream() { Bytes::new() } else { receive_body(&parts, body, within).await? };
         Ok(Self { api, parts, identity, body })
+    }
+
+    /// The call's entry in the audit log, if the route is audited.
+    pub(crate) fn audit(&self) -> Option<&AuditEntry> {
+        self.parts.extensions.get()
     }
 
     /// The body as received.
@@ -252,7 +260,10 @@ fn segment(parts: &Parts, at: usize) -> Cow<'_, str> {
 
 /// Checks whether the token's scopes permit the call. The result does not depend on whether the user exists.
 fn authorize(parts: &Parts, identity: &Identity, permission: Permission) -> Result<(), Problem> {
-    require_any_scope(identity)?;
+    if permission == Permission::Monitor && identity.monitor {
+        return Ok(());
+    }
+    require_user_scope(identity)?;
     let is_allowed = match permission {
         Permission::Token => true,
         Permission::Own => {
@@ -260,21 +271,30 @@ fn authorize(parts: &Parts, identity: &Identity, permission: Permission) -> Resu
             identity.service || user == "me" || user == *identity.user
         }
         Permission::Service => identity.service,
+        Permission::Monitor => identity.monitor,
         Permission::Admin => identity.admin,
     };
     let detail = match permission {
         Permission::Own => "insufficient scope: this call requires `service` for another user",
         Permission::Token | Permission::Service => "insufficient scope: this call requires `service`",
+        Permission::Monitor => {
+            "insufficient scope: this call requires `admin`, or `monitor` from a key that has it in its scopes"
+        }
         Permission::Admin => "insufficient scope: this call requires `admin`",
     };
     if is_allowed { Ok(()) } else { Err(Problem::new(Code::Forbidden, detail)) }
 }
 
-/// Rejects a token whose scopes are all denied by its key. Every granted scope includes `user`.
-pub(crate) fn require_any_scope(identity: &Identity) -> Result<(), Problem> {
+/// Rejects a token that may not act as its user: it has only `monitor`, or its key denies all its scopes.
+pub(crate) fn require_user_scope(identity: &Identity) -> Result<(), Problem> {
     const DETAIL: &str = "insufficient scope: the key that signed the token grants none of the token's scopes; add them to the \
                           key's scopes in auth.keys";
-    if identity.own { Ok(()) } else { Err(Problem::new(Code::Forbidden, DETAIL)) }
+    const MONITOR: &str =
+        "insufficient scope: `monitor` permits only reading the cluster's status, statistics and events";
+    if identity.own {
+        return Ok(());
+    }
+    Err(Problem::new(Code::Forbidden, if identity.monitor { MONITOR } else { DETAIL }))
 }
 
 /// Checks the token, the scope and, with `typed`, the content type. Then applies the token's groups.
@@ -285,7 +305,11 @@ async fn admit(
     typed: Option<ContentTypeCheck>,
 ) -> Result<Arc<Identity>, Problem> {
     let identity = auth::authenticate(&api.options().keys, &parts.headers).await?;
-    authorize(parts, &identity, permission)?;
+    let authorized = authorize(parts, &identity, permission);
+    if let Some(entry) = parts.extensions.get::<AuditEntry>() {
+        entry.set_caller(&identity, authorized.is_ok());
+    }
+    authorized?;
     if let Some(typed) = typed {
         typed(parts)?;
     }

@@ -5,7 +5,7 @@
 use super::{
     client_stream::ClientStream,
     connection_limit::{ConnectionLimit, ConnectionPermit},
-    envelope,
+    envelope::{self, Arrival},
     gate::{Gate, HEAD_MAX_BYTES, VerdictSlot},
     request_head::HeadVerdict,
     silent_connections::{SilenceGuard, SilentConnections},
@@ -223,23 +223,29 @@ impl ConnectionContext {
     }
 
     /// Responds to a request. `verdict` is the gate's note on it.
-    async fn respond(
+    ///
+    /// The request is recorded before the future is returned: if the client has already disconnected, hyper never polls it.
+    fn respond(
         &self,
         request: hyper::Request<Incoming>,
         verdict: HeadVerdict,
-    ) -> Result<Response<Body>, Infallible> {
+    ) -> impl Future<Output = Result<Response<Body>, Infallible>> {
         self.connected.0.end();
         let mut request = request.map(Body::new);
         if request.headers().contains_key(header::UPGRADE) {
             request.extensions_mut().insert(self.slot.clone());
         }
-        let rejected = rejection(verdict, self.api.options().http.header_timeout_ms);
-        let mut response = envelope::respond(&self.api, self.router.clone(), request, self.peer, rejected).await;
-        let last = verdict != HeadVerdict::Valid || self.slots.is_nearly_full() || self.api.shutdown().is_announced();
-        if last && response.status() != StatusCode::SWITCHING_PROTOCOLS {
-            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        let arrival = Arrival::of(&self.api, router::audited_routes(), &mut request, self.peer);
+        async move {
+            let rejected = rejection(verdict, self.api.options().http.header_timeout_ms);
+            let mut response = envelope::respond(&self.api, self.router.clone(), request, arrival, rejected).await;
+            let last =
+                verdict != HeadVerdict::Valid || self.slots.is_nearly_full() || self.api.shutdown().is_announced();
+            if last && response.status() != StatusCode::SWITCHING_PROTOCOLS {
+                response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+            }
+            Ok(response)
         }
-        Ok(response)
     }
 }
 

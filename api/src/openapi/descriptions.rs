@@ -10,7 +10,7 @@ use crate::{
 };
 use utoipa::openapi::path::ParameterIn;
 
-use Permission::{Admin, Own, Service, Token};
+use Permission::{Admin, Monitor, Own, Service, Token};
 use ResponseBody::{Json, Nothing, Other};
 
 const DELETED: &str = "Deleted, or did not exist.";
@@ -329,7 +329,7 @@ pub(crate) fn remove_from_room() -> RouteDescription {
 }
 
 pub(crate) fn cluster_status() -> RouteDescription {
-    call(Admin, "cluster", "clusterStatus", "Get the cluster status").responses(
+    call(Monitor, "cluster", "clusterStatus", "Get the cluster status").responses(
         200,
         "The status, as far as this node can confirm it.",
         Json("ClusterStatus"),
@@ -337,7 +337,7 @@ pub(crate) fn cluster_status() -> RouteDescription {
 }
 
 pub(crate) fn cluster_stats() -> RouteDescription {
-    call(Admin, "cluster", "clusterFigures", "Get node statistics for the last 15 minutes").responses(
+    call(Monitor, "cluster", "clusterFigures", "Get node statistics for the last 15 minutes").responses(
         200,
         "One point every five seconds, oldest first. An unreachable node has no points.",
         Json("ClusterFigures"),

@@ -33,7 +33,8 @@ const TEXT: &str = "Rollcall is a presence server. It tracks who is online and n
     before authentication.";
 
 const BEARER: &str = "A JWT with the claims `sub` and `exp`. The `scope` claim is a space-separated string or an array of \
-    `user` (act as `sub`, the default), `service` (act for any user) and `admin` (manage the cluster; includes `service`). \
+    `user` (act as `sub`, the default), `service` (act for any user), `monitor` (read the cluster's status, statistics \
+    and events, but no user data) and `admin` (manage the cluster; includes all others). \
     If the signing key grants none of the token's scopes, the response is 403. The `rooms` claim lists the rooms that the \
     user may join, such as `[\"chat-42\",\"match-*\"]`. It can have up to 50 entries, or `limits.rooms` if that is higher.";
 

@@ -44,7 +44,7 @@ pub(crate) struct RouteDescription {
     tag: &'static str,
     summary: &'static str,
     text: String,
-    need: Option<Permission>,
+    pub(crate) need: Option<Permission>,
     parameters: Vec<Parameter>,
     body: Option<(&'static str, bool)>,
     /// Whether the route accepts a binary body.
@@ -188,13 +188,20 @@ impl RouteDescription {
         self.query("limit", limit).query("cursor", string("The value of `next` from the previous page."))
     }
 
+    /// The names of the query parameters.
+    pub(crate) fn query_names(&self) -> Vec<String> {
+        let in_query = self.parameters.iter().filter(|parameter| parameter.parameter_in == ParameterIn::Query);
+        in_query.map(|parameter| parameter.name.clone()).collect()
+    }
+
     /// Builds the operation for the route at `path`.
     pub(crate) fn operation(self, path: &str) -> Operation {
         let scope_note = match self.need {
             None => "",
-            Some(Permission::Token) => "Accepts any token that has at least one granted scope.",
+            Some(Permission::Token) => "Accepts any token with the `user`, `service` or `admin` scope.",
             Some(Permission::Own) => "Requires the user's own token or the `service` scope.",
             Some(Permission::Service) => "Requires the `service` scope.",
+            Some(Permission::Monitor) => "Requires the `monitor` or `admin` scope.",
             Some(Permission::Admin) => "Requires the `admin` scope.",
         };
         let text = [self.text.trim(), scope_note].join("\n\n");

@@ -2,6 +2,7 @@
 
 use crate::{
     api::Api,
+    audit,
     http::request::{BYTES, Call, HandlerResult, Permission, json},
     problem::Problem,
 };
@@ -22,7 +23,7 @@ struct EmptyObject {}
 
 /// `GET /v1/cluster/status`
 pub(crate) async fn status(State(api): State<Api>, request: Request) -> HandlerResult {
-    let call = Call::read(api, request, Permission::Admin).await?;
+    let call = Call::read(api, request, Permission::Monitor).await?;
     call.query(&[])?;
     call.charge(0)?;
     json(StatusCode::OK, &call.service().cluster_status().await)
@@ -30,7 +31,7 @@ pub(crate) async fn status(State(api): State<Api>, request: Request) -> HandlerR
 
 /// `GET /v1/cluster/figures`
 pub(crate) async fn stats(State(api): State<Api>, request: Request) -> HandlerResult {
-    let call = Call::read(api, request, Permission::Admin).await?;
+    let call = Call::read(api, request, Permission::Monitor).await?;
     call.query(&[])?;
     call.charge(0)?;
     json(StatusCode::OK, &call.service().cluster_stats().await)
@@ -75,6 +76,10 @@ pub(crate) async fn repair(State(api): State<Api>, request: Request) -> HandlerR
     if !(1..=MEMBERS_MAX).contains(&lost.len()) {
         return Err(Problem::invalid("lost", format_args!("must name 1 to {MEMBERS_MAX} nodes")));
     }
+    if let Some(entry) = call.audit() {
+        entry.add_parameter("lost", Vec::from_iter(lost.iter().map(NodeName::as_str)).join(","));
+        entry.add_parameter("dry_run", dry_run);
+    }
     call.charge(0)?;
     json(StatusCode::OK, &call.service().repair(&lost, dry_run).await?)
 }
@@ -85,8 +90,12 @@ pub(crate) async fn backup(State(api): State<Api>, request: Request) -> HandlerR
     let call = Call::read(api, request, Permission::Admin).await?;
     call.query(&[])?;
     call.charge(0)?;
-    let body =
-        if head { Body::empty() } else { Body::from_stream(call.service().backup().await?.map(Ok::<_, Infallible>)) };
+    let body = if head {
+        Body::empty()
+    } else {
+        let chunks = call.service().backup().await?;
+        Body::from_stream(audit::track_backup(call.audit().cloned(), chunks).map(Ok::<_, Infallible>))
+    };
     Ok(([(header::CONTENT_TYPE, BYTES)], body).into_response())
 }
 
@@ -99,5 +108,9 @@ pub(crate) async fn restore(State(api): State<Api>, request: Request) -> Handler
         Some(_) => return Err(Problem::invalid("overwrite", "must be true or false")),
     };
     call.charge(0)?;
-    json(StatusCode::OK, &call.service().restore(call.body().clone(), overwrite).await?)
+    let counts = call.service().restore(call.body().clone(), overwrite).await?;
+    if let Some(entry) = call.audit() {
+        entry.set_restored(counts.restored);
+    }
+    json(StatusCode::OK, &counts)
 }

@@ -29,7 +29,7 @@ use crate::{
     api::Api,
     auth::token::Identity,
     clock::now_ms,
-    http::{rates::Cost, request::require_any_scope},
+    http::{rates::Cost, request::require_user_scope},
     problem::{Code, Problem},
     service::{ConnectRequest, Connection, Delivery, GoodbyeReason, ServiceError, Welcome},
     wire::EncodedPresence,
@@ -433,7 +433,7 @@ impl ConnectionHandler {
         let (api, user, sees_all) = (self.api.clone(), self.identity.user.clone(), self.sees_all);
         let verifying = async move {
             let identity = api.options().keys.verify_or_fetch(&token).await?;
-            require_any_scope(&identity)?;
+            require_user_scope(&identity)?;
             if identity.user != user || sees_all && !identity.service {
                 return Err(Problem::new(
                     Code::Forbidden,

@@ -29,7 +29,7 @@ use crate::{
         failed_home::spawn_detached,
         query::Query,
         rates::Cost,
-        request::{HandlerResult, require_any_scope},
+        request::{HandlerResult, require_user_scope},
     },
     problem::{Code, Problem},
     routes::sessions::unknown_device,
@@ -139,7 +139,7 @@ async fn admitted(api: &Api, request: &Request<()>, handshake_response: bool) ->
             return Err(origin_not_allowed());
         }
     };
-    require_any_scope(&identity)?;
+    require_user_scope(&identity)?;
     if !handshake_response {
         return Err(no_upgrade());
     }

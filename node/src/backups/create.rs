@@ -6,9 +6,8 @@ use crate::{
     node::Node,
     routing::homes::Homes,
 };
-use bytes::Bytes;
 use futures::stream::BoxStream;
-use rollcall_api::service::ServiceError;
+use rollcall_api::{BackupChunk, service::ServiceError};
 use rollcall_cluster::{
     Role,
     backup::{BackupTotals, Item},
@@ -44,8 +43,8 @@ enum BackupStop {
     Unreadable { begun: bool },
 }
 
-impl From<mpsc::error::SendError<Bytes>> for BackupStop {
-    fn from(_: mpsc::error::SendError<Bytes>) -> Self {
+impl From<mpsc::error::SendError<BackupChunk>> for BackupStop {
+    fn from(_: mpsc::error::SendError<BackupChunk>) -> Self {
         Self::ClientGone
     }
 }
@@ -55,7 +54,11 @@ impl BackupCreator {
     ///
     /// # Errors
     /// `Unavailable` when this node is at its limit of concurrent backups.
-    pub(crate) fn begin(&self, node: &Arc<Node>, cluster_id: &str) -> Result<BoxStream<'static, Bytes>, ServiceError> {
+    pub(crate) fn begin(
+        &self,
+        node: &Arc<Node>,
+        cluster_id: &str,
+    ) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {
         let permit = Arc::clone(&self.0).try_acquire_owned().map_err(|_| ServiceError::Unavailable {
             why: "this node is already creating a backup; retry when it has finished",
             after_ms: RETRY_AFTER_MS,
@@ -78,7 +81,12 @@ impl BackupCreator {
     }
 }
 
-async fn write_backup(homes: &Homes, backup: u64, begin: Item, out: &mpsc::Sender<Bytes>) -> Result<(), BackupStop> {
+async fn write_backup(
+    homes: &Homes,
+    backup: u64,
+    begin: Item,
+    out: &mpsc::Sender<BackupChunk>,
+) -> Result<(), BackupStop> {
     out.send(begin.sealed().into()).await?;
     let mut totals = BackupTotals::default();
     for home in homes.partitions() {
@@ -97,7 +105,7 @@ async fn write_backup(homes: &Homes, backup: u64, begin: Item, out: &mpsc::Sende
             Err(client_gone) => return Err(client_gone),
         }
     }
-    out.send(Item::End(totals).sealed().into()).await?;
+    out.send(BackupChunk { bytes: Item::End(totals).sealed().into(), is_end: true }).await?;
     Ok(())
 }
 
@@ -106,7 +114,7 @@ async fn section(
     homes: &Homes,
     partition: PartitionId,
     backup: u64,
-    out: &mpsc::Sender<Bytes>,
+    out: &mpsc::Sender<BackupChunk>,
 ) -> Result<BackupTotals, BackupStop> {
     for _ in 0..BACKUP_TRIES {
         match try_section(homes, partition, backup, out).await {
@@ -126,7 +134,7 @@ async fn try_section(
     homes: &Homes,
     partition: PartitionId,
     backup: u64,
-    out: &mpsc::Sender<Bytes>,
+    out: &mpsc::Sender<BackupChunk>,
 ) -> Result<BackupTotals, BackupStop> {
     let FirstPage { at, page: mut next } =
         begin(homes, partition, backup).await.ok_or(BackupStop::Unreadable { begun: false })?;

@@ -41,7 +41,11 @@ impl LocalSettings {
         let mut values = settings.compared();
         let (mut entries, mut secrets) = (BTreeSet::new(), BTreeMap::new());
         // Both loops name every field, so that a new field does not compile until it is compared.
-        for LoadedKey { kid, algorithm, scopes, is_default, material } in keys {
+        for LoadedKey { kid, algorithm, mut scopes, is_default, material } in keys {
+            if settings.auth.keys.iter().all(|key| key.kid != kid) {
+                // The scopes of the key `local` cannot be configured, and older versions report them without `monitor`.
+                scopes.retain(|scope| *scope != Scope::Monitor);
+            }
             let name = if kid == LOCAL_KID { LOCAL_KEY.to_owned() } else { format!("auth.keys[{kid}]") };
             values.insert(format!("{name} (algorithm)"), format!("{algorithm:?}"));
             values.insert(format!("{name} (scopes)"), scope_list(&scopes));
@@ -126,7 +130,7 @@ fn sorted(items: impl Iterator<Item = String>) -> String {
 }
 
 fn scope_list(scopes: &[Scope]) -> String {
-    sorted(scopes.iter().map(|scope| format!("{scope:?}").to_lowercase()))
+    sorted(scopes.iter().map(|scope| scope.name().to_owned()))
 }
 
 fn fingerprint(cluster_key: &[u8], name: &str, secret: &[u8]) -> Fingerprint {
@@ -146,4 +150,19 @@ fn shortened(value: String) -> String {
     let hash: String = Sha256::digest(&value)[..8].iter().map(|byte| format!("{byte:02x}")).collect();
     let end = (0..=VALUE_MAX_BYTES).rev().find(|end| value.is_char_boundary(*end)).unwrap_or(0);
     format!("{}… (hash {hash})", &value[..end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rollcall_presence::NodeName;
+
+    #[test]
+    fn the_generated_key_is_reported_as_by_a_node_without_the_monitor_scope() {
+        let keys = Arc::new(Keys::load(&Auth::default(), Some(&[b'k'; 32])).unwrap());
+        let node = NodeName::new("n1").unwrap();
+        let identity = NodeIdentity { cluster_id: "c".into(), node, raft_id: 1, generation: 1 };
+        let report = LocalSettings::new(Settings::default(), identity, keys, Vec::new()).report();
+        assert_eq!(report.values[&format!("{LOCAL_KEY} (scopes)")], r#"["admin", "service", "user"]"#);
+    }
 }

@@ -1,16 +1,22 @@
-//! Sets up the log of a node: to standard error, as text or as JSON.
+//! Sets up the log of a node: to standard error, as text or as JSON, with a filter that can be replaced while the node serves.
 
+use rollcall_api::AUDIT_TARGET;
 use rollcall_config::{Log, LogFormat};
-use tracing_subscriber::{EnvFilter, filter::ParseError};
+use std::sync::OnceLock;
+use tracing_subscriber::{EnvFilter, Registry, filter::ParseError, prelude::*, reload};
 
-/// The filter in the settings.
+/// The filter of the process's log. Unset if a program that embeds the node has set up its own log.
+static FILTER: OnceLock<reload::Handle<EnvFilter, Registry>> = OnceLock::new();
+
+/// The filter in the settings. The audit log is enabled unless the settings name its target.
 ///
 /// # Errors
 /// It cannot be parsed.
 pub(crate) fn filter(log: &Log) -> Result<EnvFilter, ParseError> {
     // The parser treats a space as part of a name.
     let parts: Vec<&str> = log.filter.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
-    parts.join(",").parse()
+    // The directive with the longest target applies, and of two with the same target the later one.
+    format!("{AUDIT_TARGET}=info,{}", parts.join(",")).parse()
 }
 
 /// Starts to log according to the settings.
@@ -18,13 +24,28 @@ pub(crate) fn filter(log: &Log) -> Result<EnvFilter, ParseError> {
 /// # Errors
 /// The filter cannot be parsed. Nothing is logged then.
 pub fn begin(log: &Log) -> Result<(), ParseError> {
-    let lines = tracing_subscriber::fmt().with_env_filter(filter(log)?).with_writer(std::io::stderr);
-    // In a test, a process may call this twice. The first call counts.
-    let _ = match log.format {
-        LogFormat::Text => lines.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).try_init(),
-        LogFormat::Json => lines.json().try_init(),
+    let (filter, handle) = reload::Layer::new(filter(log)?);
+    let filtered = tracing_subscriber::registry().with(filter);
+    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
+    let installed = match log.format {
+        LogFormat::Text => filtered.with(lines.with_ansi(is_terminal)).try_init(),
+        LogFormat::Json => filtered.with(lines.json()).try_init(),
     };
+    // In a test, a process may call this twice. The first call counts.
+    if installed.is_ok() {
+        let _ = FILTER.set(handle);
+    }
     Ok(())
+}
+
+/// Replaces the filter that [`begin`] installed, if it differs.
+pub(crate) fn replace_filter(filter: EnvFilter) {
+    let Some(handle) = FILTER.get() else { return };
+    let differs = handle.with_current(|current| current.to_string() != filter.to_string());
+    if differs.unwrap_or(false) && handle.reload(filter).is_ok() {
+        tracing::info!("reloaded the log filter");
+    }
 }
 
 /// A line in the form of the log's JSON, for what the filter must not hide.

@@ -1,4 +1,4 @@
-//! Reads keys and certificates again while the node serves: on request, and when a file has changed.
+//! Reads keys, certificates and the log filter again while the node serves: on request, and when a file has changed.
 //!
 //! Relies on a source from which the settings can be read again. If a new file cannot be used, the old state stays, and an error in the
 //! log says what to do. A file that may still be written is left alone until it has stopped changing.
@@ -6,12 +6,12 @@
 use super::{
     certificates::{self, CertificatesInUse, Loaded},
     cluster_key::{self, ClusterSecrets},
-    key_file, restart_required,
+    key_file, logging, restart_required,
     secret_files::{certificate_files, local_key, no_privileged_key, warn_if_exposed},
 };
 use crate::cluster_settings::ClusterSettings;
 use rollcall_api::{
-    Certificates, CertificatesError, Keys,
+    AUDIT_TARGET, Certificates, CertificatesError, Keys,
     warnings::{WarningCode, Warnings},
 };
 use rollcall_cluster::{Cluster, PeersError, aligned_sleep};
@@ -147,11 +147,20 @@ impl Reloader {
             self.seen = now;
             let retries = self.retry_at_s.take_if(|at_s| *at_s <= certificates::now_s()).is_some();
             if requested || (changing || retries) && is_unchanged {
+                let trigger = match (requested, changing) {
+                    (true, _) => "signal",
+                    (false, true) => "file_changed",
+                    (false, false) => "certificate_valid",
+                };
                 // Reading may block, for example on a network disk.
                 let working = self.clone();
-                match tokio::task::spawn_blocking(move || working.reload()).await {
+                match tokio::task::spawn_blocking(move || working.reload(trigger)).await {
                     Ok(reloaded) => self = reloaded,
-                    Err(panic) => log_failure("files", &panic),
+                    Err(panic) => {
+                        let mut failures = Failures::default();
+                        failures.log("files", &panic);
+                        self.audit(trigger, &failures, None);
+                    }
                 }
                 changing = false;
             } else if !is_unchanged {
@@ -160,12 +169,14 @@ impl Reloader {
         }
     }
 
-    /// Replaces everything that can be used.
-    fn reload(mut self) -> Self {
+    /// Replaces everything that can be used, and writes the audit line.
+    fn reload(mut self, trigger: &str) -> Self {
+        let mut failures = Failures::default();
         let (seen, read) = self.source.reread(&mut self.settings);
         self.seen = seen;
         if let Err(error) = read {
-            log_failure("settings", &error);
+            failures.log("settings", &error);
+            self.audit(trigger, &failures, None);
             return self;
         }
         self.update_restart_warning();
@@ -180,54 +191,77 @@ impl Reloader {
                 tracing::info!(kids = ?self.keys, "reloaded the token keys");
                 self.update_key_warning();
             }
-            Err(error) => log_failure("keys", &error),
+            Err(error) => failures.log("keys", &error),
         }
-        self.reload_certificates();
+        self.reload_certificates(&mut failures);
         match self.reload_cluster_keys() {
             Ok(true) => tracing::info!("reloaded the cluster key"),
             Ok(false) => {}
-            Err(error) => log_failure("cluster key", &error),
+            Err(error) => failures.log("cluster key", &error),
+        }
+        let filter = logging::filter(&self.settings.log).map_err(|error| failures.log("log filter", &error)).ok();
+        // The line comes first, so that a filter that turns the audit log off is still recorded.
+        self.audit(trigger, &failures, filter.is_some().then_some(&self.settings.log.filter));
+        if let Some(filter) = filter {
+            logging::replace_filter(filter);
         }
         self
     }
 
+    /// Writes the audit line of a reload. `log_filter` is the filter that it loaded.
+    fn audit(&self, trigger: &str, Failures(failed): &Failures, log_filter: Option<&str>) {
+        let mut kids: Vec<String> = self.keys.loaded().1.into_iter().map(|key| key.kid).collect();
+        kids.sort_unstable();
+        tracing::info!(
+            target: AUDIT_TARGET,
+            action = "reload",
+            trigger,
+            result = if failed.is_empty() { "ok" } else { "failed" },
+            failed = (!failed.is_empty()).then(|| failed.join(",")),
+            kids = kids.join(","),
+            log_filter,
+            "administrative action"
+        );
+    }
+
     /// Replaces the certificates for clients and for peers. TLS that was off at startup stays off.
-    fn reload_certificates(&mut self) {
+    fn reload_certificates(&mut self, failures: &mut Failures) {
         self.retry_at_s = None;
         if let Some(http) = self.certificates.clone() {
-            self.replace_if_valid("certificate", certificates::load_http(&self.settings), |fresh| {
+            self.replace_if_valid("certificate", certificates::load_http(&self.settings), failures, |fresh| {
                 http.replace(fresh);
                 Ok(())
             });
         }
         if self.started.peer.certificate.is_some() {
             let (cluster, loaded) = (self.cluster.clone(), certificates::load_peer(&self.settings));
-            self.replace_if_valid("peer certificate", loaded, |pem| cluster.replace_certificates(&pem));
+            self.replace_if_valid("peer certificate", loaded, failures, |pem| cluster.replace_certificates(&pem));
         }
     }
 
     /// Passes certificates to `replace` if they were loaded and are valid now, and logs the outcome.
     fn replace_if_valid<T>(
         &mut self,
-        what: &str,
+        what: &'static str,
         loaded: Result<Option<Loaded<T>>, CertificatesError>,
+        failures: &mut Failures,
         replace: impl FnOnce(T) -> Result<(), PeersError>,
     ) {
         let Loaded { tls, validity } = match loaded {
             Ok(Some(loaded)) => loaded,
             Ok(None) => return,
-            Err(error) => return log_failure(what, &error),
+            Err(error) => return failures.log(what, &error),
         };
         if let Err(invalid) = validity.iter().try_for_each(|validity| validity.check(certificates::now_s())) {
             self.retry_at_s = self.retry_at_s.into_iter().chain(invalid.valid_from_s).min();
-            return log_failure(what, &invalid);
+            return failures.log(what, &invalid);
         }
         match replace(tls) {
             Ok(()) => {
                 self.in_use.record(validity);
                 tracing::info!("reloaded the {what}");
             }
-            Err(error) => log_failure(what, &error),
+            Err(error) => failures.log(what, &error),
         }
     }
 
@@ -287,11 +321,18 @@ fn stamp(file: &Path) -> Option<FileStamp> {
     Some(FileStamp { inode: metadata.ino(), bytes: metadata.len(), modified: metadata.modified().ok()? })
 }
 
-fn log_failure(what: &str, error: &dyn Display) {
-    tracing::error!(
-        "cannot reload the {what}, keeping the previous state: {error}; fix the file, then save it again or send \
-         SIGHUP"
-    );
+/// What one reload could not replace.
+#[derive(Default)]
+struct Failures(Vec<&'static str>);
+
+impl Failures {
+    fn log(&mut self, what: &'static str, error: &dyn Display) {
+        self.0.push(what);
+        tracing::error!(
+            "cannot reload the {what}, keeping the previous state: {error}; fix the file, then save it again or send \
+             SIGHUP"
+        );
+    }
 }
 
 #[cfg(test)]

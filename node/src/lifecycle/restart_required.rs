@@ -24,7 +24,7 @@ fn is_reloaded(key: &str, started: &Settings, current: &Settings) -> bool {
         "peer.certificate" | "peer.private_key" | "peer.authorities" => {
             started.peer.certificate.is_some() && current.peer.certificate.is_some()
         }
-        "cluster.key_file" | "cluster.old_key_file" => true,
+        "cluster.key_file" | "cluster.old_key_file" | "log.filter" => true,
         _ => key.starts_with("auth."),
     }
 }
@@ -39,6 +39,7 @@ mod tests {
         let started = Settings::default();
         let mut current = started.clone();
         current.auth.audience = Some("rollcall".into());
+        current.log.filter = "debug".into();
         current.cluster.old_key_file = Some("old.key".into());
         assert_eq!(changed_settings(&started, &current), [""; 0]);
         current.node.zone = Some("a".into());

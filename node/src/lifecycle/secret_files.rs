@@ -26,7 +26,7 @@ pub(crate) fn local_key(settings: &Settings) -> Option<PathBuf> {
 pub(crate) fn no_privileged_key(auth: &Auth) -> Option<&'static str> {
     let has_local_key = auth.key_file.is_some() || auth.keys.is_empty();
     let mut scopes = auth.keys.iter().flat_map(|key| &key.scopes);
-    (!has_local_key && scopes.all(|scope| *scope == Scope::User)).then_some(
+    (!has_local_key && scopes.all(|scope| matches!(scope, Scope::User | Scope::Monitor))).then_some(
         "no key grants the scope admin or service, so backends and operators get 403: set scopes = [\"service\"] or [\"admin\"] on \
          a key in auth.keys, or set auth.key_file",
     )

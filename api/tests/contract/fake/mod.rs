@@ -9,6 +9,7 @@ use connection::{FakeConnection, Outbox};
 use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use rollcall_api::{
+    BackupChunk,
     change_feed::{FeedStart, FeedUpdate},
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
@@ -334,7 +335,7 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn backup(&self) -> Result<BoxStream<'static, Bytes>, ServiceError> {
+    async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
