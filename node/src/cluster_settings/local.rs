@@ -53,7 +53,7 @@ impl LocalSettings {
             secrets.insert(name.clone(), material);
             entries.insert(name);
         }
-        add_token_rules(&settings.auth, &mut entries, &mut values);
+        add_token_rules(&settings.auth, &mut entries, &mut values, &mut secrets);
         for webhook in &settings.webhooks {
             let Webhook { name, url, users, events, rooms, secret_file: _ } = webhook;
             let name = format!("webhooks[{name}]");
@@ -87,7 +87,12 @@ impl LocalSettings {
 }
 
 /// Adds the providers, and the groups and rooms of the keys.
-fn add_token_rules(auth: &Auth, entries: &mut BTreeSet<String>, values: &mut BTreeMap<String, String>) {
+fn add_token_rules(
+    auth: &Auth,
+    entries: &mut BTreeSet<String>,
+    values: &mut BTreeMap<String, String>,
+    secrets: &mut BTreeMap<String, Vec<u8>>,
+) {
     let optional = |text: &Option<String>| text.as_ref().map_or("none".into(), |text| format!("{text:?}"));
     for key in &auth.keys {
         values.insert(format!("auth.keys[{}] (groups_claim)", key.kid), optional(&key.groups_claim));
@@ -110,7 +115,6 @@ fn add_token_rules(auth: &Auth, entries: &mut BTreeSet<String>, values: &mut BTr
         let name = format!("auth.providers[{issuer}]");
         let fields = [
             ("audience", sorted(audience.iter().cloned())),
-            ("jwks_url", optional(jwks_url)),
             ("audience_claim", format!("{audience_claim:?}")),
             ("user_claim", format!("{user_claim:?}")),
             ("scope_claim", format!("{scope_claim:?}")),
@@ -120,6 +124,8 @@ fn add_token_rules(auth: &Auth, entries: &mut BTreeSet<String>, values: &mut BTr
             ("prefix", format!("{:?}", prefix.as_deref().unwrap_or_default())),
         ];
         values.extend(fields.map(|(field, value)| (format!("{name}.{field}"), value)));
+        // Its query may contain an API key.
+        secrets.insert(format!("{name}.jwks_url"), optional(jwks_url).into_bytes());
         entries.insert(name);
     }
 }
@@ -164,5 +170,15 @@ mod tests {
         let identity = NodeIdentity { cluster_id: "c".into(), node, raft_id: 1, generation: 1 };
         let report = LocalSettings::new(Settings::default(), identity, keys, Vec::new()).report();
         assert_eq!(report.values[&format!("{LOCAL_KEY} (scopes)")], r#"["admin", "service", "user"]"#);
+    }
+
+    #[test]
+    fn the_url_of_a_key_set_is_compared_as_a_secret() {
+        let provider = r#"{"issuer":"idp","audience":["app"],"jwks_url":"https://keys.example/?apikey=hunter2"}"#;
+        let auth = Auth { providers: vec![serde_json::from_str(provider).unwrap()], ..Auth::default() };
+        let (mut values, mut secrets) = (BTreeMap::new(), BTreeMap::new());
+        add_token_rules(&auth, &mut BTreeSet::new(), &mut values, &mut secrets);
+        assert!(values.values().all(|value| !value.contains("hunter2")), "{values:?}");
+        assert!(String::from_utf8_lossy(&secrets["auth.providers[idp].jwks_url"]).contains("hunter2"));
     }
 }

@@ -29,7 +29,9 @@ pub(super) struct FetchError {
 }
 
 impl FetchError {
+    /// The error becomes a warning in the cluster status, so it omits the query of `url`, which may contain an API key.
     fn new(url: &str, why: impl Into<String>) -> Self {
+        let url = url.split_once('?').map_or(url, |(start, _)| start);
         Self { url: url.to_owned(), why: why.into() }
     }
 }
@@ -128,6 +130,12 @@ async fn get(url: &Url) -> Result<(Vec<u8>, String), String> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn an_error_omits_the_query_of_the_url() {
+        let error = FetchError::new("https://keys.example/jwks?apikey=secret", "timed out");
+        assert_eq!(error.to_string(), "https://keys.example/jwks: timed out");
+    }
 
     #[test]
     fn a_discovery_document_must_be_the_issuers_own_and_name_a_safe_url() {
