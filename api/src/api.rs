@@ -10,7 +10,7 @@ use crate::{
         rates::{Cost, RateLimits},
         shutdown::Shutdown,
     },
-    metrics::Metrics,
+    metrics::{Metrics, client_requests::ClientRequests},
     problem::Problem,
     service::PresenceService,
     sse::resume::Streams,
@@ -133,6 +133,12 @@ impl Api {
     #[must_use]
     pub fn announce_shutdown(&self) -> bool {
         self.0.shutdown.announce()
+    }
+
+    /// The counters of the responses to clients.
+    #[must_use]
+    pub fn client_requests(&self) -> ClientRequests {
+        self.0.metrics.client_requests.clone()
     }
 
     /// Where failed requests are logged.

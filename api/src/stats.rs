@@ -17,6 +17,17 @@ pub struct WebhookStats {
     pub behind_s: Option<u64>,
 }
 
+/// The HTTP responses to clients in an interval.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RequestStats {
+    /// All responses.
+    pub requests: u64,
+    /// Those with status 5xx.
+    pub errors: u64,
+    /// The p99 latency from request headers to response headers, µs; `None` if there was no response.
+    pub p99_us: Option<u64>,
+}
+
 /// The state of an identity provider's key set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeySetStats {
@@ -81,6 +92,8 @@ pub struct NodeStats {
     pub uptime_s: u64,
     /// Live sessions of the users whose home is this node.
     pub sessions: u64,
+    /// Those of these users who have a live session.
+    pub online: u64,
     /// Rooms whose home is this node.
     pub rooms: u64,
     /// Members of those rooms, including members that are only counted.

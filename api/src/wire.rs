@@ -99,7 +99,16 @@ pub struct ClusterStatus {
     pub nodes: Vec<NodeStatus>,
     pub partitions: Vec<PartitionStatus>,
     pub moves: Vec<MoveStatus>,
+    pub webhooks: Vec<WebhookStatus>,
     pub warnings: Vec<Warning>,
+}
+
+/// A webhook, as part of the cluster status.
+#[derive(Debug, Clone, Serialize)]
+#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+pub struct WebhookStatus {
+    pub name: String,
+    pub behind_s: Option<u64>,
 }
 
 /// The ring, as part of the cluster status.
@@ -128,6 +137,11 @@ pub struct NodeStatus {
     pub partitions_led: Option<u32>,
     pub partitions_held: Option<u32>,
     pub rss_bytes: Option<u64>,
+    pub store_bytes: Option<u64>,
+    pub disk_available_bytes: Option<u64>,
+    pub disk_size_bytes: Option<u64>,
+    pub replica_lag_ms: Option<u64>,
+    pub replica_lag_entries: Option<u64>,
 }
 
 /// The state of a node.
@@ -199,6 +213,10 @@ pub struct FigurePoint {
     pub commit_p99_ms: Option<f64>,
     pub cpu_percent: Option<f64>,
     pub rss_bytes: Option<u64>,
+    pub online: Option<u64>,
+    pub requests: Option<u64>,
+    pub errors: Option<u64>,
+    pub request_p99_ms: Option<f64>,
 }
 
 /// The response of `GET /v1/cluster/locate/{user}`.

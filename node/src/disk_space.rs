@@ -12,12 +12,35 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use tokio::{sync::watch, task::spawn_blocking};
+use tokio::{sync::watch, task::spawn_blocking, time::timeout};
 
 /// How often the free space is checked. A check takes microseconds.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The subdirectory that may be a symbolic link to another disk.
 const STORE: &str = "store";
+/// sled's file within the data directory.
+const DATABASE_FILE: &str = "store/db";
+/// How long the size of the data directory is waited for. It takes a millisecond.
+const USAGE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The disk usage of a node. `None` stands for a value that could not be measured.
+#[derive(Default)]
+pub(crate) struct DiskUsage {
+    pub(crate) store_bytes: Option<u64>,
+    pub(crate) database_bytes: Option<u64>,
+    pub(crate) disk: Option<DiskSpace>,
+}
+
+/// Measures a data directory, if there is one. The wait is limited: the disk may hang, and statistics are needed most then.
+pub(crate) async fn usage(data_dir: Option<PathBuf>) -> DiskUsage {
+    let Some(data_dir) = data_dir else { return DiskUsage::default() };
+    let measuring = spawn_blocking(move || DiskUsage {
+        store_bytes: used_bytes(&data_dir).ok(),
+        database_bytes: std::fs::metadata(data_dir.join(DATABASE_FILE)).ok().map(|file| file.len()),
+        disk: of_store(&data_dir).ok(),
+    });
+    timeout(USAGE_TIMEOUT, measuring).await.ok().and_then(Result::ok).unwrap_or_default()
+}
 
 /// The space on the file system that holds the store.
 pub(crate) fn of_store(data_dir: &Path) -> io::Result<DiskSpace> {

@@ -5,8 +5,9 @@ use crate::{
     home_sync::HomeSync,
     messages::peer::{self, PeerMessage, PeerReply, PeerRequest},
     node::Node,
+    node_details,
     peers::PeerNodes,
-    replica_lag, report,
+    recent_stats, replica_lag, report,
     routing::homes::Homes,
 };
 use futures::future::BoxFuture;
@@ -92,7 +93,11 @@ impl PresenceLane for LaneServer {
             }
             let reply = match request {
                 PeerRequest::Report => PeerReply::Report(report::of(&parts.node, parts.started).await),
-                PeerRequest::Recent => PeerReply::Recent(parts.node.recent.all()),
+                PeerRequest::Recent => PeerReply::Recent(recent_stats::own_points(&parts.node)),
+                PeerRequest::History(request) => {
+                    PeerReply::History(parts.node.stats_history.respond(&parts.homes.peers().this().node, request))
+                }
+                PeerRequest::Details => PeerReply::Details(Box::new(node_details::of(&parts.node).await)),
                 PeerRequest::Warnings => PeerReply::Warnings(report::warnings(&parts.node)),
                 PeerRequest::LaggingReplicas => PeerReply::LaggingReplicas(replica_lag::lagging(parts.homes.peers())),
                 PeerRequest::Settings(exchange) => {

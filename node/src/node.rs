@@ -12,8 +12,9 @@ use crate::{
         call::{self, AtRevision},
         request::{CheckedUser, HomeError},
     },
-    recent_stats::RecentPoints,
     routing::homes::Homes,
+    stats_history::StatsHistory,
+    stats_sources::StatsSources,
     subscriptions::{
         admission::Admission,
         connect_queue::ConnectQueue,
@@ -30,7 +31,7 @@ use rollcall_api::{service::ServiceError, warnings::Warnings, wire::EncodedPrese
 use rollcall_presence::{
     GroupId, PROTOCOL_WITH_GROUPS, PartitionId, Rejection, UserId, Viewer, visibility::viewer_allows,
 };
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The viewer's half of the visibility decision: the users that the viewer blocks.
 pub struct CheckedSubjects {
@@ -68,8 +69,10 @@ pub struct Node {
     pub watch_turns: Turns,
     /// Limits how many connections open a session at once.
     pub session_turns: Turns,
-    /// Recent statistics.
-    pub recent: RecentPoints,
+    /// The recent statistics of all nodes.
+    pub(crate) stats_history: StatsHistory,
+    /// Set once the server has created its API.
+    pub(crate) stats_sources: OnceLock<StatsSources>,
     /// The conditions that this node reports to operators.
     pub warnings: Warnings,
 }

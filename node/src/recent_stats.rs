@@ -1,81 +1,160 @@
-//! This node's statistics for the last 15 minutes, with a point every five seconds.
+//! Fills and serves the history of statistics: takes a point of this node every five seconds, and collects those of the other nodes.
+//!
+//! All nodes take their points at multiples of five seconds on the cluster's clock, so that points with the same time can be summed.
 
 use crate::{
     home::{commit_latency::CommitPercentiles, group},
-    messages::peer::RecentPoint,
+    limits::REPORT_DEADLINE_MS,
+    messages::{
+        peer::{PeerReply, PeerRequest},
+        stats::{HistoryPoint, PROTOCOL_WITH_STATS_HISTORY, RecentPoint},
+    },
     node::Node,
     report,
+    stats_history::{SAMPLE_INTERVAL_MS, WINDOW_MS},
 };
-use parking_lot::Mutex;
+use futures::future::join_all;
+use rollcall_api::wire::{ClusterFigures, FigurePoint, NodeFigures};
+use rollcall_cluster::aligned_sleep;
+use rollcall_presence::{NodeName, UnixMs};
 use std::{
-    collections::VecDeque,
     panic::AssertUnwindSafe,
     sync::Arc,
     time::{Duration, Instant},
 };
-use tokio::time::MissedTickBehavior;
+use tokio::time::sleep;
 
-/// The time between two points, ms.
-pub(crate) const SAMPLE_INTERVAL_MS: u64 = 5_000;
-/// 15 minutes of them.
-const POINTS_MAX: usize = 180;
-
-/// The points, oldest first.
-#[derive(Debug, Default)]
-pub struct RecentPoints(Mutex<VecDeque<RecentPoint>>);
-
-impl RecentPoints {
-    /// All points, oldest first.
-    #[must_use]
-    pub fn all(&self) -> Vec<RecentPoint> {
-        self.0.lock().iter().cloned().collect()
-    }
-
-    fn add(&self, point: RecentPoint) {
-        let mut points = self.0.lock();
-        if points.len() == POINTS_MAX {
-            points.pop_front();
-        }
-        points.push_back(point);
-    }
-}
+/// How late a point may be taken, ms. A node that was paused for longer may not know yet that others have taken over its partitions, and
+/// their users would be counted twice.
+const LATE_MAX_MS: u64 = 1_000;
+/// The age at which a point is served, ms. Those of the other nodes have arrived by then, so the latest sum is complete.
+const SETTLED_MS: u64 = LATE_MAX_MS + REPORT_DEADLINE_MS;
 
 /// What counters showed when the last point was taken.
-#[derive(Debug, Clone, Copy, Default)]
 struct CounterValues {
     changes: u64,
     deliveries: u64,
     cpu_ms: Option<u64>,
+    taken_at: Instant,
 }
 
-/// Samples a point every five seconds, for as long as the node runs.
+/// Takes and collects points, for as long as the node runs.
 pub(crate) async fn run(node: Arc<Node>) {
-    let mut ticks = tokio::time::interval(Duration::from_millis(SAMPLE_INTERVAL_MS));
-    // After a pause of this process the next point is due in five seconds, not at once several times.
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    ticks.tick().await;
-    let (mut before, mut taken_at) = (CounterValues { cpu_ms: cpu_ms(), ..CounterValues::default() }, Instant::now());
+    let mut before = CounterValues { changes: 0, deliveries: 0, cpu_ms: cpu_ms(), taken_at: Instant::now() };
     loop {
-        ticks.tick().await;
-        // A partition whose data breaks a read is dealt with by its home. For a plot no node ends.
-        let read = std::panic::catch_unwind(AssertUnwindSafe(|| report::stats(&node, taken_at)));
-        let Ok(stats) = read else { continue };
-        let now = CounterValues { changes: stats.commits, deliveries: node.registry.delivered(), cpu_ms: cpu_ms() };
-        let took_ms = u64::try_from(taken_at.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
-        let CommitPercentiles { p50_us, p99_us } = group::COMMIT_LATENCY.take();
-        let busy_ms = now.cpu_ms.zip(before.cpu_ms).map(|(now, before)| now.saturating_sub(before));
-        node.recent.add(RecentPoint {
-            at: node.clock.unix_ms(),
-            changes: now.changes.saturating_sub(before.changes),
-            deliveries: now.deliveries.saturating_sub(before.deliveries),
-            connections: node.registry.count() as u64,
-            sessions: stats.sessions,
-            commit_p50_us: p50_us,
-            commit_p99_us: p99_us,
-            cpu_permille: busy_ms.map(|busy_ms| busy_ms * 1_000 / took_ms),
-            rss_bytes: stats.rss_bytes,
-        });
-        (before, taken_at) = (now, Instant::now());
+        aligned_sleep(Duration::from_millis(LATE_MAX_MS)).await;
+        if shares_history(&node) {
+            collect(&node, |_| true).await;
+        }
+        let now = node.clock.unix_ms();
+        let due = (now + 1).next_multiple_of(SAMPLE_INTERVAL_MS);
+        sleep(Duration::from_millis(due - now)).await;
+        if node.clock.unix_ms().abs_diff(due) <= LATE_MAX_MS
+            && let Some(point) = take_point(&node, due, &mut before)
+        {
+            node.stats_history.merge([(node.homes.peers().this().node.clone(), vec![point])].into(), due);
+        }
+    }
+}
+
+fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<HistoryPoint> {
+    // The home of a partition handles data that breaks a read. It must not stop the node here.
+    let stats = std::panic::catch_unwind(AssertUnwindSafe(|| report::stats(node, before.taken_at))).ok()?;
+    let (changes, deliveries) = (stats.commits, node.registry.delivered());
+    let now = CounterValues { changes, deliveries, cpu_ms: cpu_ms(), taken_at: Instant::now() };
+    let took_ms = u64::try_from(before.taken_at.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
+    let CommitPercentiles { p50_us, p99_us } = group::COMMIT_LATENCY.take();
+    let busy_ms = now.cpu_ms.zip(before.cpu_ms).map(|(now, before)| now.saturating_sub(before));
+    let base = RecentPoint {
+        at,
+        changes: now.changes.saturating_sub(before.changes),
+        deliveries: now.deliveries.saturating_sub(before.deliveries),
+        connections: node.registry.count() as u64,
+        sessions: stats.sessions,
+        commit_p50_us: p50_us,
+        commit_p99_us: p99_us,
+        cpu_permille: busy_ms.map(|busy_ms| busy_ms * 1_000 / took_ms),
+        rss_bytes: stats.rss_bytes,
+    };
+    *before = now;
+    let requests = node.stats_sources.get().map(|sources| sources.requests.take());
+    Some(HistoryPoint {
+        base,
+        online: Some(stats.online),
+        requests: requests.map(|stats| stats.requests),
+        errors: requests.map(|stats| stats.errors),
+        request_p99_us: requests.and_then(|stats| stats.p99_us),
+    })
+}
+
+/// Whether every member keeps the points of the others.
+fn shares_history(node: &Node) -> bool {
+    node.homes.peers().protocol_version() >= PROTOCOL_WITH_STATS_HISTORY
+}
+
+/// Adds the points of the reachable members that are `wanted` and respond in time.
+async fn collect(node: &Node, wanted: impl Fn(&NodeName) -> bool) {
+    let peers = node.homes.peers();
+    let placement = peers.placement();
+    let others = placement.members.keys().filter(|name| **name != peers.this().node && peers.links().reaches(name));
+    let requests: Vec<_> = others.filter(|name| wanted(name)).map(|name| collect_from(node, name)).collect();
+    join_all(requests).await;
+}
+
+async fn collect_from(node: &Node, peer: &NodeName) {
+    let (history, now) = (&node.stats_history, node.clock.unix_ms());
+    let request =
+        if shares_history(node) { PeerRequest::History(history.request_for(peer, now)) } else { PeerRequest::Recent };
+    match node.homes.peers().request(peer, &request, Duration::from_millis(REPORT_DEADLINE_MS)).await {
+        Ok(PeerReply::History(points)) => {
+            history.merge(points, node.clock.unix_ms());
+            history.set_collected(peer, now);
+        }
+        Ok(PeerReply::Recent(points)) => {
+            let points = points.into_iter().map(|base| HistoryPoint { base, ..HistoryPoint::default() });
+            history.merge([(peer.clone(), points.collect())].into(), node.clock.unix_ms());
+        }
+        _ => {}
+    }
+}
+
+/// The points of this node, as older nodes request them.
+pub(crate) fn own_points(node: &Node) -> Vec<RecentPoint> {
+    let (this, now) = (&node.homes.peers().this().node, node.clock.unix_ms());
+    let points = node.stats_history.between(now.saturating_sub(WINDOW_MS), UnixMs::MAX, Some(this));
+    points.into_values().flatten().map(|point| point.base).collect()
+}
+
+/// The last 15 minutes of all members, and of former members that have points in that time. This waits for other nodes only until it has
+/// their history: just after a start, and during an upgrade.
+pub(crate) async fn of_cluster(node: &Node) -> ClusterFigures {
+    collect(node, |peer| !node.stats_history.has_collected(peer)).await;
+    let (peers, until) = (node.homes.peers(), node.clock.unix_ms().saturating_sub(SETTLED_MS));
+    let mut nodes = node.stats_history.between(until.saturating_sub(WINDOW_MS), until, None);
+    for name in peers.placement().members.keys().chain([&peers.this().node]) {
+        nodes.entry(name.clone()).or_default();
+    }
+    let nodes =
+        nodes.into_iter().map(|(name, points)| NodeFigures { name, points: points.iter().map(to_wire).collect() });
+    ClusterFigures { every_ms: SAMPLE_INTERVAL_MS, nodes: nodes.collect() }
+}
+
+fn to_wire(point: &HistoryPoint) -> FigurePoint {
+    let (base, ms) = (&point.base, |us: Option<u64>| us.map(|us| us as f64 / 1_000.0));
+    FigurePoint {
+        at: base.at,
+        changes: base.changes,
+        deliveries: base.deliveries,
+        connections: base.connections,
+        sessions: base.sessions,
+        commit_p50_ms: ms(base.commit_p50_us),
+        commit_p99_ms: ms(base.commit_p99_us),
+        cpu_percent: base.cpu_permille.map(|permille| permille as f64 / 10.0),
+        rss_bytes: base.rss_bytes,
+        online: point.online,
+        requests: point.requests,
+        errors: point.errors,
+        request_p99_ms: ms(point.request_p99_us),
     }
 }
 
@@ -92,14 +171,6 @@ fn cpu_ms() -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_oldest_point_gives_way() {
-        let points = RecentPoints::default();
-        (0..200).for_each(|at| points.add(RecentPoint { at, ..RecentPoint::default() }));
-        let all = points.all();
-        assert_eq!((all.len(), all[0].at, all[179].at), (180, 20, 199));
-    }
 
     #[test]
     fn this_process_has_used_some_time() {

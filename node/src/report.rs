@@ -118,10 +118,11 @@ pub(crate) fn stats(node: &Node, started: Instant) -> NodeStats {
         let Proposals { proposed, committed } = home.group().proposals();
         stats.proposals += proposed;
         stats.commits += committed;
-        let Ok(sessions) = home.group().read(|view| view.ledger().sessions) else { continue };
+        let Ok(ledger) = home.group().read(|view| view.ledger()) else { continue };
         stats.partitions_held += 1;
         if reaches_majority && matches!(home.role(), Role::Leader { .. }) && !home.is_suspended() {
-            stats.sessions += sessions;
+            stats.sessions += ledger.sessions;
+            stats.online += ledger.online;
         }
     }
     stats

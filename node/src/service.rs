@@ -20,6 +20,7 @@ use crate::{
         request::{HomeError, HomeRequest, ListedSession, RequestedSession},
     },
     node::Node,
+    recent_stats,
     status::ClusterView,
     subscriptions::{connect_queue::ConnectPermit, outbox::Outbox, registry::ConnectionOutbox},
     token,
@@ -280,7 +281,7 @@ impl PresenceService for NodeService {
     }
 
     async fn cluster_stats(&self) -> ClusterFigures {
-        self.view.cluster_stats(&self.node).await
+        recent_stats::of_cluster(&self.node).await
     }
 
     fn protocol_version(&self) -> u16 {

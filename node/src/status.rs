@@ -4,20 +4,18 @@
 //! in time is `null`. A partition has a leader only if that node has just confirmed its lease.
 
 use crate::{
-    disk_space,
+    disk_space::{self, DiskUsage},
     lifecycle::open_files,
     limits::REPORT_DEADLINE_MS,
-    messages::peer::{LeaderReport, PROTOCOL_WITH_WARNINGS, PeerReply, PeerRequest, RecentPoint, ReportedWarning},
+    messages::peer::{LeaderReport, PROTOCOL_WITH_WARNINGS, PeerReply, PeerRequest, ReportedWarning},
     node::Node,
-    recent_stats, replica_lag,
+    node_details::ClusterDetails,
+    replica_lag,
     report::{self, Reports},
     routing::homes::Homes,
 };
 use futures::future::{join, join_all, join3};
-use rollcall_api::wire::{
-    ClusterFigures, ClusterStatus, FigurePoint, Located, MoveStatus, NodeFigures, NodeState, NodeStatus,
-    PartitionStatus, RingStatus,
-};
+use rollcall_api::wire::{ClusterStatus, Located, MoveStatus, NodeState, NodeStatus, PartitionStatus, RingStatus};
 use rollcall_api::{
     stats::NodeStats,
     warnings::{Warning, WarningCode},
@@ -29,13 +27,7 @@ use std::{
     path::PathBuf,
     time::{Duration, Instant},
 };
-use tokio::{sync::Mutex, task::spawn_blocking, time::timeout};
-
-/// How long the size of the data directory is waited for. It takes a millisecond.
-const DISK_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// sled's file within the data directory.
-const DATABASE_FILE: &str = "store/db";
+use tokio::sync::Mutex;
 
 /// Builds the responses for an operator.
 pub struct ClusterView {
@@ -87,16 +79,9 @@ impl ClusterView {
 
     /// The statistics of this node for its metrics.
     pub(crate) async fn stats(&self, node: &Node) -> NodeStats {
-        // In a thread that may wait: the disk may hang, and metrics are needed most then.
-        let measure = |directory: PathBuf| {
-            spawn_blocking(move || {
-                let database_bytes = std::fs::metadata(directory.join(DATABASE_FILE)).ok().map(|file| file.len());
-                (disk_space::used_bytes(&directory).ok(), database_bytes, disk_space::of_store(&directory).ok())
-            })
-        };
-        let measured = async { timeout(DISK_CHECK_TIMEOUT, self.data_dir.clone().map(measure)?).await.ok()?.ok() };
-        let (measured, open_files, reports) = join3(measured, open_files::count(), self.shared_reports(node)).await;
-        let (store_bytes, database_bytes, disk) = measured.unwrap_or_default();
+        let usage = disk_space::usage(self.data_dir.clone());
+        let (usage, open_files, reports) = join3(usage, open_files::count(), self.shared_reports(node)).await;
+        let DiskUsage { store_bytes, database_bytes, disk } = usage;
         let stats = report::all_stats(node, self.started, &reports).await;
         NodeStats { store_bytes, database_bytes, disk, open_files, ..stats }
     }
@@ -122,8 +107,9 @@ impl ClusterView {
         let homes = &node.homes;
         let placement = homes.peers().placement();
         let has_placement_leader = homes.peers().links().has_placement_leader();
-        let (reports, warnings) = join(self.reports(node), warnings(node, &placement)).await;
-        let nodes = self.nodes(node, &placement, has_placement_leader, &reports);
+        let (reports, warnings, details) =
+            join3(self.reports(node), warnings(node, &placement), ClusterDetails::collect(node)).await;
+        let nodes = self.nodes(node, &placement, has_placement_leader, &reports, &details);
         let partitions: Vec<PartitionStatus> =
             homes.partitions().iter().map(|home| partition_status(homes, &placement, home.id(), &reports)).collect();
         let up = nodes.iter().filter(|n| !matches!(n.state, NodeState::Unreachable | NodeState::Unknown)).count();
@@ -143,25 +129,9 @@ impl ClusterView {
             nodes,
             partitions,
             moves,
+            webhooks: details.webhooks(),
             warnings,
         }
-    }
-
-    /// The last minutes of all nodes. Nodes that do not respond in time have no points.
-    pub(crate) async fn cluster_stats(&self, node: &Node) -> ClusterFigures {
-        let peers = node.homes.peers();
-        let deadline = Duration::from_millis(REPORT_DEADLINE_MS);
-        let placement = peers.placement();
-        let this = &node.registry.instance().node;
-        let others = placement.members.keys().filter(|name| *name != this).map(|name| async move {
-            let response = peers.request(name, &PeerRequest::Recent, deadline).await;
-            let points = if let Ok(PeerReply::Recent(points)) = response { points } else { Vec::new() };
-            stats_of(name, points)
-        });
-        let mut nodes = join_all(others).await;
-        nodes.push(stats_of(this, node.recent.all()));
-        nodes.sort_by(|one, other| one.name.cmp(&other.name));
-        ClusterFigures { every_ms: recent_stats::SAMPLE_INTERVAL_MS, nodes }
     }
 
     /// The reports of the live nodes that respond in time.
@@ -185,6 +155,7 @@ impl ClusterView {
         placement: &Placement,
         has_placement_leader: bool,
         reports: &Reports,
+        details: &ClusterDetails,
     ) -> Vec<NodeStatus> {
         let this = &node.registry.instance().node;
         let is_removed = node.homes.peers().links().is_removed() && !placement.members.contains_key(this);
@@ -195,6 +166,9 @@ impl ClusterView {
                 None if is_removed => NodeState::Removed,
                 None => NodeState::Up, // a cluster of one node
             };
+            // Leaders do not measure a node that was declared dead.
+            let is_measured = report.is_some() && member.is_none_or(|member| !member.is_down());
+            let lag = details.replica_lag(name, reports).filter(|_| is_measured);
             let own = name == this;
             let member_field = |of: fn(&Member) -> &String, own_value: &str| {
                 if own { Some(own_value.to_owned()) } else { member.map(|member| of(member).clone()) }
@@ -213,6 +187,11 @@ impl ClusterView {
                 partitions_led: report.map(|r| r.partitions_led),
                 partitions_held: report.map(|r| r.partitions_held),
                 rss_bytes: report.and_then(|r| r.rss_bytes),
+                store_bytes: details.get(name).and_then(|d| d.store_bytes),
+                disk_available_bytes: details.get(name).and_then(|d| d.disk_available_bytes),
+                disk_size_bytes: details.get(name).and_then(|d| d.disk_size_bytes),
+                replica_lag_ms: lag.map(|lag| lag.behind_ms),
+                replica_lag_entries: lag.map(|lag| lag.entries),
             }
         };
         if placement.members.is_empty() {
@@ -250,22 +229,6 @@ async fn warnings(node: &Node, placement: &Placement) -> Vec<Warning> {
     }
     warnings.retain(|warning| warning.code != WarningCode::ReplicaLagging.name());
     Warning::merge(warnings.into_iter().chain(replica_lag::warnings(lagging)))
-}
-
-fn stats_of(name: &NodeName, points: Vec<RecentPoint>) -> NodeFigures {
-    let ms = |us: Option<u64>| us.map(|us| us as f64 / 1_000.0);
-    let point = |point: RecentPoint| FigurePoint {
-        at: point.at,
-        changes: point.changes,
-        deliveries: point.deliveries,
-        connections: point.connections,
-        sessions: point.sessions,
-        commit_p50_ms: ms(point.commit_p50_us),
-        commit_p99_ms: ms(point.commit_p99_us),
-        cpu_percent: point.cpu_permille.map(|permille| permille as f64 / 10.0),
-        rss_bytes: point.rss_bytes,
-    };
-    NodeFigures { name: name.clone(), points: points.into_iter().map(point).collect() }
 }
 
 /// The state of a member, as this node sees it.

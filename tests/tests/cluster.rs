@@ -40,7 +40,8 @@ async fn the_status_has_true_figures_for_one_node() {
             "partitions",
             "ring",
             "version",
-            "warnings"
+            "warnings",
+            "webhooks"
         ]
     );
     assert_eq!((&status["healthy"], &status["nodes_up"], &status["nodes_total"]), (&json!(true), &json!(1), &json!(1)));
@@ -49,7 +50,8 @@ async fn the_status_has_true_figures_for_one_node() {
     assert_eq!(fields(&status["ring"]), ["epoch", "partitions", "replication"]);
     assert_eq!(status["ring"]["partitions"], 8);
     let node = &status["nodes"][0];
-    let names = "connections http name partitions_held partitions_led peer rss_bytes sessions state uptime_s user_actors version zone";
+    let names = "connections disk_available_bytes disk_size_bytes http name partitions_held partitions_led peer \
+        replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes uptime_s user_actors version zone";
     assert_eq!(fields(node), names.split(' ').collect::<Vec<_>>());
     assert_eq!(
         (&node["name"], &node["state"], &node["http"]),

@@ -4,7 +4,7 @@
 
 use crate::webhooks::{PATIENCE, await_online, behind_s, only_webhook, taken};
 use futures::future::join_all;
-use rollcall_tests::{ProcessCluster, Receiver, Server, eventually_within};
+use rollcall_tests::{ProcessCluster, Receiver, Server, StatusAnswer, eventually_within};
 use serde_json::json;
 use std::sync::{
     Arc,
@@ -197,9 +197,12 @@ async fn a_node_that_lacks_the_webhook_shows_the_lag_and_loses_nothing() {
     let user = cluster.person_at_home(0, "user", 1).await;
     user.open("web", "active").await;
     eventually_within(PATIENCE, "a lag", async || shows_lag(&cluster).await.filter(|shows| *shows)).await;
+    let is_behind = |status: &StatusAnswer| status.0["webhooks"][0]["behind_s"].as_u64() > Some(0);
+    cluster.until_status(0, "the other node reports the lag", is_behind).await;
     assert!(taken(&receiver).is_empty());
     cluster.relaunch(1, |launch| launch.set("webhooks", &webhook));
     cluster.restart(1);
     eventually_within(PATIENCE, "the change arrives", async || taken(&receiver).remove(&user.id)).await;
     eventually_within(PATIENCE, "no lag", async || shows_lag(&cluster).await.filter(|shows| !shows)).await;
+    cluster.until_status(0, "up to date", |s| s.0["webhooks"] == json!([{"name": "crm", "behind_s": null}])).await;
 }

@@ -1,7 +1,8 @@
 //! The counters of one route. They are looked up when the router is built, so that a request needs no lookup.
 
+use super::latency::{LatencyCounts, LatencyHistogram};
 use http::StatusCode;
-use prometheus_client::metrics::{counter::Counter, histogram::Histogram};
+use prometheus_client::metrics::counter::Counter;
 use std::{sync::Arc, time::Duration};
 
 /// The classes of HTTP statuses.
@@ -14,21 +15,32 @@ pub(crate) struct Meter(Arc<MeterInner>);
 #[derive(Debug)]
 struct MeterInner {
     responses: [Counter; CLASSES.len()],
-    duration_s: Histogram,
+    latency: LatencyHistogram,
 }
 
 impl Meter {
-    /// Creates a meter that counts into `responses`, with one counter for each of [`CLASSES`], and into `duration_s`.
-    pub(crate) fn new(responses: [Counter; CLASSES.len()], duration_s: Histogram) -> Self {
-        Self(Arc::new(MeterInner { responses, duration_s }))
+    /// Creates a meter that counts into `responses`, with one counter for each of [`CLASSES`], and into `latency`.
+    pub(crate) fn new(responses: [Counter; CLASSES.len()], latency: LatencyHistogram) -> Self {
+        Self(Arc::new(MeterInner { responses, latency }))
     }
 
     /// Counts a response with this status. `elapsed` is the time since its request arrived.
     pub(crate) fn record(&self, status: StatusCode, elapsed: Duration) {
+        self.0.latency.record(elapsed);
         let class = usize::from(status.as_u16() / 100).saturating_sub(1);
         if let Some(counter) = self.0.responses.get(class) {
             counter.inc();
         }
-        self.0.duration_s.observe(elapsed.as_secs_f64());
+    }
+
+    /// The number of responses with status 5xx.
+    pub(super) fn server_errors(&self) -> u64 {
+        let [.., server_errors] = &self.0.responses;
+        server_errors.get()
+    }
+
+    /// The response times so far.
+    pub(super) fn latencies(&self) -> LatencyCounts {
+        self.0.latency.counts()
     }
 }

@@ -2,12 +2,16 @@
 //!
 //! Counting only increments a counter that was looked up before. The node's statistics are read on each scrape.
 
+pub(crate) mod client_requests;
 mod key_sets;
+mod latency;
 pub(crate) mod meter;
 mod replication;
 
 use crate::{problem::Code, service::GoodbyeReason, stats::NodeStats, warnings::WarningCode};
+use client_requests::{ClientRequests, is_client_route};
 use http::Method;
+use latency::LatencyHistogram;
 use meter::{CLASSES, Meter};
 use parking_lot::Mutex;
 use prometheus_client::{
@@ -17,18 +21,14 @@ use prometheus_client::{
         counter::{ConstCounter, Counter},
         family::Family,
         gauge::ConstGauge,
-        histogram::Histogram,
     },
     registry::Registry,
 };
 use std::{array, fmt, sync::Arc};
 
-/// Upper bounds of the response time buckets, seconds: from a read in memory to the longest wait for a quorum.
-const LATENCY_BUCKETS_S: [f64; 12] = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
-
 /// Metric labels. All names and values are compile-time constants, so clients cannot create new ones.
 type Labels = Vec<(&'static str, &'static str)>;
-type Durations = Family<Labels, Histogram, fn() -> Histogram>;
+type Durations = Family<Labels, LatencyHistogram>;
 
 /// The counters of one API. They start at zero with the process.
 pub(crate) struct Metrics {
@@ -37,6 +37,7 @@ pub(crate) struct Metrics {
     requests: Family<Labels, Counter>,
     duration_s: Durations,
     unrouted: Meter,
+    pub(crate) client_requests: ClientRequests,
     rejections: [Counter; Code::ALL.len()],
     goodbyes: [Counter; GoodbyeReason::ALL.len()],
     pub(crate) frames_in: Counter,
@@ -59,7 +60,7 @@ impl Default for Metrics {
         registry.register_collector(Box::new(StatsCollector(stats.clone())));
         let (requests, rejections, goodbyes) =
             (Family::<Labels, Counter>::default(), Family::<Labels, Counter>::default(), Family::default());
-        let duration_s = Durations::new_with_constructor(|| Histogram::new(LATENCY_BUCKETS_S));
+        let duration_s = Durations::default();
         registry.register(
             "rollcall_http_requests",
             "HTTP requests by route, method and status class",
@@ -84,8 +85,12 @@ impl Default for Metrics {
             counter("rollcall_group_syncs", "Comparisons of a token's groups claim with the stored groups");
         let code = |at: usize| rejections.get_or_create_owned(&vec![("code", Code::ALL[at].name())]);
         let reason = |at: usize| goodbyes.get_or_create_owned(&vec![("reason", GoodbyeReason::ALL[at].name())]);
+        let (unrouted, client_requests) = (meter(&requests, &duration_s, "unrouted", "any"), ClientRequests::default());
+        // These include requests that were rate limited before routing, and those whose handler panicked.
+        client_requests.include("unrouted", "any", &unrouted);
         Self {
-            unrouted: meter(&requests, &duration_s, "unrouted", "any"),
+            unrouted,
+            client_requests,
             rejections: array::from_fn(code),
             goodbyes: array::from_fn(reason),
             registry,
@@ -126,7 +131,11 @@ impl Metrics {
             Method::DELETE => "DELETE",
             _ => "any",
         };
-        meter(&self.requests, &self.duration_s, path, method)
+        let meter = meter(&self.requests, &self.duration_s, path, method);
+        if is_client_route(path) {
+            self.client_requests.include(path, method, &meter);
+        }
+        meter
     }
 
     /// The counters of requests without a route.

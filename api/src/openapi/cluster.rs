@@ -101,6 +101,10 @@ fn stats() -> Vec<(&'static str, Shape)> {
                     ("commit_p99_ms", number_or_null("The p99 commit latency, in milliseconds.")),
                     ("cpu_percent", number_or_null("CPU usage, as a percentage of one core.")),
                     ("rss_bytes", count_or_null("Resident memory in bytes.")),
+                    ("online", count_or_null("Users with a live session in the partitions that the node leads.")),
+                    ("requests", count_or_null("The number of HTTP responses to clients.")),
+                    ("errors", count_or_null("The number of those responses with status 5xx.")),
+                    ("request_p99_ms", number_or_null("The p99 latency of those responses, in milliseconds.")),
                 ],
             ),
         ),
@@ -126,6 +130,7 @@ fn status() -> Vec<(&'static str, Shape)> {
                     ("nodes", list(named("NodeStatus"))),
                     ("partitions", list(named("PartitionStatus"))),
                     ("moves", list(named("ReplicaMove"))),
+                    ("webhooks", list(named("WebhookStatus"))),
                     ("warnings", list(named("ClusterWarning"))),
                 ],
             ),
@@ -188,6 +193,11 @@ fn members() -> Vec<(&'static str, Shape)> {
                     ("partitions_led", count_or_null("The number of partitions that the node leads.")),
                     ("partitions_held", count_or_null("The number of partitions with a replica on the node.")),
                     ("rss_bytes", count_or_null("Resident memory in bytes.")),
+                    ("store_bytes", count_or_null("The size of the data directory in bytes.")),
+                    ("disk_available_bytes", count_or_null("Free space on the data volume in bytes.")),
+                    ("disk_size_bytes", count_or_null("The size of the data volume in bytes.")),
+                    ("replica_lag_ms", count_or_null("The age of the oldest committed log entry that the node lacks.")),
+                    ("replica_lag_entries", count_or_null("The number of committed log entries that the node lacks.")),
                 ],
             ),
         ),
@@ -220,6 +230,16 @@ fn members() -> Vec<(&'static str, Shape)> {
 
 fn responses() -> Vec<(&'static str, Shape)> {
     vec![
+        (
+            "WebhookStatus",
+            response(
+                "The delivery state of a webhook.",
+                [
+                    ("name", string("The webhook's name in the settings.")),
+                    ("behind_s", count_or_null("The worst lag over all nodes, in seconds; null if it is up to date.")),
+                ],
+            ),
+        ),
         (
             "RestoreCounts",
             response(

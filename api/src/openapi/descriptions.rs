@@ -339,7 +339,7 @@ pub(crate) fn cluster_status() -> RouteDescription {
 pub(crate) fn cluster_stats() -> RouteDescription {
     call(Monitor, "cluster", "clusterFigures", "Get node statistics for the last 15 minutes").responses(
         200,
-        "One point every five seconds, oldest first. An unreachable node has no points.",
+        "One point every five seconds, oldest first. A node's points remain after it has died or restarted.",
         Json("ClusterFigures"),
     )
 }

@@ -2,6 +2,7 @@
 
 use crate::stage::Stage;
 use reqwest::Method;
+use rollcall_api::{service::ServiceError, stats::RequestStats};
 
 async fn metrics(stage: &Stage) -> String {
     stage.call(Method::GET, "/metrics").send().await.unwrap().text().await.unwrap()
@@ -46,4 +47,20 @@ async fn frames_of_a_connection_are_counted_both_ways() {
     assert_eq!(value(&metrics, "rollcall_websocket_frames_received_total"), Some(1.0));
     assert_eq!(value(&metrics, "rollcall_websocket_frames_sent_total"), Some(2.0));
     assert_eq!(value(&metrics, "rollcall_connections"), Some(1.0));
+}
+
+#[tokio::test]
+async fn request_statistics_cover_clients_but_not_operators() {
+    let stage = Stage::new().await;
+    stage.get("alice", "/v1/users/me/presence").await;
+    stage.get("ops@admin", "/v1/cluster/locate/alice").await;
+    *stage.fake.rejection.lock() = Some(ServiceError::Internal);
+    assert_eq!(stage.by("alice", Method::GET, "/v1/users/me/presence").send().await.unwrap().status(), 500);
+    assert_eq!(stage.call(Method::GET, "/v1/users/me/presence").send().await.unwrap().status(), 401);
+    for path in ["/healthz", "/readyz", "/metrics", "/", "/v1/cluster/figures"] {
+        stage.call(Method::GET, path).send().await.unwrap();
+    }
+    let stats = stage.requests.take();
+    assert_eq!((stats.requests, stats.errors, stats.p99_us.is_some()), (3, 1, true));
+    assert_eq!(stage.requests.take(), RequestStats::default(), "each response is reported once");
 }

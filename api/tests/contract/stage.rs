@@ -3,7 +3,7 @@
 use crate::fake::{Fake, now};
 use futures::{SinkExt, StreamExt};
 use reqwest::{Method, Response};
-use rollcall_api::{Api, ApiOptions, Connections, Keys, bind, mint, serve};
+use rollcall_api::{Api, ApiOptions, ClientRequests, Connections, Keys, bind, mint, serve};
 use rollcall_config::{Auth, Http, Limits, Presence, Scope};
 use rollcall_presence::UserId;
 use serde_json::Value;
@@ -23,6 +23,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 pub(crate) struct Stage {
     pub(crate) fake: Arc<Fake>,
     pub(crate) connections: Connections,
+    pub(crate) requests: ClientRequests,
     address: SocketAddr,
     client: reqwest::Client,
     stop: oneshot::Sender<()>,
@@ -47,13 +48,14 @@ impl Stage {
             certificates: None,
             connections: connections.clone(),
         });
+        let requests = api.client_requests();
         let listener = bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = listener.local_addr().unwrap();
         let (stop, stopped) = oneshot::channel::<()>();
         let served = tokio::spawn(serve(listener, api, async move {
             let _ = stopped.await;
         }));
-        Self { fake, connections, address, client: reqwest::Client::new(), stop, served }
+        Self { fake, connections, requests, address, client: reqwest::Client::new(), stop, served }
     }
 
     /// Stops the API in the way that a node does, and waits until it has stopped.

@@ -19,9 +19,9 @@ use crate::{
     limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, SESSION_TURNS_PER_WORKER, TICK_MS, WATCH_TURNS_PER_WORKER},
     node::Node,
     peers::{PeerLinks, PeerNodes},
-    recent_stats::{self, RecentPoints},
-    replica_lag,
+    recent_stats, replica_lag,
     routing::homes::Homes,
+    stats_history::StatsHistory,
     subscriptions::{
         admission::Admission,
         connect_queue::ConnectQueue,
@@ -37,7 +37,7 @@ use rollcall_api::warnings::Warnings;
 use rollcall_cluster::{OnFatal, aligned_interval, spawn_critical, spawn_supervised};
 use rollcall_presence::NodeInstance;
 use std::{
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 use tokio::task::JoinHandle;
@@ -138,7 +138,8 @@ impl AssembledNode {
             connect_queue: ConnectQueue::new(limits.connects_in_flight),
             watch_turns: Turns::new(WATCH_TURNS_PER_WORKER, homes.missed.clone()),
             session_turns: Turns::new(SESSION_TURNS_PER_WORKER, homes.missed.clone()),
-            recent: RecentPoints::default(),
+            stats_history: StatsHistory::default(),
+            stats_sources: OnceLock::new(),
             warnings: Warnings::default(),
         });
         lane.begin(LaneParts { homes, home_sync: home_sync.clone(), node: node.clone(), started: Instant::now() });

@@ -182,6 +182,7 @@ async fn start_from(
     core.adopt([key_sets::start(&core.keys, &data_dir, &core.node().warnings)]);
     let service = core.service().with_webhooks(webhooks.clone()).with_certificates(in_use.clone());
     let api = api(&settings, sockets_max, service, &core.keys, certificates.clone());
+    core.set_stats_sources(api.client_requests(), webhooks.clone());
     let (stopping, stopped) = watch::channel(false);
     let (mut serving, vital) = (Vec::new(), &core.assembled.on_fatal);
     if let Some(ops) = ops {

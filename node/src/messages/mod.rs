@@ -14,3 +14,4 @@ pub mod request;
 pub mod resume;
 pub mod room;
 pub mod settings;
+pub mod stats;

@@ -11,6 +11,7 @@ use super::{
     request::{HomeError, HomeReply, HomeRequest, Update},
     resume::{HomeDigest, PageChanges, ResumePage},
     settings::SettingsExchange,
+    stats::{HistoryRequest, NodeDetails, PointsByNode, RecentPoint},
 };
 use bincode::{Decode, Encode};
 use rollcall_cluster::backup::BackupPage;
@@ -110,6 +111,10 @@ pub enum PeerRequest {
     LaggingReplicas,
     /// For the homes of several partitions. Available since [`PROTOCOL_WITH_BATCHES`](batch::PROTOCOL_WITH_BATCHES).
     Subscribe(SubscribeBatch),
+    /// Recent points. Available since [`PROTOCOL_WITH_STATS_HISTORY`](super::stats::PROTOCOL_WITH_STATS_HISTORY).
+    History(HistoryRequest),
+    /// The node's disk usage and lags. Available since [`PROTOCOL_WITH_STATS_HISTORY`](super::stats::PROTOCOL_WITH_STATS_HISTORY).
+    Details,
     /// The members of a room that the node holds. Available since
     /// [`PROTOCOL_WITH_LOCAL_MEMBERS`](super::local_members::PROTOCOL_WITH_LOCAL_MEMBERS).
     LocalMembers(LocalMembersQuery),
@@ -245,31 +250,12 @@ pub enum PeerReply {
     Resumed(Option<PageChanges>),
     /// To `Announce` with `Digest`.
     Digest(Box<HomeDigest>),
+    /// To `History`.
+    History(PointsByNode),
+    /// To `Details`.
+    Details(Box<NodeDetails>),
     /// To `LocalMembers`.
     LocalMembers(LocalMembers),
-}
-
-/// What a node did and used in the time since the point before.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
-pub struct RecentPoint {
-    /// The end of that time.
-    pub at: UnixMs,
-    /// Commands that were committed.
-    pub changes: u64,
-    /// Presences that were handed to connections.
-    pub deliveries: u64,
-    /// Its connections.
-    pub connections: u64,
-    /// Sessions of the users that it is the home of.
-    pub sessions: u64,
-    /// The p50 commit latency, µs.
-    pub commit_p50_us: Option<u64>,
-    /// The p99 commit latency, µs.
-    pub commit_p99_us: Option<u64>,
-    /// The CPU time that it used, in thousandths of one core.
-    pub cpu_permille: Option<u64>,
-    /// Its resident memory.
-    pub rss_bytes: Option<u64>,
 }
 
 /// What a node reports about itself.

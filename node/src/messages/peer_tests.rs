@@ -241,6 +241,26 @@ fn lagging_replicas_have_the_bytes_that_they_had() {
 }
 
 #[test]
+fn statistics_have_pinned_bytes() {
+    use crate::messages::stats::{HistoryPoint, NodeLag};
+    let request = PeerRequest::History(HistoryRequest { after: 6, all_nodes: true });
+    assert_eq!(hex(&encode_request(&request)), "0f06010101");
+    assert_eq!(hex(&encode_request(&PeerRequest::Details)), "100101");
+    let (node, base) = (leader_term().instance.node, RecentPoint { at: 5, ..RecentPoint::default() });
+    let point = HistoryPoint { base, online: Some(6), requests: Some(7), errors: Some(8), request_p99_us: Some(9) };
+    let history = PeerReply::History([(node.clone(), vec![point])].into());
+    assert_eq!(hex(&encode_reply(&history)), "0f01026e310105000000000000000001060107010801090201");
+    let details = NodeDetails {
+        store_bytes: Some(3),
+        disk_available_bytes: Some(4),
+        disk_size_bytes: Some(5),
+        replica_lag: [(node, NodeLag { behind_ms: 6, entries: 7 })].into(),
+        webhooks_behind_s: [("w".to_owned(), Some(8))].into(),
+    };
+    assert_eq!(hex(&encode_reply(&PeerReply::Details(Box::new(details)))), "1001030104010501026e31060701017701080201");
+}
+
+#[test]
 fn resume_messages_have_pinned_bytes() {
     use crate::messages::resume::{BucketDigest, ResumePoint, ResumedSubject};
     let sealed = |step| {

@@ -412,6 +412,8 @@ impl Homes {
             PeerRequest::Subscribe(batch) => self.serve_subscribe(batch).await,
             PeerRequest::Report
             | PeerRequest::Recent
+            | PeerRequest::History(_)
+            | PeerRequest::Details
             | PeerRequest::Warnings
             | PeerRequest::LaggingReplicas
             | PeerRequest::Settings(_)

@@ -2,12 +2,14 @@
 
 use super::{
     client::{Client, Services},
+    links::Sent,
     stage::{DEADLINE, PARTITIONS, Stage, node_name},
 };
 use rollcall_api::{
     service::{GoodbyeReason, PresenceService, ServiceError},
     wire::NodeState,
 };
+use rollcall_node::messages::peer::PeerRequest;
 use rollcall_presence::{ListKind, MemberPhase, MemberState, partition_of};
 use std::sync::atomic::Ordering;
 
@@ -145,5 +147,24 @@ async fn every_node_shows_the_whole_cluster_and_null_for_what_it_cannot_confirm(
     assert_eq!((rest.nodes_up, rest.nodes[2].state), (Some(2), NodeState::Unreachable));
     assert!(!rest.healthy, "the partitions that only the lost node could confirm have no leader");
     drop(online);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn details_and_history_are_requested_only_from_protocol_version_5_on() {
+    let stage = Stage::new().await;
+    let node = &stage.nodes[0];
+    for (version, is_supported) in [(4, false), (5, true)] {
+        stage.placement.send_modify(|placement| std::sync::Arc::make_mut(placement).protocol_version = version);
+        let status = node.service.cluster_status().await;
+        assert_eq!(status.nodes[1].replica_lag_ms, is_supported.then_some(0));
+        assert_eq!(node.service.cluster_stats().await.nodes.len(), 3);
+        let was_sent = |is_kind: fn(&PeerRequest) -> bool| {
+            node.links.sent.lock().unwrap().iter().any(|(_, sent)| matches!(sent, Sent::Request(r) if is_kind(r)))
+        };
+        assert!(was_sent(|request| *request == PeerRequest::Recent));
+        assert_eq!(was_sent(|request| *request == PeerRequest::Details), is_supported);
+        assert_eq!(was_sent(|request| matches!(request, PeerRequest::History(_))), is_supported);
+    }
     stage.end().await;
 }

@@ -24,10 +24,11 @@ async fn every_node_answers_for_the_whole_cluster() {
 #[tokio::test]
 async fn the_status_has_exactly_the_listed_fields() {
     let status = server().admin().get("/v1/cluster/status").await.must(200);
-    let whole = "cluster_id healthy moves nodes nodes_total nodes_up partitions ring version warnings";
+    let whole = "cluster_id healthy moves nodes nodes_total nodes_up partitions ring version warnings webhooks";
     assert_eq!(fields(&status), whole.split(' ').collect::<Vec<_>>());
     assert_eq!(fields(&status["ring"]), ["epoch", "partitions", "replication"]);
-    let node = "connections http name partitions_held partitions_led peer rss_bytes sessions state uptime_s user_actors version zone";
+    let node = "connections disk_available_bytes disk_size_bytes http name partitions_held partitions_led peer \
+        replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes uptime_s user_actors version zone";
     for row in status["nodes"].as_array().expect("nodes") {
         assert_eq!(fields(row), node.split(' ').collect::<Vec<_>>());
     }
@@ -41,7 +42,8 @@ async fn the_status_has_exactly_the_listed_fields() {
 #[tokio::test]
 async fn every_node_shows_the_last_minutes_of_all_in_points_five_seconds_apart() {
     let admin = server().admin();
-    let point = "at changes commit_p50_ms commit_p99_ms connections cpu_percent deliveries rss_bytes sessions";
+    let point = "at changes commit_p50_ms commit_p99_ms connections cpu_percent deliveries errors online \
+        request_p99_ms requests rss_bytes sessions";
     for _ in 0..super::NODES {
         let figures = eventually("each node has two points", async || {
             let figures = admin.get("/v1/cluster/figures").await.must(200);

@@ -15,6 +15,7 @@ async fn every_node_shows_the_whole_cluster() {
         let status = cluster
             .until_status(at, "all sessions are counted", |s| {
                 s.nodes().iter().filter_map(|n| n["sessions"].as_u64()).sum::<u64>() == 3
+                    && s.nodes().iter().all(|n| n["store_bytes"].is_u64())
             })
             .await;
         assert_eq!(status.nodes().len(), 3);
@@ -26,6 +27,9 @@ async fn every_node_shows_the_whole_cluster() {
             assert_eq!(row["partitions_held"], 8, "{row}");
             assert_eq!(row["version"], env!("CARGO_PKG_VERSION"));
             assert!(row["rss_bytes"].as_u64() > Some(1_000_000) && row["uptime_s"].is_u64(), "{row}");
+            let (available, size) = (row["disk_available_bytes"].as_u64(), row["disk_size_bytes"].as_u64());
+            assert!(row["store_bytes"].as_u64() > Some(0) && Some(0) < available && available < size, "{row}");
+            assert!(row["replica_lag_ms"].is_u64() && row["replica_lag_entries"].is_u64(), "{row}");
             assert_eq!(row["partitions_led"].as_u64(), led(&status, row).try_into().ok(), "{row}");
         }
         for (id, partition) in status.partitions().iter().enumerate() {
@@ -59,7 +63,9 @@ async fn a_killed_node_is_unreachable_and_a_lone_survivor_says_what_it_cannot_co
                 s.state("n3") == "unreachable" && s.led().values().sum::<usize>() == 8 && !s.led().contains_key("n3")
             })
             .await;
-        assert_eq!(status.node("n3")["sessions"], Value::Null, "{}", status.node("n3"));
+        for field in ["sessions", "store_bytes", "replica_lag_ms"] {
+            assert_eq!(status.node("n3")[field], Value::Null, "{}", status.node("n3"));
+        }
         assert_eq!(status.0["nodes_up"], 2);
         assert_eq!(status.0["nodes_total"], 3);
     }

@@ -17,3 +17,4 @@ mod replaying;
 mod request_ids;
 mod rolling_restart;
 mod rooms;
+mod stats_history;

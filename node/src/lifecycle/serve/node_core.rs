@@ -17,12 +17,13 @@ use crate::{
     node::Node,
     peers::cluster_links::ClusterLinks,
     service::NodeService,
+    stats_sources::StatsSources,
     status::ClusterView,
     token,
     webhooks::Webhooks,
 };
 use parking_lot::Mutex;
-use rollcall_api::{Keys, TokenClock, service::GoodbyeReason};
+use rollcall_api::{ClientRequests, Keys, TokenClock, service::GoodbyeReason};
 use rollcall_cluster::{Cluster, Environment, Observer, Options, Role, StartError, exit_process, spawn_supervised};
 use rollcall_config::Settings;
 use rollcall_presence::{NodeInstance, Outcome, PartitionId};
@@ -121,6 +122,13 @@ impl NodeCore {
         let (http, peer) = self.addresses.clone();
         let view = ClusterView::new(self.cluster.identity().cluster_id.clone(), http, peer);
         NodeService::new(self.node().clone(), view.with_data_dir(self.data_dir.clone()), self.cluster.clone())
+    }
+
+    /// Adds the server's requests, webhooks and disk to the statistics of the node.
+    pub(super) fn set_stats_sources(&self, requests: ClientRequests, webhooks: Arc<Webhooks>) {
+        let node = Arc::downgrade(self.node());
+        let webhooks = Box::new(move || node.upgrade().map(|node| webhooks.stats(&node)).unwrap_or_default());
+        self.node().stats_sources.get_or_init(|| StatsSources { data_dir: self.data_dir.clone(), requests, webhooks });
     }
 
     /// Makes [`stop`](Self::stop) abort these tasks too.

@@ -1,0 +1,44 @@
+//! Sums the counters of the routes that clients use, for the node's recent statistics. It adds no work to a request.
+
+use super::{latency::LatencyCounts, meter::Meter};
+use crate::stats::RequestStats;
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The HTTP responses that a node has sent to clients. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct ClientRequests(Arc<Mutex<Tracked>>);
+
+#[derive(Debug, Default)]
+struct Tracked {
+    /// By route and method.
+    meters: BTreeMap<(&'static str, &'static str), Meter>,
+    /// The sums at the last call of `take`.
+    latencies: LatencyCounts,
+    errors: u64,
+}
+
+/// Whether clients use the route. Health checks, metrics, pages and the cluster routes serve operators.
+pub(super) fn is_client_route(path: &str) -> bool {
+    path.starts_with("/v1/") && !path.starts_with("/v1/cluster/")
+}
+
+impl ClientRequests {
+    /// Includes the responses of a route. Repeating this has no effect.
+    pub(super) fn include(&self, route: &'static str, method: &'static str, meter: &Meter) {
+        self.0.lock().meters.insert((route, method), meter.clone());
+    }
+
+    /// The statistics of the responses since the previous call.
+    #[must_use]
+    pub fn take(&self) -> RequestStats {
+        let mut tracked = self.0.lock();
+        // Errors are read first and counted last, so an error is never reported before its request.
+        let errors: u64 = tracked.meters.values().map(Meter::server_errors).sum();
+        let latencies = tracked.meters.values().fold(LatencyCounts::default(), |sum, of| sum.plus(&of.latencies()));
+        let new = latencies.since(&tracked.latencies);
+        let stats = RequestStats { requests: new.total(), errors: errors - tracked.errors, p99_us: new.p99_us() };
+        (tracked.latencies, tracked.errors) = (latencies, errors);
+        stats
+    }
+}
