@@ -60,6 +60,10 @@ pub(crate) struct NodeHealth {
     pub(crate) partitions_led: Option<u64>,
     pub(crate) partitions_held: Option<u64>,
     pub(crate) rss_bytes: Option<u64>,
+    pub(crate) store_bytes: Option<u64>,
+    pub(crate) disk_available_bytes: Option<u64>,
+    pub(crate) disk_size_bytes: Option<u64>,
+    pub(crate) replica_lag_ms: Option<u64>,
 }
 
 #[derive(Deserialize)]

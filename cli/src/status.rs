@@ -8,7 +8,7 @@ use super::{
     connect::note,
     decommission::is_transient_error,
     failure::{FAILED, Failure},
-    health::{ClusterHealth, CommitIndexes, Health, PartitionHealth, Warning},
+    health::{ClusterHealth, CommitIndexes, Health, NodeHealth, PartitionHealth, Warning},
     stop,
 };
 use anstyle::{AnsiColor, Style};
@@ -215,10 +215,36 @@ fn table(cluster: &ClusterHealth) -> String {
     for Warning { code, detail, nodes } in &cluster.warnings {
         let _ = writeln!(text, "{IN_PROGRESS}warning{IN_PROGRESS:#} {code} ({}): {detail}", nodes.join(", "));
     }
+    write_nodes(&mut text, cluster);
+    write_unhealthy_partitions(&mut text, cluster);
+    write_moves(&mut text, cluster);
+    let sum = |of: fn(&PartitionHealth) -> Option<u64>| cluster.partitions.iter().map(of).sum::<Option<u64>>();
+    let (users, online) = (or_unknown(sum(|p| p.users)), or_unknown(sum(|p| p.online)));
+    let _ = write!(text, "{users} users, {online} online"); // writing to a string cannot fail
+    text
+}
+
+/// Lists the nodes, one per line.
+fn write_nodes(text: &mut String, cluster: &ClusterHealth) {
     let mut rows = vec![(
         Style::new().dimmed(),
-        ["node", "state", "zone", "http", "up", "sessions", "connections", "actors", "led", "held", "MiB"]
-            .map(String::from),
+        [
+            "node",
+            "state",
+            "zone",
+            "http",
+            "up",
+            "sessions",
+            "connections",
+            "actors",
+            "led",
+            "held",
+            "MiB",
+            "store",
+            "disk",
+            "lag",
+        ]
+        .map(String::from),
     )];
     rows.extend(cluster.nodes.iter().map(|n| {
         let cells = [
@@ -233,16 +259,18 @@ fn table(cluster: &ClusterHealth) -> String {
             or_unknown(n.partitions_led),
             or_unknown(n.partitions_held),
             or_unknown(n.rss_bytes.map(|b| b / 1_048_576)),
+            or_unknown(n.store_bytes.map(|b| format!("{} MiB", b.div_ceil(1_048_576)))),
+            or_unknown(disk_used_percent(n).map(|percent| format!("{percent} %"))),
+            or_unknown(n.replica_lag_ms.map(|ms| format_duration(ms / 1_000))),
         ];
         (state_style(&n.state), cells)
     }));
-    columns(&mut text, &rows);
-    write_unhealthy_partitions(&mut text, cluster);
-    write_moves(&mut text, cluster);
-    let sum = |of: fn(&PartitionHealth) -> Option<u64>| cluster.partitions.iter().map(of).sum::<Option<u64>>();
-    let (users, online) = (or_unknown(sum(|p| p.users)), or_unknown(sum(|p| p.online)));
-    let _ = write!(text, "{users} users, {online} online"); // writing to a string cannot fail
-    text
+    columns(text, &rows);
+}
+
+fn disk_used_percent(node: &NodeHealth) -> Option<u128> {
+    let size = node.disk_size_bytes?;
+    (u128::from(size.saturating_sub(node.disk_available_bytes?)) * 100).checked_div(size.into())
 }
 
 /// Lists the unhealthy partitions, one per line.
@@ -352,13 +380,15 @@ mod tests {
         let cluster = r#"{"cluster_id":"c","version":"0.1.0","healthy":false,"nodes_up":null,"nodes_total":2,
             "ring":{"partitions":2,"replication":1,"epoch":1},"moves":[],
             "nodes":[{"name":"n1","state":"up","http":"127.0.0.1:7700","peer":null,"version":null,"uptime_s":5,
-                "sessions":1,"connections":1,"user_actors":1,"partitions_led":2,"partitions_held":2,"rss_bytes":2097152},
+                "sessions":1,"connections":1,"user_actors":1,"partitions_led":2,"partitions_held":2,"rss_bytes":2097152,
+                "store_bytes":5242880,"disk_available_bytes":750,"disk_size_bytes":1000,"replica_lag_ms":7400},
                 {"name":"n2","state":"unknown","http":null,"peer":null,"version":null,"uptime_s":null,"sessions":null,
                 "connections":null,"user_actors":null,"partitions_led":null,"partitions_held":null,"rss_bytes":null}],
             "partitions":[{"id":0,"leader":null,"term":null,"replicas":["n1"],"committed":null,"applied":{},"users":null,
                 "online":null,"healthy":false}]}"#;
         let text = anstream::adapter::strip_str(&table(&serde_json::from_str(cluster).unwrap())).to_string();
         assert!(text.contains("? of 2 nodes up"), "{text}");
+        assert!(text.contains("MiB  store  disk  lag\n") && text.contains("5 MiB  25 %  7s\n"), "{text}");
         assert!(text.contains("down:\npartition  leader"), "{text}");
         assert!(text.ends_with("? users, ? online"), "{text}");
         let twice = cluster.replace(
