@@ -10,7 +10,7 @@ use crate::{
     rooms::{MemberPage, RoomChanges, RoomEntry, RoomList, RoomPage, RoomSummary, RoomTotal},
     roster::{RosterChanges, RosterList},
     stats::NodeStats,
-    wire::{ClusterFigures, ClusterStatus, EncodedPresence, GroupSize, Located},
+    wire::{ClusterEvents, ClusterFigures, ClusterStatus, EncodedPresence, GroupSize, Located},
 };
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -558,6 +558,9 @@ pub trait PresenceService: Send + Sync + 'static {
     /// The statistics of each node for the last 15 minutes.
     async fn cluster_stats(&self) -> ClusterFigures;
 
+    /// Up to `limit` cluster events, newest first. They come from this node's copy, so this needs no quorum.
+    fn cluster_events(&self, limit: usize) -> Result<ClusterEvents, ServiceError>;
+
     /// The cluster's protocol version: the highest that every node supports. The API rejects input that needs a newer one, because some
     /// nodes could not read it.
     fn protocol_version(&self) -> u16;
@@ -567,6 +570,9 @@ pub trait PresenceService: Send + Sync + 'static {
 
     /// Starts to move all replicas and connections away from a node.
     async fn drain(&self, node: &NodeName) -> Result<(), ServiceError>;
+
+    /// Cancels the drain of a node. Does nothing if the node is not draining.
+    async fn undrain(&self, node: &NodeName) -> Result<(), ServiceError>;
 
     /// Starts to rebuild a node's replicas on other nodes, and removes the node from the cluster afterwards.
     async fn remove(&self, node: &NodeName) -> Result<(), ServiceError>;

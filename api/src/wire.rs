@@ -1,7 +1,9 @@
 //! The JSON types of the API, exactly as clients receive them.
 
 use crate::warnings::Warning;
-use rollcall_presence::{Device, GroupId, NodeName, PartitionId, PublicPresence, Status, UnixMs, UserId, ZoneName};
+use rollcall_presence::{
+    ClusterEvent, Device, GroupId, NodeName, PartitionId, PublicPresence, Status, UnixMs, UserId, ZoneName,
+};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -95,6 +97,7 @@ pub struct ClusterStatus {
     pub healthy: bool,
     pub nodes_up: Option<u32>,
     pub nodes_total: u32,
+    pub last_backup_at: Option<UnixMs>,
     pub ring: RingStatus,
     pub nodes: Vec<NodeStatus>,
     pub partitions: Vec<PartitionStatus>,
@@ -127,6 +130,7 @@ pub struct NodeStatus {
     pub name: NodeName,
     pub zone: Option<ZoneName>,
     pub state: NodeState,
+    pub down_since: Option<UnixMs>,
     pub http: Option<String>,
     pub peer: Option<String>,
     pub version: Option<String>,
@@ -227,4 +231,27 @@ pub struct Located {
     pub partition: PartitionId,
     pub leader: Option<NodeName>,
     pub replicas: Vec<NodeName>,
+}
+
+/// The response of `GET /v1/cluster/events`.
+#[derive(Debug, Clone, Serialize)]
+pub struct ClusterEvents {
+    /// Newest first.
+    pub events: Vec<EventJson>,
+}
+
+/// A cluster event as JSON.
+#[derive(Debug, Clone, Serialize)]
+pub struct EventJson {
+    id: u64,
+    at: UnixMs,
+    kind: &'static str,
+    node: Option<NodeName>,
+    message: String,
+}
+
+impl From<ClusterEvent> for EventJson {
+    fn from(event: ClusterEvent) -> Self {
+        Self { id: event.id, at: event.at, kind: event.kind(), message: event.to_string(), node: event.node }
+    }
 }

@@ -35,8 +35,13 @@ pub(crate) enum Command {
     Watch(WatchOptions),
     /// Show the health of the cluster and its nodes
     Status(StatusOptions),
+    /// List recent cluster events: joins, failures, drains, repairs, restores and upgrades
+    Events(EventsOptions),
     /// Move partition leadership and clients off a node before stopping or removing it
     Drain(NodeOptions),
+    /// Cancel a drain, so that the node takes partition leadership and clients again
+    #[command(after_help = "Examples:\n  rollcall undrain n3")]
+    Undrain(NodeOptions),
     /// Permanently remove a node, after rebuilding its replicas on other nodes
     Remove(RemoveOptions),
     /// Print a signed token (JWT) for a user
@@ -169,7 +174,7 @@ pub(crate) struct WatchOptions {
     after_help = "Health states:\n  healthy   all partitions are available and no node or replica is missing\n  degraded  all \
      partitions are available, but a node or a replica is missing\n  down      some users cannot be served\n\"no \
      spare\" means that the loss of one more node would cause an outage for some users.\n\nExamples:\n  rollcall \
-     status --watch\n  rollcall status --wait 5m && echo healthy"
+     status --watch\n  rollcall status --wait 5m --expect-nodes 3 && echo healthy"
 )]
 pub(crate) struct StatusOptions {
     /// Print the status as JSON
@@ -184,6 +189,22 @@ pub(crate) struct StatusOptions {
     /// Wait up to this long (such as 30s or 5m) for the cluster to become healthy and its replicas to catch up, then exit as with --check
     #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "watch")]
     pub(crate) wait: Option<Duration>,
+    /// Exit with 3 (4 if the cluster is down) unless at least N nodes are in the state `up`; --wait also waits for them
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64), conflicts_with = "watch")]
+    pub(crate) expect_nodes: Option<u16>,
+    #[command(flatten)]
+    pub(crate) client: ClientOptions,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "The newest event comes first. The node responds from its own copy, even without a quorum.")]
+pub(crate) struct EventsOptions {
+    /// Maximum number of events; the cluster keeps the last 1000
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1_000))]
+    pub(crate) limit: u16,
+    /// Print the events as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) client: ClientOptions,
 }
@@ -225,6 +246,9 @@ pub(crate) struct RemoveOptions {
     /// Remove the node even if another node is unreachable; partitions may be left with one replica or none
     #[arg(long)]
     pub(crate) force: bool,
+    /// Skip the confirmation prompt that a terminal shows if fewer than three nodes would remain
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 #[derive(Debug, Args)]

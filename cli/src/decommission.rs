@@ -1,4 +1,4 @@
-//! `rollcall drain` and `rollcall remove`: start the operation on the cluster, and wait until it completes.
+//! `rollcall drain`, `undrain` and `remove`: start the operation on the cluster, and wait until it completes.
 //!
 //! The cluster does the work, so it continues if the command is interrupted.
 
@@ -12,7 +12,10 @@ use super::{
 };
 use rollcall_client::{Client, ClientError};
 use serde_json::json;
-use std::time::Duration;
+use std::{
+    io::{self, BufRead, IsTerminal as _, Write as _},
+    time::Duration,
+};
 use tokio::time::{Instant, sleep};
 
 /// How often the status is read.
@@ -53,8 +56,30 @@ pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
     };
     if wait(options, &client, drained, left).await? {
         note(&format!(
-            "{node} is drained: stop it, or remove it permanently with `rollcall remove {node}`. Restarting it \
-             ends the drain"
+            "{node} is drained: stop it, or remove it permanently with `rollcall remove {node}`. A restart or \
+             `rollcall undrain {node}` ends the drain"
+        ));
+    }
+    Ok(())
+}
+
+/// Cancels the node's drain.
+pub(crate) async fn undrain(options: &NodeOptions) -> Result<(), Failure> {
+    let client = connect(options)?;
+    let node = options.node.as_str();
+    match client.delete(&format!("/v1/cluster/nodes/{node}/drain")).await {
+        Err(ClientError::Refused { status: 405, .. }) => {
+            return Err(Failure::failed(format!(
+                "this node runs an older version that cannot cancel a drain; upgrade all nodes, or restart {node} to end its drain"
+            )));
+        }
+        response => response?,
+    };
+    let has_ended = |cluster: &ClusterHealth| !cluster.drained().contains(&node);
+    let left = |_: &ClusterHealth| Some("still draining; a node that is shutting down drains again".to_owned());
+    if wait(options, &client, has_ended, left).await? {
+        note(&format!(
+            "{node} is not drained: while it runs, it accepts clients and takes its share of the partitions"
         ));
     }
     Ok(())
@@ -62,7 +87,7 @@ pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
 
 /// Removes the node from the cluster permanently.
 pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
-    let RemoveOptions { node: options, force } = options;
+    let RemoveOptions { node: options, force, yes } = options;
     let client = connect(options)?;
     let node = options.node.as_str();
     let cluster: ClusterHealth = client.read(&client.get("/v1/cluster/status").await?)?;
@@ -84,6 +109,10 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
     if is_known && (1..3).contains(&left) {
         let nodes = if left == 1 { "1 node" } else { "2 nodes" };
         note(&format!("only {nodes} will remain: another node failure would cause an outage (no spare)"));
+        // A prompt that the operator cannot see, or cannot respond to, would block a script.
+        if !yes && io::stdin().is_terminal() && io::stderr().is_terminal() {
+            confirm_removal(node, io::stdin().lock())?;
+        }
     }
     match client.delete(&format!("/v1/cluster/nodes/{node}")).await {
         Err(error @ ClientError::Refused { status: 409 | 503, .. }) if !missing.is_empty() => {
@@ -103,6 +132,14 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
         ));
     }
     Ok(())
+}
+
+/// Prompts the operator, who responds on `terminal`.
+fn confirm_removal(node: &str, mut terminal: impl BufRead) -> Result<(), Failure> {
+    write!(io::stderr(), "Type \"yes\" to remove {node}: ").map_err(Failure::failed)?;
+    let mut typed = String::new();
+    terminal.read_line(&mut typed).map_err(|error| Failure::failed(format!("standard input: {error}")))?;
+    if typed.trim() == "yes" { Ok(()) } else { Err(Failure::failed("canceled. Nothing was changed")) }
 }
 
 /// A drain or a removal cannot finish while a group has no quorum.
@@ -195,4 +232,17 @@ pub(crate) fn is_transient_error(error: &ClientError) -> bool {
         error,
         ClientError::Unreachable { .. } | ClientError::CutOff { .. } | ClientError::Refused { status: 503, .. }
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_yes_confirms_a_removal() {
+        assert!(confirm_removal("n3", &b"yes\n"[..]).is_ok());
+        for typed in ["", "\n", "y\n", "no\n"] {
+            assert!(confirm_removal("n3", typed.as_bytes()).is_err(), "{typed:?}");
+        }
+    }
 }

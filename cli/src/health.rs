@@ -158,9 +158,23 @@ impl ClusterHealth {
         self.ring.replication < 3 || self.nodes.iter().filter(|node| node.state == "up").count() < 2
     }
 
-    /// The nodes that an operator has drained. They accept no clients until they are restarted.
+    /// The nodes that an operator has drained. They accept no clients until they are undrained or restarted.
     pub(crate) fn drained(&self) -> Vec<&str> {
         self.nodes.iter().filter(|node| is_drained(node)).map(|node| node.name.as_str()).collect()
+    }
+
+    /// What is wrong if fewer than `expected` nodes are up. Joining and drained nodes do not count, because they accept no clients.
+    pub(crate) fn node_shortage(&self, expected: u16) -> Option<String> {
+        let (up, others): (Vec<&NodeHealth>, Vec<&NodeHealth>) = self.nodes.iter().partition(|node| node.state == "up");
+        if up.len() >= usize::from(expected) {
+            return None;
+        }
+        let mut reasons: Vec<String> = others.iter().map(|node| format!("{} is {}", node.name, node.state)).collect();
+        let absent = usize::from(expected).saturating_sub(self.nodes.len());
+        if absent > 0 {
+            reasons.push(format!("{absent} more must join the cluster"));
+        }
+        Some(format!("{} of {expected} expected nodes up: {}", up.len(), reasons.join(", ")))
     }
 
     /// What is wrong, and what to do about it: one sentence each.
@@ -184,8 +198,9 @@ impl ClusterHealth {
             });
         }
         if self.rejects_clients() {
-            problems
-                .push("all remaining nodes are drained and reject new clients: restart one to end its drain".into());
+            problems.push(
+                "all remaining nodes are drained and reject new clients: run `rollcall undrain` on one of them".into(),
+            );
         }
         let missing: Vec<&str> = self.missing().map(|node| node.name.as_str()).collect();
         if !missing.is_empty() {
@@ -391,6 +406,15 @@ pub(crate) mod tests {
             status["nodes_up"] = Value::Null;
         });
         assert_eq!((unplaced.health(), unplaced.problems().len()), (Health::Degraded, 1));
+    }
+
+    #[test]
+    fn only_nodes_that_are_up_meet_an_expectation() {
+        assert_eq!([2, 3].map(|expected| cluster(|_| {}).node_shortage(expected)), [None, None]);
+        let drained = cluster(|status| status["nodes"][2]["state"] = "drained".into());
+        assert_eq!(drained.node_shortage(3).unwrap(), "2 of 3 expected nodes up: n3 is drained");
+        let both = "2 of 5 expected nodes up: n3 is drained, 2 more must join the cluster";
+        assert_eq!(drained.node_shortage(5).unwrap(), both);
     }
 
     #[test]

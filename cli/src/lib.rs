@@ -13,6 +13,7 @@ mod command_line;
 mod connect;
 mod decommission;
 mod dev;
+mod events;
 mod failure;
 mod health;
 mod latency;
@@ -120,7 +121,9 @@ pub fn run() -> ExitCode {
             configuration::print(&options).map_err(Failure::from)
         }
         Some(Command::Status(options)) => run_async(status::run(&options)),
+        Some(Command::Events(options)) => run_async(events::run(&options)),
         Some(Command::Drain(options)) => run_async(decommission::drain(&options)),
+        Some(Command::Undrain(options)) => run_async(decommission::undrain(&options)),
         Some(Command::Remove(options)) => run_async(decommission::remove(&options)),
         Some(Command::Connect(options)) => run_async(connect::run(&options)),
         Some(Command::Dev(options)) => run_async(dev::run(&options)),

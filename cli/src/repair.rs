@@ -70,7 +70,7 @@ pub(crate) async fn run(options: &RepairOptions) -> Result<(), Failure> {
     }
     print(&format!(
         "Repaired. Fenced and removed: {names}. Replicas may still be rebuilding.\n\
-         Restart any drained survivor, add replacements with empty data directories and --join, \
+         Undrain any drained survivor, add replacements with empty data directories and --join, \
          then run `rollcall status --wait 10m`.\n"
     ))
 }

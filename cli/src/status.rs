@@ -33,8 +33,8 @@ const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Clears a terminal and moves to its first line.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
-/// Prints the status: once, with `--watch` until interrupted, and with `--wait` once the cluster is healthy and its replicas have caught
-/// up, or the time is up.
+/// Prints the status: once, with `--watch` until interrupted, and with `--wait` once the cluster is healthy, has the expected nodes
+/// and its replicas have caught up, or the time is up.
 pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
     let server = client::server(&options.client)?;
     let credentials = Credentials::of(&options.client)?;
@@ -70,10 +70,11 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
                     continue;
                 }
                 let progress = catch_up.observe(&cluster);
-                if ends || progress == Progress::Done {
+                let shortage = options.expect_nodes.and_then(|expected| cluster.node_shortage(expected));
+                if ends || (progress == Progress::Done && shortage.is_none()) {
                     print(options, &text, &cluster)?;
                     if !options.watch {
-                        return options.verdict(cluster.health(), progress);
+                        return options.verdict(cluster.health(), progress, shortage);
                     }
                 } else if progress == Progress::Unknown {
                     pause = CATCH_UP_POLL_INTERVAL;
@@ -138,7 +139,11 @@ impl StatusOptions {
     }
 
     /// With `--check` or `--wait`, the exit code reports the cluster's health. For `--wait`, a replica that is behind counts as degraded.
-    fn verdict(&self, health: Health, progress: Progress) -> Result<(), Failure> {
+    /// So does a `shortage` of nodes, with or without these options.
+    fn verdict(&self, health: Health, progress: Progress, shortage: Option<String>) -> Result<(), Failure> {
+        if shortage.is_some() {
+            return Err(Failure { code: health.code().max(Health::Degraded.code()), message: shortage });
+        }
         if self.wait.is_some() && health == Health::Healthy && progress == Progress::Pending {
             note("the cluster is healthy, but a replica is still catching up");
             return Err(Failure { code: Health::Degraded.code(), message: None });
@@ -169,9 +174,9 @@ fn with_health(response: &str, health: Health) -> String {
 }
 
 /// The colors of a good state, a change in progress, and a bad state.
-const GOOD: Style = AnsiColor::Green.on_default();
-const IN_PROGRESS: Style = AnsiColor::Yellow.on_default();
-const BAD: Style = AnsiColor::Red.on_default().bold();
+pub(crate) const GOOD: Style = AnsiColor::Green.on_default();
+pub(crate) const IN_PROGRESS: Style = AnsiColor::Yellow.on_default();
+pub(crate) const BAD: Style = AnsiColor::Red.on_default().bold();
 
 fn state_style(state: &str) -> Style {
     match state {
@@ -208,7 +213,7 @@ fn table(cluster: &ClusterHealth) -> String {
     if !drained.is_empty() && health != Health::Down {
         let _ = writeln!(
             text,
-            "- drained: {}. Drained nodes accept no clients until they are restarted",
+            "- drained: {}. Drained nodes accept no clients until `rollcall undrain` or a restart",
             drained.join(", ")
         );
     }
@@ -332,7 +337,7 @@ fn or_unknown(value: Option<impl ToString>) -> String {
 }
 
 /// Aligns rows in columns. The second column has its row's color, because it names the state.
-fn columns<const N: usize>(text: &mut String, rows: &[(Style, [String; N])]) {
+pub(crate) fn columns<const N: usize>(text: &mut String, rows: &[(Style, [String; N])]) {
     for (style, row) in rows {
         let mut line = String::new();
         for (at, cell) in row.iter().enumerate() {

@@ -20,7 +20,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use rollcall_presence::{NodeName, PartitionId, Placement, UnixMs};
+use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, PartitionId, Placement, UnixMs};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{sync::watch, task::JoinHandle};
 
@@ -214,6 +214,33 @@ impl Cluster {
     /// [`AdminError`].
     pub fn drain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminError>> {
         Box::pin(self.control.drain(node))
+    }
+
+    /// Cancels the drain of `node`, whether it has finished or not. Does nothing if the node is not draining.
+    ///
+    /// # Errors
+    /// [`AdminError`].
+    pub fn undrain<'a>(&'a self, node: &'a NodeName) -> BoxFuture<'a, Result<(), AdminError>> {
+        Box::pin(self.control.undrain(node))
+    }
+
+    /// Up to `limit` cluster events as applied here, newest first. This needs no quorum. `None` if this node has no readable replica of
+    /// the placement group.
+    #[must_use]
+    pub fn events(&self, limit: usize) -> Option<Vec<ClusterEvent>> {
+        let events = self.replica_set.placement_group()?.events(limit);
+        events.inspect_err(|error| tracing::error!(%error, "failed to read the cluster events")).ok()
+    }
+
+    /// The summary of the cluster's events, as applied here. This does not read the disk.
+    #[must_use]
+    pub fn event_summary(&self) -> Arc<EventSummary> {
+        self.replica_set.event_summary()
+    }
+
+    /// Records a backup or a restore in the placement group. Without a placement leader, it gives up after a few seconds.
+    pub fn report(&self, report: EventReport) -> BoxFuture<'_, ()> {
+        Box::pin(self.control.report(report))
     }
 
     /// Removes `node` from the cluster permanently, after it has transferred its leaderships and replicas.

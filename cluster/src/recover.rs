@@ -8,6 +8,7 @@
 mod raise_versions;
 
 use crate::{
+    cluster_time::ClusterTime,
     group_ids::{PLACEMENT, name_of},
     limits::{BOOTSTRAP_TIMEOUT_MS, RECOVER_CACHE_BYTES},
     links::interface::NoPeers,
@@ -15,7 +16,7 @@ use crate::{
     options::Options,
     raft::{
         incoming_snapshot::delete_range,
-        types::{GroupMember, LogId, RaftEntry},
+        types::{GroupMember, LogId, Proposal, RaftEntry},
         wire,
     },
     random::random_cluster_id,
@@ -279,7 +280,9 @@ async fn restart_groups(
     let placement_failed = |reason: String| StartError::Group { group: name_of(PLACEMENT), reason };
     let cluster_id = random_cluster_id();
     let command = PlacementCommand::Salvage { cluster_id: cluster_id.clone(), name: identity.node.clone() };
-    let result = group.propose(command).await.map_err(|error| placement_failed(error.to_string()))?;
+    let protocol_version = replica_set.placement().borrow().protocol_version;
+    let proposal = Proposal::for_placement(command, protocol_version, ClusterTime::default().unix_ms());
+    let result = group.propose(proposal).await.map_err(|error| placement_failed(error.to_string()))?;
     result.map_err(|rejection| placement_failed(rejection.to_string()))?;
     let (done, wait) = completion();
     let identity = StoredIdentity { cluster_id, ..identity };
@@ -315,6 +318,9 @@ mod tests {
         (options.partitions, options.peer_listen) = (2, "127.0.0.1:0".parse().unwrap());
         let (nobody, environment) = (Arc::new(NoObserver), Environment::default());
         let cluster = Cluster::start_with(options, nobody, Arc::new(NoPresence), environment).await.unwrap();
+        let mut placement = cluster.placement();
+        let is_bootstrapped = async { placement.wait_for(|placement| placement.is_bootstrapped()).await.is_ok() };
+        assert!(timeout(Duration::from_secs(30), is_bootstrapped).await.expect("a placement in time"));
         for id in [VOTED, AHEAD] {
             let mut role = cluster.partition(id).role();
             let home = role.wait_for(|role| matches!(role, Role::Leader { .. }));
@@ -353,6 +359,9 @@ mod tests {
         assert!(revisions.iter().all(|revision| *revision >= RESTORED_VERSION_GAP), "{revisions:?}");
         recovered.disk.close();
         drop(recovered);
-        start(&data_dir).await.stop().await;
+        let cluster = start(&data_dir).await;
+        let events = cluster.events(10).unwrap();
+        assert_eq!(events.iter().filter(|event| event.kind() == "repair").count(), 1, "{events:?}");
+        cluster.stop().await;
     }
 }

@@ -116,6 +116,11 @@ async fn of_two_nodes_one_can_leave_and_the_other_leads_all_it_can() {
     assert!(several.get(2).leave(bench::DEADLINE).await);
     assert_eq!(several.led()[&node(2)], 0);
     bench::until("the other leads everything", || several.led()[&node(1)] == 4).await;
+    // A node that is about to stop drains again if an operator cancels its drain.
+    several.get(1).undrain(&node(2)).await.unwrap();
+    let drains = || several.get(1).events(100).unwrap().iter().filter(|event| event.kind() == "drain_started").count();
+    bench::until("it drains again", || drains() == 2).await;
+    assert!(several.get(2).leave(bench::DEADLINE).await);
     several.stop(2).await;
     several.start(2).await;
     several.settled(2, 1, 1).await;

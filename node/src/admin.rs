@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use rollcall_api::{repair::RepairStatus, service::ServiceError};
-use rollcall_presence::NodeName;
+use rollcall_presence::{ClusterEvent, NodeName};
 
 /// Why the cluster rejects an operator's request. Nothing has changed, except possibly after `OutcomeUnknown`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,6 +47,15 @@ pub trait Admin: Send + Sync + 'static {
     /// # Errors
     /// [`AdminRejection`].
     async fn drain(&self, node: &NodeName) -> Result<(), AdminRejection>;
+
+    /// Cancels the drain of a node.
+    ///
+    /// # Errors
+    /// [`AdminRejection`].
+    async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection>;
+
+    /// Up to `limit` cluster events from this node's replica, newest first; `None` if it has no readable replica.
+    fn events(&self, limit: usize) -> Option<Vec<ClusterEvent>>;
 
     /// Begins to rebuild a node's replicas on other nodes. The node is forgotten afterwards.
     ///

@@ -81,6 +81,7 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
             as u64,
         partitions_leaderless: node.homes.partitions().len().saturating_sub(led.len()) as u64,
         warnings: node.warnings.list(&peers.this().node),
+        last_backup_at: peers.links().event_summary().last_backup_at,
         peers: others().count() as u64,
         peers_up: others().filter(|name| peers.links().reaches(name)).count() as u64,
         open_files_max: Some(open_files::current_limit()),

@@ -41,7 +41,7 @@ use rollcall_api::{
     },
     spawn_detached,
     stats::NodeStats,
-    wire::{ClusterFigures, ClusterStatus, GroupSize, Located},
+    wire::{ClusterEvents, ClusterFigures, ClusterStatus, GroupSize, Located},
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{
@@ -284,6 +284,14 @@ impl PresenceService for NodeService {
         recent_stats::of_cluster(&self.node).await
     }
 
+    fn cluster_events(&self, limit: usize) -> Result<ClusterEvents, ServiceError> {
+        let events = self.admin.events(limit).ok_or(ServiceError::Unavailable {
+            why: "this node has no readable copy of the cluster events; query another node",
+            after_ms: RETRY_AFTER_MS,
+        })?;
+        Ok(ClusterEvents { events: events.into_iter().map(Into::into).collect() })
+    }
+
     fn protocol_version(&self) -> u16 {
         self.node.homes.peers().protocol_version()
     }
@@ -294,6 +302,10 @@ impl PresenceService for NodeService {
 
     async fn drain(&self, node: &NodeName) -> Result<(), ServiceError> {
         Ok(self.admin.drain(node).await?)
+    }
+
+    async fn undrain(&self, node: &NodeName) -> Result<(), ServiceError> {
+        Ok(self.admin.undrain(node).await?)
     }
 
     async fn remove(&self, node: &NodeName) -> Result<(), ServiceError> {

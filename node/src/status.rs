@@ -117,6 +117,7 @@ impl ClusterView {
         let moves = placement.incoming().filter_map(|incoming| move_status(incoming, &reports)).collect();
         ClusterStatus {
             cluster_id: self.cluster_id.clone(),
+            last_backup_at: homes.peers().links().event_summary().last_backup_at,
             version: env!("CARGO_PKG_VERSION").into(),
             healthy: has_placement_leader && partitions.iter().all(|p| p.healthy),
             nodes_up: if has_placement_leader { u32::try_from(up).ok() } else { None },
@@ -159,6 +160,7 @@ impl ClusterView {
     ) -> Vec<NodeStatus> {
         let this = &node.registry.instance().node;
         let is_removed = node.homes.peers().links().is_removed() && !placement.members.contains_key(this);
+        let events = node.homes.peers().links().event_summary();
         let status = |name: &NodeName, member: Option<&Member>| {
             let report = reports.get(name);
             let state = match member {
@@ -177,6 +179,7 @@ impl ClusterView {
                 name: name.clone(),
                 zone: placement.zones.get(name).cloned(),
                 state,
+                down_since: events.down_since.get(name).copied().filter(|_| state == NodeState::Unreachable),
                 http: member_field(|m| &m.http, &self.http),
                 peer: member_field(|m| &m.peer, &self.peer),
                 version: member_field(|m| &m.version, env!("CARGO_PKG_VERSION")),

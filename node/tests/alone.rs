@@ -7,7 +7,7 @@ use rollcall_node::{
     admin::{Admin, AdminRejection},
     peers::PeerLinks,
 };
-use rollcall_presence::{NodeName, Placement};
+use rollcall_presence::{ClusterEvent, NodeName, Placement};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
@@ -21,6 +21,14 @@ impl Admin for OnlyNode {
             return Err(AdminRejection::UnknownNode);
         }
         Err(AdminRejection::Rejected("cannot drain the only node of a cluster: add another node first".into()))
+    }
+
+    async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection> {
+        if *node == self.0 { Ok(()) } else { Err(AdminRejection::UnknownNode) }
+    }
+
+    fn events(&self, _: usize) -> Option<Vec<ClusterEvent>> {
+        None
     }
 
     async fn remove(&self, node: &NodeName) -> Result<(), AdminRejection> {

@@ -38,9 +38,10 @@ pub use idempotency::KeyTable;
 pub use ledger::Ledger;
 pub use outcome::{ChangedRow, CommandReply, Outcome, Rejection};
 pub use placement::{
-    Applied, Assignment, IncomingReplica, JoiningNode, Member, MemberPhase, MemberState, Move, ObservedNodes,
-    PROTOCOL_WITH_REPAIR, PartitionRepair, Placement, PlacementCommand, PlacementRejection, RepairMode, Repairs,
-    RestartPoint, TargetReplicas, WantedReplicas, apply_placement, placement_voters, plan_moves,
+    Applied, Assignment, ClusterEvent, EventDetail, EventReport, EventSummary, IncomingReplica, JoiningNode, Member,
+    MemberPhase, MemberState, Move, ObservedNodes, PROTOCOL_WITH_REPAIR, PartitionRepair, Placement, PlacementCommand,
+    PlacementRejection, RepairMode, Repairs, RestartPoint, TargetReplicas, TimedAction, TimedEntry, WantedReplicas,
+    apply_placement, apply_timed, placement_voters, plan_moves,
 };
 pub use public::PublicPresence;
 pub use record::{
@@ -98,6 +99,12 @@ pub const PROTOCOL_WITH_DELETIONS: u16 = 4;
 
 /// The first protocol version in which lists and history are stored in chunks.
 pub const PROTOCOL_WITH_PACKED_ROWS: u16 = 5;
+
+/// The first protocol version in which the placement group records cluster events.
+pub const PROTOCOL_WITH_EVENTS: u16 = 5;
+
+/// The first protocol version in which a drain can be canceled.
+pub const PROTOCOL_WITH_UNDRAIN: u16 = 5;
 
 /// The first protocol version that supports groups.
 pub const PROTOCOL_WITH_GROUPS: u16 = 5;

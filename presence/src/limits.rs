@@ -79,6 +79,10 @@ pub const MEMBERS_MAX: usize = 64;
 pub const ADDRESS_MAX_BYTES: usize = 261;
 /// Longest version string of a node's binary, bytes. It is only displayed.
 pub const VERSION_MAX_BYTES: usize = 64;
+/// The cluster events that are kept: over 80 rolling restarts of three nodes, and as many as one response may list.
+pub const EVENTS_MAX: u64 = 1_000;
+/// Reports of a restore that are at most this far apart belong to one event, ms: longer than `rollcall restore` retries a request.
+pub const RESTORE_GAP_MS: u64 = 60_000;
 /// Longest cluster id, bytes. Every handshake contains it.
 pub const CLUSTER_ID_MAX_BYTES: usize = 64;
 /// Maximum concurrent replica changes in the whole cluster. This limits how many changes a restart finds half done.

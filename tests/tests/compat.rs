@@ -108,6 +108,13 @@ async fn open_data_directory(build: &str) {
     is_all_there(&server, build).await;
     let again = server.client(&new.id, "user").get("/v1/users/me/status").await.must(200);
     assert_eq!(again["setting"]["text"], "new");
+    // The event log begins with the upgrade, which the restart does not repeat.
+    let upgrades = eventually("the upgrade is recorded", async || {
+        let body = server.admin().get("/v1/cluster/events").await.must(200);
+        let is_upgrade = |event: &&Value| event["kind"] == "upgrade" && event["node"].is_null();
+        Some(body["events"].as_array()?.iter().filter(is_upgrade).count()).filter(|count| *count > 0)
+    });
+    assert_eq!(upgrades.await, 1);
 }
 
 #[tokio::test]

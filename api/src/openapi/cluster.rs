@@ -15,7 +15,33 @@ pub(crate) fn all() -> Vec<(&'static str, Shape)> {
     all.extend(responses());
     all.extend(stats());
     all.extend(repair());
+    all.extend(events());
     all
+}
+
+fn events() -> Vec<(&'static str, Shape)> {
+    let kind = "`cluster_created`, `node_joined`, `node_restarted`, `node_down`, `node_up`, `node_replaced`, `drain_started`, \
+                `drain_finished`, `drain_canceled`, `removal_started`, `node_removed`, `repair`, `restore` or `upgrade`. Later \
+                versions may add kinds.";
+    vec![
+        ("ClusterEvents", response("Recent cluster events, newest first.", [("events", list(named("ClusterEvent")))])),
+        (
+            "ClusterEvent",
+            response(
+                "A change of the cluster. It names no user.",
+                [
+                    ("id", count("Increases by one with each event.")),
+                    ("at", count("When it happened, in Unix milliseconds.")),
+                    ("kind", string(kind)),
+                    (
+                        "node",
+                        named_or_null("NodeName", "The node that the event is about; null for the whole cluster."),
+                    ),
+                    ("message", string("A description in English, for display. Its wording may change.")),
+                ],
+            ),
+        ),
+    ]
 }
 
 fn repair() -> Vec<(&'static str, Shape)> {
@@ -126,6 +152,10 @@ fn status() -> Vec<(&'static str, Shape)> {
                     ),
                     ("nodes_up", count_or_null("The number of reachable nodes.")),
                     ("nodes_total", count("The number of nodes in the cluster.")),
+                    (
+                        "last_backup_at",
+                        count_or_null("When a node last finished sending a complete backup, in Unix milliseconds."),
+                    ),
                     ("ring", named("Ring")),
                     ("nodes", list(named("NodeStatus"))),
                     ("partitions", list(named("PartitionStatus"))),
@@ -183,6 +213,7 @@ fn members() -> Vec<(&'static str, Shape)> {
                     ("name", named("NodeName")),
                     ("zone", string_or_null("The node's failure domain, such as a data center.")),
                     ("state", named("NodeState")),
+                    ("down_since", count_or_null("When an unreachable node was declared dead, in Unix milliseconds.")),
                     ("http", string_or_null("The client address.")),
                     ("peer", string_or_null("The peer address.")),
                     ("version", string_or_null("The server version.")),

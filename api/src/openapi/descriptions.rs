@@ -344,6 +344,16 @@ pub(crate) fn cluster_stats() -> RouteDescription {
     )
 }
 
+pub(crate) fn cluster_events() -> RouteDescription {
+    call(Admin, "cluster", "clusterEvents", "List recent cluster events")
+        .text(
+            "The cluster keeps its last 1,000 events. The node responds from its own copy, even without a quorum, so \
+             an isolated node may lack the newest ones.",
+        )
+        .limited("The maximum number of events.")
+        .responses(200, "The events, newest first.", Json("ClusterEvents"))
+}
+
 pub(crate) fn locate() -> RouteDescription {
     call(Admin, "cluster", "locateUser", "Find the nodes that store a user").responses(
         200,
@@ -362,6 +372,19 @@ pub(crate) fn drain() -> RouteDescription {
         .fails_with(Code::NotFound)
         .fails_with(Code::Conflict)
         .responses(202, "The node is draining.", Json("Begun"))
+}
+
+pub(crate) fn undrain() -> RouteDescription {
+    call(Admin, "cluster", "undrainNode", "Cancel the drain of a node")
+        .text(
+            "The node accepts leadership, replicas and clients again, without a restart. Nothing changes if it is \
+             not draining or drained. The request is rejected with 409 if the node is being removed, or while any \
+             node runs an older version.",
+        )
+        .without_body()
+        .fails_with(Code::NotFound)
+        .fails_with(Code::Conflict)
+        .responses(202, "The node is not draining anymore.", Json("Begun"))
 }
 
 pub(crate) fn remove() -> RouteDescription {

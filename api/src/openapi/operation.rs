@@ -176,7 +176,13 @@ impl RouteDescription {
 
     /// Adds the pagination parameters.
     pub(crate) fn paginated(self) -> Self {
-        let limit = integer_or_null(1, limits::PAGE_MAX as u64, "The maximum number of items per page.");
+        self.limited("The maximum number of items per page.")
+            .query("cursor", string("The value of `next` from the previous page."))
+    }
+
+    /// Adds the parameter `limit`.
+    pub(crate) fn limited(self, text: &str) -> Self {
+        let limit = integer_or_null(1, limits::PAGE_MAX as u64, text);
         let limit = match limit {
             RefOr::T(Schema::Object(mut object)) => {
                 object.schema_type = utoipa::openapi::schema::Type::Integer.into();
@@ -185,7 +191,7 @@ impl RouteDescription {
             }
             other => other,
         };
-        self.query("limit", limit).query("cursor", string("The value of `next` from the previous page."))
+        self.query("limit", limit)
     }
 
     /// The names of the query parameters.

@@ -37,6 +37,14 @@ pub(crate) async fn stats(State(api): State<Api>, request: Request) -> HandlerRe
     json(StatusCode::OK, &call.service().cluster_stats().await)
 }
 
+/// `GET /v1/cluster/events`
+pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::read(api, request, Permission::Admin).await?;
+    let limit = call.query(&["limit"])?.limit()?;
+    call.charge(0)?;
+    json(StatusCode::OK, &call.service().cluster_events(limit)?)
+}
+
 /// `GET /v1/cluster/locate/{user}`
 pub(crate) async fn locate(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::read(api, request, Permission::Admin).await?;
@@ -53,6 +61,16 @@ pub(crate) async fn drain(State(api): State<Api>, request: Request) -> HandlerRe
     call.expect_empty()?;
     call.charge(0)?;
     call.service().drain(&node).await?;
+    json(StatusCode::ACCEPTED, &EmptyObject {})
+}
+
+/// `DELETE /v1/cluster/nodes/{name}/drain`
+pub(crate) async fn undrain(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Admin).await?;
+    let node = call.node(NodeName::new)?;
+    call.expect_empty()?;
+    call.charge(0)?;
+    call.service().undrain(&node).await?;
     json(StatusCode::ACCEPTED, &EmptyObject {})
 }
 

@@ -1,6 +1,7 @@
 //! Tests of the placement group on three nodes.
 
 use super::*;
+use crate::raft::types::Proposal;
 use rollcall_presence::{Applied, PlacementRejection};
 
 fn newcomer(n: u64) -> JoiningNode {
@@ -63,7 +64,8 @@ async fn the_placement_comes_with_a_snapshot() {
         PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 8, replication: 3, first: newcomer(1) };
     first.propose(found).await.unwrap().unwrap();
     for generation in 2..100 {
-        first.propose(PlacementCommand::Admit(JoiningNode { generation, ..newcomer(1) })).await.unwrap().unwrap();
+        let restart = PlacementCommand::Admit(JoiningNode { generation, ..newcomer(1) });
+        first.propose(Proposal::for_placement(restart, PROTOCOL_VERSION, generation)).await.unwrap().unwrap();
     }
     first.group().trigger().snapshot().await.unwrap();
     until("a snapshot", || metrics(first.group()).snapshot.is_some()).await;
@@ -76,12 +78,17 @@ async fn the_placement_comes_with_a_snapshot() {
     let same = followed.wait_for(|placement| *placement == wanted);
     tokio::time::timeout(DEADLINE, same).await.expect("hears of it").unwrap();
     assert_eq!(wanted.members[&name(1)].generation, 99);
+    let (events, summary) = (first.events(1_000).unwrap(), three.nodes[&1].replica_set.event_summary());
+    assert_eq!(events.iter().filter(|event| event.kind() == "node_restarted").count(), 98);
+    assert_eq!(three.nodes[&2].placement().events(1_000).unwrap(), events);
+    assert_eq!(three.nodes[&2].replica_set.event_summary(), summary);
 
     // A replica that is rebuilt starts empty. Tasks that follow the placement must not see that.
     three.nodes[&1].remove(PLACEMENT, 2).await;
     three.nodes[&2].replica_set.drop_replica(PLACEMENT).await.unwrap();
     three.nodes[&2].replica_set.open(PLACEMENT).await.unwrap();
     assert_eq!(*followed.borrow(), wanted);
+    assert_eq!(three.nodes[&2].replica_set.event_summary(), summary);
     three.nodes[&1].learner(PLACEMENT, 2).await;
     first.propose(PlacementCommand::Admit(JoiningNode { generation: 100, ..newcomer(1) })).await.unwrap().unwrap();
     let rebuilt = followed.wait_for(|placement| placement.epoch > wanted.epoch);
@@ -96,7 +103,7 @@ async fn a_foreign_kind_of_proposal_changes_nothing_and_fells_nobody() {
     three.nodes[&1].replica_set.bootstrap(P).await.unwrap();
     wait_for_home(&three.nodes[&1]).await;
     let command = Arc::new(PlacementCommand::Drain { name: name(1) });
-    let proposal = crate::raft::types::Proposal::Placement(command);
+    let proposal = Proposal::Placement(command);
     let written = three.nodes[&1].group().client_write(proposal).await.unwrap();
     assert!(written.data.placement.is_none());
     three.nodes[&1].put(1, "goes on").await.unwrap();

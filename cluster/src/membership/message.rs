@@ -9,7 +9,8 @@ use crate::{
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{
-    Applied, JoiningNode, NodeName, PROTOCOL_WITH_CORRECTION, PlacementCommand, PlacementRejection, UnixMs, codec,
+    Applied, EventReport, JoiningNode, NodeName, PROTOCOL_WITH_CORRECTION, PlacementCommand, PlacementRejection,
+    UnixMs, codec,
 };
 
 /// A heartbeat, with what its sender is doing.
@@ -101,6 +102,8 @@ pub(crate) enum MembershipRequest {
         /// The sender's Raft id.
         raft_id: u64,
     },
+    /// Something that the placement leader should commit to the event log. Sent only under protocol version 5 or later.
+    Report(EventReport),
 }
 
 /// A running process. Processes that started from copies of one data directory have the same cluster and Raft id.
@@ -202,7 +205,7 @@ pub(crate) enum MembershipResponse {
     Rejected(JoinRejection),
     /// To [`MembershipRequest::Heartbeat`].
     HeartbeatResponse(HeartbeatResponse),
-    /// To [`MembershipRequest::Propose`]: committed and applied, or rejected.
+    /// To [`MembershipRequest::Propose`] and [`MembershipRequest::Report`]: committed and applied, or rejected.
     Done(Result<Applied, PlacementRejection>),
     /// This node does not lead the placement; nothing was changed.
     NotLeader {
@@ -350,6 +353,7 @@ mod tests {
         let restart = MembershipRequest::RestartPlacement { last_term: 2, term: 3, lost: vec![4] };
         assert_eq!(restart.sealed()[envelope::HEADER_BYTES..], [9, 2, 3, 1, 4]);
         assert_eq!(MembershipRequest::IsFenced { raft_id: 4 }.sealed()[envelope::HEADER_BYTES..], [10, 4]);
+        assert_eq!(MembershipRequest::Report(EventReport::BackupSent).sealed()[envelope::HEADER_BYTES..], [11, 1]);
         let (placement, reaches, replicas) = Default::default();
         let survey = MembershipResponse::Survey(Box::new(SurvivorReport { placement, reaches, replicas }));
         assert_eq!(survey.sealed()[envelope::HEADER_BYTES..], [9, 0, 0, 0, 0, 0, 0, 0, 0]);

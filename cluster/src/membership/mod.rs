@@ -8,6 +8,7 @@ mod admin;
 mod bootstrap;
 mod clock;
 mod duplicates;
+mod event_reports;
 pub(crate) mod extra_peers;
 mod fence;
 pub(crate) mod fenced_nodes;
@@ -55,7 +56,11 @@ use placement_group::PlacementGroup;
 use quorum_contact::Confirmed;
 use reconciler_state::Reconciler;
 use rollcall_presence::{JoiningNode, NodeName, PartitionId, Placement, UnixMs, ZoneName};
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    path::PathBuf,
+    sync::{Arc, atomic::AtomicBool},
+};
 use tokio::{
     sync::{Notify, Semaphore, watch},
     task::JoinHandle,
@@ -105,6 +110,10 @@ pub(crate) struct Controller {
     quorum_contact: watch::Sender<QuorumContact>,
     confirmed: watch::Sender<Option<Confirmed>>,
     removed: watch::Sender<bool>,
+    /// Whether this node has drained itself in order to stop.
+    is_leaving: AtomicBool,
+    /// When this node last reported a restore, and whether that one overwrites.
+    last_restore_report: Mutex<Option<(Instant, bool)>>,
     request_permits: Semaphore,
     /// Held for writing from the check that a node is a member until it is admitted again. Changes that may remove a
     /// member hold it for reading, so the node cannot be removed in between.
@@ -126,6 +135,8 @@ impl Controller {
             quorum_contact: watch::Sender::new(QuorumContact::default()),
             confirmed: watch::Sender::new(None),
             removed: watch::Sender::new(false),
+            is_leaving: AtomicBool::new(false),
+            last_restore_report: Mutex::default(),
             request_permits: Semaphore::new(CONTROL_IN_FLIGHT),
             membership: tokio::sync::RwLock::default(),
             reconciler: Reconciler::default(),

@@ -10,9 +10,10 @@ use crate::{
         proposer::{Group, ProposeError},
         replica::Replica,
     },
+    state::{event_rows::newest_events, read_error::ReadError},
 };
 use openraft::errors::{ClientWriteError, RaftError};
-use rollcall_presence::{Applied, PlacementCommand, PlacementRejection};
+use rollcall_presence::{Applied, ClusterEvent, PlacementRejection};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
@@ -43,16 +44,24 @@ impl PlacementGroup {
         self.replica.metrics().current_term
     }
 
-    /// Proposes `command` here, and waits until it is applied here.
+    /// Up to `limit` cluster events as applied here, newest first.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub(crate) fn events(&self, limit: usize) -> Result<Vec<ClusterEvent>, ReadError> {
+        self.replica.state().with_rows(|rows| newest_events(rows, limit))
+    }
+
+    /// Proposes an entry here, and waits until it is applied here.
     ///
     /// # Errors
     /// [`ProposeError`]; each variant says what may have happened. The inner error is the rejection of the placement: nothing changed.
     pub(crate) async fn propose(
         &self,
-        command: PlacementCommand,
+        proposal: impl Into<Proposal>,
     ) -> Result<Result<Applied, PlacementRejection>, ProposeError> {
         let _admitted = self.admission.try_acquire().map_err(|_| ProposeError::Busy)?;
-        let written = self.group().client_write(Proposal::Placement(Arc::new(command)));
+        let written = self.group().client_write(proposal.into());
         match tokio::time::timeout(Duration::from_millis(PROPOSE_DEADLINE_MS), written).await {
             Ok(Ok(written)) => written.data.placement.ok_or(ProposeError::Unknown),
             Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {

@@ -4,7 +4,7 @@
 //! never see it down. The count rises before the placement that records the death is published.
 
 use parking_lot::Mutex;
-use rollcall_presence::{NodeName, Placement};
+use rollcall_presence::{EventSummary, NodeName, Placement};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -14,13 +14,14 @@ pub(crate) struct PlacementWatch {
     sender: watch::Sender<Arc<Placement>>,
     me: Arc<(NodeName, u64)>,
     death_count: Arc<Mutex<u64>>,
+    summary: Arc<Mutex<Arc<EventSummary>>>,
 }
 
 impl PlacementWatch {
     /// Creates the watch for the node `name` in the incarnation `generation`, without a placement yet.
     pub(crate) fn new(name: NodeName, generation: u64) -> Self {
         let sender = watch::Sender::new(Arc::new(Placement::default()));
-        Self { sender, me: Arc::new((name, generation)), death_count: Arc::default() }
+        Self { sender, me: Arc::new((name, generation)), death_count: Arc::default(), summary: Arc::default() }
     }
 
     /// The placement as it changes; the default one until a placement is known.
@@ -31,6 +32,19 @@ impl PlacementWatch {
     /// How often this node instance was declared dead, or may have been.
     pub(crate) fn death_count(&self) -> u64 {
         *self.death_count.lock()
+    }
+
+    /// The summary of the cluster's events. Its changes wake no task.
+    pub(crate) fn event_summary(&self) -> Arc<EventSummary> {
+        Arc::clone(&self.summary.lock())
+    }
+
+    /// Replaces the summary of the events, unless a newer one is known.
+    pub(crate) fn publish_summary(&self, summary: EventSummary) {
+        let mut known = self.summary.lock();
+        if summary.revision > known.revision {
+            *known = Arc::new(summary);
+        }
     }
 
     fn is_down(&self, placement: &Placement) -> bool {

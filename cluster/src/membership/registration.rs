@@ -52,6 +52,7 @@ impl Controller {
             } else {
                 pause_ms = JOIN_BACKOFF_MS.0;
                 self.register_zone(&now).await;
+                self.keep_leaving(&now).await;
                 // The incarnation is registered. Check again when the placement changes, or when no placement leader responds for too long.
                 let _ = timeout(Duration::from_millis(REDISCOVER_AFTER_MS / 2), placement.changed()).await;
                 if self.quorum_contact.borrow().confirmed && !self.is_behind() {

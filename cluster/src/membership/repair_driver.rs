@@ -129,7 +129,8 @@ impl Controller {
     pub(super) async fn handle_repair_request(&self, request: MembershipRequest) -> Option<MembershipResponse> {
         if let MembershipRequest::RestartPlacement { last_term, term, lost } = request {
             // In the same write as the new membership, so that the restarted group never runs without the fence.
-            let first = Proposal::Placement(Arc::new(PlacementCommand::Fence { raft_ids: lost }));
+            let fence = PlacementCommand::Fence { raft_ids: lost };
+            let first = Proposal::for_placement(fence, PROTOCOL_WITH_REPAIR, self.unix_ms());
             self.force_restart(PLACEMENT, ForcedRestart { last_term_max: last_term, term, first }).await;
         }
         let placement = Placement::clone(&self.current_placement());

@@ -12,9 +12,10 @@ use super::{
 use crate::{
     limits::{HEARTBEAT_TIMEOUT_MS, LEADER_REQUEST_TIMEOUT_MS},
     links::{interface::Peer, is_local_only},
+    raft::types::Proposal,
     replicas::proposer::ProposeError,
 };
-use rollcall_presence::{Applied, JoiningNode, Placement, PlacementCommand};
+use rollcall_presence::{Applied, EventReport, JoiningNode, Placement, PlacementCommand, TimedAction, TimedEntry};
 use std::time::Duration;
 
 impl Controller {
@@ -135,6 +136,7 @@ impl Controller {
                 None => MembershipResponse::OutcomeUnknown,
             },
             MembershipRequest::Propose(command) => self.commit(command).await,
+            MembershipRequest::Report(report) => self.commit_report(report).await,
             MembershipRequest::Relayed { name, raft_id, heartbeat } => {
                 self.renew_lease(&Peer { name, raft_id, generation: heartbeat.generation }, &heartbeat).await
             }
@@ -261,11 +263,24 @@ impl Controller {
 
     /// Proposes `command` to the placement group, which this node leads.
     pub(crate) async fn commit(&self, command: PlacementCommand) -> MembershipResponse {
-        let Some(group) = self.placement_group() else { return MembershipResponse::NotLeader { leader: None } };
         let admits = matches!(command, PlacementCommand::Admit(_));
         let _guard = if admits { None } else { Some(self.membership.read().await) };
         tracing::debug!(?command, "proposing a placement change");
-        match group.propose(command).await {
+        let protocol_version = match &command {
+            PlacementCommand::Bootstrap { first, .. } => first.protocol_version,
+            _ => self.current_placement().protocol_version,
+        };
+        self.propose(Proposal::for_placement(command, protocol_version, self.unix_ms())).await
+    }
+
+    /// Proposes `report` to the placement group, which this node leads. The reporter has checked the cluster's protocol version.
+    pub(super) async fn commit_report(&self, report: EventReport) -> MembershipResponse {
+        self.propose(TimedEntry { at: self.unix_ms(), action: TimedAction::Report(report) }.into()).await
+    }
+
+    async fn propose(&self, proposal: Proposal) -> MembershipResponse {
+        let Some(group) = self.placement_group() else { return MembershipResponse::NotLeader { leader: None } };
+        match group.propose(proposal).await {
             Ok(done) => MembershipResponse::Done(done),
             Err(ProposeError::NotLeader { leader }) => MembershipResponse::NotLeader { leader },
             Err(ProposeError::Busy) => MembershipResponse::Busy,

@@ -16,7 +16,8 @@ use crate::{
     membership::placement_watch::PlacementWatch,
     observer::Observer,
     state::{
-        apply_placement::{PlacementOutcome, apply_placement_command, placement},
+        apply_placement::{PlacementOutcome, apply_placement_command, apply_timed_entry, placement},
+        event_rows::event_summary,
         partition_state::State,
         republish::republish,
         shared_state::{SharedState, StepChanges},
@@ -71,6 +72,7 @@ impl ApplyReceiver {
     /// Reports that the whole state was replaced.
     fn state_replaced(&self, state: &SharedState) -> io::Result<()> {
         if let Self::Placement(board) = self {
+            board.publish_summary(state.with_rows(event_summary)?);
             board.publish(Arc::new(state.with_rows(placement)?));
         }
         Ok(())
@@ -114,11 +116,17 @@ impl StateMachine {
         let mut reply = EntryResult::default();
         match done {
             Effect::Presence(outcomes) => reply.outcomes = outcomes,
-            Effect::Placement((done, changed)) => {
-                if let (Some(changed), ApplyReceiver::Placement(board)) = (changed, &self.receiver) {
-                    board.publish(changed);
+            Effect::Placement(PlacementOutcome { result, placement, summary }) => {
+                if let ApplyReceiver::Placement(board) = &self.receiver {
+                    // The summary comes first: a task that sees a node down also finds since when.
+                    if let Some(summary) = summary {
+                        board.publish_summary(summary);
+                    }
+                    if let Some(placement) = placement {
+                        board.publish(placement);
+                    }
                 }
-                reply.placement = Some(done);
+                reply.placement = Some(result);
             }
         }
         if let ApplyReceiver::Observer(observer) = &self.receiver {
@@ -154,6 +162,9 @@ impl StateMachine {
             }
             (EntryPayload::Normal(Proposal::Placement(command)), ApplyReceiver::Placement(_)) => {
                 Ok(Effect::Placement(apply_placement_command(state, command)?))
+            }
+            (EntryPayload::Normal(Proposal::Timed(entry)), ApplyReceiver::Placement(_)) => {
+                Ok(Effect::Placement(apply_timed_entry(state, entry)?))
             }
             (EntryPayload::Blank, _) if injected::is_active(InjectedClusterBug::VersionResetAtTakeover) => {
                 state.forget_revision();

@@ -5,7 +5,10 @@
 
 use super::runtime::GridRuntime;
 use openraft::{impls::leader_id_std, type_config::alias};
-use rollcall_presence::{Applied, Entry, NodeName, Outcome, PlacementCommand, PlacementRejection};
+use rollcall_presence::{
+    Applied, Entry, NodeName, Outcome, PROTOCOL_WITH_EVENTS, PlacementCommand, PlacementRejection, TimedAction,
+    TimedEntry, UnixMs,
+};
 use std::{fmt, sync::Arc};
 
 openraft::declare_raft_types!(
@@ -28,13 +31,37 @@ pub enum Proposal {
     Placement(Arc<PlacementCommand>),
     /// For a repaired partition: raises its revision and the versions of all its users to this value.
     RaiseVersions(u64),
+    /// For the placement group: a command or a report with a time, which may cause cluster events.
+    Timed(Arc<TimedEntry>),
+}
+
+impl Proposal {
+    /// The proposal of `command` at the time `at`, in the form that all nodes of `protocol_version` can read.
+    pub(crate) fn for_placement(command: PlacementCommand, protocol_version: u16, at: UnixMs) -> Self {
+        if protocol_version < PROTOCOL_WITH_EVENTS {
+            return command.into();
+        }
+        TimedEntry { at, action: TimedAction::Command(command) }.into()
+    }
+}
+
+impl From<PlacementCommand> for Proposal {
+    fn from(command: PlacementCommand) -> Self {
+        Self::Placement(Arc::new(command))
+    }
+}
+
+impl From<TimedEntry> for Proposal {
+    fn from(entry: TimedEntry) -> Self {
+        Self::Timed(Arc::new(entry))
+    }
 }
 
 impl fmt::Display for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Presence(entry) => write!(f, "{} commands", entry.commands.len()),
-            Self::Placement(_) => write!(f, "a placement command"),
+            Self::Placement(_) | Self::Timed(_) => write!(f, "a placement command"),
             Self::RaiseVersions(revision) => write!(f, "versions raised to {revision}"),
         }
     }

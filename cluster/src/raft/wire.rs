@@ -7,7 +7,7 @@ use super::types::{CommittedLeader, GroupMember, LogId, Membership, Proposal, Ra
 use crate::store::envelope::{self, ContentKind};
 use bincode::{Decode, Encode};
 use openraft::{EntryPayload, entry::RaftEntry as _};
-use rollcall_presence::{Entry, NodeName, PlacementCommand, codec};
+use rollcall_presence::{Entry, NodeName, PlacementCommand, TimedEntry, codec};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -105,6 +105,7 @@ enum StoredPayload {
     Members(StoredMembers),
     Placement(Arc<PlacementCommand>),
     RaiseVersions(u64),
+    Timed(Arc<TimedEntry>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -140,6 +141,7 @@ fn stored(entry: &RaftEntry) -> StoredEntry {
         EntryPayload::Normal(Proposal::Presence(entry)) => StoredPayload::Commands(Arc::clone(entry)),
         EntryPayload::Normal(Proposal::Placement(command)) => StoredPayload::Placement(Arc::clone(command)),
         EntryPayload::Normal(Proposal::RaiseVersions(revision)) => StoredPayload::RaiseVersions(*revision),
+        EntryPayload::Normal(Proposal::Timed(entry)) => StoredPayload::Timed(Arc::clone(entry)),
         EntryPayload::Membership(membership) => StoredPayload::Members(StoredMembers::of(None, membership)),
     };
     StoredEntry { id: entry.log_id.into(), payload }
@@ -156,6 +158,7 @@ pub(crate) fn decode_entry(bytes: &[u8]) -> Result<RaftEntry, codec::CodecError>
         StoredPayload::Commands(entry) => EntryPayload::Normal(Proposal::Presence(entry)),
         StoredPayload::Placement(command) => EntryPayload::Normal(Proposal::Placement(command)),
         StoredPayload::RaiseVersions(revision) => EntryPayload::Normal(Proposal::RaiseVersions(revision)),
+        StoredPayload::Timed(entry) => EntryPayload::Normal(Proposal::Timed(entry)),
         StoredPayload::Members(members) => {
             EntryPayload::Membership(members.membership().ok_or(codec::CodecError::Malformed)?)
         }
@@ -198,6 +201,19 @@ mod tests {
         for entry in [blank, members, normal, placement, raise] {
             assert_eq!(decode_entry(&encode_entry(&entry)).unwrap(), entry);
         }
+    }
+
+    #[test]
+    fn a_placement_command_has_a_time_only_from_protocol_version_5() {
+        let encoded = |protocol_version| {
+            let drain = PlacementCommand::Drain { name: NodeName::new("n1").unwrap() };
+            let proposal = Proposal::for_placement(drain, protocol_version, 7);
+            let entry = RaftEntry::new(log_id(2, 9), EntryPayload::Normal(proposal));
+            assert_eq!(decode_entry(&encode_entry(&entry)).unwrap(), entry);
+            encode_entry(&entry)
+        };
+        assert_eq!(encoded(4), [2, 9, 3, 4, 2, b'n', b'1']);
+        assert_eq!(encoded(5), [2, 9, 5, 7, 0, 4, 2, b'n', b'1']);
     }
 
     #[test]

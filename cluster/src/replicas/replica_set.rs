@@ -37,7 +37,7 @@ use crate::{
 use futures::future::{join_all, try_join_all};
 use openraft::{Config, SnapshotPolicy, raft::AppendEntriesResponse};
 use parking_lot::Mutex;
-use rollcall_presence::{PartitionId, Placement};
+use rollcall_presence::{EventSummary, PartitionId, Placement};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use thiserror::Error;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
@@ -356,6 +356,12 @@ impl ReplicaSet {
     #[must_use]
     pub(crate) fn placement(&self) -> watch::Receiver<Arc<Placement>> {
         self.placement.subscribe()
+    }
+
+    /// The summary of the cluster's events, as applied here.
+    #[must_use]
+    pub(crate) fn event_summary(&self) -> Arc<EventSummary> {
+        self.placement.event_summary()
     }
 
     /// How often the placement declared this node instance dead, or may have.

@@ -132,10 +132,12 @@ const FAMILY_WEBHOOK: u8 = 8;
 const FAMILY_REJECTED: u8 = 9;
 const FAMILY_CONVERSION: u8 = 10;
 const FAMILY_MEMBER: u8 = 11;
-const FAMILY_OCCUPANCY: u8 = 16;
-const FAMILY_ROOM: u8 = 17;
-const FAMILY_OCCUPANT: u8 = 18;
-const FAMILY_ROOM_EVENT: u8 = 19;
+const FAMILY_EVENT: u8 = 12;
+const FAMILY_EVENT_SUMMARY: u8 = 13;
+const FAMILY_OCCUPANCY: u8 = 14;
+const FAMILY_ROOM: u8 = 15;
+const FAMILY_OCCUPANT: u8 = 16;
+const FAMILY_ROOM_EVENT: u8 = 17;
 
 /// The kinds of a user's rows. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -168,6 +170,28 @@ pub(crate) enum UserRowKind {
 pub(crate) fn placement() -> Vec<u8> {
     let [a, b] = APP_MAIN.to_be_bytes();
     vec![a, b, FAMILY_PLACEMENT]
+}
+
+/// The prefix of the cluster's events, in the state of the placement group.
+#[must_use]
+pub(crate) fn event_rows() -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    vec![a, b, FAMILY_EVENT]
+}
+
+/// The row of a cluster event.
+#[must_use]
+pub(crate) fn event(id: u64) -> Vec<u8> {
+    let mut key = event_rows();
+    key.extend_from_slice(&id.to_be_bytes());
+    key
+}
+
+/// The summary of the cluster's events. The number of the piece follows.
+#[must_use]
+pub(crate) fn event_summary() -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    vec![a, b, FAMILY_EVENT_SUMMARY]
 }
 
 /// Up to which time rows may be ahead of the partition's time, because that was corrected. Without such rows, this row
@@ -409,6 +433,8 @@ mod tests {
         assert_eq!(user_row(&alice, UserRowKind::Groups), [0, 0, 1, b'a', b'l', 0, 10]);
         assert_eq!(member(&GroupId::new("g").unwrap(), &bob), [0, 0, 11, b'g', 0, b'b', b'o']);
         assert_eq!(placement(), [0, 0, 3]);
+        assert_eq!(event(258), [0, 0, 12, 0, 0, 0, 0, 0, 0, 1, 2]);
+        assert_eq!(event_summary(), [0, 0, 13]);
         assert_eq!(ahead_until(), [0, 0, 4]);
         assert_eq!(deleted(258), [0, 0, 5, 0, 0, 0, 0, 0, 0, 1, 2]);
         assert_eq!(deletion_of(&deleted(258)), Some(258));

@@ -13,8 +13,8 @@ use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
 use rollcall_presence::{
-    HistoryEntry, Intent, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS, Reason,
-    RestoreOutcome, RestorePart, UnixMs, UserId,
+    EventReport, HistoryEntry, Intent, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS,
+    Reason, RestoreOutcome, RestorePart, UnixMs, UserId,
 };
 
 /// Restores the users in `body`, which contains items of a backup.
@@ -40,6 +40,9 @@ pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result
     {
         let reason = "a node runs an older version that cannot restore this backup; upgrade all nodes, then restore";
         return Err(ServiceError::Conflict(reason.into()));
+    }
+    if !users.is_empty() {
+        node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }
     let tasks = users.into_iter().map(|user| restore_user(&node.homes, user));
     let done: Vec<RestoreOutcome> = stream::iter(tasks)

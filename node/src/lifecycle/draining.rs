@@ -82,30 +82,45 @@ pub async fn watch_drain(node: Arc<Node>, peers: Arc<PeerNodes>) {
         }
         // `/readyz` says so already. Until load balancers have noticed, they send new clients here.
         match timeout(node.admission.drain_delay(), placement.wait_for(|placement| !is_draining(placement))).await {
-            Ok(Ok(_)) => continue, // the node was only about to join
+            Ok(Ok(_)) => continue, // the drain was canceled, or the node was only about to join
             Ok(Err(_)) => return,
             Err(_) => {}
         }
         tracing::info!(connections = node.registry.count(), "this node is draining; moving clients to other nodes");
         node.admission.set_draining(true);
-        let leads_nothing = async {
-            while node.homes.partitions().iter().any(|p| matches!(p.role(), Role::Leader { .. })) {
-                sleep(Duration::from_millis(TICK_MS)).await;
-            }
+        let moving = async {
+            move_clients(&node).await;
+            std::future::pending().await
         };
-        if timeout(Duration::from_millis(DRAIN_WAIT_MS), leads_nothing).await.is_err() {
-            tracing::warn!("this node still leads partitions; moving its clients to other nodes anyway");
-        }
-        for batch in node.registry.outboxes().chunks(DRAIN_BATCH) {
-            if node.admission.is_stopping() {
-                break; // `drain_before_stop` closes the rest
-            }
-            close_batch(batch).await;
-        }
-        if placement.wait_for(|placement| !is_draining(placement)).await.is_err() {
+        // A drain that is canceled midway leaves the remaining clients connected.
+        let has_ended = tokio::select! {
+            biased;
+            has_ended = async { placement.wait_for(|placement| !is_draining(placement)).await.is_ok() } => has_ended,
+            never = moving => never,
+        };
+        if !has_ended {
             return;
         }
+        tracing::info!("this node is no longer draining");
         node.admission.set_draining(false);
+    }
+}
+
+/// Waits until other nodes lead the partitions of this node, and then closes its connections in batches.
+async fn move_clients(node: &Node) {
+    let leads_nothing = async {
+        while node.homes.partitions().iter().any(|p| matches!(p.role(), Role::Leader { .. })) {
+            sleep(Duration::from_millis(TICK_MS)).await;
+        }
+    };
+    if timeout(Duration::from_millis(DRAIN_WAIT_MS), leads_nothing).await.is_err() {
+        tracing::warn!("this node still leads partitions; moving its clients to other nodes anyway");
+    }
+    for batch in node.registry.outboxes().chunks(DRAIN_BATCH) {
+        if node.admission.is_stopping() {
+            break; // `drain_before_stop` closes the rest
+        }
+        close_batch(batch).await;
     }
 }
 

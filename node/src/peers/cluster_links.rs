@@ -12,7 +12,7 @@ use rollcall_cluster::{
     AdminError, Cluster, LinkError, ReplicationStats,
     repair::{PlannedPartition, RepairError, RepairPlan, RepairStage},
 };
-use rollcall_presence::{NodeName, Placement};
+use rollcall_presence::{ClusterEvent, EventReport, EventSummary, NodeName, Placement};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::watch;
 
@@ -80,6 +80,14 @@ impl PeerLinks for ClusterLinks {
         self.cluster.replication_stats()
     }
 
+    fn event_summary(&self) -> Arc<EventSummary> {
+        self.cluster.event_summary()
+    }
+
+    fn report(&self, report: EventReport) -> BoxFuture<'_, ()> {
+        self.cluster.report(report)
+    }
+
     fn catch_up(&self) -> BoxFuture<'_, bool> {
         Box::pin(self.cluster.catch_up(Duration::from_millis(CATCH_UP_MS)))
     }
@@ -105,7 +113,7 @@ fn drain_blocker(placement: &Placement, node: &NodeName) -> Option<&'static str>
     }
     let has_other = placement.members.iter().any(|(name, other)| name != node && other.accepts_replicas());
     (member.accepts_replicas() && !has_other).then_some(
-        "cannot drain the last node that accepts clients: start another node, or restart one that was drained",
+        "cannot drain the last node that accepts clients: start another node, or cancel another drain with `rollcall undrain`",
     )
 }
 
@@ -116,6 +124,14 @@ impl Admin for Cluster {
             return Err(AdminRejection::Rejected(reason.into()));
         }
         Ok(Self::drain(self, node).await?)
+    }
+
+    async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection> {
+        Ok(Self::undrain(self, node).await?)
+    }
+
+    fn events(&self, limit: usize) -> Option<Vec<ClusterEvent>> {
+        Self::events(self, limit)
     }
 
     async fn remove(&self, node: &NodeName) -> Result<(), AdminRejection> {

@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use load::PeerLoad;
 use parking_lot::Mutex;
 use rollcall_cluster::{LinkError, ReplicationStats};
-use rollcall_presence::{NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
+use rollcall_presence::{EventReport, EventSummary, NodeInstance, NodeName, PROTOCOL_VERSION, Placement};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
@@ -60,6 +60,16 @@ pub trait PeerLinks: Send + Sync + 'static {
     /// The statistics of this node's replicas, and of their replication to other nodes.
     fn replication_stats(&self) -> ReplicationStats {
         ReplicationStats::default()
+    }
+
+    /// The time of the last backup, and since when members are down.
+    fn event_summary(&self) -> Arc<EventSummary> {
+        Arc::default()
+    }
+
+    /// Records a backup or a restore for the whole cluster, or gives up after a few seconds.
+    fn report(&self, _report: EventReport) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
     }
 
     /// Waits until this node knows everything that was committed about the members before this call, including its own death. Returns

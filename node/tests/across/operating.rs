@@ -91,6 +91,28 @@ async fn clients_of_a_drained_node_go_elsewhere_without_an_event() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_drain_that_is_canceled_midway_leaves_the_clients_connected() {
+    let stage = Stage::new().await;
+    let (alice, node) = (Stage::user_at(0, 0), &stage.nodes[2]);
+    let mut online = Client::connect(&stage, 2, &alice).await;
+    let admits = || node.assembled.node.admission.admit_connection().is_ok();
+    // The node keeps its partitions, so the drain waits before it moves clients.
+    stage.member(2, |member| member.state = MemberState::Draining);
+    stage.until("the node rejects connections", || !admits()).await;
+    stage.member(2, |member| member.state = MemberState::Up);
+    stage.until("the node accepts connections again", admits).await;
+    assert_eq!(node.service.ready().await, Ok(()));
+    let bob = Stage::user_at(1, 0);
+    stage.list(0, &bob, ListKind::Contacts, &[&alice], &[]).await;
+    online.watch(&[&bob]).await;
+    let friend = Client::connect(&stage, 2, &bob).await;
+    online.until("bob or a goodbye", |c| c.goodbye.is_some() || c.sees(&bob, "status", "online")).await;
+    assert_eq!(online.goodbye, None);
+    drop((online, friend));
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_node_takes_no_connections() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);

@@ -11,7 +11,7 @@ use super::{
     state::{Placement, majority},
 };
 use crate::{
-    PROTOCOL_WITH_ZONES,
+    PROTOCOL_WITH_UNDRAIN, PROTOCOL_WITH_ZONES,
     id::{NodeName, ZoneName},
     limits::{ADDRESS_MAX_BYTES, CLUSTER_ID_MAX_BYTES, MEMBERS_MAX, PARTITIONS_MAX, VERSION_MAX_BYTES},
     ring::PartitionId,
@@ -48,6 +48,7 @@ pub fn apply_placement(placement: &mut Placement, command: &PlacementCommand) ->
         C::DeclareUp { name, generation } => declare_up(placement, name, *generation),
         C::Drain { name } => drain(placement, name),
         C::FinishDrain { name } => finish_drain(placement, name),
+        C::Undrain { name } => undrain(placement, name),
         C::Remove { name } => remove(placement, name),
         C::Forget { name } => forget(placement, name),
         C::ReplaceGone { name, generation } => replace_gone(placement, name, *generation),
@@ -236,6 +237,24 @@ fn drain(placement: &mut Placement, name: &NodeName) -> ApplyResult {
         // It is draining already, or in a state that includes a drain.
         state => state,
     };
+    set_state(placement, name, state)
+}
+
+fn undrain(placement: &mut Placement, name: &NodeName) -> ApplyResult {
+    let state = match member(placement, name)?.state {
+        MemberState::Draining | MemberState::Drained => MemberState::Up,
+        MemberState::Down(MemberPhase::Draining) => MemberState::Down(MemberPhase::Staying),
+        MemberState::Removing | MemberState::Down(MemberPhase::Removing) => {
+            return Err(Rejection::InvalidState(name.clone()));
+        }
+        state => state,
+    };
+    if placement.protocol_version < PROTOCOL_WITH_UNDRAIN {
+        return Err(Rejection::IncompatibleProtocol {
+            ours: placement.protocol_version,
+            offered: PROTOCOL_WITH_UNDRAIN,
+        });
+    }
     set_state(placement, name, state)
 }
 

@@ -61,8 +61,8 @@ pub enum PlacementCommand {
         /// The generation that sent the heartbeat.
         generation: u64,
     },
-    /// Makes a node transfer its leaderships but keep its replicas. The drain lasts until the node restarts. The only node of a cluster
-    /// cannot transfer anything and stays draining.
+    /// Makes a node transfer its leaderships but keep its replicas. The drain lasts until it is canceled or the node restarts. The
+    /// only node of a cluster cannot transfer anything and stays draining.
     Drain {
         /// The node.
         name: NodeName,
@@ -151,6 +151,11 @@ pub enum PlacementCommand {
         restart: RestartPoint,
         /// The partitions.
         partitions: Vec<PartitionRepair>,
+    },
+    /// Cancels a drain, whether it has finished or not. Since [`PROTOCOL_WITH_UNDRAIN`](crate::PROTOCOL_WITH_UNDRAIN).
+    Undrain {
+        /// The node.
+        name: NodeName,
     },
 }
 

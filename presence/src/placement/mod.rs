@@ -7,6 +7,8 @@
 mod apply;
 mod assignment;
 mod command;
+mod event;
+mod event_log;
 mod leaders;
 mod member;
 mod plan;
@@ -21,6 +23,8 @@ mod zones;
 pub use apply::{Applied, apply_placement};
 pub use assignment::{Assignment, TargetReplicas, WantedReplicas};
 pub use command::{JoiningNode, PlacementCommand, PlacementRejection};
+pub use event::{ClusterEvent, EventDetail};
+pub use event_log::{EventReport, EventSummary, TimedAction, TimedEntry, apply_timed};
 pub use member::{Member, MemberPhase, MemberState};
 pub use plan::{Move, plan_moves};
 pub use quorum_repair::{PROTOCOL_WITH_REPAIR, PartitionRepair, RepairMode, Repairs, RestartPoint};

@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod attachments;
+mod cluster_events;
 mod deletion;
 mod expiry;
 mod fencing;

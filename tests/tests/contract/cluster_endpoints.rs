@@ -24,10 +24,10 @@ async fn every_node_answers_for_the_whole_cluster() {
 #[tokio::test]
 async fn the_status_has_exactly_the_listed_fields() {
     let status = server().admin().get("/v1/cluster/status").await.must(200);
-    let whole = "cluster_id healthy moves nodes nodes_total nodes_up partitions ring version warnings webhooks";
+    let whole = "cluster_id healthy last_backup_at moves nodes nodes_total nodes_up partitions ring version warnings webhooks";
     assert_eq!(fields(&status), whole.split(' ').collect::<Vec<_>>());
     assert_eq!(fields(&status["ring"]), ["epoch", "partitions", "replication"]);
-    let node = "connections disk_available_bytes disk_size_bytes http name partitions_held partitions_led peer \
+    let node = "connections disk_available_bytes disk_size_bytes down_since http name partitions_held partitions_led peer \
         replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes uptime_s user_actors version zone";
     for row in status["nodes"].as_array().expect("nodes") {
         assert_eq!(fields(row), node.split(' ').collect::<Vec<_>>());
@@ -63,6 +63,25 @@ async fn every_node_shows_the_last_minutes_of_all_in_points_five_seconds_apart()
 }
 
 #[tokio::test]
+async fn every_node_lists_the_events_newest_first() {
+    let admin = server().admin();
+    for _ in 0..super::NODES {
+        let body = admin.get("/v1/cluster/events").await.must(200);
+        assert_eq!(fields(&body), ["events"]);
+        let events = body["events"].as_array().expect("events");
+        for (event, id) in events.iter().rev().zip(1_u64..) {
+            assert_eq!((fields(event), &event["id"]), (vec!["at", "id", "kind", "message", "node"], &json!(id)));
+        }
+        assert_eq!(events.last().expect("an event")["kind"], "cluster_created");
+    }
+    let newest = admin.get("/v1/cluster/events?limit=1").await.must(200);
+    assert_eq!(newest["events"].as_array().map(Vec::len), Some(1));
+    for query in ["limit=0", "limit=1001", "limit=x", "cursor=1"] {
+        admin.get(&format!("/v1/cluster/events?{query}")).await.problem(400, "invalid_request");
+    }
+}
+
+#[tokio::test]
 async fn every_node_locates_a_user_alike() {
     let (admin, [alice]) = (server().admin(), server().people(["alice"]));
     let path = format!("/v1/cluster/locate/{}", alice.id);
@@ -78,6 +97,7 @@ async fn an_unknown_node_is_neither_drained_nor_removed() {
     let admin = server().admin();
     admin.delete("/v1/cluster/nodes/nobody").await.problem(404, "not_found");
     admin.send("POST", "/v1/cluster/nodes/nobody/drain", &[], None).await.problem(404, "not_found");
+    admin.delete("/v1/cluster/nodes/nobody/drain").await.problem(404, "not_found");
     let detail = admin.delete("/v1/cluster/nodes/no%20body").await.problem(400, "invalid_request");
     assert!(detail.starts_with("name:"), "{detail}");
 }
@@ -86,10 +106,11 @@ async fn an_unknown_node_is_neither_drained_nor_removed() {
 async fn the_cluster_endpoints_need_the_scope_admin() {
     let [alice] = server().people(["alice"]);
     for client in [alice, server().service()] {
-        for path in ["/v1/cluster/status", "/v1/cluster/figures", "/v1/cluster/locate/alice"] {
+        for path in ["/v1/cluster/status", "/v1/cluster/figures", "/v1/cluster/events", "/v1/cluster/locate/alice"] {
             client.get(path).await.problem(403, "forbidden");
         }
         client.delete("/v1/cluster/nodes/n1").await.problem(403, "forbidden");
+        client.delete("/v1/cluster/nodes/n1/drain").await.problem(403, "forbidden");
         client.send("POST", "/v1/cluster/nodes/n1/drain", &[], None).await.problem(403, "forbidden");
     }
 }

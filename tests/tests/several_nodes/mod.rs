@@ -7,6 +7,7 @@ mod cluster_status;
 mod dev;
 mod differing_settings;
 mod drain;
+mod events;
 mod failover;
 mod forming;
 mod groups;

@@ -56,6 +56,9 @@ async fn a_repair_after_three_of_five_are_lost_keeps_what_survived_and_fences_th
     }
 
     cluster.await_formed(FORMING_MAX).await;
+    let events = cluster.admin(1).get("/v1/cluster/events").await.must(200);
+    let repairs = events["events"].as_array().expect("events").iter().rev().filter(|event| event["kind"] == "repair");
+    assert_eq!(repairs.filter_map(|event| event["node"].as_str()).collect::<Vec<_>>(), ["n3", "n4", "n5"], "{events}");
     let mut raised = 0;
     for (user, survives) in &users {
         let presence = cluster.elsewhere(user, 1).set_status(json!({"status": "away"})).await["presence"].clone();

@@ -327,6 +327,14 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
+    async fn undrain(&self, _: &NodeName) -> Result<(), ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    fn cluster_events(&self, _: usize) -> Result<rollcall_api::wire::ClusterEvents, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
     async fn remove(&self, _: &NodeName) -> Result<(), ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }

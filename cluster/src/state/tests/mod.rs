@@ -1,5 +1,6 @@
 //! Tests what the layouts cost, how users are converted, and the cache.
 
+mod events;
 mod groups;
 mod model;
 mod occupancy;

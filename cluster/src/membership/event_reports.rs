@@ -1,0 +1,42 @@
+//! Reports backups and restores to the placement leader, which commits them to the event log.
+
+use super::{
+    Controller,
+    message::{MembershipRequest, MembershipResponse},
+};
+use crate::limits::LEADER_REQUEST_TIMEOUT_MS;
+use rollcall_presence::{EventReport, PROTOCOL_WITH_EVENTS, limits::RESTORE_GAP_MS};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How often a node reports a restore that continues. Two reports in a row may fail before the restore counts as a new one.
+const RESTORE_REPORT_INTERVAL: Duration = Duration::from_millis(RESTORE_GAP_MS / 4);
+
+impl Controller {
+    /// Commits `report`, if the cluster has an event log. A failure is only logged: backups and restores need no placement leader.
+    pub(crate) async fn report(&self, report: EventReport) {
+        if self.current_placement().protocol_version < PROTOCOL_WITH_EVENTS || self.is_reported(report) {
+            return;
+        }
+        let max_wait = Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS);
+        let response = self.request_leader(&MembershipRequest::Report(report), max_wait).await;
+        if !matches!(response, Ok(MembershipResponse::Done(Ok(_)))) {
+            tracing::warn!(
+                ?report,
+                ?response,
+                "a backup or restore may not be recorded: no placement leader confirmed it"
+            );
+        }
+    }
+
+    /// Whether this node has recently reported the same restore. If not, the caller does so now.
+    fn is_reported(&self, report: EventReport) -> bool {
+        let EventReport::Restoring { overwrite } = report else { return false };
+        let mut last = self.last_restore_report.lock();
+        let is_recent = last.is_some_and(|(at, mode)| mode == overwrite && at.elapsed() < RESTORE_REPORT_INTERVAL);
+        if !is_recent {
+            *last = Some((Instant::now(), overwrite));
+        }
+        is_recent
+    }
+}
