@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is running, but /readyz returns 503"
           action: >-
-            The node is drained or cannot reach a majority; `rollcall status` shows which. Restart a drained node. Otherwise, check the
+            The node is drained or cannot reach a majority; `rollcall status` shows which. Undrain a drained node. Otherwise, check the
             network on the peer port and the peer certificates.
 
       # An isolated node reports every partition as leaderless, so use the minimum across nodes.

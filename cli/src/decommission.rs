@@ -48,7 +48,7 @@ pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
             stuck => {
                 format!(
                     "; {stuck} of the partitions have no available successor: start a node with a replica of them, or \
-                 restart a drained node"
+                 run `rollcall undrain` for a drained one"
                 )
             }
         };

@@ -240,7 +240,7 @@ impl Cluster {
 
     /// Records a backup or a restore in the placement group. Without a placement leader, it gives up after a few seconds.
     pub fn report(&self, report: EventReport) -> BoxFuture<'_, ()> {
-        Box::pin(self.control.report(report))
+        Box::pin(self.control.report_event(report))
     }
 
     /// Removes `node` from the cluster permanently, after it has transferred its leaderships and replicas.

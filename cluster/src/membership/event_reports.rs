@@ -14,7 +14,7 @@ const RESTORE_REPORT_INTERVAL: Duration = Duration::from_millis(RESTORE_GAP_MS /
 
 impl Controller {
     /// Commits `report`, if the cluster has an event log. A failure is only logged: backups and restores need no placement leader.
-    pub(crate) async fn report(&self, report: EventReport) {
+    pub(crate) async fn report_event(&self, report: EventReport) {
         if self.current_placement().protocol_version < PROTOCOL_WITH_EVENTS || self.is_reported(report) {
             return;
         }
