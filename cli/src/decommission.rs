@@ -13,6 +13,7 @@ use super::{
 use rollcall_client::{Client, ClientError};
 use serde_json::json;
 use std::{
+    cell::Cell,
     io::{self, BufRead, IsTerminal as _, Write as _},
     time::Duration,
 };
@@ -27,6 +28,28 @@ const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a group may lack a quorum while the command waits. A node that is only restarting is back by then.
 const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// How far a drain has come, as the statuses so far show it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum DrainStage {
+    /// The queried node may not have applied the request yet.
+    Requested,
+    Draining,
+    Drained,
+    Canceled,
+}
+
+impl DrainStage {
+    /// The stage after a status in which the node has `state`; `None` if it is no longer a member.
+    fn after(self, state: Option<&str>) -> Self {
+        match state {
+            None | Some("drained") => Self::Drained,
+            Some("draining") => Self::Draining,
+            Some("up") if self == Self::Draining => Self::Canceled,
+            Some(_) => self,
+        }
+    }
+}
+
 /// Moves the node's leaderships and clients to others.
 pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
     let client = connect(options)?;
@@ -40,7 +63,11 @@ pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
         )));
     }
     client.post(&format!("/v1/cluster/nodes/{node}/drain"), &json!({})).await?;
-    let drained = |cluster: &ClusterHealth| cluster.node(node).is_none_or(|node| node.state == "drained");
+    let stage = Cell::new(DrainStage::Requested);
+    let has_ended = |cluster: &ClusterHealth| {
+        stage.set(stage.get().after(cluster.node(node).map(|node| node.state.as_str())));
+        matches!(stage.get(), DrainStage::Drained | DrainStage::Canceled)
+    };
     let left = |cluster: &ClusterHealth| {
         let (led, connections) = (cluster.node(node)?.partitions_led?, cluster.node(node)?.connections?);
         let held = match cluster.without_successor(node) {
@@ -54,7 +81,12 @@ pub(crate) async fn drain(options: &NodeOptions) -> Result<(), Failure> {
         };
         Some(format!("leads {led} partitions, has {connections} connections{held}"))
     };
-    if wait(options, &client, drained, left).await? {
+    if wait(options, &client, has_ended, left).await? {
+        if stage.get() == DrainStage::Canceled {
+            return Err(Failure::failed(format!(
+                "the drain of {node} was canceled by `rollcall undrain` or a restart"
+            )));
+        }
         note(&format!(
             "{node} is drained: stop it, or remove it permanently with `rollcall remove {node}`. A restart or \
              `rollcall undrain {node}` ends the drain"
@@ -237,6 +269,15 @@ pub(crate) fn is_transient_error(error: &ClientError) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_drain_counts_as_canceled_only_after_it_was_seen() {
+        let after =
+            |states: &[&str]| states.iter().fold(DrainStage::Requested, |stage, state| stage.after(Some(state)));
+        assert_eq!(after(&["up", "up"]), DrainStage::Requested);
+        assert_eq!(after(&["up", "draining", "drained"]), DrainStage::Drained);
+        assert_eq!(after(&["draining", "unreachable", "up"]), DrainStage::Canceled);
+    }
 
     #[test]
     fn only_yes_confirms_a_removal() {

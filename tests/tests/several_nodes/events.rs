@@ -49,7 +49,7 @@ async fn drain_and_undrain(cluster: &ProcessCluster) {
     let mut socket = alice.connect("watch=none&device=web").await;
     assert_eq!(cluster.admin(1).delete("/v1/cluster/nodes/n3/drain").await.must(202), json!({}), "not draining");
     for via in [0, 1] {
-        cluster.drain(via, 2).await.must(202);
+        assert_eq!(cluster.drain(via, 2).await.must(202), json!({}));
     }
     socket.ends_with("drain", 4000, true).await;
     cluster.until_status(0, "n3 is drained", |status| status.state("n3") == "drained").await;
