@@ -3,6 +3,10 @@
 //! The API validates users, sessions and settings before it calls the service. Every call ends within a few seconds. It fails with
 //! `Unavailable` if no home could be reached or if the home's response is unknown.
 
+mod error;
+
+pub use error::ServiceError;
+
 use crate::{
     backup::BackupChunk,
     change_feed::{FeedStart, FeedUpdate},
@@ -18,7 +22,7 @@ use futures::{future::BoxFuture, stream::BoxStream};
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, MemberId, Meta, NodeName, PartitionId,
     Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind, SessionStatus, Status, StatusSetting,
-    UnixMs, UserId, Viewer, outcome::Capacity,
+    UnixMs, UserId, Viewer,
 };
 use serde::Serialize;
 use std::{
@@ -105,81 +109,6 @@ pub struct GroupPage {
     pub next: Option<UserPosition>,
     /// How many members were looked at for this page.
     pub scanned: usize,
-}
-
-/// Why the service rejected a call or failed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ServiceError {
-    /// No live session has this id; nothing changed.
-    #[error("the session does not exist or has ended; open a new one")]
-    UnknownSession,
-    /// The idempotency key was used for another request; nothing changed.
-    #[error("the idempotency key was already used for a different request")]
-    KeyReused,
-    /// The connection is not a member of the room; nothing changed.
-    #[error(
-        "this connection is not a member of the room: join it first; a connection without a session can only watch"
-    )]
-    NotInRoom,
-    /// The viewer is not a member of the group, or the group does not exist.
-    #[error("only members of this group and services can read it")]
-    NotAMember,
-    /// A user could not be added to a group. Other changes of the call may be applied.
-    #[error("limit exceeded: {user} can be in at most {max} groups")]
-    TooManyGroups {
-        /// The user.
-        user: UserId,
-        /// The limit.
-        max: u32,
-    },
-    /// A limit of the user or the connection is reached; nothing changed.
-    #[error("limit exceeded: at most {max} {what}")]
-    LimitExceeded {
-        /// What is limited: `contacts`, `blocks`, `sessions`, `connections` or `watches`.
-        what: &'static str,
-        /// The limit.
-        max: u64,
-    },
-    /// Too many requests; nothing changed.
-    #[error("too many requests")]
-    RateLimited {
-        /// How long the client should wait before it tries again, ms.
-        after_ms: u64,
-    },
-    /// There is no quorum, the home is unreachable, or the node is overloaded. A write may still take effect later.
-    #[error("{why}")]
-    Unavailable {
-        /// The human-readable reason.
-        why: &'static str,
-        /// How long the client should wait before it tries again, ms.
-        after_ms: u64,
-    },
-    /// No such node.
-    #[error("no such node; `rollcall status` lists the members")]
-    UnknownNode,
-    /// The cluster's current state does not allow it.
-    #[error("{0}")]
-    Conflict(String),
-    /// The data to restore is not part of a backup; nothing changed.
-    #[error("{0}")]
-    Malformed(String),
-    /// A defect in the server. It is logged where it is found.
-    #[error("internal error")]
-    Internal,
-}
-
-impl ServiceError {
-    /// The error for a full capacity of a user.
-    #[must_use]
-    pub fn capacity(what: Capacity, max: u32) -> Self {
-        let what = match what {
-            Capacity::Contacts => "contacts",
-            Capacity::Blocks => "blocks",
-            Capacity::Sessions => "sessions",
-            Capacity::Groups => "groups",
-        };
-        Self::LimitExceeded { what, max: u64::from(max) }
-    }
 }
 
 /// The result of a restore.

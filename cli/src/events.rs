@@ -28,7 +28,7 @@ struct Event {
 
 /// Prints the events, newest first.
 pub(crate) async fn run(options: &EventsOptions) -> Result<(), Failure> {
-    let client = Client::new(client::server(&options.client)?, Credentials::of(&options.client)?.admin_tokens())?;
+    let client = Client::new(client::server(&options.client)?, Credentials::of(&options.client)?.monitor_tokens())?;
     let text = match client.get(&format!("/v1/cluster/events?limit={}", options.limit)).await {
         Err(error @ ClientError::Refused { status: 404, .. }) => {
             return Err(Failure::failed(format!(

@@ -345,7 +345,7 @@ pub(crate) fn cluster_stats() -> RouteDescription {
 }
 
 pub(crate) fn cluster_events() -> RouteDescription {
-    call(Admin, "cluster", "clusterEvents", "List recent cluster events")
+    call(Monitor, "cluster", "clusterEvents", "List recent cluster events")
         .text(
             "The cluster keeps its last 1,000 events. The node responds from its own copy, even without a quorum, so \
              an isolated node may lack the newest ones.",

@@ -39,7 +39,7 @@ pub(crate) async fn stats(State(api): State<Api>, request: Request) -> HandlerRe
 
 /// `GET /v1/cluster/events`
 pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerResult {
-    let call = Call::read(api, request, Permission::Admin).await?;
+    let call = Call::read(api, request, Permission::Monitor).await?;
     let limit = call.query(&["limit"])?.limit()?;
     call.charge(0)?;
     json(StatusCode::OK, &call.service().cluster_events(limit)?)

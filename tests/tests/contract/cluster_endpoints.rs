@@ -24,7 +24,8 @@ async fn every_node_answers_for_the_whole_cluster() {
 #[tokio::test]
 async fn the_status_has_exactly_the_listed_fields() {
     let status = server().admin().get("/v1/cluster/status").await.must(200);
-    let whole = "cluster_id healthy last_backup_at moves nodes nodes_total nodes_up partitions ring version warnings webhooks";
+    let whole =
+        "cluster_id healthy last_backup_at moves nodes nodes_total nodes_up partitions ring version warnings webhooks";
     assert_eq!(fields(&status), whole.split(' ').collect::<Vec<_>>());
     assert_eq!(fields(&status["ring"]), ["epoch", "partitions", "replication"]);
     let node = "connections disk_available_bytes disk_size_bytes down_since http name partitions_held partitions_led peer \
