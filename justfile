@@ -51,6 +51,13 @@ schema:
 clients:
     .ci/run clients
 
+# Take screenshots of the dashboard from a local cluster; `files` serves the page from a directory instead of the binary
+screenshots binary output files="":
+    clients/typescript/check install
+    cd clients/typescript && npx esbuild test/support/screenshots.ts --bundle --packages=external --platform=node --format=esm \
+        | ROLLCALL="{{absolute_path(binary)}}" CHROMIUM="${CHROMIUM:-$(command -v chromium)}" node --input-type=module - \
+        "{{absolute_path(output)}}" "{{if files == "" { "" } else { absolute_path(files) } }}"
+
 # Regenerate docs/reference/settings.md and config/rollcall.example.toml
 settings:
     cargo run -p rollcall-config --example write_reference

@@ -1,12 +1,8 @@
-// Assesses the health of a cluster, with the same terms as `rollcall status`.
+// Assesses the health of the cluster, its nodes and its partitions, with the same terms as `rollcall status`.
+import { count } from './format.js';
 
-/**
- * @typedef {{name: string, state: string, zone: string | null}} NodeStatus
- * @typedef {{id: number, leader: string | null, replicas: string[], healthy: boolean, committed: number | null,
- *   applied: Record<string, number | null>}} PartitionStatus
- * @typedef {{healthy: boolean, nodes_up: number | null, ring: {replication: number}, nodes: NodeStatus[],
- *   partitions: PartitionStatus[], moves: {partition: number, to: string | null}[]}} ClusterStatus
- */
+/** @import { ClusterStatus, NodeStatus, PartitionStatus } from './api.js' */
+/** @typedef {'healthy' | 'under-replicated' | 'catching-up' | 'leaderless'} PartitionHealth */
 
 /**
  * The health of the cluster and its problems, each with a suggested action.
@@ -20,7 +16,7 @@ export function assessHealth(status, isFailover = false) {
     const problem = `${removed.name} was removed from the cluster and receives no updates. Stop it, and open the dashboard of another node.`;
     return { health: 'down', spare: true, problems: [problem] };
   }
-  const missing = status.nodes.filter(({ state }) => state === 'unreachable' || state === 'unknown');
+  const missing = status.nodes.filter(isMissing);
   const leaderless = status.partitions.filter(({ healthy }) => !healthy).length;
   // A replica that is still being built is a learner: it has no vote and may be incomplete.
   const isVoter = (/** @type {number} */ id, /** @type {string} */ node) =>
@@ -32,15 +28,14 @@ export function assessHealth(status, isFailover = false) {
   if (status.nodes_up === null) {
     problems.push(
       leaderless
-        ? 'This node cannot reach a majority of the nodes. Open the dashboard of another node. If a majority is permanently lost, see rollcall repair --help.'
+        ? 'This node cannot reach a majority of the nodes. Open the dashboard of another node. If a majority is permanently lost, see `rollcall repair --help`.'
         : 'The placement group has no leader. Until one is elected, nodes cannot join or be replaced, and replicas cannot move.',
     );
   }
-  const isDrained = (/** @type {NodeStatus} */ { state }) => state === 'draining' || state === 'drained';
   const rejectsClients =
     status.nodes.some(isDrained) && !status.nodes.some(({ state }) => state === 'up' || state === 'joining');
   if (rejectsClients) {
-    problems.push('All remaining nodes are drained and reject new clients. Restart one to end its drain.');
+    problems.push('All remaining nodes are drained and reject new clients. Cancel the drain of one, or restart it.');
   }
   if (missing.length) {
     const names = missing.map(({ name }) => name).join(', ');
@@ -49,15 +44,17 @@ export function assessHealth(status, isFailover = false) {
     problems.push(`Unreachable: ${names}. Start any stopped nodes${or}.`);
   }
   if (isFailover) {
-    problems.push(`Partitions failing over: ${leaderless}.`);
+    problems.push(`Partitions failing over: ${count(leaderless)}.`);
   } else if (leaderless && status.nodes_up !== null) {
-    problems.push(`Unavailable partitions: ${leaderless}. They recover once a majority of their replicas is running.`);
+    problems.push(
+      `Unavailable partitions: ${count(leaderless)}. They recover once a majority of their replicas is running.`,
+    );
   }
   const joining = status.nodes.filter(({ state }) => state === 'joining').map(({ name }) => name);
   if (joining.length) problems.push(`Joining: ${joining.join(', ')}. Replicas are rebalanced automatically.`);
-  if (lacking) problems.push(`Under-replicated partitions: ${lacking}. Replicas are rebuilt automatically.`);
+  if (lacking) problems.push(`Under-replicated partitions: ${count(lacking)}. Replicas are rebuilt automatically.`);
   const behind = status.partitions.filter(isBehind).length;
-  if (behind) problems.push(`Partitions with a replica that is catching up: ${behind}.`);
+  if (behind) problems.push(`Partitions with a replica that is catching up: ${count(behind)}.`);
   const weak = weakZones(status);
   const health =
     (leaderless && !isFailover) || rejectsClients
@@ -70,6 +67,39 @@ export function assessHealth(status, isFailover = false) {
   }
   const spare = status.ring.replication >= 3 && status.nodes.filter(({ state }) => state === 'up').length >= 2;
   return { health, spare, problems };
+}
+
+/** @param {NodeStatus} node */
+export const isMissing = ({ state }) => state === 'unreachable' || state === 'unknown';
+
+/** @param {NodeStatus} node */
+export const isDrained = ({ state }) => state === 'draining' || state === 'drained';
+
+/** The threshold of the server's `replica_lagging` warning. */
+const LAGGING_MS = 5000;
+
+/** Whether a running node's replicas are catching up. @param {NodeStatus} node @param {ClusterStatus} status */
+export const isLagging = (node, { warnings = [] }) =>
+  !isMissing(node) &&
+  ((node.replica_lag_ms ?? 0) > LAGGING_MS ||
+    warnings.some(({ code, nodes }) => code === 'replica_lagging' && nodes.includes(node.name)));
+
+/**
+ * The health of each partition, in the order of the status.
+ * @param {ClusterStatus} status
+ * @returns {PartitionHealth[]}
+ */
+export function assessPartitions(status) {
+  const running = new Set(status.nodes.filter((node) => !isMissing(node)).map(({ name }) => name));
+  const lagging = status.nodes.filter((node) => isLagging(node, status)).map(({ name }) => name);
+  const moving = new Set(status.moves.map(({ partition }) => partition));
+  return status.partitions.map((partition) => {
+    const { id, healthy, replicas, applied, committed } = partition;
+    if (!healthy) return 'leaderless';
+    if (replicas.filter((name) => running.has(name)).length < status.ring.replication) return 'under-replicated';
+    const lags = lagging.some((name) => replicas.includes(name) && (applied[name] ?? 0) < (committed ?? 0));
+    return lags || moving.has(id) || isBehind(partition) ? 'catching-up' : 'healthy';
+  });
 }
 
 /** How many log entries a replica may lag behind. Nodes report at different moments. */

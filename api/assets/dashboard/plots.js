@@ -1,133 +1,157 @@
-// Plots cluster-wide metrics for the last 15 minutes.
-import { request } from './server.js';
-import { byId } from './elements.js';
+// Draws the charts. A legend shows the values under the pointer, or else the latest ones.
+import { byId, element, render } from './elements.js';
+import * as format from './format.js';
 
+/** @import { Sample } from './history.js' */
 /**
- * @typedef {{at: number, changes: number, deliveries: number, sessions: number, commit_p50_ms: number | null,
- *   commit_p99_ms: number | null}} Point
- * @typedef {{every_ms: number, nodes: {name: string, points: Point[]}[]}} ClusterStats
- * @typedef {{title: string, lines: {label: string, of: (points: Point[], seconds: number) => number | null}[]}} Plot
+ * @typedef {object} Chart
+ * @property {string} title
+ * @property {string} unit
+ * @property {(value: format.Value) => string} value Formats a value in the legend.
+ * @property {(value: format.Value) => string} tick Formats a value on the axis.
+ * @property {[keyof Sample, string][]} series Fields and their labels.
  */
 
-const HEIGHT = 130;
-const MINUTES = 15;
+const HEIGHT = 168;
+/** The time axis of a new cluster starts at this length, and grows with its history. */
+const SPAN_MIN_S = 60;
 
-/** @param {(point: Point) => number} of @returns {(points: Point[]) => number} */
-const sum = (of) => (points) => points.reduce((all, point) => all + of(point), 0);
+const COUNT = { value: format.count, tick: format.compact };
+const RATE = { value: format.rate, tick: (/** @type {format.Value} */ value) => `${format.compact(value)}/s` };
 
-/** @param {(point: Point) => number | null} of @returns {(points: Point[]) => number | null} */
-const worst = (of) => (points) => {
-  const known = points.map(of).filter((value) => value !== null);
-  return known.length ? Math.max(...known) : null;
-};
-
-/** @type {Plot[]} */
-const PLOTS = [
-  { title: 'Changes/s', lines: [{ label: 'changes', of: (points, s) => sum((p) => p.changes)(points) / s }] },
-  {
-    title: 'Deliveries/s',
-    lines: [{ label: 'deliveries', of: (points, s) => sum((p) => p.deliveries)(points) / s }],
-  },
-  { title: 'Sessions', lines: [{ label: 'sessions', of: sum((p) => p.sessions) }] },
-  {
-    title: 'Commit latency (ms)',
-    lines: [
-      { label: 'p50', of: worst((p) => p.commit_p50_ms) },
-      { label: 'p99', of: worst((p) => p.commit_p99_ms) },
-    ],
-  },
+/** @type {Chart[]} */
+// prettier-ignore
+const CHARTS = [
+  { title: 'Users and sessions', unit: 'count', ...COUNT, series: [['online', 'Online users'], ['sessions', 'Sessions']] },
+  { title: 'Writes', unit: 'per second', ...RATE, series: [['writes', 'Committed']] },
+  { title: 'Latency', unit: 'slowest node', value: format.millis, tick: format.millis,
+    series: [['commitP99', 'Write p99'], ['commitP50', 'p50'], ['requestP99', 'HTTP p99']] },
+  { title: 'Deliveries', unit: 'per second', ...RATE, series: [['deliveries', 'Updates sent to clients']] },
+  { title: 'HTTP requests', unit: 'per second', ...RATE, series: [['requests', 'All'], ['errors', 'Errors (5xx)']] },
+  { title: 'CPU', unit: '% of one core', value: format.percent, tick: format.percent,
+    series: [['cpuMax', 'Busiest node'], ['cpuMean', 'Average']] },
 ];
 
-/** @type {any[]} */
-let charts = [];
-/**
- * All points by node and time. The points of a failed node are kept.
- * @type {Map<string, Point>}
- */
-const samples = new Map();
+/** Series differ in their line style as well as their color. The legend's styles match these. */
+const DASHES = [[], [6, 4], [2, 3]];
 
-/** Fetches the statistics and plots them. */
-export async function draw() {
-  /** @type {ClusterStats} */
-  const stats = await request('/v1/cluster/figures');
-  const { every_ms: every } = stats;
-  // Nodes sample at different moments, so points are grouped by interval.
-  /** @type {Map<number, Point[]>} */
-  const slots = new Map();
-  for (const { name, points } of stats.nodes) {
-    for (const point of points) samples.set(`${name} ${point.at}`, point);
+/** @type {Sample[]} */
+let samples = [];
+/** @type {{chart: Chart, plot: Plot, area: HTMLElement, legend: HTMLElement}[]} */
+let views = [];
+
+/** @param {Sample[]} history */
+export function draw(history) {
+  samples = history;
+  if (!views.length) views = CHARTS.map(create);
+  for (const { chart, plot, area, legend } of views) {
+    plot.setData(columns(chart));
+    const hasData = samples.some((sample) => chart.series.some(([field]) => sample[field] !== null));
+    area.classList.toggle('no-data', !hasData);
+    area.setAttribute('aria-label', hasData ? summarize(chart) : `${chart.title}: no data`);
+    renderLegend(chart, legend, plot.cursor.idx);
   }
-  const newest = Math.max(...[...samples.values()].map(({ at }) => at));
-  for (const [key, { at }] of samples) if (at < newest - MINUTES * 60000) samples.delete(key);
-  for (const point of samples.values()) {
-    const slot = Math.floor(point.at / every);
-    slots.set(slot, [...(slots.get(slot) ?? []), point]);
-  }
-  // The newest interval may lack nodes that have not sampled yet.
-  const times = [...slots.keys()].sort((a, b) => a - b).slice(0, -1);
-  const data = PLOTS.map(({ lines }) => [
-    times.map((slot) => (slot * every) / 1000),
-    ...lines.map(({ of }) => times.map((slot) => of(slots.get(slot) ?? [], every / 1000))),
-  ]);
-  if (!charts.length) start(data);
-  else charts.forEach((plot, at) => plot.setData(data[at]));
 }
 
-/** Removes the plots and their data. */
 export function clear() {
-  charts.forEach((plot) => plot.destroy());
-  charts = [];
-  samples.clear();
+  resizes.disconnect();
+  for (const { plot } of views) plot.destroy();
+  [views, samples] = [[], []];
+  render('plots', []);
 }
 
-/** @param {unknown[]} data */
-function start(data) {
-  const style = getComputedStyle(document.body);
-  const color = (/** @type {string} */ name) => style.getPropertyValue(name).trim();
-  const axis = { stroke: color('--soft'), grid: { stroke: color('--line'), width: 1 }, ticks: { show: false } };
-  const strokes = [color('--act'), color('--bad')];
-  charts = PLOTS.map(({ title, lines }, at) => {
-    const options = {
-      title,
-      width: width(),
-      height: HEIGHT,
-      axes: [
-        { ...axis, values: formatTimes },
-        { ...axis, size: 60 },
-      ],
-      scales: { x: { range: lastMinutes }, y: { range } },
-      series: [
-        { label: 'time', value: formatOptionalTime },
-        ...lines.map(({ label }, line) => ({ label, stroke: strokes[line], width: 2, value: round, spanGaps: true })),
-      ],
-    };
-    return new window.uPlot(options, data[at], byId('plots'));
+/** @param {Chart} chart */
+const columns = ({ series }) => [
+  samples.map(({ at }) => at / 1000),
+  ...series.map(([field]) => samples.map((sample) => sample[field])),
+];
+
+/** The text alternative of a chart. @param {Chart} chart */
+function summarize({ title, series, value }) {
+  const ranges = series.flatMap(([field, label]) => {
+    const known = samples.flatMap((sample) => sample[field] ?? []);
+    return known.length ? `${label} between ${value(Math.min(...known))} and ${value(Math.max(...known))}` : [];
   });
+  return `${title} since ${format.clock(samples.at(0)?.at)}: ${ranges.join('; ')}`;
 }
 
-/** @param {number} seconds */
-const formatTime = (seconds) =>
-  new Date(seconds * 1000).toLocaleTimeString('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' });
-
-/** @param {unknown} _ @param {number[]} all */
-const formatTimes = (_, all) => all.map((seconds) => formatTime(seconds));
-
-/** @param {unknown} _ @param {number | null} seconds */
-const formatOptionalTime = (_, seconds) => (seconds === null ? '–' : formatTime(seconds));
-
-/** The newest 15 minutes. @param {unknown} _ @param {unknown} __ @param {number | null} newest */
-const lastMinutes = (_, __, newest) => [(newest ?? 0) - MINUTES * 60, newest ?? 0];
-
-/** @param {unknown} _ @param {unknown} __ @param {number | null} max */
-const range = (_, __, max) => [0, Math.max(max ?? 0, 1) * 1.1];
-
-/** @param {unknown} _ @param {number | null} value */
-const round = (_, value) => (value === null ? '–' : value.toLocaleString('en', { maximumSignificantDigits: 3 }));
-
-function width() {
-  const available = byId('plots').clientWidth;
-  const columns = available > 700 ? 2 : 1;
-  return Math.floor(available / columns) - 16;
+/** @param {Chart} chart @param {HTMLElement} legend @param {format.Value} hovered */
+function renderLegend({ series, value, unit }, legend, hovered) {
+  const sample = samples.at(hovered ?? -1);
+  const items = series.map(([field, label], index) => {
+    // A dash would look like the next series' line.
+    const shown = typeof sample?.[field] === 'number' ? element('strong', value(sample[field])) : 'n/a';
+    return element('li', [`${label} `, shown], `series${String(index)}`);
+  });
+  const note = typeof hovered === 'number' ? `at ${format.clock(sample?.at)}` : unit;
+  render(legend, [element('span', note, 'soft'), element('ul', items)]);
 }
 
-addEventListener('resize', () => charts.forEach((plot) => plot.setSize({ width: width(), height: HEIGHT })));
+/** Reads a color at each draw, so that it follows the color scheme. @param {string} name */
+const color = (name) => () => getComputedStyle(document.body).getPropertyValue(name).trim();
+
+/** @param {Chart} chart */
+function create(chart) {
+  const legend = element('div', [], 'chart-legend');
+  const area = element('div', [], 'chart-area', { role: 'img' });
+  byId('plots').append(element('div', [element('h3', chart.title), legend, area], 'card chart'));
+  const axis = { stroke: color('--soft'), font: '11px system-ui, sans-serif', ticks: { show: false } };
+  const ticks = (/** @type {unknown} */ _, /** @type {number[]} */ values) => values.map(chart.tick);
+  const options = {
+    width: area.clientWidth,
+    height: HEIGHT,
+    padding: [8, 24, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false, y: false }, sync: { key: 'metrics' } },
+    hooks: { setCursor: [(/** @type {Plot} */ plot) => renderLegend(chart, legend, plot.cursor.idx)] },
+    scales: { x: { range: timeRange }, y: { range: valueRange } },
+    axes: [
+      { ...axis, size: 26, space: 70, incrs: [15, 30, 60, 120, 300, 600], grid: { show: false }, values: timeTicks },
+      { ...axis, size: 56, space: 30, grid: { stroke: color('--line'), width: 1 }, values: ticks },
+    ],
+    series: [
+      {},
+      ...chart.series.map((_, index) => ({
+        stroke: color(`--series${String(index)}`),
+        fill: index ? undefined : color('--series-fill'),
+        width: 1.75,
+        dash: DASHES[index].map((length) => length * devicePixelRatio),
+        points: { show: false, size: 4, fill: color(`--series${String(index)}`), filter: isolatedPoints },
+      })),
+    ],
+  };
+  resizes.observe(area);
+  return { chart, plot: new window.uPlot(options, columns(chart), area), area, legend };
+}
+
+/** A value between two gaps has no line, so it is drawn as a dot. @param {Plot} plot @param {number} series */
+function isolatedPoints({ data }, series) {
+  const has = (/** @type {number} */ index) => typeof data[series][index] === 'number';
+  return data[series].flatMap((_, index) => (has(index) && !has(index - 1) && !has(index + 1) ? index : []));
+}
+
+function timeRange() {
+  const end = (samples.at(-1)?.at ?? Date.now()) / 1000;
+  return [Math.min((samples.at(0)?.at ?? Infinity) / 1000, end - SPAN_MIN_S), end];
+}
+
+/** From zero to a round number above the data. @param {unknown} _ @param {unknown} __ @param {number | null} max */
+function valueRange(_, __, max) {
+  const top = Math.max((max ?? 0) * 1.05, 1);
+  const magnitude = 10 ** Math.floor(Math.log10(top));
+  return [0, magnitude * ([1, 1.5, 2, 3, 4, 6, 8].find((factor) => factor * magnitude >= top) ?? 10)];
+}
+
+/** @param {unknown} _ @param {number[]} times */
+function timeTicks(_, times) {
+  const length = times.every((seconds) => seconds % 60 === 0) ? 'hh:mm'.length : undefined;
+  return times.map((seconds) => format.clock(seconds * 1000).slice(0, length));
+}
+
+const resizes = new ResizeObserver(() => {
+  for (const { plot, area } of views) plot.setSize({ width: area.clientWidth, height: HEIGHT });
+});
+
+matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => {
+  for (const { plot } of views) plot.redraw();
+});

@@ -1,90 +1,98 @@
 // Shows one user: presence, home, groups, sessions and history. A session can be ended.
-import { request } from './server.js';
-import { button, byId, confirmAction, element, row } from './elements.js';
+import { menu } from './actions.js';
+import { byId, element, render, table } from './elements.js';
+import { label, time } from './format.js';
+import { describe, isAborted, request } from './server.js';
+
+/** @import { HistoryEntry, Presence, Session, UserLocation } from './api.js' */
 
 const HISTORY = 10;
 /** The default of `limits.groups`, so that one page is normally all of them. */
 const GROUPS = 200;
 
-/** @param {number | null} at */
-export const time = (at) => (at === null ? null : new Date(at).toLocaleString());
-
-/** @param {string[]} titles @param {HTMLElement[]} rows */
-function table(titles, rows) {
-  const head = element(
-    'tr',
-    titles.map((title) => element('th', title)),
-  );
-  return element('div', [element('table', [element('thead', [head]), element('tbody', rows)])], 'scroll');
-}
+const input = /** @type {HTMLInputElement} */ (byId('user'));
+/** Counts lookups, so that only the latest one is shown. */
+let latestLookup = 0;
 
 /**
  * Describes a user's groups. A failure, such as 503 during an upgrade, must not hide the rest of the panel.
  * @param {string} path
- * @returns {Promise<{ isMember: boolean, text: string }>}
  */
 async function describeGroups(path) {
   try {
-    const { groups, next } = await request(`${path}/groups?limit=${GROUPS}`);
-    const names = groups.map((/** @type {{ group: string }} */ { group }) => group).join(', ');
+    const { groups, next } = /** @type {{groups: {group: string}[], next: string | null}} */ (
+      await request(`${path}/groups?limit=${String(GROUPS)}`)
+    );
+    const names = groups.map(({ group }) => group).join(', ');
     return { isMember: names !== '', text: `Groups: ${names || 'none'}${next === null ? '' : ', and more'}` };
   } catch (error) {
-    return { isMember: false, text: `Groups are unavailable: ${error instanceof Error ? error.message : error}` };
+    if (isAborted(error)) throw error;
+    return { isMember: false, text: `Groups are unavailable: ${describe(error)}` };
   }
 }
 
-/**
- * Shows a user, or the error.
- * @param {string} user
- */
-export async function show(user) {
+/** @param {string} user @param {Session} session */
+function sessionRow(user, { session, kind, device, activity, opened }) {
+  const end = {
+    label: 'End session',
+    title: `End this session of ${user}?`,
+    consequence: `The session on ${device} is closed. If it is the last one, the user goes offline. Their token stays valid.`,
+    isDestructive: true,
+    method: 'DELETE',
+    path: `/v1/users/${encodeURIComponent(user)}/sessions/${encodeURIComponent(session)}`,
+    done: 'The session has ended.',
+    refresh: () => show(user),
+  };
+  return [kind, device, activity, time(opened), menu(`session ${session}`, `the session on ${device}`, [end])];
+}
+
+/** @param {string} user */
+async function load(user) {
   const path = `/v1/users/${encodeURIComponent(user)}`;
+  const [presence, home, { sessions }, { entries }, groups] = await Promise.all([
+    /** @type {Promise<Presence>} */ (request(`${path}/presence`)),
+    /** @type {Promise<UserLocation>} */ (request(`/v1/cluster/locate/${encodeURIComponent(user)}`)),
+    /** @type {Promise<{sessions: Session[]}>} */ (request(`${path}/sessions`)),
+    /** @type {Promise<{entries: HistoryEntry[]}>} */ (request(`${path}/history?limit=${String(HISTORY)}`)),
+    describeGroups(path),
+  ]);
+  const place = `Partition ${String(home.partition)}, home ${home.leader ?? 'unknown'}, replicas ${home.replicas.join(', ')}`;
+  const heading = (/** @type {string} */ text) => [
+    element('p', [element('strong', user), text]),
+    element('p', place, 'soft'),
+  ];
+  if (!presence.version && !sessions.length && !groups.isMember && !entries.length) {
+    return heading(' was not found: there is no data for this user ID.');
+  }
+  const status = [presence.status, presence.text].filter((part) => part !== null).join(': ');
+  const seen = presence.last_seen === null ? '' : `, last seen ${time(presence.last_seen)}`;
+  const open = sessions.map((session) => sessionRow(user, session));
+  const changes = entries.map((entry) => [time(entry.at), entry.status, label(entry.reason)]);
+  return [
+    ...heading(` is ${status}${seen}`),
+    element('p', groups.text, 'soft'),
+    ...(open.length ? [table('Sessions', ['Session', 'Device', 'Activity', 'Opened', 'Actions'], open)] : []),
+    ...(changes.length ? [table('Recent changes', ['Recent changes', 'Status', 'Reason'], changes)] : []),
+  ];
+}
+
+/** @param {string} user */
+async function show(user) {
+  const id = ++latestLookup;
   try {
-    const [presence, home, { sessions }, history, groups] = await Promise.all([
-      request(`${path}/presence`),
-      request(`/v1/cluster/locate/${encodeURIComponent(user)}`),
-      request(`${path}/sessions`),
-      request(`${path}/history?limit=${HISTORY}`),
-      describeGroups(path),
-    ]);
-    const where = `partition ${home.partition}, home ${home.leader ?? 'unknown'}, replicas ${home.replicas.join(', ')}`;
-    const isKnown = presence.version > 0 || sessions.length > 0 || groups.isMember;
-    if (!isKnown && !history.entries.length) {
-      const text = ' was not found: there is no data for this user ID.';
-      return byId('found').replaceChildren(element('p', [element('strong', user), text]), element('p', where, 'soft'));
-    }
-    const statusText = [presence.status, presence.text].filter((part) => part !== null).join(': ');
-    const seen = presence.last_seen === null ? '' : `, last seen ${time(presence.last_seen)}`;
-    /** @param {any} session */
-    const end = async (session) => {
-      if (!(await confirmAction(`End this session of ${user} on ${session.device}?`, 'End session'))) return;
-      await request(`${path}/sessions/${encodeURIComponent(session.session)}`, 'DELETE').catch(() => {});
-      await show(user);
-    };
-    byId('found').replaceChildren(
-      element('p', [element('strong', user), ` is ${statusText}${seen}`]),
-      element('p', where, 'soft'),
-      element('p', groups.text, 'soft'),
-      table(
-        ['Session', 'Device', 'Activity', 'Opened', ''],
-        sessions.map((/** @type {any} */ session) =>
-          row([
-            session.kind,
-            session.device,
-            session.activity,
-            time(session.opened),
-            button('End', () => void end(session)),
-          ]),
-        ),
-      ),
-      table(
-        ['Recent changes', 'Status', 'Reason'],
-        history.entries.map((/** @type {any} */ entry) =>
-          row([time(entry.at), entry.status, entry.reason.replace('_', ' ')]),
-        ),
-      ),
-    );
+    const content = await load(user);
+    if (id === latestLookup) render('found', content);
   } catch (error) {
-    byId('found').replaceChildren(element('p', `${error instanceof Error ? error.message : error}`, 'soft'));
+    if (id === latestLookup && !isAborted(error)) render('found', element('p', describe(error), 'note icon bad'));
   }
 }
+
+export function clear() {
+  input.value = '';
+  render('found', []);
+}
+
+byId('find').addEventListener('submit', (event) => {
+  event.preventDefault();
+  void show(input.value.trim());
+});

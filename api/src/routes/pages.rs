@@ -37,13 +37,24 @@ macro_rules! dashboard_file {
     };
 }
 
-const DASHBOARD: [File; 9] = [
+const DASHBOARD: [File; 20] = [
+    dashboard_file!("actions.js", SCRIPT),
+    dashboard_file!("controls.css", STYLE),
     dashboard_file!("dashboard.css", STYLE),
     dashboard_file!("dashboard.js", SCRIPT),
     dashboard_file!("elements.js", SCRIPT),
+    dashboard_file!("events.js", SCRIPT),
+    dashboard_file!("format.js", SCRIPT),
     dashboard_file!("health.js", SCRIPT),
+    dashboard_file!("history.js", SCRIPT),
+    dashboard_file!("nodes.js", SCRIPT),
+    dashboard_file!("overview.js", SCRIPT),
+    dashboard_file!("panels.css", STYLE),
+    dashboard_file!("partitions.js", SCRIPT),
     dashboard_file!("plots.js", SCRIPT),
+    dashboard_file!("rooms.js", SCRIPT),
     dashboard_file!("server.js", SCRIPT),
+    dashboard_file!("theme.css", STYLE),
     dashboard_file!("user.js", SCRIPT),
     File { name: "uplot.css", kind: STYLE, bytes: include_bytes!("../../assets/uplot/uPlot.min.css"), gzip: None },
     File {

@@ -1,0 +1,112 @@
+// The responses that the dashboard reads. Optional fields are missing if the responding node runs an older version.
+
+export interface NodeStatus {
+  name: string;
+  zone: string | null;
+  state: string;
+  http: string | null;
+  version: string | null;
+  uptime_s: number | null;
+  sessions: number | null;
+  connections: number | null;
+  partitions_led: number | null;
+  partitions_held: number | null;
+  rss_bytes: number | null;
+  down_since?: number | null;
+  store_bytes?: number | null;
+  disk_available_bytes?: number | null;
+  disk_size_bytes?: number | null;
+  replica_lag_ms?: number | null;
+  replica_lag_entries?: number | null;
+}
+
+export interface PartitionStatus {
+  id: number;
+  leader: string | null;
+  replicas: string[];
+  healthy: boolean;
+  committed: number | null;
+  applied: Record<string, number | null>;
+  users: number | null;
+  online: number | null;
+}
+
+export interface ClusterStatus {
+  cluster_id: string;
+  version: string;
+  healthy: boolean;
+  nodes_up: number | null;
+  nodes_total: number;
+  ring: { partitions: number; replication: number };
+  nodes: NodeStatus[];
+  partitions: PartitionStatus[];
+  moves: { partition: number; from: string; to: string; state: string; done_percent: number }[];
+  warnings?: { code: string; detail: string; nodes: string[] }[];
+  webhooks?: { name: string; behind_s: number | null }[];
+  last_backup_at?: number | null;
+}
+
+export interface Point {
+  at: number;
+  changes: number;
+  deliveries: number;
+  sessions: number;
+  commit_p50_ms: number | null;
+  commit_p99_ms: number | null;
+  cpu_percent: number | null;
+  online?: number | null;
+  requests?: number | null;
+  errors?: number | null;
+  request_p99_ms?: number | null;
+}
+
+export interface ClusterMetrics {
+  every_ms: number;
+  nodes: { name: string; points: Point[] }[];
+}
+
+export interface ClusterEvent {
+  id: number;
+  at: number;
+  kind: string;
+  message: string;
+}
+
+export interface Room {
+  room: string;
+  total: number;
+}
+
+export interface RoomMember {
+  user: string;
+  device: string;
+  state: unknown;
+  since: number;
+}
+
+export interface Presence {
+  status: string;
+  text: string | null;
+  last_seen: number | null;
+  version: number;
+}
+
+export interface UserLocation {
+  partition: number;
+  leader: string | null;
+  replicas: string[];
+}
+
+export interface Session {
+  session: string;
+  kind: string;
+  device: string;
+  activity: string;
+  opened: number;
+}
+
+export interface HistoryEntry {
+  at: number;
+  status: string;
+  reason: string;
+}

@@ -1,0 +1,110 @@
+// Combines the nodes' metrics into cluster-wide samples. A sample is computed once, so the past never changes.
+import { isMissing } from './health.js';
+
+/** @import { ClusterMetrics, NodeStatus, Point } from './api.js' */
+/** @typedef {ReturnType<typeof combine>} Sample */
+
+/** As long as the nodes keep their points. */
+const WINDOW_MS = 15 * 60_000;
+/** For how many intervals the point of an older node is valid. Over 1, because its timer jitters. */
+const VALID_INTERVALS = 1.2;
+/** For how many intervals a sample waits for the point of a running node. */
+const WAIT_INTERVALS = 2;
+
+/** @type {Sample[]} */
+let samples = [];
+/** The points of each node, oldest first. An older server forgets those of a failed node. @type {Map<string, Point[]>} */
+const pointsByNode = new Map();
+
+/** The samples, oldest first, at even intervals. */
+export const all = () => samples;
+
+export function clear() {
+  samples = [];
+  pointsByNode.clear();
+}
+
+/** Adds the samples that a response completes. @param {ClusterMetrics} metrics @param {NodeStatus[]} members */
+export function add({ every_ms: every, nodes }, members) {
+  for (const { name, points } of nodes) {
+    const known = pointsByNode.get(name) ?? [];
+    const latest = known.at(-1)?.at ?? 0;
+    pointsByNode.set(name, [...known, ...points.filter(({ at }) => at > latest)]);
+  }
+  const end = completeUntil(members, every);
+  if (end === null) return;
+  const oldest = Math.min(...[...pointsByNode.values()].map((points) => points.at(0)?.at ?? end));
+  const start = Math.max((samples.at(-1)?.at ?? oldest - 1) + 1, end - WINDOW_MS);
+  for (let at = Math.ceil(start / every) * every; at <= end; at += every) samples.push(sampleAt(at, every, members));
+  samples = samples.filter(({ at }) => at >= end - WINDOW_MS);
+  for (const [name, points] of pointsByNode) {
+    const recent = points.filter(({ at }) => at >= end - WINDOW_MS);
+    if (recent.length) pointsByNode.set(name, recent);
+    else pointsByNode.delete(name);
+  }
+}
+
+/** The time up to which all running nodes have reported. @param {NodeStatus[]} members @param {number} every */
+function completeUntil(members, every) {
+  const running = members.filter((node) => !isMissing(node));
+  const latest = running.flatMap(({ name }) => pointsByNode.get(name)?.at(-1)?.at ?? []).sort((a, b) => a - b);
+  if (!latest.length) return null;
+  // The median, so that one node with a wrong clock neither stops nor advances the history.
+  const median = latest[Math.floor(latest.length / 2)];
+  return Math.min(median, Math.max(latest[0] + every - 1, median - WAIT_INTERVALS * every));
+}
+
+/**
+ * Nodes take their points at multiples of the interval. Older nodes take them at any moment, and contribute their latest one.
+ * @param {number} at
+ * @param {number} every
+ */
+function pointsAt(at, every) {
+  const isValid = (/** @type {Point} */ point) =>
+    point.at % every === 0 ? point.at === at : point.at < at && at - point.at < every * VALID_INTERVALS;
+  const valid = [...pointsByNode].flatMap(([name, points]) =>
+    points.filter(isValid).map((point) => /** @type {const} */ ([name, point])),
+  );
+  return new Map(valid);
+}
+
+/**
+ * @param {number} at
+ * @param {number} every
+ * @param {NodeStatus[]} members
+ */
+function sampleAt(at, every, members) {
+  const points = pointsAt(at, every);
+  const expected = members.filter((node) => {
+    const first = pointsByNode.get(node.name)?.at(0);
+    return first ? first.at <= at : isMissing(node);
+  });
+  // Partition leaders count users and sessions. A minority leads nothing, and the partitions of a node that has just gone
+  // silent may have no new leader yet. Both would show a drop that did not happen.
+  const hasMajority = points.size * 2 > expected.length;
+  const hasLostNode = [...pointsAt(at - every, every).keys()].some((name) => !points.has(name));
+  return combine(at, [...points.values()], every / 1000, hasMajority && !hasLostNode);
+}
+
+/** @param {number} at @param {Point[]} points @param {number} seconds @param {boolean} hasAllLeaders */
+function combine(at, points, seconds, hasAllLeaders) {
+  const known = (/** @type {keyof Point} */ field) => points.flatMap((point) => point[field] ?? []);
+  const max = (/** @type {keyof Point} */ field) => (known(field).length ? Math.max(...known(field)) : null);
+  // A sum that lacks a node's value would look like a drop.
+  const sum = (/** @type {keyof Point} */ field, divisor = 1) =>
+    points.length && known(field).length === points.length ? known(field).reduce((a, b) => a + b) / divisor : null;
+  return {
+    at,
+    online: hasAllLeaders ? sum('online') : null,
+    sessions: hasAllLeaders ? sum('sessions') : null,
+    writes: sum('changes', seconds),
+    deliveries: sum('deliveries', seconds),
+    requests: sum('requests', seconds),
+    errors: sum('errors', seconds),
+    commitP50: max('commit_p50_ms'),
+    commitP99: max('commit_p99_ms'),
+    requestP99: max('request_p99_ms'),
+    cpuMax: max('cpu_percent'),
+    cpuMean: sum('cpu_percent', points.length),
+  };
+}
