@@ -12,6 +12,8 @@ const TONES = { healthy: 'good', 'under-replicated': 'warn', 'catching-up': 'bus
 /** With more partitions than this, the cells are too small for a number. */
 const NUMBERED_MAX = 64;
 
+const details = /** @type {HTMLDetailsElement} */ (byId('partition-details'));
+
 /** @param {string} health */
 const name = (health) => label(health.replace('catching-up', 'catching up'));
 
@@ -41,6 +43,13 @@ export function show(status) {
   );
   renderOptional('moves', moving);
 
+  // The table is large, so it is rendered only while it is open.
+  details.ontoggle = () => showTable(status, healths);
+  if (details.open) showTable(status, healths);
+}
+
+/** @param {ClusterStatus} status @param {PartitionHealth[]} healths */
+function showTable({ partitions }, healths) {
   const rows = partitions.map(({ id, leader, replicas, users, online }, index) => [
     String(id),
     badge(name(healths[index]), TONES[healths[index]]),

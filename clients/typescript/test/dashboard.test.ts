@@ -1,7 +1,7 @@
 // Tests the operators' dashboard in a real browser, with a cluster of three nodes. CHROMIUM is its path. Without it, this test is skipped.
 import { execFileSync } from 'node:child_process';
 import { chromium, type Browser, type Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import { Cluster } from './support/cluster.js';
 
 const executablePath = process.env.CHROMIUM;
@@ -52,13 +52,13 @@ describe.runIf(executablePath)('the dashboard', () => {
 
   beforeAll(async () => {
     cluster = await Cluster.start();
+    browser = await chromium.launch({ ...(executablePath && { executablePath }), args: ['--no-sandbox'] });
     admin = token('admin');
     for (const path of ['groups/globex/members/bob', 'groups/acme/members/bob']) {
       // A new cluster returns 503 until it has agreed on the protocol version.
-      await expect.poll(() => call('PUT', path), DEADLINE).toBe(204);
+      await vi.waitFor(async () => expect(await call('PUT', path)).toBe(204), DEADLINE);
     }
     for (const user of USERS) expect(await call('POST', `users/${user}/sessions`, {})).toBe(201);
-    browser = await chromium.launch({ ...(executablePath && { executablePath }), args: ['--no-sandbox'] });
   });
   afterEach(async () => {
     for (const context of browser.contexts()) await context.close();
