@@ -58,5 +58,8 @@ function showTable({ partitions }, healths) {
     count(users),
     count(online),
   ]);
-  render('partition-table', table('Partitions', ['ID', 'Health', 'Leader', 'Replicas', 'Users', 'Online'], rows));
+  render(
+    'partition-table',
+    table('Leaders and replicas', ['ID', 'Health', 'Leader', 'Replicas', 'Users', 'Online'], rows),
+  );
 }

@@ -4,15 +4,17 @@ import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { chromium, type Page } from 'playwright-core';
 import { Cluster } from './cluster.js';
 
+/** How long a new cluster takes to balance its leaders. */
+const FORMING_MS = 5000;
 /** How long the load runs before the first screenshot, so that the charts have a history. */
 const HISTORY_MS = 90_000;
 /** How long a new state takes to show in the charts. */
-const SETTLE_MS = 15_000;
+const SETTLE_MS = 20_000;
 /** How long n3 misses writes at full speed, so that it takes a few seconds to catch up. */
 const BACKLOG = '20s';
 const SIZES = { wide: { width: 1440, height: 900 }, phone: { width: 390, height: 844 } };
@@ -23,7 +25,7 @@ if (!output || !binary || !executablePath) throw new Error('Set ROLLCALL and CHR
 
 const children: ChildProcess[] = [];
 const start = (args: string[]): ChildProcess => {
-  const child = spawn(binary, args, { stdio: 'ignore' });
+  const child = spawn(binary, args, { stdio: ['ignore', 'ignore', 'inherit'] });
   children.push(child);
   return child;
 };
@@ -69,6 +71,11 @@ const cluster = await Cluster.start();
 try {
   const [n1, n2, n3] = cluster.nodes;
   const key = ['--auth-key', cluster.keyFile];
+  const run = (...args: string[]) => execFileSync(binary, [...args, '--url', n1.url, ...key]);
+  // Leadership moves while a new cluster forms, which can fail the setup of a load.
+  run('status', '--wait', '60s');
+  await sleep(FORMING_MS);
+  run('backup', join(dirname(cluster.keyFile), 'backup'));
   const bench = (url: string, options: string) => start(['bench', '--url', url, ...key, ...options.split(' ')]);
   for (const { url } of cluster.nodes) bench(url, '--users 400 --changes-per-s 60 --duration 5m');
   bench(n1.url, '--load writes --connections 8 --changes-per-s 40 --duration 5m');
