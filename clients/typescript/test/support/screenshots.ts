@@ -25,7 +25,7 @@ if (!output || !binary || !executablePath) throw new Error('Set ROLLCALL and CHR
 
 const children: ChildProcess[] = [];
 const start = (args: string[]): ChildProcess => {
-  const child = spawn(binary, args, { stdio: ['ignore', 'ignore', 'inherit'] });
+  const child = spawn(binary, args, { stdio: ['ignore', 'ignore', args[0] === 'serve' ? 'ignore' : 'inherit'] });
   children.push(child);
   return child;
 };
@@ -72,7 +72,6 @@ try {
   const [n1, n2, n3] = cluster.nodes;
   const key = ['--auth-key', cluster.keyFile];
   const run = (...args: string[]) => execFileSync(binary, [...args, '--url', n1.url, ...key]);
-  // Leadership moves while a new cluster forms, which can fail the setup of a load.
   run('status', '--wait', '60s');
   await sleep(FORMING_MS);
   run('backup', join(dirname(cluster.keyFile), 'backup'));
