@@ -219,7 +219,7 @@ pub const ROOM_REJOIN_MS: u64 = 1_000;
 pub const INVISIBLE_MEMBERS_PER_PAGE: usize = 2_000;
 /// The minimum interval between the log entries that record a partition's entries and exits for room webhooks, ms.
 pub const OCCUPANCY_BATCH_MS: u64 = 20;
-/// How often an idle home checks whether the room webhooks of its partition have changed, ms. It is usually notified before that.
+/// How often an idle home checks whether it may record the exits that it holds back, and whether its room webhooks have changed, ms.
 pub const OCCUPANCY_CHECK_MS: u64 = 1_000;
 /// How long a home keeps recording for a room webhook that no running node has in its settings, ms: longer than a restart of a node.
 pub const ROOM_WEBHOOK_UNUSED_MS: u64 = 300_000;

@@ -44,7 +44,10 @@ impl HomePartition {
                 ChangesReply::At(self.serve_webhook_update(&webhook, update).await?)
             }
             ChangesRequest::ClaimReset { webhook, node } => ChangesReply::At(self.claim_reset(webhook, node)?),
-            ChangesRequest::WebhookState { webhook } => ChangesReply::WebhookState(self.webhook_state(&webhook)?),
+            ChangesRequest::WebhookState { webhook } => {
+                let rooms = self.occupancy()?.subscriptions.remove(&webhook).unwrap_or_default().rooms;
+                ChangesReply::WebhookState(Box::new((self.webhook_state(&webhook)?, rooms)))
+            }
             ChangesRequest::Since { revision, after, is_shown } => {
                 self.changed_since(revision, after, is_shown).await?
             }

@@ -96,7 +96,7 @@ impl OccupancyRecorder {
     }
 
     /// Records the next entries and exits. `fresh` has the nodes whose members a fresh read must include, unless every read is stale.
-    /// Returns whether nothing is left to do until the next wakeup. After `None`, the store may differ from what this recorder assumes.
+    /// Returns whether nothing is left to do for now. After `None`, the store may differ from what this recorder assumes.
     pub(crate) async fn record(&mut self, fresh: Option<Vec<NodeInstance>>) -> Option<bool> {
         self.wakeups.has_changed().ok()?;
         self.wakeups.mark_unchanged();

@@ -4,6 +4,7 @@
 use bincode::{Decode, Encode};
 use rollcall_presence::{
     NodeName, PublicPresence, UserId,
+    occupancy::NamedRooms,
     webhook::{WebhookState, WebhookUpdate},
 };
 
@@ -75,6 +76,6 @@ pub enum ChangesReply {
     Evicted,
     /// The changes since that revision are unknown: users were lost or restored.
     Unknown,
-    /// To `WebhookState`.
-    WebhookState(WebhookState),
+    /// To `WebhookState`: the state, and the rooms that the partition records for the webhook.
+    WebhookState(Box<(WebhookState, NamedRooms)>),
 }

@@ -4,9 +4,9 @@
 use super::{
     attempt::{DeliveryAttempt, Item, ItemOutcome, Plan, Response},
     backoff::Backoff,
+    partitions::stores_state,
     receiver::{Backlog, RequestLog, random},
     rejections::Rejections,
-    stores_state,
     stream::Stream,
 };
 use crate::{home::partition::HomePartition, node::Node};

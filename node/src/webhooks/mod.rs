@@ -8,8 +8,10 @@
 mod attempt;
 mod backoff;
 mod delivery;
+mod error;
 mod http;
 mod monitor;
+mod partitions;
 mod receiver;
 mod registration;
 mod rejections;
@@ -19,12 +21,10 @@ mod sender;
 mod signature;
 mod stream;
 
-use crate::{
-    home::partition::HomePartition,
-    messages::change_feed::{ChangesReply, ChangesRequest},
-    node::Node,
-};
+use crate::{home::partition::HomePartition, node::Node};
+pub use error::WebhookError;
 use futures::future::join_all;
+use partitions::TICK;
 pub use receiver::InProcessReceiver;
 use receiver::Receiver;
 use registration::Registration;
@@ -32,54 +32,12 @@ use reset::ResetSender;
 use rollcall_api::stats::WebhookStats;
 use rollcall_cluster::{Role, spawn_supervised};
 use rollcall_config::{Webhook, WebhookEvents};
-use rollcall_presence::{
-    PartitionId,
-    webhook::{PROTOCOL_WITH_WEBHOOK_STATE, WebhookUpdate},
-};
 use room_sender::RoomSender;
 use sender::PartitionSender;
-pub(crate) use signature::SecretError;
 use signature::Secrets;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 use stream::Stream;
 use tokio::task::JoinHandle;
-
-/// The partition that schedules the resets of all partitions.
-const FIRST: PartitionId = PartitionId(0);
-/// How often a waiting task checks whether it has work.
-const TICK: Duration = Duration::from_secs(1);
-/// Requests to other partitions that one task has in flight, well below the limit of a peer link.
-const UPDATE_CONCURRENCY: usize = 64;
-
-/// Why webhooks cannot be sent.
-#[derive(Debug, thiserror::Error)]
-pub enum WebhookError {
-    /// A secret cannot be used.
-    #[error("webhook {name}: {source}")]
-    Secret {
-        /// The webhook.
-        name: String,
-        /// The cause.
-        source: SecretError,
-    },
-    /// The system has no CA certificates, or TLS cannot be initialized.
-    #[error("cannot start webhook delivery: {0}")]
-    Client(String),
-}
-
-impl WebhookError {
-    /// Whether the settings or the files that they name are wrong.
-    #[must_use]
-    pub fn is_configuration(&self) -> bool {
-        match self {
-            Self::Secret { source: SecretError::Malformed(_), .. } => true,
-            Self::Secret { source: SecretError::Unreadable { source, .. }, .. } => {
-                source.kind() == std::io::ErrorKind::NotFound
-            }
-            Self::Client(_) => false,
-        }
-    }
-}
 
 /// All receivers of a node.
 #[derive(Default)]
@@ -102,20 +60,6 @@ pub(crate) fn check(webhooks: &[Webhook]) -> Result<(), WebhookError> {
         secrets.map_err(|source| WebhookError::Secret { name: webhook.name.clone(), source })?;
     }
     Ok(())
-}
-
-/// Whether every member can store the state of webhooks.
-fn stores_state(node: &Node) -> bool {
-    node.homes.peers().protocol_version() >= PROTOCOL_WITH_WEBHOOK_STATE
-}
-
-/// Stores an update in a partition, wherever its home is. Returns the number of its pending reset or 0, and `None` on failure.
-async fn update(node: &Node, partition: PartitionId, webhook: &str, update: WebhookUpdate) -> Option<u64> {
-    match node.homes.request_changes(partition, ChangesRequest::UpdateWebhook { webhook: webhook.into(), update }).await
-    {
-        Ok(ChangesReply::At(reset)) => Some(reset),
-        _ => None,
-    }
 }
 
 /// Posts the events of a partition whenever this node is its home.

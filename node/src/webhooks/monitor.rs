@@ -3,7 +3,7 @@
 //! It covers the partitions that this node leads, and also the webhooks that only other nodes have.
 
 use super::{
-    TICK, stores_state,
+    partitions::{TICK, stores_state},
     stream::{Stream, parse_stream_name},
 };
 use crate::{home::partition::HomePartition, node::Node};

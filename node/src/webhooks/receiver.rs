@@ -1,9 +1,9 @@
 //! One receiver as all senders of a node share it: signs and posts requests, classifies the responses, and honors `Retry-After` and 410.
 
 use super::{
-    WebhookError,
     attempt::Response,
     backoff::{Moment, ProbeLimit},
+    error::WebhookError,
     http::{self, RETRY_AFTER_MAX},
     signature::Secrets,
 };

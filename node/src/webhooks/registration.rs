@@ -1,7 +1,10 @@
 //! Registers a webhook with every partition, repeatedly. A partition whose home lacks the webhook thus keeps its progress and shows its
 //! lag for as long as some node has the webhook.
 
-use super::{FIRST, UPDATE_CONCURRENCY, stores_state, stream::Stream, update};
+use super::{
+    partitions::{FIRST, UPDATE_CONCURRENCY, stores_state, update},
+    stream::Stream,
+};
 use crate::{
     limits::HOME_WAIT_MS,
     messages::change_feed::{ChangesReply, ChangesRequest},

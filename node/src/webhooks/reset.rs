@@ -4,13 +4,11 @@
 //! are, so another node repeats it if this one fails in between. For rooms, the same node sends `room.synced` once all listings are delivered.
 
 use super::{
-    FIRST, TICK, UPDATE_CONCURRENCY,
     attempt::Response,
     backoff::Backoff,
+    partitions::{FIRST, TICK, UPDATE_CONCURRENCY, stores_state, update},
     receiver::{RequestLog, random},
-    stores_state,
     stream::Stream,
-    update,
 };
 use crate::{
     home::partition::HomePartition,
@@ -23,6 +21,7 @@ use rollcall_api::warnings::WarningCode;
 use rollcall_config::WebhookEvents;
 use rollcall_presence::{
     PartitionId,
+    occupancy::NamedRooms,
     webhook::{WebhookState, WebhookUpdate},
 };
 use std::{sync::Arc, time::Duration};
@@ -50,6 +49,8 @@ pub(super) struct ResetSender {
     /// The number of the reset that was last seen pending, and for how many ticks it has kept rising.
     seen: u64,
     debounced_ticks: u32,
+    /// The number under which this node sends the pending reset of a room stream.
+    own: Option<u64>,
     /// The reset that the receiver has accepted, and the partitions that have yet to schedule their listing.
     accepted: Option<u64>,
     unlisted: Vec<PartitionId>,
@@ -67,6 +68,7 @@ impl ResetSender {
             stream: stream.clone(),
             seen: u64::from(is_new_cluster),
             debounced_ticks: 0,
+            own: None,
             accepted: None,
             unlisted: Vec::new(),
             rejections: 0,
@@ -89,9 +91,10 @@ impl ResetSender {
     async fn serve(&mut self, claimed: u64) {
         let (reset, sync) = match self.stream.events {
             WebhookEvents::Presence => (Some(claimed), None),
-            WebhookEvents::Rooms => {
-                self.state_of(FIRST).await.map_or((None, None), |state| (state.resets.pending(), state.syncs.pending()))
-            }
+            WebhookEvents::Rooms => self
+                .state_of(FIRST)
+                .await
+                .map_or((None, None), |(state, _)| (state.resets.pending(), state.syncs.pending())),
         };
         match (reset, sync) {
             (Some(reset), _) if self.accepted != Some(reset) => self.send(reset).await,
@@ -100,10 +103,10 @@ impl ResetSender {
         }
     }
 
-    async fn state_of(&self, partition: PartitionId) -> Option<WebhookState> {
+    async fn state_of(&self, partition: PartitionId) -> Option<(WebhookState, NamedRooms)> {
         let request = ChangesRequest::WebhookState { webhook: self.stream.name.clone() };
         match self.node.homes.request_changes(partition, request).await {
-            Ok(ChangesReply::WebhookState(state)) => Some(state),
+            Ok(ChangesReply::WebhookState(stored)) => Some(*stored),
             _ => None,
         }
     }
@@ -136,18 +139,33 @@ impl ResetSender {
     }
 
     async fn send(&mut self, reset: u64) {
-        if self.is_settled(reset).await && self.post(self.stream.reset_event()).await {
+        if self.is_settled(reset).await
+            && let Some(reset) = self.own_number(reset).await
+            && self.post(self.stream.reset_event()).await
+        {
             (self.accepted, self.debounced_ticks) = (Some(reset), 0);
             self.unlisted = self.partitions();
         }
     }
 
-    /// Sends `room.synced` if every partition has delivered its listing.
+    /// The number under which to send the pending reset. For rooms it is a new one: a node that had the claim before may still finish the
+    /// old number, and `room.synced` would then follow this node's reset without a listing.
+    async fn own_number(&mut self, reset: u64) -> Option<u64> {
+        if self.stream.events == WebhookEvents::Presence || self.own == Some(reset) {
+            return Some(reset);
+        }
+        self.seen = update(&self.node, FIRST, &self.stream.name, WebhookUpdate::ScheduleReset).await?;
+        self.own = Some(self.seen);
+        self.own
+    }
+
+    /// Sends `room.synced` if every partition has delivered its listing, for the rooms that this node names.
     async fn send_synced(&mut self, sync: u64) {
         let states = stream::iter(self.partitions()).map(|id| self.state_of(id));
-        let states: Vec<Option<WebhookState>> = states.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
+        let states: Vec<_> = states.buffer_unordered(UPDATE_CONCURRENCY).collect().await;
+        let named: NamedRooms = self.stream.receiver.settings.rooms.iter().collect();
         // After another node has begun the next reset, this event would come too early.
-        if states.iter().all(|state| state.is_some_and(|state| state.is_listed()))
+        if states.into_iter().all(|stored| stored.is_some_and(|(state, rooms)| state.is_listed() && rooms == named))
             && self.claim().await.is_some()
             && self.post("room.synced").await
         {

@@ -4,18 +4,18 @@
 //! there, so the next home finds them without a stored list.
 
 use super::{
-    TICK,
     attempt::Item,
     delivery::{Delivery, Key, READ_AHEAD_ITEMS},
+    partitions::{TICK, stores_state},
     rejections::Rejections,
-    reset, stores_state,
+    reset,
     stream::Stream,
 };
 use crate::{home::partition::HomePartition, node::Node};
 use rollcall_api::rooms::room_change_json;
 use rollcall_presence::{
     limits::RESTORED_VERSION_GAP,
-    occupancy::{NamedRooms, OCCUPANTS_PER_UPDATE, Occupancy, OccupancyUpdate, Occupant, RoomEvent},
+    occupancy::{NamedRooms, OCCUPANTS_PER_UPDATE, Occupancy, OccupancyUpdate, Occupant, RoomEvent, UNDELIVERED_MAX},
     webhook::WebhookUpdate,
 };
 use std::sync::Arc;
@@ -105,10 +105,11 @@ impl RoomSender {
         self.changes.mark_unchanged();
         let occupancy = self.home.occupancy().ok()?;
         // The settings of the home decide. If every node could set its own, a rolling change would reset the receiver again and again.
-        if occupancy.subscriptions.get(self.name()).is_none_or(|stored| stored.rooms != self.rooms) {
+        let stored = occupancy.subscriptions.get(self.name()).filter(|stored| stored.rooms == self.rooms);
+        let Some(undelivered) = stored.map(|stored| stored.undelivered) else {
             let update = OccupancyUpdate::Subscribe { webhook: self.name().into(), rooms: self.rooms.clone() };
             return self.home.update_occupancy(update).await.then_some(());
-        }
+        };
         let state = self.home.webhook_state(self.name()).ok()?;
         let (revision, progress) = (self.home.revision().ok()?, self.home.webhook_progress(self.name()).ok()??);
         if let Some(request) = state.reports.pending() {
@@ -118,6 +119,10 @@ impl RoomSender {
             self.home.update_webhook(self.name(), WebhookUpdate::RequireReset).await.then_some(())?;
         } else if revision.saturating_sub(progress) >= PROGRESS_STEP {
             self.home.save_progress(self.name(), revision).await.then_some(())?;
+        } else if state.is_paused && undelivered > UNDELIVERED_MAX / 2 {
+            // The coming reset replaces these events. A full outbox would require the next one at the first exit.
+            let events = self.home.room_events(self.name(), None, OCCUPANTS_PER_UPDATE).ok()?;
+            self.acknowledge(events.into_iter().map(|(occupant, event)| (occupant, event.version)).collect()).await?;
         } else if state.is_paused {
             self.delivery.fall_behind();
             self.wait().await;

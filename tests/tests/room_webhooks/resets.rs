@@ -4,8 +4,8 @@ use super::{Backend, CALLS, connect, enter, join, launch};
 use crate::webhooks::{await_online, run};
 use rollcall_tests::{Server, Socket, room_events::RoomModel};
 
-/// Outlasts a restart on a loaded machine.
-const GRACE_MS: u64 = 20_000;
+/// It begins when the restarted node is ready, and must outlast a reconnect. Each restart delays exits and `room.synced` by as much.
+const GRACE_MS: u64 = 5_000;
 
 async fn rejoin(server: &Server, previous: &Socket, rooms: &[&str]) -> Socket {
     let mut socket = connect(server, "ann", Some(previous.resume())).await;

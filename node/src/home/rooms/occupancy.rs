@@ -102,9 +102,9 @@ impl OccupancyTracker {
         self.trusted_rounds > 1
     }
 
-    /// Whether [`take`](Self::take) has nothing to do until the next wakeup.
+    /// Whether [`take`](Self::take) has nothing to do until the next wakeup, except to release exits that are held back.
     pub(super) fn is_idle(&self) -> bool {
-        self.has_recorded_everyone() && self.unseen.is_empty() && self.changed.is_empty() && self.round.is_empty()
+        self.trusted_rounds != 1 && self.changed.is_empty() && self.round.is_empty()
     }
 
     /// The next entries and exits to record. The caller must commit them before it calls this again.

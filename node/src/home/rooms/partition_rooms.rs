@@ -2,7 +2,8 @@
 
 use super::{
     occupancy::{Completeness, OccupancyTracker},
-    room::{HomeRoom, JoinRejection, Orphan, ReportOrigin},
+    origin::ReportOrigin,
+    room::{HomeRoom, JoinRejection, Orphan},
 };
 use crate::{
     injected_bugs::{self, InjectedBug},

@@ -4,6 +4,7 @@
 mod occupants;
 mod orphans;
 
+use super::{invisible::InvisibleMembers, origin::ReportOrigin};
 use crate::{
     limits::{ROOM_LEFT_KEPT, ROOM_THROTTLE_MS, ROOM_UPDATES_KEPT},
     messages::{
@@ -14,7 +15,6 @@ use crate::{
         },
     },
 };
-use occupants::InvisibleMember;
 pub(crate) use orphans::Orphan;
 use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId, ledger::is_ahead};
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -50,17 +50,6 @@ struct LeftSession {
     order: u64,
 }
 
-/// Where a report or announcement comes from.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ReportOrigin<'a> {
-    /// The node.
-    pub(super) instance: &'a NodeInstance,
-    /// Its place among the reports of that node.
-    pub(super) order: u64,
-    /// The number of the node's latest announcement.
-    pub(super) announcement: u64,
-}
-
 /// Why a session cannot become a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum JoinRejection {
@@ -78,8 +67,7 @@ pub(super) struct HomeRoom {
     by_session: HashMap<SessionId, MemberId>,
     /// Orphans whose user is invisible. They are in no list and no total.
     hidden: Vec<HomeMember>,
-    /// The members that nodes have reported as invisible.
-    invisible: HashMap<SessionId, InvisibleMember>,
+    invisible: InvisibleMembers,
     /// The users whose members have joined or left since they were last taken. `None` unless a webhook names the room.
     touched: Option<Vec<UserId>>,
     nodes: Vec<RoomNode>,
@@ -121,7 +109,7 @@ impl HomeRoom {
             members: BTreeMap::new(),
             by_session: HashMap::new(),
             hidden: Vec::new(),
-            invisible: HashMap::new(),
+            invisible: InvisibleMembers::default(),
             touched: None,
             nodes: Vec::new(),
             left: VecDeque::new(),

@@ -6,11 +6,11 @@
 mod version4;
 
 use super::{
-    TICK,
     attempt::Item,
     delivery::{Delivery, Key, READ_AHEAD_ITEMS},
+    partitions::{TICK, stores_state},
     rejections::Rejections,
-    reset, stores_state,
+    reset,
     stream::{Stream, stream_name},
 };
 use crate::{

@@ -7,11 +7,10 @@ use crate::{
     messages::change_feed::ChangesRequest,
     routing::changes::{ChangesFollower, PartitionEvent},
     webhooks::{
-        FIRST, TICK,
         attempt::{Plan, Response},
         backoff::FIRST_DELAY_MS,
+        partitions::{FIRST, TICK, stores_state},
         receiver::random,
-        stores_state,
     },
 };
 use std::time::Duration;

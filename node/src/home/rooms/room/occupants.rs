@@ -1,30 +1,16 @@
 //! Who is in a room, for webhooks: the users of its listed members, and of those that would be listed if their users were visible.
 
-use super::{HomeRoom, ReportOrigin};
-use crate::messages::{announcement::HeldSession, room::InvisibleSession};
-use rollcall_presence::{NodeInstance, UserId, occupancy::Occupant};
-
-/// The member of an invisible user. It is in no list and no total.
-#[derive(Debug)]
-pub(super) struct InvisibleMember {
-    pub(super) user: UserId,
-    attachment: u32,
-    pub(super) node: NodeInstance,
-    order: u64,
-    pub(super) announcement: u64,
-}
-
-impl InvisibleMember {
-    /// Whether this was reported after the report `from`, which is about the connection of `session`.
-    fn is_newer_than(&self, from: ReportOrigin<'_>, session: &HeldSession) -> bool {
-        self.attachment > session.attachment || (self.node == *from.instance && self.order > from.order)
-    }
-}
+use super::HomeRoom;
+use crate::{
+    home::rooms::{invisible::InvisibleMember, origin::ReportOrigin},
+    messages::{announcement::HeldSession, room::InvisibleSession},
+};
+use rollcall_presence::{UserId, occupancy::Occupant};
 
 impl HomeRoom {
     /// Sets whether a webhook names this room. If so, all its users count as touched.
     pub(in crate::home::rooms) fn set_named(&mut self, is_named: bool) {
-        self.touched = is_named.then(|| self.users().cloned().collect());
+        self.touched = is_named.then(|| self.listed_users().chain(self.invisible.users()).cloned().collect());
     }
 
     /// The users whose members have joined or left since the last call, if a webhook names this room.
@@ -35,12 +21,11 @@ impl HomeRoom {
 
     /// Whether the user has a member that is listed, or would be if the user were visible.
     pub(in crate::home::rooms) fn has_user(&self, user: &UserId) -> bool {
-        self.users().any(|other| other == user)
+        self.invisible.has_user(user) || self.listed_users().any(|other| other == user)
     }
 
-    fn users(&self) -> impl Iterator<Item = &UserId> {
-        let listed = self.members.values().chain(&self.hidden).map(|held| &held.shown.user);
-        listed.chain(self.invisible.values().map(|held| &held.user))
+    fn listed_users(&self) -> impl Iterator<Item = &UserId> {
+        self.members.values().chain(&self.hidden).map(|held| &held.shown.user)
     }
 
     pub(super) fn touch(&mut self, user: &UserId) {
@@ -63,23 +48,19 @@ impl HomeRoom {
             }
             self.touch(&user);
         }
-        let ReportOrigin { instance, order, announcement } = from;
-        let member =
-            InvisibleMember { user, attachment: session.attachment, node: instance.clone(), order, announcement };
-        self.invisible.insert(session.id, member);
+        self.invisible.insert(from, session, user);
     }
 
     /// Removes the invisible member of a session, unless it is newer than the report `from`.
     pub(super) fn forget_invisible(&mut self, from: ReportOrigin<'_>, session: &HeldSession) {
         if self.invisible.get(&session.id).is_some_and(|known| !known.is_newer_than(from, session))
-            && let Some(member) = self.invisible.remove(&session.id)
+            && let Some(user) = self.invisible.remove(&session.id)
         {
-            self.touch(&member.user);
+            self.touch(&user);
         }
     }
 
     pub(super) fn remove_invisible(&mut self, which: impl Fn(&InvisibleMember) -> bool) {
-        let gone: Vec<_> = self.invisible.extract_if(|_, member| which(member)).collect();
-        gone.iter().for_each(|(_, member)| self.touch(&member.user));
+        self.invisible.remove_all(which).iter().for_each(|user| self.touch(user));
     }
 }

@@ -1,0 +1,75 @@
+//! The members of a room that would be listed if their users were visible. They are in no list and no total, so a room's limit does not
+//! apply to them.
+
+use super::origin::ReportOrigin;
+use crate::messages::announcement::HeldSession;
+use rollcall_presence::{NodeInstance, SessionId, UserId};
+use std::collections::HashMap;
+
+/// The member of an invisible user.
+#[derive(Debug)]
+pub(super) struct InvisibleMember {
+    pub(super) user: UserId,
+    pub(super) attachment: u32,
+    pub(super) node: NodeInstance,
+    order: u64,
+    pub(super) announcement: u64,
+}
+
+impl InvisibleMember {
+    /// Whether this was reported after the report `from`, which is about the connection of `session`.
+    pub(super) fn is_newer_than(&self, from: ReportOrigin<'_>, session: &HeldSession) -> bool {
+        self.attachment > session.attachment || (self.node == *from.instance && self.order > from.order)
+    }
+}
+
+/// The invisible members of one room.
+#[derive(Debug, Default)]
+pub(super) struct InvisibleMembers {
+    by_session: HashMap<SessionId, InvisibleMember>,
+    /// How many members each user has.
+    users: HashMap<UserId, u32>,
+}
+
+impl InvisibleMembers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.by_session.is_empty()
+    }
+
+    pub(super) fn get(&self, session: &SessionId) -> Option<&InvisibleMember> {
+        self.by_session.get(session)
+    }
+
+    pub(super) fn has_user(&self, user: &UserId) -> bool {
+        self.users.contains_key(user)
+    }
+
+    pub(super) fn users(&self) -> impl Iterator<Item = &UserId> {
+        self.users.keys()
+    }
+
+    /// Adds or replaces the member of a session.
+    pub(super) fn insert(&mut self, from: ReportOrigin<'_>, session: HeldSession, user: UserId) {
+        self.remove(&session.id);
+        *self.users.entry(user.clone()).or_default() += 1;
+        let (node, ReportOrigin { order, announcement, .. }) = (from.instance.clone(), from);
+        self.by_session
+            .insert(session.id, InvisibleMember { user, attachment: session.attachment, node, order, announcement });
+    }
+
+    /// Removes the member of a session, and returns its user.
+    pub(super) fn remove(&mut self, session: &SessionId) -> Option<UserId> {
+        let InvisibleMember { user, .. } = self.by_session.remove(session)?;
+        match self.users.get_mut(&user) {
+            Some(members @ 2..) => *members -= 1,
+            _ => drop(self.users.remove(&user)),
+        }
+        Some(user)
+    }
+
+    /// Removes some members, and returns their users.
+    pub(super) fn remove_all(&mut self, which: impl Fn(&InvisibleMember) -> bool) -> Vec<UserId> {
+        let sessions = self.by_session.iter().filter(|(_, member)| which(member)).map(|(session, _)| session.clone());
+        sessions.collect::<Vec<_>>().iter().filter_map(|session| self.remove(session)).collect()
+    }
+}
