@@ -5,7 +5,7 @@ use super::{
     batch::{Variant, batch, regression_seeds, replay_command, run_in_subprocess, seed_base, temp_dir},
     history, nodes,
     run::run_here,
-    world::{Scope, has_groups},
+    world::{Scope, has_groups, has_room_webhook},
 };
 use rollcall_node::injected_bugs;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
@@ -134,6 +134,8 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("group-kept-after-leaving", &["subject-revocation"], WHOLE_NODE_SEEDS),
     ("group-lease-ignored", &["viewer-revocation"], WHOLE_NODE_SEEDS),
     ("group-list-only-adds", &["rosters-converge"], WHOLE_NODE_SEEDS),
+    ("exits-not-held", &["no-false-exit"], WHOLE_NODE_SEEDS),
+    ("stored-occupants-ignored", &["no-lost-exit"], WHOLE_NODE_SEEDS),
 ];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
@@ -209,9 +211,11 @@ fn are_caught(bugs: &[Expectation], scope: Scope) -> Result<bool, String> {
 /// Whether an injected bug is caught by one of its checks.
 fn is_caught((bug, checks, seeds_max): &Expectation, scope: Scope) -> Result<bool, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
-    // Only a seed with a repair can catch a bug in the repair, and only one with groups a bug in groups.
+    // Only a seed with a repair can catch a bug in the repair, and likewise for groups and for room webhooks.
     let needs_repair = bug.starts_with("repair-") || bug.starts_with("fence-");
     let seeds = (1..=*seeds_max).filter(|seed| !needs_repair || super::repairs::is_drawn(*seed));
+    let needs_webhook = checks.iter().all(|check| check.ends_with("-exit"));
+    let seeds = seeds.filter(|seed| !needs_webhook || has_room_webhook(*seed));
     let seeds: Vec<u64> = seeds.filter(|seed| !bug.starts_with("group-") || has_groups(*seed)).collect();
     let check_in =
         |output: &str| checks.iter().find(|check| output.lines().any(|line| line.starts_with(&format!("{check}: "))));

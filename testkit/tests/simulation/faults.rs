@@ -34,6 +34,7 @@ enum Fault {
     Hold,
     StallDisk,
     Kill,
+    KillHome,
     PowerCut,
     PowerCutOfAll,
     CrashAtPoint,
@@ -80,6 +81,9 @@ const OF_WHOLE_NODES: [Fault; 7] = [
     Fault::CutOffHome,
 ];
 
+/// Faults that end a room's home together with the nodes of its members. Seeds with a room webhook have more of them.
+const OF_ROOM_WEBHOOKS: [Fault; 2] = [Fault::KillHome, Fault::PowerCutOfAll];
+
 /// The moments at which a node can be made to die.
 const CRASH_POINTS: [CrashPoint; 5] = [
     CrashPoint::Batch(BatchPhase::Apply),
@@ -120,13 +124,17 @@ fn draw(world: &World) -> Option<(Fault, Duration)> {
     let (rng, is_whole) = (&world.rng, world.scope == Scope::WholeNodes);
     let fault = if world.suspends && rng.percent(50) {
         Fault::Pause(Pause::Machine)
+    } else if world.room_receiver.is_some() && rng.percent(25) {
+        rng.one(&OF_ROOM_WEBHOOKS)?
     } else if is_whole && rng.percent(35) {
         rng.one(&OF_WHOLE_NODES)?
     } else {
         rng.one(&ALL)?
     };
-    let may_last =
-        matches!(fault, Fault::CutOneWay | Fault::CutOffHome | Fault::CutOffOne | Fault::Kill | Fault::PowerCut);
+    let may_last = matches!(
+        fault,
+        Fault::CutOneWay | Fault::CutOffHome | Fault::CutOffOne | Fault::Kill | Fault::KillHome | Fault::PowerCut
+    );
     let lasts_ms = rng.within(if is_whole && may_last && rng.percent(25) { LONG_MS } else { LASTS_MS });
     Some((fault, Duration::from_millis(lasts_ms)))
 }
@@ -136,7 +144,7 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
     let all = world.all();
     let Some(n) = world.rng.one(&all) else { return false };
     let victim = match fault {
-        Fault::CutOffHome | Fault::Hold | Fault::Pause(_) => home(world).unwrap_or(n),
+        Fault::CutOffHome | Fault::KillHome | Fault::Hold | Fault::Pause(_) => home(world).unwrap_or(n),
         _ => n,
     };
     world.note(format_args!("fault {number}: {fault:?} of n{victim} for {} ms", lasts.as_millis()));
@@ -164,7 +172,7 @@ async fn one(world: &Arc<World>, number: u64, fault: Fault, lasts: Duration) -> 
             let until = world.now() + lasts.as_micros() as u64;
             took_effect = doomed.as_ref().map(|incarnation| incarnation.stall(until)).is_some();
         }
-        Fault::Kill => took_effect = world.kill(victim, false),
+        Fault::Kill | Fault::KillHome => took_effect = world.kill(victim, false),
         Fault::PowerCut => took_effect = world.kill(victim, true),
         Fault::PowerCutOfAll => took_effect = all.iter().filter(|n| world.kill(**n, true)).count() > 0,
         Fault::CrashAtPoint => {

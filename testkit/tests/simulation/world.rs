@@ -6,7 +6,7 @@ use super::{
     disk::{DiskImage, SimDisk},
     incarnation::{CrashPoint, Incarnation},
     lock,
-    nodes::{self, Commits},
+    nodes::{self, Commits, RoomReceiver},
     timeouts::Timeouts,
 };
 use rollcall_cluster::{Cluster, Environment, NoPresence, Options, StartError};
@@ -72,6 +72,8 @@ pub(crate) struct World {
     pub(crate) suspends: bool,
     /// Whether the users of whole nodes are in groups.
     pub(crate) has_groups: bool,
+    /// The receiver of the room webhook, if whole nodes have one.
+    pub(crate) room_receiver: Option<Mutex<RoomReceiver>>,
     /// The setting `limits.roster`.
     pub(crate) roster_limit: u32,
     /// The election timeouts, if they differ between nodes and starts.
@@ -79,6 +81,7 @@ pub(crate) struct World {
     snapshot_entries: u64,
     retained_log_bytes: u64,
     began: Instant,
+    clock_ahead_at: AtomicU64,
     root: PathBuf,
     hosts: Mutex<BTreeMap<u64, Host>>,
     /// Nodes that are being removed.
@@ -94,6 +97,12 @@ const NODES_MAX: usize = 5;
 /// others draw no random number for groups, and keep the views that only contacts and blocks decide.
 pub(crate) fn has_groups(seed: u64) -> bool {
     seed % 16 >= 8
+}
+
+/// Whether a seed of whole nodes has a room webhook. Seeds alternate in blocks of sixteen, so half of them also have groups. The others
+/// draw no random number for it.
+pub(crate) fn has_room_webhook(seed: u64) -> bool {
+    seed % 32 >= 16
 }
 
 pub(crate) fn name(n: u64) -> NodeName {
@@ -137,11 +146,13 @@ impl World {
             cuts_links,
             suspends: seed.is_multiple_of(8),
             has_groups: has_groups(seed),
+            room_receiver: (scope == Scope::WholeNodes && has_room_webhook(seed)).then(Mutex::default),
             roster_limit: ROSTER_LIMITS[usize::from(seed.is_multiple_of(5))],
             timeouts: Timeouts::of(seed),
             snapshot_entries,
             retained_log_bytes: RETAINED_LOG_BYTES[(seed % 3) as usize],
             began: Instant::now(),
+            clock_ahead_at: AtomicU64::new(u64::MAX),
             root: root.to_owned(),
             hosts: Mutex::default(),
             leaving: Mutex::default(),
@@ -190,7 +201,15 @@ impl World {
         (EPOCH_MS + now / 1_000).saturating_add_signed(skew_ms)
     }
 
+    /// When a wall clock was first ahead, in microseconds since the start. `u64::MAX` if none has been.
+    pub(crate) fn clock_ahead_at(&self) -> u64 {
+        self.clock_ahead_at.load(Ordering::SeqCst)
+    }
+
     pub(crate) fn skew(&self, n: u64, skew_ms: i64) {
+        if skew_ms > 0 {
+            self.clock_ahead_at.fetch_min(self.now(), Ordering::SeqCst);
+        }
         if let Some(host) = lock(&self.hosts).get_mut(&n) {
             host.skew_ms = skew_ms;
         }

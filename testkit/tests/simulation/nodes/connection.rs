@@ -14,7 +14,7 @@ use rollcall_api::{
     service::{Connection, Delivery, GoodbyeReason},
     wire::EncodedPresence,
 };
-use rollcall_presence::{MemberId, Meta, RoomId, SessionId, UserId};
+use rollcall_presence::{MemberId, Meta, RoomId, SessionId, UserId, occupancy::Occupant};
 use std::{collections::BTreeSet, future::poll_fn, ops::Range, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -209,7 +209,8 @@ impl<'a> OpenConnection<'a> {
                 .world
                 .record_violation("room-lists", format!("{} is not listed in {id}", self.client.user));
         };
-        lock(&self.workload.liveness).joined(&me, &id, self.session, sent, self.workload.world.now());
+        let occupant = Occupant { room: id.clone(), user: self.client.user.clone() };
+        lock(&self.workload.liveness).joined(&me, occupant, self.session, sent, self.workload.world.now());
         self.unjoined.remove(&id);
         let room = RoomView { me, state, members, total: list.total };
         if let Some(mut before) = self.view(|view| view.rooms.insert(id, room)) {

@@ -5,11 +5,16 @@
 //!
 //! Rooms have a known limit. If a room gets a new home while a member's node cannot announce to it, the home relies on the lists of other
 //! nodes. Those may lack the member or place it on the wrong node, so it may leave early. Such departures are counted, but fail no run.
+//! Room webhooks have no such exception.
 
 use super::{GRACE_MS, TTL_MS, commits::Commits};
 use crate::{history::Violation, incarnation::Incarnation};
-use rollcall_presence::{EndCause, MemberId, RoomId, SessionId, UserId};
-use std::{collections::BTreeMap, sync::Arc};
+use rollcall_presence::{EndCause, MemberId, RoomId, SessionId, UserId, occupancy::Occupant};
+use std::{
+    collections::BTreeMap,
+    ops::{Range, RangeInclusive},
+    sync::Arc,
+};
 
 /// How much earlier than its limit something may end, µs: timers tick every 100 ms, and evidence is sampled as often.
 const TOLERANCE_US: u64 = 200_000;
@@ -52,7 +57,11 @@ impl Evidence {
 /// A listed member of a room.
 struct Member {
     session: SessionId,
-    room: RoomId,
+    occupant: Occupant,
+    /// When its first join was acknowledged.
+    joined_at: u64,
+    /// When its session left the room, perhaps under another member id. `u64::MAX` until then.
+    left_at: u64,
     evidence: Evidence,
     /// The node on which it joined last. That node holds it even after its connection has ended.
     node: Arc<Incarnation>,
@@ -93,11 +102,13 @@ impl Liveness {
     }
 
     /// The connection of `session` has joined a room.
-    pub(super) fn joined(&mut self, id: &MemberId, room: &RoomId, session: &SessionId, sent: u64, now: u64) {
+    pub(super) fn joined(&mut self, id: &MemberId, occupant: Occupant, session: &SessionId, sent: u64, now: u64) {
         let Some(node) = self.sessions.get(session).and_then(|session| session.holder.clone()) else { return };
         let member = self.members.entry(id.clone()).or_insert_with(|| Member {
             session: session.clone(),
-            room: room.clone(),
+            occupant,
+            joined_at: now,
+            left_at: u64::MAX,
             evidence: Evidence::new(GRACE_MS, sent),
             node: Arc::clone(&node),
             unannounced_at: Vec::new(),
@@ -120,7 +131,12 @@ impl Liveness {
 
     /// A member may leave from `at` on.
     pub(super) fn release_member(&mut self, member: &MemberId, at: u64) {
-        self.members.get_mut(member).into_iter().for_each(|member| member.evidence.lapse(at));
+        let Some(member) = self.members.get_mut(member) else { return };
+        member.evidence.lapse(at);
+        let (session, occupant) = (member.session.clone(), member.occupant.clone());
+        for member in self.members.values_mut().filter(|it| it.session == session && it.occupant == occupant) {
+            member.left_at = member.left_at.min(at);
+        }
     }
 
     /// `viewer` saw a member leave.
@@ -140,7 +156,7 @@ impl Liveness {
             evidence.add(now, now);
         }
         for member in self.members.values_mut() {
-            let home = homes.get(&member.room);
+            let home = homes.get(&member.occupant.room);
             if is_live(&member.node) && home.is_none_or(|(home, _)| !is_cut(*home, member.node.number)) {
                 if member.evidence.holder.is_some() {
                     member.evidence.add(now, now);
@@ -153,6 +169,16 @@ impl Liveness {
 
     fn may_end(&self, session: &SessionId, at: u64) -> bool {
         self.sessions.get(session).is_none_or(|evidence| at >= evidence.may_end_from())
+    }
+
+    /// Whether the user had a live member in the room at every moment of a period, and shortly before it.
+    pub(super) fn stayed(&self, occupant: &Occupant, during: &RangeInclusive<u64>) -> bool {
+        let members = self.members.values().filter(|member| member.occupant == *occupant);
+        let lifetimes = members.filter_map(|member| {
+            let session_end = self.sessions.get(&member.session)?.may_end_from();
+            Some(member.joined_at..member.evidence.may_end_from().min(member.left_at).min(session_end))
+        });
+        covers(lifetimes.collect(), during.start().saturating_sub(TOLERANCE_US), *during.end())
     }
 
     /// The sessions that ended although they were alive.
@@ -176,6 +202,12 @@ impl Liveness {
         };
         self.departures.iter().filter_map(early).collect()
     }
+}
+
+/// Whether `periods` together contain every moment from `first` to `last`.
+fn covers(mut periods: Vec<Range<u64>>, first: u64, last: u64) -> bool {
+    periods.sort_by_key(|period| period.start);
+    periods.iter().fold(first, |gap, period| if period.contains(&gap) { period.end } else { gap }) > last
 }
 
 /// A difference between the live sessions and those that clients use, if there is one.
@@ -204,8 +236,9 @@ pub(crate) fn self_test() -> Result<(), String> {
         !liveness.early_endings(&commits).is_empty()
     };
     let early = [is_early(&[0, ttl_us / 2]), is_early(&[0, ttl_us * 3 / 4]), is_early(&[0, ttl_us * 5 / 4])];
-    match (ghosts_while_live, ghosts_after_end, early) {
-        ([false, true], [true, false], [false, true, false]) => Ok(()),
+    let covered = [(1, 8), (0, 8), (1, 9), (8, 10)].map(|(first, last)| covers(vec![5..9, 10..12, 1..5], first, last));
+    match (ghosts_while_live, ghosts_after_end, early, covered) {
+        ([false, true], [true, false], [false, true, false], [true, false, false, false]) => Ok(()),
         found => Err(format!("liveness: {found:?}")),
     }
 }

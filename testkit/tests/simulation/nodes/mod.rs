@@ -16,6 +16,11 @@
 //! - `viewer-revocation`: nor what was written over a second after the acknowledgment that the viewer left it.
 //! - `roster-frames`: each delivery fits the client's roster, and no one is gone without going offline, leaving or a block.
 //! - `rosters-converge`: soon after the last fault, every roster has the committed members, none of them stale, and gets new changes.
+//!
+//! In the seeds with a room webhook, which [`room_webhook`] receives:
+//! - `no-false-exit`: no exit is sent, or implied by `room.synced`, for a user with a live member in the room. There is no exception.
+//! - `no-lost-exit`: in the end, the receiver has exactly the users in the named rooms, and each room's highest version has their number.
+//! - `room-events`: requests are well-formed and concern only named rooms, and a room's version always stands for the same change.
 
 mod commits;
 mod connection;
@@ -24,6 +29,7 @@ mod liveness;
 mod membership;
 mod process;
 mod revocation;
+mod room_webhook;
 mod roster;
 mod socket_client;
 mod view;
@@ -33,6 +39,7 @@ mod workload;
 pub(crate) use commits::Commits;
 pub(crate) use liveness::self_test;
 pub(crate) use process::{WholeNode, start};
+pub(crate) use room_webhook::RoomReceiver;
 
 use super::{
     lock,
@@ -76,6 +83,7 @@ pub(crate) async fn run(world: &Arc<World>) -> RunStats {
     let faults = run::inject_faults(world).await;
     let healed_ms = run::heal(world).await;
     workload.set_quiet();
+    let catch_up_max = room_webhook::heal(world);
     run::settle(world, users).await;
     expect(&workload, "watchers-converge", CONVERGENCE_MAX, wrong_presence).await;
     expect(&workload, "rosters-converge", CONVERGENCE_MAX, wrong_roster).await;
@@ -94,6 +102,11 @@ pub(crate) async fn run(world: &Arc<World>) -> RunStats {
         check_new_members(&workload).await;
     }
     check_reads(&workload).await;
+    // After another violation the rooms themselves may be wrong, and the long wait would add nothing.
+    if lock(&world.seen).violations.is_empty() {
+        expect(&workload, "no-lost-exit", catch_up_max, room_webhook::wrong_occupants).await;
+    }
+    room_webhook::check_exits(&workload);
     check_endings(&workload);
     RunStats { faults, healed_ms, counts: counts(&workload) }
 }

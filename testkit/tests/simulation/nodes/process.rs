@@ -1,6 +1,6 @@
 //! Starts a whole node in the simulation, with the code that starts the server's.
 
-use super::{GRACE_MS, TTL_MS};
+use super::{GRACE_MS, TTL_MS, room_webhook};
 use crate::{incarnation::Incarnation, world::World};
 use rollcall_api::Keys;
 use rollcall_cluster::{Cluster, Environment, Observer, Options};
@@ -35,6 +35,7 @@ pub(crate) async fn start(
     settings.presence.heartbeat_ms = TTL_MS / 3;
     settings.limits.roster = world.roster_limit;
     let keys = Keys::load(&settings.auth, Some(SIGNING_KEY))?;
+    let webhooks = room_webhook::webhooks(world, incarnation);
     let (world, own) = (Arc::clone(world), Arc::clone(incarnation));
     let monotonic_clock = Arc::new(move || own.monotonic_us(world.now()) / 1_000);
     let instruments = Instruments { observer: Some(observer), monotonic_clock: Some(monotonic_clock) };
@@ -43,9 +44,18 @@ pub(crate) async fn start(
     let node = Arc::clone(incarnation.node.get_or_init(|| Arc::new(WholeNode { core, service })));
     let incarnation = Arc::clone(incarnation);
     tokio::spawn(async move {
-        if node.core.wait_ready().await.is_ok() && incarnation.is_alive() {
-            node.core.admit_clients();
+        if node.core.wait_ready().await.is_err() || !incarnation.is_alive() {
+            return;
         }
+        if let Some(webhooks) = &webhooks {
+            // Nothing would stop the tasks that a dead node starts.
+            tokio::select! {
+                biased;
+                () = incarnation.ended() => return,
+                () = node.core.start_webhooks(webhooks) => {}
+            }
+        }
+        node.core.admit_clients();
     });
     Ok(cluster)
 }

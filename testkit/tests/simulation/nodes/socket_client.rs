@@ -60,6 +60,10 @@ impl SocketClient {
             tokio::spawn(close(Arc::clone(&workload), server, connection, ending));
             if matches!(ending, Ending::Closed | Ending::Disappeared) {
                 (self.resume, self.has_pending_resume) = (None, false);
+                if workload.world.room_receiver.is_some() {
+                    // If it joined the same rooms again, that would hide a lost exit.
+                    self.rooms.clear();
+                }
                 let back_at = workload.world.now() + workload.world.rng.within(AWAY_MS) * 1_000;
                 while workload.world.now() < back_at && !workload.is_quiet() {
                     workload.pause(RECONNECT_MS).await;
