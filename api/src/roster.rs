@@ -4,7 +4,7 @@ use crate::wire::EncodedPresence;
 use rollcall_presence::{GroupId, UserId};
 use std::sync::Arc;
 
-/// The members of a group who are not offline and whom the viewer may see.
+/// The members of a group who are not offline and are visible to the viewer.
 #[derive(Debug, Clone)]
 pub struct RosterList {
     /// The group.

@@ -370,7 +370,7 @@ section! {
             "The default keeps a presence private until the user has contacts";
         /// Whether users can edit their own contacts. If `false`, that requires the scope `service`. Users can always block.
         users_edit_contacts: bool = true, Constraint::Flag { recommended: None },
-            "Turn it off when groups decide who sees whom, so that users cannot show themselves to outsiders";
+            "Turn it off when groups decide visibility, so that users cannot show themselves to outsiders";
     }
 }
 

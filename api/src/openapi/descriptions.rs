@@ -54,7 +54,7 @@ pub(crate) fn presence() -> RouteDescription {
 
 pub(crate) fn query() -> RouteDescription {
     call(Token, "presence", "queryPresences", "Get the presences of multiple users")
-        .text("Users whom the caller is not allowed to see are returned as never-seen users.")
+        .text("Users that the caller is not allowed to see are returned as never-seen users.")
         .body("PresenceQuery", true)
         .responses(200, "The presences, in request order.", Json("Presences"))
 }

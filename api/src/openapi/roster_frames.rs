@@ -20,7 +20,7 @@ pub(crate) fn all() -> Vec<(&'static str, Shape)> {
         (
             "RosterFrame",
             response(
-                "The members of a group who are not offline and whom the user may see. It replaces the client's list.",
+                "The members of a group who are not offline and are visible to the user. It replaces the client's list.",
                 [
                     ("type", constant("roster")),
                     ("id", response_id()),

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 /// The ids of `follow` frames begin here, far from those that callers choose and from those that join rooms.
 const FIRST_ID: u64 = 1 << 40;
 
-/// The last known roster of a group: the members who are not offline and whom the user may see.
+/// The last known roster of a group: the members who are not offline and are visible to the user.
 #[derive(Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Roster {

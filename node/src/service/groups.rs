@@ -36,7 +36,7 @@ impl NodeService {
         Ok(())
     }
 
-    /// One page of the members whom `viewer` sees with one of the wanted statuses.
+    /// One page of the members that `viewer` sees with one of the wanted statuses.
     pub(super) async fn member_page(
         &self,
         viewer: &Viewer,

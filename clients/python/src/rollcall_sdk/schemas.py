@@ -287,6 +287,10 @@ class Member(TypedDict):
     """
 
     device: Device
+    invisible: NotRequired[bool]
+    """
+    Whether the user is invisible. Present only in a read with `invisible=true`.
+    """
     member: MemberId
     since: int
     """

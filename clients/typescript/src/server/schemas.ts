@@ -88,6 +88,8 @@ export interface components {
         /** @description A session in a room. */
         Member: {
             device: components["schemas"]["Device"];
+            /** @description Whether the user is invisible. Present only in a read with `invisible=true`. */
+            invisible?: boolean;
             member: components["schemas"]["MemberId"];
             /**
              * @description When the member joined, in Unix milliseconds.
