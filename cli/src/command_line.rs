@@ -189,7 +189,7 @@ pub(crate) struct StatusOptions {
     /// Wait up to this long (such as 30s or 5m) for the cluster to become healthy and its replicas to catch up, then exit as with --check
     #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "watch")]
     pub(crate) wait: Option<Duration>,
-    /// Exit with 3 (4 if the cluster is down) unless at least N nodes are in the state `up`; --wait also waits for them
+    /// Exit as with --check, and count fewer than N nodes in the state `up` as degraded; --wait also waits for them
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=64), conflicts_with = "watch")]
     pub(crate) expect_nodes: Option<u16>,
     #[command(flatten)]

@@ -138,8 +138,8 @@ impl StatusOptions {
         }
     }
 
-    /// With `--check` or `--wait`, the exit code reports the cluster's health. For `--wait`, a replica that is behind counts as degraded.
-    /// So does a `shortage` of nodes, with or without these options.
+    /// With `--check`, `--wait` or `--expect-nodes`, the exit code reports the cluster's health. A `shortage` of nodes counts as
+    /// degraded. For `--wait`, so does a replica that is behind.
     fn verdict(&self, health: Health, progress: Progress, shortage: Option<String>) -> Result<(), Failure> {
         if shortage.is_some() {
             return Err(Failure { code: health.code().max(Health::Degraded.code()), message: shortage });
@@ -148,7 +148,7 @@ impl StatusOptions {
             note("the cluster is healthy, but a replica is still catching up");
             return Err(Failure { code: Health::Degraded.code(), message: None });
         }
-        let reports_health = self.check || self.wait.is_some();
+        let reports_health = self.check || self.wait.is_some() || self.expect_nodes.is_some();
         if reports_health && health != Health::Healthy {
             Err(Failure { code: health.code(), message: None })
         } else {
@@ -371,6 +371,20 @@ mod tests {
         assert_eq!(observe(1_100, 950, &["disk_nearly_full"]), Progress::Done);
         assert_eq!(observe(9_000, 2_000, &["replica_lagging"]), Progress::Pending);
         assert_eq!(observe(9_000, 9_000, &[]), Progress::Done, "an idle cluster needs one status");
+    }
+
+    #[test]
+    fn expecting_nodes_implies_the_health_check() {
+        use clap::{Args as _, FromArgMatches as _};
+
+        let codes = |args: &[&str]| {
+            let matches = StatusOptions::augment_args(clap::Command::new("status")).try_get_matches_from(args).unwrap();
+            let options = StatusOptions::from_arg_matches(&matches).unwrap();
+            [Health::Healthy, Health::Degraded, Health::Down]
+                .map(|health| options.verdict(health, Progress::Pending, None).err().map(|failure| failure.code))
+        };
+        assert_eq!(codes(&["status", "--expect-nodes", "3"]), [None, Some(3), Some(4)]);
+        assert_eq!(codes(&["status"]), [None, None, None]);
     }
 
     #[test]
