@@ -123,9 +123,8 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
     let client = connect(options)?;
     let node = options.node.as_str();
     let cluster: ClusterHealth = client.read(&client.get("/v1/cluster/status").await?)?;
-    let names: Vec<&str> = cluster.nodes.iter().map(|node| node.name.as_str()).collect();
     // The server rejects an unknown name.
-    let is_known = names.contains(&node);
+    let is_known = cluster.node(node).is_some();
     let missing: Vec<&str> = cluster.missing().map(|node| node.name.as_str()).collect();
     if is_known && cluster.needs_repair() && !force {
         return Err(no_quorum(&cluster));
@@ -137,7 +136,7 @@ pub(crate) async fn remove(options: &RemoveOptions) -> Result<(), Failure> {
             missing.join(", ")
         )));
     }
-    let left = names.iter().filter(|other| **other != node && !missing.contains(other)).count();
+    let left = cluster.remaining_without(node);
     if is_known && (1..3).contains(&left) {
         let nodes = if left == 1 { "1 node" } else { "2 nodes" };
         note(&format!("only {nodes} will remain: another node failure would cause an outage (no spare)"));

@@ -281,6 +281,12 @@ impl ClusterHealth {
         led.filter(|partition| !partition.replicas.iter().any(is_up)).count()
     }
 
+    /// How many reachable nodes stay in the cluster if `node` is removed. Nodes whose removal is in progress do not.
+    pub(crate) fn remaining_without(&self, node: &str) -> usize {
+        let stays = |other: &&NodeHealth| other.name != node && other.state != "removed" && !is_missing(other);
+        self.nodes.iter().filter(stays).count()
+    }
+
     pub(crate) fn node(&self, name: &str) -> Option<&NodeHealth> {
         self.nodes.iter().find(|node| node.name == name)
     }
@@ -303,7 +309,7 @@ impl ClusterHealth {
 
     /// Nodes that should be serving but are unreachable.
     pub(crate) fn missing(&self) -> impl Iterator<Item = &NodeHealth> {
-        self.nodes.iter().filter(|node| matches!(node.state.as_str(), "unreachable" | "unknown"))
+        self.nodes.iter().filter(|node| is_missing(node))
     }
 
     /// Nodes that were admitted but are not ready yet.
@@ -337,6 +343,10 @@ impl ClusterHealth {
             |partition: &PartitionHealth| partition.replicas.iter().filter(|node| is_built(partition, node)).count();
         self.partitions.iter().filter(|partition| built(partition) < wanted).count()
     }
+}
+
+fn is_missing(node: &NodeHealth) -> bool {
+    matches!(node.state.as_str(), "unreachable" | "unknown")
 }
 
 fn is_drained(node: &NodeHealth) -> bool {
@@ -415,6 +425,13 @@ pub(crate) mod tests {
         assert_eq!(drained.node_shortage(3).unwrap(), "2 of 3 expected nodes up: n3 is drained");
         let both = "2 of 5 expected nodes up: n3 is drained, 2 more must join the cluster";
         assert_eq!(drained.node_shortage(5).unwrap(), both);
+    }
+
+    #[test]
+    fn a_node_that_is_being_removed_does_not_remain() {
+        let remaining =
+            |state: &str| cluster(|status| status["nodes"][2]["state"] = state.into()).remaining_without("n1");
+        assert_eq!(["up", "drained", "removed", "unreachable"].map(remaining), [2, 2, 1, 1]);
     }
 
     #[test]
