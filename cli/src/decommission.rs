@@ -111,7 +111,7 @@ pub(crate) async fn undrain(options: &NodeOptions) -> Result<(), Failure> {
     let left = |_: &ClusterHealth| Some("still draining; a node that is shutting down drains again".to_owned());
     if wait(options, &client, has_ended, left).await? {
         note(&format!(
-            "{node} is not drained: while it runs, it accepts clients and takes its share of the partitions"
+            "{node} is not drained: it accepts clients and takes its share of the partitions, unless it is shutting down"
         ));
     }
     Ok(())

@@ -198,9 +198,11 @@ impl ClusterHealth {
             });
         }
         if self.rejects_clients() {
-            problems.push(
-                "all remaining nodes are drained and reject new clients: run `rollcall undrain` on one of them".into(),
-            );
+            let advice = match self.nodes_up {
+                Some(_) => "run `rollcall undrain` on one of them",
+                None => "a drain cannot be canceled until the cluster has a quorum again",
+            };
+            problems.push(format!("all remaining nodes are drained and reject new clients: {advice}"));
         }
         let missing: Vec<&str> = self.missing().map(|node| node.name.as_str()).collect();
         if !missing.is_empty() {
@@ -432,6 +434,18 @@ pub(crate) mod tests {
         let remaining =
             |state: &str| cluster(|status| status["nodes"][2]["state"] = state.into()).remaining_without("n1");
         assert_eq!(["up", "drained", "removed", "unreachable"].map(remaining), [2, 2, 1, 1]);
+    }
+
+    #[test]
+    fn undrain_is_advised_only_with_a_quorum() {
+        let advises_undrain = |nodes_up: Value| {
+            let drained = cluster(|status| {
+                (0..3).for_each(|at| status["nodes"][at]["state"] = "drained".into());
+                status["nodes_up"] = nodes_up;
+            });
+            drained.problems().iter().any(|problem| problem.contains("rollcall undrain"))
+        };
+        assert_eq!([json!(3), Value::Null].map(advises_undrain), [true, false]);
     }
 
     #[test]

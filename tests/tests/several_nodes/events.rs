@@ -59,7 +59,7 @@ async fn drain_and_undrain(cluster: &ProcessCluster) {
 
     let waiting = start(cluster, &["status", "--wait", "60s", "--expect-nodes", "3"]);
     assert_ends(start(cluster, &["undrain", "n9"]), 1, "no such node");
-    assert_ends(start(cluster, &["undrain", "n3"]), 0, "n3 is not drained");
+    assert_ends(start(cluster, &["undrain", "n3"]), 0, "unless it is shutting down");
     assert_ends(waiting, 0, "healthy");
     cluster.until_status(2, "n3 leads partitions again", |status| status.led().contains_key("n3")).await;
     assert_eq!(readiness(cluster, 2).await, 200);
