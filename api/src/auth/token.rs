@@ -269,9 +269,10 @@ pub(super) fn verify(
     let GrantedScopes { user: own, service, admin, monitor } = scopes;
     let groups = if own && !service { ClaimedGroups::read(&claims, policy, limits.groups) } else { Ok(None) };
     let groups = groups.map_err(TokenError::Claim)?.map(Arc::new);
+    let dropped_scopes = dropped(&requested, scopes, policy.provider.is_some());
     let (rooms, until, policy) = (claims.rooms(limits.rooms), claimed.until, policy.clone());
     let identity = Identity { user: claimed.user, own, service, admin, monitor, rooms, until, key, policy, groups };
-    Ok(VerifiedToken { identity, dropped_scopes: dropped(&requested, scopes) })
+    Ok(VerifiedToken { identity, dropped_scopes })
 }
 
 /// The payload of `token`. A token with more than three parts has none, because `.` is not valid in base64.
@@ -295,12 +296,13 @@ fn granted(requested: &[&str], grants: &[Scope]) -> GrantedScopes {
 }
 
 /// The scopes that a token would have if its key granted all of them, but does not have. A scope that is only implied by a dropped
-/// one is not listed.
-fn dropped(requested: &[&str], scopes: GrantedScopes) -> Vec<&'static str> {
+/// one is not listed. Nor is `monitor` in a provider's token, where the word is probably meant for another service.
+fn dropped(requested: &[&str], scopes: GrantedScopes, is_from_provider: bool) -> Vec<&'static str> {
     let all = [("user", scopes.user), ("service", scopes.service), ("admin", scopes.admin)];
     let names_none = !scopes.monitor && !all.iter().any(|(name, _)| requested.contains(name));
     let is_requested = |name: &str| requested.contains(&name) || names_none && name == "user";
-    all.into_iter().filter(|(name, is_granted)| is_requested(name) && !is_granted).map(|(name, _)| name).collect()
+    let monitor = (!is_from_provider).then_some(("monitor", scopes.monitor));
+    all.into_iter().chain(monitor).filter(|(name, is_granted)| is_requested(name) && !is_granted).map(|(name, _)| name).collect()
 }
 
 /// Why a token could not be minted.
@@ -363,7 +365,7 @@ mod tests {
 
     #[test]
     fn dropped_scopes_are_those_requested_and_not_granted() {
-        let lost = |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants)).join(" ");
+        let lost = |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants), false).join(" ");
         assert_eq!(lost(&["openid"], &[Scope::User]), "");
         assert_eq!(lost(&["user", "service"], &[Scope::Admin]), "");
         assert_eq!(lost(&["user", "service", "admin"], &[Scope::User]), "service admin");
@@ -375,12 +377,14 @@ mod tests {
     fn monitor_counts_only_if_the_key_lists_it_and_then_implies_no_other_scope() {
         let got = |requested: &[&str], grants: &[Scope]| {
             let scopes = granted(requested, grants);
-            (scopes.user, scopes.monitor, dropped(requested, scopes).join(" "))
+            (scopes.user, scopes.monitor, dropped(requested, scopes, false).join(" "))
         };
         assert_eq!(got(&["monitor"], &Scope::ALL), (false, true, String::new()));
         assert_eq!(got(&["monitor", "user"], &Scope::ALL), (true, true, String::new()));
-        assert_eq!(got(&["monitor"], &[Scope::User]), (true, false, String::new()));
-        assert_eq!(got(&["monitor"], &[Scope::Admin]), (true, false, String::new()));
+        assert_eq!(got(&["monitor"], &[Scope::User]), (true, false, "monitor".into()));
+        assert_eq!(got(&["monitor"], &[Scope::Admin]), (true, false, "monitor".into()));
+        assert_eq!(got(&["monitor", "admin"], &[Scope::Admin]), (true, true, String::new()));
+        assert_eq!(dropped(&["monitor"], granted(&["monitor"], &[Scope::User]), true).join(" "), "", "from a provider");
         assert_eq!(got(&[], &[Scope::Monitor]), (false, false, "user".into()));
         assert_eq!(got(&["monitor", "user"], &[Scope::Monitor]), (false, true, "user".into()));
     }
