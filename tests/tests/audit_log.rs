@@ -217,6 +217,12 @@ async fn a_reload_is_audited_and_replaces_the_log_filter_unless_it_is_invalid() 
     server.hang_up();
     line_with(&server, json!({"action": "reload", "log_filter": silent})).await;
     until_logged("reloaded the log filter", 2).await;
+    // Without a signal there is exactly one reload, so the line cannot come from a second one.
+    configure("error,rollcall=info");
+    line_with(&server, json!({"action": "reload", "log_filter": "error,rollcall=info"})).await;
+    configure(&silent);
+    server.hang_up();
+    until_logged("reloaded the log filter", 4).await;
     let _ = server.admin().delete("/v1/users/bob").await.must(204);
     assert_eq!(count("need a restart"), 0);
     assert_eq!(request_ids_at_exit(server), [""; 0]);

@@ -48,6 +48,18 @@ pub(crate) fn replace_filter(filter: EnvFilter) {
     }
 }
 
+/// Calls `audit` before `change_filter` if the audit log is on, and otherwise after it. So a change that turns the audit log off or on
+/// is recorded.
+pub(crate) fn audited_change(change_filter: impl FnOnce(), audit: impl FnOnce()) {
+    if tracing::enabled!(target: AUDIT_TARGET, tracing::Level::INFO) {
+        audit();
+        change_filter();
+    } else {
+        change_filter();
+        audit();
+    }
+}
+
 /// A line in the form of the log's JSON, for what the filter must not hide.
 pub(crate) fn json_line(level: &str, message: &str) -> String {
     let now = chrono::DateTime::<chrono::Utc>::from(std::time::SystemTime::now());

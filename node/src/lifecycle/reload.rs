@@ -200,10 +200,12 @@ impl Reloader {
             Err(error) => failures.log("cluster key", &error),
         }
         let filter = logging::filter(&self.settings.log).map_err(|error| failures.log("log filter", &error)).ok();
-        // The line comes first, so that a filter that turns the audit log off is still recorded.
-        self.audit(trigger, &failures, filter.is_some().then_some(&self.settings.log.filter));
-        if let Some(filter) = filter {
-            logging::replace_filter(filter);
+        match filter {
+            Some(filter) => logging::audited_change(
+                || logging::replace_filter(filter),
+                || self.audit(trigger, &failures, Some(self.settings.log.filter.as_str())),
+            ),
+            None => self.audit(trigger, &failures, None),
         }
         self
     }
