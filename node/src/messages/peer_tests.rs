@@ -427,6 +427,37 @@ const GOLDEN: [&str; 64] = [
 ];
 
 #[test]
+fn the_messages_about_invisible_members_keep_their_bytes() {
+    use crate::messages::{
+        local_members::ListedMember,
+        room::{InvisibleAnnouncement, InvisibleSession},
+    };
+
+    let query = LocalMembersQuery { room: room(), after: Some(room_member().member), limit: 5 };
+    assert_eq!(hex(&encode_request(&PeerRequest::LocalMembers(query))), "11017201016d050101");
+    let page = vec![ListedMember { shown: room_member(), is_invisible: true }];
+    let members = LocalMembers { instance: leader_term().instance, total: 6, invisible: 3, page };
+    assert_eq!(
+        hex(&encode_reply(&PeerReply::LocalMembers(members))),
+        "11026e3102060301016d016103776562027b7d01026e3102010201"
+    );
+
+    let session = HeldSession { id: SessionId::new("s").unwrap(), attachment: 7 };
+    let invisible = InvisibleSession { session, user: user("a") };
+    assert_eq!(hex(&codec::encode(&MemberChange::JoinsInvisibly(invisible.clone()))), "030173070161");
+    let announcement = InvisibleAnnouncement {
+        instance: leader_term().instance,
+        leader_term: leader_term(),
+        order: 9,
+        members: vec![(room(), invisible)],
+    };
+    assert_eq!(
+        hex(&codec::encode(&RoomRequest::AnnounceInvisible(announcement))),
+        "09026e3102026e31020304090101720173070161"
+    );
+}
+
+#[test]
 fn every_kept_input_is_read_without_a_panic() {
     use base64::{Engine, engine::general_purpose::STANDARD};
     let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/inputs/presence_lane.txt");

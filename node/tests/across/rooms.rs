@@ -4,7 +4,11 @@ use super::{
     client::{Client, Services},
     stage::{DEADLINE, PARTITIONS, Stage},
 };
-use rollcall_api::{rooms::RoomEntry, service::PresenceService};
+use rollcall_api::{
+    rooms::RoomEntry,
+    service::{PresenceService, ServiceError},
+};
+use rollcall_node::messages::local_members::PROTOCOL_WITH_LOCAL_MEMBERS;
 use rollcall_presence::{Intent, ManualStatus, Meta, PROTOCOL_VERSION, RoomId, partition_of_room};
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -49,6 +53,14 @@ async fn an_invisible_user_is_in_no_list_whatever_the_client_says_meanwhile() {
     });
     reported.unwrap();
     until_members(&stage, &room, 0).await;
+
+    let listed = stage.service(2).room_members(&room, None, 10, true).await;
+    assert!(matches!(listed, Ok(page) if page.members.len() == 1), "a service can ask for invisible members");
+    stage
+        .placement
+        .send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_WITH_LOCAL_MEMBERS - 1);
+    let rejected = stage.service(2).room_members(&room, None, 10, true).await;
+    assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "older nodes do not know the request");
     drop(client);
     stage.end().await;
 }
