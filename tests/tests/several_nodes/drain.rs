@@ -1,8 +1,9 @@
 //! Draining and removing a node. Its clients move to other nodes without being shown offline, its replicas are rebuilt elsewhere, and the
 //! cluster forgets it.
 
-use rollcall_tests::{FORMING_MAX, Load, LoadPlan, Piped, ProcessCluster, Roll, befriend};
+use rollcall_tests::{FORMING_MAX, Load, LoadPlan, Piped, ProcessCluster, Roll, befriend, program};
 use serde_json::json;
+use std::process::Command;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drained_node_sends_its_clients_away_and_leads_nothing() {
@@ -97,6 +98,24 @@ async fn an_operator_takes_a_node_out_with_two_commands() {
     assert!(cluster.status(1).await.expect("a status").node("n4").is_null());
     let (code, said) = told("remove", "n4");
     assert!(code == Some(1) && said.contains("404"), "{said}");
+
+    // `script` runs a command on a pseudoterminal, and passes on its input, output and exit code.
+    let remove_on_terminal = |options: &str| {
+        let line = format!(r#"exec "$PROGRAM" remove n3 --no-wait --url "$URL" --auth-key "$KEY" {options}"#);
+        let mut command = Command::new("script");
+        command.env_clear().env("PATH", std::env::var_os("PATH").expect("a PATH"));
+        command.current_dir(&cluster.keys).env("PROGRAM", program()).env("URL", &url).env("KEY", &key);
+        command.args(["-qec", line.as_str(), "/dev/null"]);
+        Piped::spawn(command)
+    };
+    let mut declined = remove_on_terminal("");
+    declined.type_line("no");
+    let (code, said) = (declined.end().code(), declined.output.to_string());
+    assert!(code == Some(1) && said.contains("to remove n3: ") && said.contains("Nothing was changed"), "{said}");
+    assert_eq!(cluster.status(0).await.expect("a status").state("n3"), "up");
+    let mut confirmed = remove_on_terminal("--yes");
+    let (code, said) = (confirmed.end().code(), confirmed.output.to_string());
+    assert!(code == Some(0) && said.contains("only 2 nodes will remain") && !said.contains("to remove n3"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
