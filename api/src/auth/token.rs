@@ -302,7 +302,11 @@ fn dropped(requested: &[&str], scopes: GrantedScopes, is_from_provider: bool) ->
     let names_none = !scopes.monitor && !all.iter().any(|(name, _)| requested.contains(name));
     let is_requested = |name: &str| requested.contains(&name) || names_none && name == "user";
     let monitor = (!is_from_provider).then_some(("monitor", scopes.monitor));
-    all.into_iter().chain(monitor).filter(|(name, is_granted)| is_requested(name) && !is_granted).map(|(name, _)| name).collect()
+    all.into_iter()
+        .chain(monitor)
+        .filter(|(name, is_granted)| is_requested(name) && !is_granted)
+        .map(|(name, _)| name)
+        .collect()
 }
 
 /// Why a token could not be minted.
@@ -365,7 +369,8 @@ mod tests {
 
     #[test]
     fn dropped_scopes_are_those_requested_and_not_granted() {
-        let lost = |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants), false).join(" ");
+        let lost =
+            |requested: &[&str], grants: &[Scope]| dropped(requested, granted(requested, grants), false).join(" ");
         assert_eq!(lost(&["openid"], &[Scope::User]), "");
         assert_eq!(lost(&["user", "service"], &[Scope::Admin]), "");
         assert_eq!(lost(&["user", "service", "admin"], &[Scope::User]), "service admin");
