@@ -400,8 +400,15 @@ def stateful_set():
             cluster.close()
 
 
+def last_backup_at(cluster: Cluster) -> int | None:
+    token = cluster.token("check", "admin")
+    status = json.loads(run(ROLLCALL, "status", "--json", "--url", f"http://{cluster.address('n1')}", "--token", token))
+    at: int | None = status["last_backup_at"]
+    return at
+
+
 def run_backup_job(cluster: Cluster, command: list[str], env: dict[str, str]) -> None:
-    """A failed run changes nothing. A successful one adds a private backup, and deletes only expired ones."""
+    """A failed run changes nothing. A successful one adds a private backup, confirms it, and deletes only expired ones."""
     command = [cluster.here("n1", word) for word in command]
     env = {name: cluster.here("n1", value).replace("127.0.0.1:7700", cluster.address("n1")) for name, value in env.items()}
     env["PATH"] = f"{cluster.place / 'bin'}:{HERE}:{os.environ['PATH']}"
@@ -412,10 +419,15 @@ def run_backup_job(cluster: Cluster, command: list[str], env: dict[str, str]) ->
     for name, days in ages.items():
         (directory / name).touch()
         os.utime(directory / name, (time.time() - days * 86400,) * 2)
+    before = last_backup_at(cluster)
     run(*command, "--token", "invalid", env=env, status=1)
+    # The file size limit stands in for a full disk. The backup fits into the pipe, so only gzip fails.
+    run("bash", "-c", 'trap "" XFSZ; ulimit -f 0; exec "$@"', "bash", *command, env=env, status=1)
     run(*command, env={**env, "BACKUP_KEEP_DAYS": "0"}, status=2)
     assert set(os.listdir(directory)) == set(ages), os.listdir(directory)
+    assert last_backup_at(cluster) == before, "a failed backup was recorded"
     run(*command, env=env)
+    assert last_backup_at(cluster) != before, "the backup was not recorded"
     left = set(os.listdir(directory))
     assert len(left - set(ages)) == 1 and left & set(ages) == set(kept), left
     backup = directory / (left - set(ages)).pop()

@@ -118,6 +118,7 @@ pub(crate) fn table() -> Vec<Route> {
         delete("/v1/cluster/nodes/{name}", cluster::remove, descriptions::remove),
         post("/v1/cluster/repair", cluster::repair, descriptions::repair),
         get("/v1/cluster/backup", cluster::backup, descriptions::backup),
+        post("/v1/cluster/backup/confirm", cluster::confirm_backup, descriptions::confirm_backup),
         post("/v1/cluster/restore", cluster::restore, descriptions::restore),
         get("/healthz", health::live, descriptions::liveness).ops_route(),
         get("/readyz", health::ready, descriptions::readiness).ops_route(),

@@ -112,7 +112,7 @@ pub struct NodeStats {
     pub peers: u64,
     /// Those of them that are up, as far as this node knows.
     pub peers_up: u64,
-    /// When a node of the cluster last finished sending a complete backup, Unix milliseconds.
+    /// When a client last confirmed that it had stored a backup, Unix milliseconds.
     pub last_backup_at: Option<u64>,
     /// Open files and sockets of the process; `None` if the system does not report them.
     pub open_files: Option<u64>,

@@ -1,11 +1,12 @@
 //! `rollcall backup`: saves a running cluster's users to a file, a pipe or standard output.
 //!
 //! A file gets its name only when it is complete. A stream cannot be taken back, so the exit code reports an incomplete one, and
-//! a restore rejects it. The format is defined in `rollcall_cluster::backup`.
+//! a restore rejects it. The cluster counts a backup only once this command confirms it. The format is defined in
+//! `rollcall_cluster::backup`.
 
 use super::{
     atomic_file::AtomicFile,
-    client::{self, Credentials},
+    client::{self, Credentials, WithHint as _},
     command_line::BackupOptions,
     connect::note,
     failure::Failure,
@@ -14,9 +15,12 @@ use super::{
 use rollcall_client::{Client, ClientError};
 use rollcall_cluster::backup::{BackupError, BackupValidator, Item, ValidatedBackup};
 use std::{
-    fs::{File, OpenOptions},
+    fs::{File, Metadata, OpenOptions},
     io::{self, ErrorKind, IsTerminal as _, Write as _},
-    os::{fd::AsFd as _, unix::fs::FileTypeExt as _},
+    os::{
+        fd::AsFd as _,
+        unix::fs::{FileTypeExt as _, MetadataExt as _},
+    },
     path::Path,
     time::{Duration, Instant},
 };
@@ -47,9 +51,11 @@ impl From<io::Error> for TransferError {
     }
 }
 
-/// Writes a backup.
+/// Writes a backup, or only confirms one.
 pub(crate) async fn run(options: &BackupOptions) -> Result<(), Failure> {
-    let path = &options.file;
+    let (Some(path), false) = (&options.file, options.confirm) else {
+        return Ok(confirm(&connect(options)?).await?);
+    };
     let name = if is_stdout(path) { "standard output".to_owned() } else { path.display().to_string() };
     let stream = open_stream(path).map_err(|error| Failure::failed(format!("{name}: {error}")))?;
     if stream.as_ref().is_some_and(File::is_terminal) {
@@ -58,9 +64,7 @@ pub(crate) async fn run(options: &BackupOptions) -> Result<(), Failure> {
              - | gzip > users.backup.gz`"
         )));
     }
-    let server = client::server(&options.client)?;
-    let credentials = Credentials::of(&options.client)?;
-    let client = Client::new(server, credentials.admin().map_err(ClientError::from)?)?;
+    let client = connect(options)?;
     let started = Instant::now();
     let summary = |ValidatedBackup { cluster_id, totals, bytes, .. }| {
         format!(
@@ -70,23 +74,55 @@ pub(crate) async fn run(options: &BackupOptions) -> Result<(), Failure> {
             started.elapsed().as_secs_f64()
         )
     };
-    if let Some(stream) = stream {
+    let printed = if let Some(stream) = stream {
         note(&summary(to_stream(&client, stream, &name).await?));
-        return Ok(());
+        Ok(())
+    } else {
+        let text = summary(to_file(&client, path, options.overwrite, &name).await?);
+        writeln!(anstream::stdout(), "{text}").map_err(Failure::output)
+    };
+    if !options.no_confirm
+        && let Err(error) = confirm(&client).await
+    {
+        note(&format!(
+            "warning: the backup is complete, but the cluster may not have recorded its time: {}",
+            error.with_hint()
+        ));
     }
-    let text = summary(to_file(&client, options, &name).await?);
-    writeln!(anstream::stdout(), "{text}").map_err(Failure::output)
+    printed
 }
 
+/// Each request gets a new token, because a backup can outlast one.
+fn connect(options: &BackupOptions) -> Result<Client, Failure> {
+    let server = client::server(&options.client)?;
+    let credentials = Credentials::of(&options.client)?;
+    Ok(Client::new(server, credentials.admin_tokens())?)
+}
+
+/// Tells the cluster that a backup is stored. An older node lacks the route, and has no time to record.
+async fn confirm(client: &Client) -> Result<(), ClientError> {
+    match client.post("/v1/cluster/backup/confirm", &serde_json::Map::new()).await {
+        Ok(_) | Err(ClientError::Refused { status: 404 | 405, .. }) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether `path` is `-`, or another name of standard output such as `/dev/stdout`.
 fn is_stdout(path: &Path) -> bool {
-    path.as_os_str() == "-"
+    let id = |metadata: Metadata| (metadata.dev(), metadata.ino());
+    let of_stdout = stdout_file().and_then(|file| file.metadata()).map(id).ok();
+    path.as_os_str() == "-" || path.metadata().is_ok_and(|metadata| Some(id(metadata)) == of_stdout)
+}
+
+/// Standard output without the line buffer of `Stdout`.
+fn stdout_file() -> io::Result<File> {
+    io::stdout().as_fd().try_clone_to_owned().map(File::from)
 }
 
 /// Opens `path` if it is standard output, a pipe or a device. These are written to, and never replaced.
 fn open_stream(path: &Path) -> io::Result<Option<File>> {
     if is_stdout(path) {
-        // `Stdout` would buffer by lines.
-        return Ok(Some(io::stdout().as_fd().try_clone_to_owned()?.into()));
+        return stdout_file().map(Some);
     }
     let kind = path.metadata().map(|metadata| metadata.file_type());
     let is_stream = kind.is_ok_and(|kind| kind.is_fifo() || kind.is_char_device());
@@ -106,13 +142,13 @@ async fn to_stream(client: &Client, mut stream: File, name: &str) -> Result<Vali
     Ok(backup)
 }
 
-async fn to_file(client: &Client, options: &BackupOptions, name: &str) -> Result<ValidatedBackup, Failure> {
+async fn to_file(client: &Client, path: &Path, overwrite: bool, name: &str) -> Result<ValidatedBackup, Failure> {
     let failed = |why: TransferError| Failure::failed(format!("backup failed: {why}; no file was written"));
     let file_error = |error: io::Error| match error.kind() {
         ErrorKind::AlreadyExists => Failure::failed(format!("{name} already exists; use --overwrite to replace it")),
         _ => Failure::failed(format!("{name}: {error}")),
     };
-    let mut partial = AtomicFile::create(&options.file, options.overwrite).map_err(file_error)?;
+    let mut partial = AtomicFile::create(path, overwrite).map_err(file_error)?;
     let download = async {
         let response = client.open("/v1/cluster/backup").await?;
         receive(response, |bytes| partial.write(bytes)).await.map_err(failed)

@@ -254,15 +254,24 @@ pub(crate) struct RemoveOptions {
 #[derive(Debug, Args)]
 #[command(
     after_help = "The backup contains personal data and is readable only by its owner. The file is created atomically, once \
-     the backup is complete. In a pipeline, use `set -o pipefail` to notice a failed backup.\n\nExamples:\n  rollcall backup \
-     users.backup\n  rollcall backup - | gzip > users.backup.gz"
+     the backup is complete. In a pipeline, use `set -o pipefail` to notice a failed backup.\n\nAfter the last byte is \
+     written, the command confirms the backup to the cluster, which reports that time in its status and metrics.\n\n\
+     Examples:\n  rollcall backup users.backup\n  rollcall backup - --no-confirm | gzip > users.backup.gz && rollcall backup \
+     --confirm"
 )]
 pub(crate) struct BackupOptions {
     /// Backup file to write, or - for standard output
-    pub(crate) file: PathBuf,
+    #[arg(required_unless_present = "confirm")]
+    pub(crate) file: Option<PathBuf>,
     /// Overwrite the file if it exists
     #[arg(long)]
     pub(crate) overwrite: bool,
+    /// Do not record this as the last good backup; for pipelines whose later stages can fail
+    #[arg(long)]
+    pub(crate) no_confirm: bool,
+    /// Take no backup; only record that one taken with --no-confirm is now stored
+    #[arg(long, conflicts_with_all = ["file", "overwrite", "no_confirm"])]
+    pub(crate) confirm: bool,
     #[command(flatten)]
     pub(crate) client: ClientOptions,
 }

@@ -10,7 +10,7 @@ mod rosters;
 
 use crate::{
     admin::Admin,
-    backups::{create::BackupCreator, restore},
+    backups::{confirm::confirm, create::BackupCreator, restore},
     home_sync::manual_status::follow_manual_statuses,
     lifecycle::certificates::CertificatesInUse,
     limits::{HOME_WAIT_MS, RETRY_AFTER_MS},
@@ -319,6 +319,11 @@ impl PresenceService for NodeService {
     async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {
         self.node.admission.admit_request()?;
         self.backups.begin(&self.node, self.view.cluster_id())
+    }
+
+    async fn confirm_backup(&self) -> Result<(), ServiceError> {
+        self.node.admission.admit_request()?;
+        confirm(&self.node).await
     }
 
     async fn restore(&self, items: Bytes, overwrite: bool) -> Result<RestoreCounts, ServiceError> {

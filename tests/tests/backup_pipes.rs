@@ -87,6 +87,66 @@ async fn a_backup_goes_through_gzip_into_a_new_cluster_and_a_bad_pipe_changes_no
     assert!(detail.contains("compressed with gzip") && detail.contains("gzip -dc"), "{detail}");
 }
 
+async fn last_backup_at(server: &Server) -> Option<u64> {
+    server.admin().get("/v1/cluster/status").await.must(200)["last_backup_at"].as_u64()
+}
+
+#[tokio::test]
+async fn only_a_confirmed_backup_counts_as_the_last_one() {
+    let server = Server::launch().start();
+    let run = |script: &str| shell(&server.directory, Some(&server), script);
+
+    // The file size limit stands in for a full disk.
+    assert_result(run("trap '' XFSZ; ulimit -f 0; rollcall backup full"), 1, "no file was written");
+    assert_result(run("rollcall backup unconfirmed --no-confirm"), 0, "backed up");
+    assert_result(run("rollcall backup - --no-confirm | cat > piped"), 0, "backed up");
+    assert_result(run("rollcall backup file --confirm"), 2, "cannot be used with");
+    assert_result(run("rollcall backup"), 2, "required");
+    assert_result(run("ROLLCALL_TOKEN=invalid rollcall backup --confirm"), 1, "401");
+    server.service().post("/v1/cluster/backup/confirm", json!({})).await.problem(403, "forbidden");
+    assert_eq!(last_backup_at(&server).await, None);
+
+    for script in ["rollcall backup --confirm", "rollcall backup file", "rollcall backup - | cat > piped"] {
+        let before = last_backup_at(&server).await;
+        assert_result(run(script), 0, "");
+        assert_ne!(last_backup_at(&server).await, before, "{script}");
+    }
+
+    assert_result(run("rollcall backup /dev/stdout > out && rollcall restore --check out"), 0, "is a complete backup");
+}
+
+/// Starts a server that sends `backup`, and then rejects the confirmation with `status`. Returns its URL.
+fn reject_confirmation(backup: Vec<u8>, status: u16) -> String {
+    use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    let problem = json!({"type": "x", "title": "x", "status": status, "detail": "not now", "code": "x"});
+    std::thread::spawn(move || {
+        for (status, body) in [(200, backup), (status, problem.to_string().into_bytes())] {
+            let (mut stream, _) = listener.accept().expect("a connection");
+            BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).for_each(drop);
+            let head = format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n", body.len());
+            stream.write_all(&[head.into_bytes(), body].concat()).expect("a response");
+            // Closing with an unread request body would reset the connection.
+            let _ = stream.read_to_end(&mut Vec::new());
+        }
+    });
+    url
+}
+
+#[tokio::test]
+async fn a_failed_confirmation_does_not_fail_the_backup() {
+    let server = Server::launch().start();
+    let backup = fs::read(crate::backup::back_up(&server, "b")).expect("a backup");
+    for (status, warns) in [(404, false), (405, false), (503, true)] {
+        let url = reject_confirmation(backup.clone(), status);
+        let (code, printed) =
+            shell(&server.directory, None, &format!("rollcall backup b{status} --url {url} --token t"));
+        assert_eq!((code, printed.contains("warning")), (Some(0), warns), "{status}: {printed}");
+    }
+}
+
 #[test]
 fn a_backup_that_the_server_ends_early_fails_the_pipeline() {
     use std::io::{BufRead as _, BufReader, Write as _};

@@ -31,7 +31,7 @@ pub(super) fn encode(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> 
     put("rollcall_checkpoint_wait_seconds", "Time that write batches waited for checkpoints", &waited)?;
     let retained = ConstGauge::new(stats.retained_log_bytes);
     put("rollcall_log_retained_bytes", "Raft log retained for replicas that are behind", &retained)?;
-    let help = "When any node last finished sending a complete backup, as Unix time; 0 if none has";
+    let help = "When a client last confirmed that it had stored a backup, as Unix time; 0 if none has";
     put("rollcall_last_backup_timestamp_seconds", help, &ConstGauge::new(stats.last_backup_at.unwrap_or(0) / 1_000))?;
     if let Some(bytes) = stats.database_bytes {
         put("rollcall_database_bytes", "Size of the database file", &ConstGauge::new(bytes))?;

@@ -154,7 +154,9 @@ fn status() -> Vec<(&'static str, Shape)> {
                     ("nodes_total", count("The number of nodes in the cluster.")),
                     (
                         "last_backup_at",
-                        count_or_null("When a node last finished sending a complete backup, in Unix milliseconds."),
+                        count_or_null(
+                            "When a client last confirmed that it had stored a backup, in Unix milliseconds.",
+                        ),
                     ),
                     ("ring", named("Ring")),
                     ("nodes", list(named("NodeStatus"))),

@@ -421,6 +421,17 @@ pub(crate) fn backup() -> RouteDescription {
         .responses(200, "The backup.", Other(BYTES))
 }
 
+pub(crate) fn confirm_backup() -> RouteDescription {
+    call(Admin, "cluster", "confirmBackup", "Confirm that a backup is stored")
+        .text(
+            "Sets `last_backup_at` in the cluster status to the current time. A download alone does not, because the \
+             client may fail to store it. The request is safe to retry. It fails with 503 without a quorum, or \
+             while any node runs an older version.",
+        )
+        .without_body()
+        .responses(204, "The time is recorded.", Nothing)
+}
+
 pub(crate) fn restore() -> RouteDescription {
     call(Admin, "cluster", "restore", "Restore users from a backup")
         .text(

@@ -3,7 +3,7 @@
 use crate::{
     api::Api,
     audit,
-    http::request::{BYTES, Call, HandlerResult, Permission, json},
+    http::request::{BYTES, Call, HandlerResult, Permission, json, no_content},
     problem::Problem,
 };
 use axum::{
@@ -115,6 +115,15 @@ pub(crate) async fn backup(State(api): State<Api>, request: Request) -> HandlerR
         Body::from_stream(audit::track_backup(call.audit().cloned(), chunks).map(Ok::<_, Infallible>))
     };
     Ok(([(header::CONTENT_TYPE, BYTES)], body).into_response())
+}
+
+/// `POST /v1/cluster/backup/confirm`
+pub(crate) async fn confirm_backup(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Admin).await?;
+    call.expect_empty()?;
+    call.charge(0)?;
+    call.service().confirm_backup().await?;
+    no_content()
 }
 
 /// `POST /v1/cluster/restore`

@@ -12,7 +12,7 @@ use rollcall_cluster::{
     Role,
     backup::{BackupTotals, Item},
 };
-use rollcall_presence::{EventReport, NodeName, PartitionId};
+use rollcall_presence::{NodeName, PartitionId};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{Semaphore, mpsc},
@@ -106,9 +106,6 @@ async fn write_backup(
         }
     }
     out.send(BackupChunk { bytes: Item::End(totals).sealed().into(), is_end: true }).await?;
-    // The channel is empty once the client's connection has taken the end marker.
-    drop(out.reserve_many(out.max_capacity()).await.map_err(|_| BackupStop::ClientGone)?);
-    homes.peers().links().report(EventReport::BackupSent).await;
     Ok(())
 }
 

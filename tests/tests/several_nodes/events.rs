@@ -106,6 +106,7 @@ async fn an_operator_follows_a_cluster_through_a_drain_a_restore_and_an_outage()
     let before = events(&cluster, 0).await;
     cluster.kill9(1);
     cluster.until_status(0, "n1 has no quorum", |status| !status.healthy()).await;
+    cluster.admin(0).post("/v1/cluster/backup/confirm", json!({})).await.problem(503, "unavailable");
     assert_ends(start(&cluster, &["events"]), 0, "Node n3 was declared dead");
     let newest = assert_ends(start(&cluster, &["events", "--json", "--limit", "1"]), 0, "events").output.out().concat();
     assert_eq!(serde_json::from_str::<Value>(&newest).expect("JSON")["events"].as_array().map(Vec::len), Some(1));
@@ -114,7 +115,9 @@ async fn an_operator_follows_a_cluster_through_a_drain_a_restore_and_an_outage()
     only_event(&cluster, "node_restarted", Some("n3")).await;
     for at in 0..3 {
         let status = cluster.until_status(at, "n3 is up", |status| status.state("n3") == "up").await;
-        assert_eq!((&status.0["last_backup_at"], &status.node("n3")["down_since"]), (&backup_at, &Value::Null));
+        // A confirmation that failed with 503 may still be committed later.
+        assert!(status.0["last_backup_at"].as_u64() >= backup_at.as_u64(), "{}", status.0);
+        assert_eq!(status.node("n3")["down_since"], Value::Null);
         eventually("the events have survived", async || events(&cluster, at).await.starts_with(&before).then_some(()))
             .await;
     }

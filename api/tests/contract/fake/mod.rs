@@ -347,6 +347,10 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
+    async fn confirm_backup(&self) -> Result<(), ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
     async fn restore(&self, _: Bytes, _: bool) -> Result<RestoreCounts, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }

@@ -1,0 +1,36 @@
+//! Records the time of the last good backup. Only the client knows whether it has stored what a node sent.
+
+use crate::{
+    limits::{CATCH_UP_MS, RETRY_AFTER_MS},
+    node::Node,
+};
+use rollcall_api::service::ServiceError;
+use rollcall_presence::{EventReport, PROTOCOL_WITH_EVENTS};
+use std::time::Duration;
+
+/// How often a confirmation checks whether this node's replica has applied it.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// Commits the current time as that of the last backup, and waits until this node reports it.
+///
+/// # Errors
+/// `Unavailable` while a node runs an older version, or without a quorum.
+pub(crate) async fn confirm(node: &Node) -> Result<(), ServiceError> {
+    let unavailable = |why: &'static str| ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS };
+    let peers = node.homes.peers();
+    if peers.protocol_version() < PROTOCOL_WITH_EVENTS {
+        return Err(unavailable("the time of a backup cannot be recorded until all nodes are upgraded"));
+    }
+    let links = peers.links();
+    let before = links.event_summary().last_backup_at;
+    // A report has no result, so the replicated summary shows whether it was committed.
+    links.report(EventReport::BackupSent).await;
+    let applied = async {
+        while links.event_summary().last_backup_at == before {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_millis(CATCH_UP_MS), applied).await.map_err(|_| {
+        unavailable("the time of the backup may not be recorded: a majority of the cluster did not respond")
+    })
+}
