@@ -207,11 +207,14 @@ groups:
           summary: "The last complete backup was {{ $value | humanizeDuration }} ago"
           action: "Read the log of the backup job: `journalctl -u rollcall-backup`, or the pods of the CronJob."
 
-      # The uptime gives a new cluster time for its first backup.
+      # The uptime gives a new cluster time for its first backup. It counts only on nodes that have the backup metric, because older
+      # nodes cannot record a backup during a rolling upgrade.
       - alert: RollcallBackupMissing
         expr: >-
           max by (job) (rollcall_last_backup_timestamp_seconds{job="rollcall"}) == 0
-          and max by (job) (rollcall_uptime_seconds{job="rollcall"}) > 26 * 3600
+          and on (job) (
+          rollcall_uptime_seconds{job="rollcall"} > 26 * 3600
+          and on (job, instance) rollcall_last_backup_timestamp_seconds{job="rollcall"})
         for: 5m
         labels:
           severity: warning

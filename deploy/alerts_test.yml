@@ -371,3 +371,21 @@ tests:
         exp_samples:
           - labels: '{alertname="RollcallBackupMissing"}'
             value: 1
+
+  - name: during a rolling upgrade, only an old node without the backup metric has been up for 26 hours
+    interval: 1m
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'up{job="rollcall", instance="n2"}'
+        values: "1x20"
+      - series: 'rollcall_uptime_seconds{job="rollcall", instance="n1"}'
+        values: "600+60x20"
+      - series: 'rollcall_uptime_seconds{job="rollcall", instance="n2"}'
+        values: "200000+60x20"
+      - series: 'rollcall_last_backup_timestamp_seconds{job="rollcall", instance="n1"}'
+        values: "0x20"
+    promql_expr_test:
+      - expr: ALERTS{alertname="RollcallBackupMissing"}
+        eval_time: 19m
+        exp_samples: []
