@@ -14,6 +14,8 @@ use std::{
 
 /// The size of a read: the default capacity of a pipe on Linux.
 const READ_BYTES: usize = 64 * 1_024;
+/// The magic number and the content kind of an item. The format version follows them, and has its own error.
+const SIGNATURE_BYTES: usize = 3;
 /// Where the spool file goes without `TMPDIR`. `/tmp` comes second, because it is often in memory.
 const SPOOL_DIRECTORIES: [&str; 2] = ["/var/tmp", "/tmp"];
 
@@ -26,6 +28,12 @@ pub(crate) enum InputError {
     Terminal(String),
     #[error("{name} is {}: {advice}", .wrapper.description)]
     Wrapped { name: String, wrapper: Wrapper, advice: String },
+    #[error("{0} is empty: check the command that produced it")]
+    Empty(String),
+    #[error(
+        "{0} is not a Rollcall backup, or its first bytes are damaged: if it is an archive, extract the backup first"
+    )]
+    Foreign(String),
     #[error("{name} is not a complete backup: {why}")]
     Incomplete { name: String, why: BackupError },
     #[error(
@@ -98,9 +106,21 @@ impl Input {
             };
             return Err(InputError::Wrapped { name: self.name.clone(), wrapper, advice });
         }
+        if start.is_empty() {
+            return Err(InputError::Empty(self.name.clone()));
+        }
+        if !has_signature(&start) {
+            return Err(InputError::Foreign(self.name.clone()));
+        }
         validate(BufReader::with_capacity(READ_BYTES, start.as_slice().chain(data)))
             .map_err(|why| InputError::Incomplete { name: self.name.clone(), why })
     }
+}
+
+/// Whether `start` begins like every item of a backup, as far as it goes.
+fn has_signature(start: &[u8]) -> bool {
+    let item = Item::CancelSection.sealed();
+    item.iter().zip(start).take(SIGNATURE_BYTES).all(|(expected, found)| expected == found)
 }
 
 fn validate(mut items: impl Read) -> Result<ValidatedBackup, BackupError> {

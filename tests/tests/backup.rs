@@ -260,10 +260,12 @@ async fn a_backup_that_is_not_whole_is_refused_and_nothing_is_restored() {
         fs::write(&file, bytes).expect("a file");
         let (code, printed) = at(&new, &["restore", what]);
         assert_eq!(code, Some(1), "{what}: {printed}");
-        assert!(
-            printed.contains("not a complete backup") && printed.contains("nothing was restored"),
-            "{what}: {printed}"
-        );
+        let reason = match what {
+            "empty" => "is empty",
+            "flipped early" | "something else" => "not a Rollcall backup",
+            _ => "not a complete backup",
+        };
+        assert!(printed.contains(reason) && printed.contains("nothing was restored"), "{what}: {printed}");
         let status = new.admin().get("/v1/cluster/status").await.must(200);
         let users: u64 =
             status["partitions"].as_array().into_iter().flatten().filter_map(|p| p["users"].as_u64()).sum();

@@ -53,7 +53,8 @@ async fn a_backup_goes_through_gzip_into_a_new_cluster_and_a_bad_pipe_changes_no
     // All but the last byte would be enough to restore every user.
     assert_result(to_new("head -c -1 b | rollcall restore -"), 1, "standard input is not a complete backup");
     assert_result(to_new("rollcall restore <(cat b b)"), 1, "nothing was restored");
-    assert_result(to_new("rollcall restore - < <(:)"), 1, "truncated");
+    assert_result(to_new("rollcall restore - < <(:)"), 1, "standard input is empty");
+    assert_result(to_new("tar cf b.tar b && rollcall restore b.tar"), 1, "b.tar is not a Rollcall backup");
     assert_result(to_new("rollcall restore b.gz"), 1, "compressed with gzip: run `gzip -dc b.gz | rollcall restore -`");
     assert_result(to_new("cat b.gz | rollcall restore -"), 1, "pipe it through `gzip -dc | rollcall restore -`");
     // The file size limit stands in for a full disk.
