@@ -27,6 +27,7 @@ mod verdict;
 use super::{
     client::{self, Credentials, WithHint as _},
     command_line::ReplayOptions,
+    connect::note,
     failure::{FAILED, Failure},
     open_files, stop,
     terminal::progress_bar,
@@ -131,8 +132,11 @@ fn load_script(options: &ReplayOptions, open_files: u64) -> Result<(Script, Stri
         let unreadable = |source| ReplayError::Unreadable { file: file.clone(), source };
         let text = text_file::decode(&std::fs::read(&file).map_err(unreadable)?);
         let text = text.map_err(|why| unreadable(std::io::Error::other(why)))?;
-        let messages = trace::messages(&text).map_err(|source| ReplayError::Trace { file: file.clone(), source })?;
-        let script = trace::script(&messages);
+        let parsed = trace::parse(&text).map_err(|source| ReplayError::Trace { file: file.clone(), source })?;
+        if let Some(columns) = &parsed.columns {
+            note(columns);
+        }
+        let script = trace::script(&parsed.messages);
         let peak = script.peak().0;
         if peak as u64 + OTHER_FILES > open_files {
             return Err(ReplayError::OpenFileLimit(peak, open_files));

@@ -2,8 +2,9 @@
 
 use super::{
     rows::{Row, quote},
-    times::is_number,
+    times::{decimal, is_number},
 };
+use std::ops::Range;
 
 /// The names of the source, the target and the time column. The first of each is its standard name.
 const NAMES: [&[&str]; 3] = [
@@ -11,6 +12,10 @@ const NAMES: [&[&str]; 3] = [
     &["target", "dst", "dest", "destination", "to", "recipient", "receiver"],
     &["seconds", "secs", "time", "timestamp", "ts", "at", "date", "unixts", "epoch", "millis", "milliseconds"],
 ];
+/// These may name the time too, but only as a whole name among more than three columns: `sent_to` is no time.
+const TIME_HINTS: [&str; 6] = ["sent", "received", "created", "posted", "when", "datetime"];
+/// The dates of 1927 to 2173 as a spreadsheet stores them, in days since 1900.
+const SERIAL_DATES: Range<f64> = 10_000.0..100_000.0;
 const SOURCE: usize = 0;
 const TARGET: usize = 1;
 const TIME: usize = 2;
@@ -22,6 +27,8 @@ const MILLISECONDS: [&str; 4] = ["ms", "millis", "milliseconds", "msec"];
 enum Match {
     Standard,
     Synonym,
+    /// One of [`TIME_HINTS`].
+    Hint,
     /// One word of the name matches, as in `sender_id`.
     Word,
 }
@@ -32,6 +39,12 @@ pub(super) struct Columns {
     /// The positions of the source, the target and the time.
     positions: [usize; 3],
     count: usize,
+    /// The header's names; empty without one.
+    names: Vec<String>,
+    /// The positions of other columns whose names suggest a time.
+    other_times: Vec<usize>,
+    /// Whether the name of the time column says that it is a date.
+    is_date: bool,
     /// The header's separator.
     pub(super) separator: Option<char>,
     pub(super) in_ms: bool,
@@ -39,7 +52,15 @@ pub(super) struct Columns {
 
 impl Default for Columns {
     fn default() -> Self {
-        Self { positions: [0, 1, 2], count: 3, separator: None, in_ms: false }
+        Self {
+            positions: [0, 1, 2],
+            count: 3,
+            names: Vec::new(),
+            other_times: Vec::new(),
+            is_date: false,
+            separator: None,
+            in_ms: false,
+        }
     }
 }
 
@@ -66,9 +87,28 @@ impl Columns {
 
     fn named(names: &[&str], separator: Option<char>) -> Result<Self, String> {
         let positions = if names.len() == 3 { order_of_three(names) } else { find_all(names)? };
-        let time = names[positions[TIME]].to_ascii_lowercase();
-        let in_ms = MILLISECONDS.iter().any(|unit| time.ends_with(unit));
-        Ok(Self { positions, count: names.len(), separator, in_ms })
+        let time = names[positions[TIME]];
+        // If spaces separate the columns, `Time (ms)` is two names.
+        let unit = names.get(positions[TIME] + 1).filter(|next| separator.is_none() && next.starts_with(['(', '[']));
+        let in_ms = is_milliseconds(time) || unit.is_some_and(|unit| is_milliseconds(unit));
+        let is_date = !in_ms && words(time).iter().any(|word| matches!(word.as_str(), "date" | "datetime"));
+        let times = candidates(names, TIME).into_iter().map(|(_, position)| position);
+        let other_times = times.filter(|position| !positions.contains(position)).collect();
+        let names: Vec<String> = names.iter().copied().map(str::to_owned).collect();
+        Ok(Self { positions, count: names.len(), names, other_times, is_date, separator, in_ms })
+    }
+
+    /// Says which columns are used, unless they are the first three in order.
+    pub(super) fn describe(&self) -> Option<String> {
+        if self.is_positional() {
+            return None;
+        }
+        let [source, target, time] = self.positions.map(|at| format!("column {} ({})", at + 1, quote(&self.names[at])));
+        Some(format!("reading the source from {source}, the target from {target} and the time from {time}"))
+    }
+
+    fn is_positional(&self) -> bool {
+        self.positions == [0, 1, 2]
     }
 
     /// Whether a row that starts with `#` is a message after all: the sign is in an extra first column, as in `#general`.
@@ -102,12 +142,40 @@ impl Columns {
                 quote(number)
             ));
         }
+        self.check_time(cells)?;
         Ok(self.positions.map(|position| cells[position]))
+    }
+
+    /// Rejects a row whose time may be in another column, or in days.
+    fn check_time(&self, cells: &[&str]) -> Result<(), String> {
+        let position = self.positions[TIME];
+        let time = cells[position];
+        let has_number = |at: &usize| cells.get(*at).is_some_and(|cell| is_number(cell));
+        if let Some(other) = self.other_times.iter().copied().find(has_number) {
+            return Err(format!(
+                "both {} and {} could be the time column: rename the wrong one to `ignored` in the header",
+                quote(&self.names[position]),
+                quote(&self.names[other])
+            ));
+        }
+        if !self.is_date {
+            return Ok(());
+        }
+        // Whole numbers in the third of three columns are seconds under any name.
+        let is_plain = self.count == 3 && self.is_positional() && time.parse::<u64>().is_ok();
+        if !is_plain && decimal(time).is_some_and(|days| SERIAL_DATES.contains(&days)) {
+            return Err(format!(
+                "the date {} looks like a spreadsheet's count of days: convert the column to seconds with a formula \
+                 such as =(C2-25569)*86400, and name it `seconds`",
+                quote(time)
+            ));
+        }
+        Ok(())
     }
 }
 
-/// Which column `name` stands for, as an index into [`NAMES`]. The time comes first, because of names like `seconds_from_start`.
-fn role(name: &str) -> Option<(usize, Match)> {
+/// The words of a column's name, in lowercase.
+fn words(name: &str) -> Vec<String> {
     let mut spaced = String::new();
     for c in name.chars() {
         if c.is_ascii_uppercase() && spaced.ends_with(|last: char| last.is_ascii_lowercase()) {
@@ -115,13 +183,24 @@ fn role(name: &str) -> Option<(usize, Match)> {
         }
         spaced.push(c);
     }
-    let words: Vec<&str> = spaced.split(|c: char| !c.is_alphanumeric()).collect();
+    spaced.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).map(str::to_ascii_lowercase).collect()
+}
+
+/// Whether `name` ends in a unit of milliseconds, as `timems` and `Time (ms)` do.
+fn is_milliseconds(name: &str) -> bool {
+    let (lowercase, last_word) = (name.to_ascii_lowercase(), words(name).pop());
+    MILLISECONDS.into_iter().any(|unit| lowercase.ends_with(unit) || last_word.as_deref() == Some(unit))
+}
+
+/// Which column `name` stands for, as an index into [`NAMES`]. The time comes first, because of names like `seconds_from_start`.
+fn role(name: &str) -> Option<(usize, Match)> {
+    let words = words(name);
     [TIME, SOURCE, TARGET].into_iter().find_map(|role| {
         let position = |text: &str| NAMES[role].iter().position(|known| known.eq_ignore_ascii_case(text));
         match position(name) {
             Some(0) => Some((role, Match::Standard)),
             Some(_) => Some((role, Match::Synonym)),
-            None => words.iter().any(|word| position(word).is_some()).then_some((role, Match::Word)),
+            None => words.iter().any(|word| position(word.as_str()).is_some()).then_some((role, Match::Word)),
         }
     })
 }
@@ -138,7 +217,8 @@ fn order_of_three(names: &[&str]) -> [usize; 3] {
         Some(1) => (0, 2, 1),
         _ => (0, 1, 2),
     };
-    let is_reversed = is(first, TARGET) && !is(second, TARGET) || is(second, SOURCE) && !is(first, SOURCE);
+    // One name is too little: under `commenter,author`, the commenter sends.
+    let is_reversed = is(first, TARGET) && is(second, SOURCE);
     if is_reversed { [second, first, time] } else { [first, second, time] }
 }
 
@@ -153,12 +233,19 @@ fn find_all(names: &[&str]) -> Result<[usize; 3], String> {
     Ok([find(names, SOURCE)?, find(names, TARGET)?, find(names, TIME)?])
 }
 
-fn find(names: &[&str], wanted: usize) -> Result<usize, String> {
-    let candidates = names.iter().enumerate().filter_map(|(position, name)| {
-        role(name).filter(|(role, _)| *role == wanted).map(|(_, quality)| (quality, position))
+/// The positions of the names that may stand for the column `wanted`, best first.
+fn candidates(names: &[&str], wanted: usize) -> Vec<(Match, usize)> {
+    let found = names.iter().enumerate().filter_map(|(position, name)| {
+        let hint = TIME_HINTS.iter().any(|hint| hint.eq_ignore_ascii_case(name)).then_some((TIME, Match::Hint));
+        hint.or_else(|| role(name)).filter(|(role, _)| *role == wanted).map(|(_, quality)| (quality, position))
     });
-    let mut candidates: Vec<(Match, usize)> = candidates.collect();
-    candidates.sort_unstable();
+    let mut found: Vec<(Match, usize)> = found.collect();
+    found.sort_unstable();
+    found
+}
+
+fn find(names: &[&str], wanted: usize) -> Result<usize, String> {
+    let candidates = candidates(names, wanted);
     let standard = NAMES[wanted][0];
     match candidates[..] {
         [] => Err(format!("the header has no column for the {standard}: name it `{standard}`")),

@@ -43,8 +43,22 @@ pub(crate) enum TraceError {
     TooLong,
 }
 
-/// Parses the messages of a trace.
+/// A parsed trace.
+#[derive(Debug)]
+pub(crate) struct Trace<'a> {
+    pub(crate) messages: Vec<Message<'a>>,
+    /// Says which columns were used, unless they are the first three in order.
+    pub(crate) columns: Option<String>,
+}
+
+/// The messages of a trace.
+#[cfg(test)]
 pub(crate) fn messages(text: &str) -> Result<Vec<Message<'_>>, TraceError> {
+    parse(text).map(|trace| trace.messages)
+}
+
+/// Parses a trace.
+pub(crate) fn parse(text: &str) -> Result<Trace<'_>, TraceError> {
     let (mut messages, mut times) = (Vec::new(), TimeParser::default());
     let (mut header, mut last_comment) = (None::<Columns>, None);
     for row in rows::rows(text) {
@@ -65,7 +79,8 @@ pub(crate) fn messages(text: &str) -> Result<Vec<Message<'_>>, TraceError> {
         }
     }
     times.finish().map_err(|(line, rule)| TraceError::Line { line, rule })?;
-    if messages.is_empty() { Err(TraceError::Empty) } else { Ok(messages) }
+    let columns = header.as_ref().and_then(Columns::describe);
+    if messages.is_empty() { Err(TraceError::Empty) } else { Ok(Trace { messages, columns }) }
 }
 
 fn message<'a>(row: Row<'a>, columns: &Columns, times: &mut TimeParser) -> Result<Message<'a>, String> {
@@ -85,7 +100,7 @@ fn message<'a>(row: Row<'a>, columns: &Columns, times: &mut TimeParser) -> Resul
     Ok(Message { source, target, at_s: times::in_seconds(if columns.in_ms { at / 1_000 } else { at }) })
 }
 
-/// Writes messages in the format that [`messages`] reads.
+/// Writes messages in the format that [`parse`] reads.
 pub(crate) fn write(messages: &[Message<'_>]) -> String {
     let mut text = String::from("# source\ttarget\tseconds\n");
     for m in messages {
@@ -212,6 +227,9 @@ mod tests {
         for text in [
             "at,1.0,5\n",
             "user2,user1,offset\nat,1.0,5\n",
+            "commenter,author,time\nat,1.0,5\n",
+            "user,from,time\nat,1.0,5\n",
+            "recipient,peer,time\nat,1.0,5\n",
             "works_at,peer,offset\nat,1.0,5\n",
             "# seconds target source\nat 1.0 5\n",
             "# a,\"b\nat,1.0,5\n# c\"\n",
@@ -220,6 +238,29 @@ mod tests {
             "\"at,1.0,5\"\n",
         ] {
             assert_eq!(messages(text).as_deref(), Ok(&wanted[..]), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn the_name_of_the_time_column_decides_its_unit() {
+        for (text, at_s) in [
+            ("from,to,Time (ms)\n1,2,45000\n", 45),
+            ("from to time [ms]\n1 2 45000\n", 45),
+            ("from,to,date\n1,2,45000\n", 45_000),
+            ("from,to,seconds\n1,2,45000.25\n", 45_000),
+            ("from,to,sent,ignored\n1,2,45000,3\n", 45_000),
+            ("from,to,date\n1,2,1.700000001E+09\n", 1_700_000_001),
+        ] {
+            assert_eq!(messages(text).unwrap()[0].at_s, at_s, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn the_chosen_columns_are_named_unless_they_are_positional() {
+        let wanted = r#"reading the source from column 2 ("from"), the target from column 1 ("to") and the time from column 3 ("at")"#;
+        assert_eq!(parse("to,from,at\n1,2,0\n").unwrap().columns.as_deref(), Some(wanted));
+        for text in ["1,2,0\n", "from,to,at,text\n1,2,0,hi\n"] {
+            assert_eq!(parse(text).unwrap().columns, None, "{text:?}");
         }
     }
 
@@ -248,6 +289,11 @@ mod tests {
             ("1,2,NaN\n", 1, "\"NaN\" is not a time"),
             ("1,2,1e99\n", 1, "is not a time"),
             ("1,2,1.73241E+12\n", 1, "was rounded"),
+            ("1,2,1.70E+09\n", 1, "was rounded"),
+            ("from,to,sent,response_time\n1,2,1000,3\n", 2, "rename the wrong one"),
+            ("from,to,timestamp,seconds\n1,2,1000,3\n", 2, "rename the wrong one"),
+            ("from,to,date\n1,2,45000.25\n", 2, "convert the column to seconds"),
+            ("from,to,text,Sent Date\n1,2,hi,45000\n", 2, "convert the column to seconds"),
         ] {
             let said = messages(text).unwrap_err().to_string();
             assert!(said.starts_with(&format!("line {line}: ")) && said.contains(fix), "{text:?}: {said}");

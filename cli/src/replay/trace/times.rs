@@ -5,8 +5,10 @@ use super::rows::quote;
 /// Later times than this count milliseconds since 1970, or even smaller units: in seconds they would lie after the year 5000. The limit
 /// also keeps every later sum of milliseconds within 64 bits.
 const SECONDS_MAX: u64 = 100_000_000_000;
-/// Spreadsheets save numbers from about [`SECONDS_MAX`] on with this many digits and an exponent, which is hours off.
+/// Spreadsheets save large numbers with at most this many digits and an exponent. A timestamp is then hours or months off.
 const ROUNDED_DIGITS: usize = 6;
+/// Times from here on are timestamps: in seconds, this is the year 2001.
+const TIMESTAMP_MIN: u64 = 1_000_000_000;
 
 /// What a trace has shown about a point or a comma in its times.
 #[derive(Debug, Default)]
@@ -38,7 +40,7 @@ impl TimeParser {
         };
         let digits =
             cell.split_once(['e', 'E']).map(|(mantissa, _)| mantissa.bytes().filter(u8::is_ascii_digit).count());
-        if value as u64 > SECONDS_MAX && digits.is_some_and(|digits| digits <= ROUNDED_DIGITS) {
+        if value as u64 >= TIMESTAMP_MIN && digits.is_some_and(|digits| digits <= ROUNDED_DIGITS) {
             return Err(format!(
                 "the time {} was rounded when it was saved: format the column as a number with all digits, and \
                  export the original data again",
@@ -74,7 +76,8 @@ pub(super) fn is_number(cell: &str) -> bool {
     decimal(cell).is_some()
 }
 
-fn decimal(cell: &str) -> Option<f64> {
+/// The value of `cell`, if it is a number.
+pub(super) fn decimal(cell: &str) -> Option<f64> {
     cell.replace(',', ".").parse().ok().filter(|value: &f64| value.is_finite())
 }
 
