@@ -22,6 +22,10 @@ pub(crate) async fn confirm(node: &Node) -> Result<(), ServiceError> {
         return Err(unavailable("the time of a backup cannot be recorded until all nodes are upgraded"));
     }
     let links = peers.links();
+    let reaches_majority = *links.reaches_majority().borrow();
+    if !reaches_majority {
+        return Err(unavailable("a majority of the cluster is unreachable"));
+    }
     let before = links.event_summary().last_backup_at;
     // A report has no result, so the replicated summary shows whether it was committed.
     links.report(EventReport::BackupSent).await;
