@@ -171,6 +171,7 @@ impl ClusterView {
             // Leaders do not measure a node that was declared dead.
             let is_measured = report.is_some() && member.is_none_or(|member| !member.is_down());
             let lag = details.replica_lag(name, reports).filter(|_| is_measured);
+            let is_missing = matches!(state, NodeState::Unreachable | NodeState::Unknown);
             let own = name == this;
             let member_field = |of: fn(&Member) -> &String, own_value: &str| {
                 if own { Some(own_value.to_owned()) } else { member.map(|member| of(member).clone()) }
@@ -179,7 +180,7 @@ impl ClusterView {
                 name: name.clone(),
                 zone: placement.zones.get(name).cloned(),
                 state,
-                down_since: events.down_since.get(name).copied().filter(|_| state == NodeState::Unreachable),
+                down_since: events.down_since.get(name).copied().filter(|_| is_missing),
                 http: member_field(|m| &m.http, &self.http),
                 peer: member_field(|m| &m.peer, &self.peer),
                 version: member_field(|m| &m.version, env!("CARGO_PKG_VERSION")),

@@ -215,7 +215,10 @@ fn members() -> Vec<(&'static str, Shape)> {
                     ("name", named("NodeName")),
                     ("zone", string_or_null("The node's failure domain, such as a data center.")),
                     ("state", named("NodeState")),
-                    ("down_since", count_or_null("When an unreachable node was declared dead, in Unix milliseconds.")),
+                    (
+                        "down_since",
+                        count_or_null("When an unreachable or unknown node was declared dead, in Unix milliseconds."),
+                    ),
                     ("http", string_or_null("The client address.")),
                     ("peer", string_or_null("The peer address.")),
                     ("version", string_or_null("The server version.")),

@@ -105,7 +105,8 @@ async fn an_operator_follows_a_cluster_through_a_drain_a_restore_and_an_outage()
     // n1 is alone, and responds from its own copy.
     let before = events(&cluster, 0).await;
     cluster.kill9(1);
-    cluster.until_status(0, "n1 has no quorum", |status| !status.healthy()).await;
+    let status = cluster.until_status(0, "n1 has no quorum", |status| status.state("n3") == "unknown").await;
+    assert_eq!(status.node("n3")["down_since"], death["at"]);
     cluster.admin(0).post("/v1/cluster/backup/confirm", json!({})).await.problem(503, "unavailable");
     assert_ends(start(&cluster, &["events"]), 0, "Node n3 was declared dead");
     let newest = assert_ends(start(&cluster, &["events", "--json", "--limit", "1"]), 0, "events").output.out().concat();
