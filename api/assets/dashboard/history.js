@@ -19,6 +19,9 @@ const pointsByNode = new Map();
 /** The samples, oldest first, at even intervals. */
 export const all = () => samples;
 
+/** The time of a node's latest point, if the history has one. @param {string} name */
+export const lastSeen = (name) => pointsByNode.get(name)?.at(-1)?.at;
+
 export function clear() {
   samples = [];
   pointsByNode.clear();

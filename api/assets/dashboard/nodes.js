@@ -3,6 +3,7 @@ import { menu } from './actions.js';
 import { badge, byId, element, render } from './elements.js';
 import * as format from './format.js';
 import { isDrained, isLagging, isMissing } from './health.js';
+import { lastSeen } from './history.js';
 
 /** @import { ClusterStatus, NodeStatus } from './api.js' */
 /** @import { Action } from './actions.js' */
@@ -59,8 +60,12 @@ function cells(node, status) {
 }
 
 /** @param {NodeStatus} node */
-function since({ down_since: down, uptime_s: uptime }) {
+function since(node) {
+  const { name, down_since: down, uptime_s: uptime } = node;
   if (down) return `down since ${format.time(down)} (${format.duration((Date.now() - down) / 1000)})`;
+  // Declaring a node dead requires a quorum, so the failure that takes the quorum away has no time.
+  const seen = isMissing(node) && lastSeen(name);
+  if (seen) return `last seen ${format.time(seen)} (${format.ago(seen)})`;
   return uptime === null ? '' : `uptime ${format.duration(uptime)}`;
 }
 

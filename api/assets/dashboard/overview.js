@@ -1,7 +1,7 @@
 // Shows the cluster as a whole: its health, warnings, key metrics, webhooks and details.
 import { badge, byId, element, render, renderOptional, withCode } from './elements.js';
 import * as format from './format.js';
-import { assessHealth, assessPartitions, isMissing } from './health.js';
+import { assessHealth, assessPartitions, isDrained, isMissing } from './health.js';
 
 /** @import { ClusterStatus } from './api.js' */
 /** @import { Content, Tone } from './elements.js' */
@@ -9,10 +9,17 @@ import { assessHealth, assessPartitions, isMissing } from './health.js';
 
 /** How long partitions may be leaderless during a failover before the cluster is shown as down. */
 const FAILOVER_MS = 2000;
-/** The period of the error rate. One sample has too few requests for a steady ratio. */
-const ERROR_RATE_MS = 60_000;
+/** The period of the error rate. Requests slow down in an outage, so earlier successes would dominate a longer one. */
+const ERROR_RATE_MS = 10_000;
+/** The error rates, in percent, from which the tile is amber and red. */
+const ERROR_RATE_WARN = 1;
+const ERROR_RATE_BAD = 5;
 /** A webhook is briefly behind during every delivery. */
 const WEBHOOK_BEHIND_S = 5;
+/** The threshold of `RollcallWebhookBehind` in deploy/alerts.yml. */
+const WEBHOOK_WARNING_S = 600;
+/** The threshold of `RollcallBackupOld` and `RollcallBackupMissing` in deploy/alerts.yml. */
+const BACKUP_OVERDUE_S = 26 * 3600;
 /** @type {Record<'healthy' | 'degraded' | 'down', Tone>} */
 const TONES = { healthy: 'good', degraded: 'warn', down: 'bad' };
 
@@ -37,16 +44,50 @@ export function showHealth(status) {
   const isCatchingUp = health === 'healthy' && assessPartitions(status).includes('catching-up');
   const suffix = isCatchingUp ? ', catching up' : health === 'healthy' && !spare ? ', no spare' : '';
   headline(format.label(health) + suffix, isCatchingUp ? 'busy' : TONES[health], summarize(status));
-  if (health === 'healthy' && !spare) problems.push('Losing a node would cause an outage. Run at least three nodes.');
+  if (health === 'healthy' && !spare) problems.push(explainNoSpare(status));
   renderOptional(
     'problems',
     problems.map((text) => element('li', withCode(text))),
   );
-  const warnings = (status.warnings ?? []).map(({ code, detail, nodes }) => {
-    const title = format.label(code) + (nodes.length ? ` (${nodes.join(', ')})` : '');
-    return element('li', element('span', [element('strong', title), ': ', ...withCode(detail)]), 'note icon warn');
-  });
+  const warnings = [...(status.warnings ?? []), ...webhookWarnings(status), ...backupWarnings(status)].map(
+    ({ code, detail, nodes }) => {
+      const title = format.label(code) + (nodes.length ? ` (${nodes.join(', ')})` : '');
+      return element('li', element('span', [element('strong', title), ': ', ...withCode(detail)]), 'note icon warn');
+    },
+  );
   renderOptional('warnings', warnings);
+}
+
+/** @param {ClusterStatus} status */
+function explainNoSpare({ nodes, ring }) {
+  const drained = nodes.filter(isDrained).map(({ name }) => name);
+  return drained.length && ring.replication >= 3
+    ? `Drained: ${drained.join(', ')}. Only one node accepts clients, and losing it would cause an outage. Cancel a drain.`
+    : 'Losing a node would cause an outage. Run at least three nodes.';
+}
+
+/** @param {ClusterStatus} status */
+function webhookWarnings({ webhooks = [] }) {
+  const stalled = webhooks.filter(({ behind_s: behind }) => (behind ?? 0) > WEBHOOK_WARNING_S);
+  return stalled.map(({ name, behind_s: behind }) => ({
+    code: 'webhook_behind',
+    detail: `${name} is ${format.duration(behind)} behind. Find the receiver’s response in the log.`,
+    nodes: [],
+  }));
+}
+
+/** Without any backup, the longest uptime counts, which gives a new cluster time for its first. @param {ClusterStatus} status */
+function isBackupOverdue({ last_backup_at: at, nodes }) {
+  if (at === null) return nodes.some(({ uptime_s: uptime }) => (uptime ?? 0) > BACKUP_OVERDUE_S);
+  return at !== undefined && Date.now() - at > BACKUP_OVERDUE_S * 1000;
+}
+
+/** @param {ClusterStatus} status */
+function backupWarnings(status) {
+  const detail = status.last_backup_at
+    ? `The last complete backup was ${format.ago(status.last_backup_at)}. Read the log of the backup job.`
+    : 'The cluster has no record of a backup. Schedule `rollcall backup`.';
+  return isBackupOverdue(status) ? [{ code: 'backup_overdue', detail, nodes: [] }] : [];
 }
 
 /**
@@ -66,13 +107,17 @@ function summarize(status) {
   const { nodes_up: up, nodes_total: total, partitions } = status;
   const reachable = status.nodes.filter((node) => !isMissing(node)).length;
   const nodes = `${format.count(up ?? reachable)} of ${format.plural(total, 'node')} ${up === null ? 'reachable' : 'up'}`;
+  const drained = status.nodes.filter(isDrained).length;
   const healths = assessPartitions(status);
   const all = format.plural(partitions.length, 'partition');
   const unhealthy = ['leaderless', 'under-replicated', 'catching-up'].flatMap((health) => {
     const number = healths.filter((other) => other === health).length;
     return number ? `${format.count(number)} of ${all} ${health.replace('catching-up', 'catching up')}` : [];
   });
-  return [nodes, ...(unhealthy.length ? unhealthy : [`${all} fully replicated`])].join(' · ');
+  return [
+    drained ? `${nodes} (${format.count(drained)} drained)` : nodes,
+    ...(unhealthy.length ? unhealthy : [`${all} fully replicated`]),
+  ].join(' · ');
 }
 
 /** A sum over all partitions, if all have reported. @param {ClusterStatus} status @param {'users' | 'online'} field */
@@ -94,44 +139,57 @@ export function showKeyMetrics(status, samples) {
   const latest = samples.at(-1);
   const users = total(status, 'users');
   const errors = errorRate(samples);
-  const tiles = [
-    [
+  const errorTone = (errors ?? 0) >= ERROR_RATE_BAD ? 'bad' : (errors ?? 0) >= ERROR_RATE_WARN ? 'warn' : undefined;
+  render('key-metrics', [
+    tile(
       'Online users',
       format.count(total(status, 'online')),
       users === null ? 'Leaders are missing' : `of ${format.plural(users, 'user')}`,
-    ],
-    ['Writes/s', format.decimal(latest?.writes), `${format.decimal(latest?.deliveries)} deliveries/s`],
-    ['p99 write latency', format.millis(latest?.commitP99), `p50 ${format.millis(latest?.commitP50)}`],
-    [
+    ),
+    tile('Writes/s', format.decimal(latest?.writes), `${format.decimal(latest?.deliveries)} deliveries/s`),
+    tile(
+      'p99 write latency',
+      format.millis(latest?.commitP99),
+      latest?.writes === 0 && latest.commitP99 === null ? 'No writes' : `p50 ${format.millis(latest?.commitP50)}`,
+    ),
+    tile(
       'Error rate',
       format.percent(errors),
-      errors === null && latest?.requests === 0 ? 'No HTTP requests' : 'HTTP 5xx, last minute',
-    ],
-  ];
-  const tile = (/** @type {string[]} */ [name, value, detail]) =>
-    element('div', [element('dt', name), element('dd', value, 'value'), element('dd', detail, 'soft')], 'card');
-  render('key-metrics', tiles.map(tile));
+      errors === null && latest?.requests === 0
+        ? 'No HTTP requests'
+        : `HTTP 5xx, last ${format.duration(ERROR_RATE_MS / 1000)}`,
+      errorTone,
+    ),
+  ]);
+}
+
+/** @param {string} name @param {string} value @param {string} detail @param {Tone} [tone] Marks the value as unhealthy. */
+function tile(name, value, detail, tone) {
+  const shown = element('dd', tone ? element('span', value, 'icon') : value, 'value');
+  return element('div', [element('dt', name), shown, element('dd', detail, 'soft')], tone ? `card ${tone}` : 'card');
 }
 
 /** @param {string} name @param {Content} value */
 const fact = (name, value) => element('div', [element('dt', name), element('dd', value)]);
 
+/** @param {number | null} behind @param {ClusterStatus} status */
+function webhookBadge(behind, { partitions }) {
+  if ((behind ?? 0) >= WEBHOOK_BEHIND_S) return badge(`${format.duration(behind)} behind`, 'warn');
+  // Leaders deliver webhooks, so no node reports the lag of a leaderless partition.
+  return partitions.every(({ healthy }) => healthy) ? badge('Up to date', 'good') : badge('Unknown', 'neutral');
+}
+
 /** @param {ClusterStatus} status */
-export function showDetails({ cluster_id: id, version, ring, last_backup_at: backup, webhooks }) {
+export function showDetails(status) {
+  const { cluster_id: id, version, ring, last_backup_at: backupAt, webhooks } = status;
+  const backup = backupAt === null ? 'Never' : format.ago(backupAt);
   render('details', [
-    fact('Last backup', backup === null ? 'Never' : format.ago(backup)),
+    fact('Last backup', isBackupOverdue(status) ? badge(backup, 'warn') : backup),
     fact('Replication factor', format.count(ring.replication)),
     fact('Version', version),
     fact('ID', element('code', id)),
   ]);
-  const lags = (webhooks ?? []).map(({ name, behind_s: behind }) =>
-    fact(
-      name,
-      (behind ?? 0) < WEBHOOK_BEHIND_S
-        ? badge('Up to date', 'good')
-        : badge(`${format.duration(behind)} behind`, 'warn'),
-    ),
-  );
+  const lags = (webhooks ?? []).map(({ name, behind_s: behind }) => fact(name, webhookBadge(behind, status)));
   renderOptional('webhooks', lags);
   const none = webhooks ? 'No webhooks are configured.' : 'This node’s version does not report webhook lag.';
   renderOptional('webhooks-note', lags.length ? '' : none);

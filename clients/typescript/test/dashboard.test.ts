@@ -7,6 +7,8 @@ import { Cluster } from './support/cluster.js';
 const executablePath = process.env.CHROMIUM;
 const binary = process.env.ROLLCALL ?? '';
 const STATUS = '**/v1/cluster/status';
+const METRICS = '**/v1/cluster/figures';
+const HOUR_S = 3600;
 const DEADLINE = { timeout: 30_000 };
 const USERS = ['ann', 'bob', 'cy', 'dee', 'eve', 'fay'];
 
@@ -18,6 +20,15 @@ const nodeRow = (page: Page, name: string) => page.locator(`#nodes tr[data-key="
 async function enterToken(page: Page, token: string) {
   await page.locator('#token').fill(token);
   await page.locator('#token').press('Enter');
+}
+
+/** Overrides fields of the status, and of each node, in the responses that the page receives from now on. */
+async function overrideStatus(page: Page, fields: object, nodeFields: (name: string) => object = () => ({})) {
+  await page.route(STATUS, async (route) => {
+    const status = (await (await route.fetch()).json()) as { nodes: { name: string }[] };
+    const nodes = status.nodes.map((node) => ({ ...node, ...nodeFields(node.name) }));
+    await route.fulfill({ json: { ...status, nodes, ...fields } });
+  });
 }
 
 describe.runIf(executablePath)('the dashboard', () => {
@@ -61,7 +72,10 @@ describe.runIf(executablePath)('the dashboard', () => {
     for (const user of USERS) expect(await call('POST', `users/${user}/sessions`, {})).toBe(201);
   });
   afterEach(async () => {
-    for (const context of browser.contexts()) await context.close();
+    for (const context of browser.contexts()) {
+      for (const page of context.pages()) await page.unrouteAll({ behavior: 'ignoreErrors' });
+      await context.close();
+    }
     expect(errors.splice(0)).toEqual([]);
   });
   afterAll(async () => {
@@ -123,6 +137,47 @@ describe.runIf(executablePath)('the dashboard', () => {
     expect(await page.locator('.stale').count()).toBe(0);
   });
 
+  test('warns of a stalled webhook and an overdue backup, but not on a new cluster', async () => {
+    const page = await signIn();
+    const warnings = page.locator('#warnings li', { hasText: /Webhook|Backup/ });
+    await overrideStatus(page, { webhooks: [{ name: 'crm', behind_s: 600 }] }, () => ({ uptime_s: 25 * HOUR_S }));
+    await page.locator('#webhooks', { hasText: '10 min behind' }).waitFor();
+    expect(await page.locator('#details').textContent()).toContain('Never');
+    expect(await warnings.count()).toBe(0);
+
+    await overrideStatus(page, { webhooks: [{ name: 'crm', behind_s: 601 }] }, () => ({ uptime_s: 27 * HOUR_S }));
+    await warnings.getByText('crm is 10 min behind').waitFor();
+    await warnings.getByText('no record of a backup').waitFor();
+    await page.locator('#details .warn', { hasText: 'Never' }).waitFor();
+
+    await overrideStatus(page, { last_backup_at: Date.now() - 27 * HOUR_S * 1000 });
+    await warnings.getByText('The last complete backup was 27 h ago').waitFor();
+    await overrideStatus(page, { last_backup_at: Date.now() - 25 * HOUR_S * 1000 }, () => ({ uptime_s: 27 * HOUR_S }));
+    await page.locator('#details', { hasText: '25 h ago' }).waitFor();
+    expect(await warnings.count()).toBe(0);
+  });
+
+  test('names the drained nodes that leave no spare', async () => {
+    const page = await signIn();
+    await overrideStatus(page, {}, (name) => (name === 'n1' ? {} : { state: 'drained' }));
+    await health(page, 'Healthy, no spare');
+    expect(await page.locator('#health-summary').textContent()).toContain('3 of 3 nodes up (2 drained)');
+    expect(await page.locator('#problems').textContent()).toMatch(/^Drained: n2, n3\./);
+  });
+
+  test('shows the current error rate, however many requests succeeded before', async () => {
+    const page = await signIn();
+    const end = Math.floor(Date.now() / 5000) * 5000;
+    const points = [3, 2, 1, 0].map((age) => ({
+      at: end - age * 5000,
+      ...(age < 2 ? { requests: 5, errors: 5 } : { requests: 500, errors: 0 }),
+    }));
+    await page.route(METRICS, (route) => route.fulfill({ json: { every_ms: 5000, nodes: [{ name: 'n1', points }] } }));
+    await health(page, 'Healthy');
+    await page.reload();
+    await page.locator('#key-metrics .bad', { hasText: /Error rate\s*100%/ }).waitFor();
+  });
+
   test('runs an action from a menu, and only after a confirmation', async () => {
     const page = await signIn();
     const sent: string[] = [];
@@ -171,5 +226,17 @@ describe.runIf(executablePath)('the dashboard', () => {
     await page.reload();
     await page.locator('#events', { hasText: 'Node n3 was declared dead' }).waitFor();
     await expect.poll(async () => (await samples(page)).slice(0, past.length), DEADLINE).toEqual(past);
+  });
+
+  test('shows when a node was last seen, and no webhook as up to date, without a quorum', async () => {
+    const page = await signIn();
+    await overrideStatus(page, { webhooks: [{ name: 'crm', behind_s: null }] });
+    await page.locator('#webhooks .good', { hasText: 'Up to date' }).waitFor();
+    await expect.poll(() => samples(page), DEADLINE).not.toEqual([]);
+
+    // The previous test has killed n3.
+    process.kill(cluster.nodes[1].process, 'SIGKILL');
+    await nodeRow(page, 'n2').getByText('last seen').waitFor();
+    await page.locator('#webhooks .neutral', { hasText: 'Unknown' }).waitFor();
   });
 });
