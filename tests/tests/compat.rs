@@ -280,7 +280,10 @@ async fn compare_openapi(build: &str) {
     }
     assert!(lacks.is_empty(), "{lacks:#?}");
     // New calls may require anything.
-    let calls = |demand: &String| old["paths"].get(demand.split([' ', ':']).nth(1).unwrap_or_default()).is_some();
+    let calls = |demand: &String| {
+        let (method, rest) = demand.split_once(' ').unwrap_or_default();
+        old["paths"][rest.split(':').next().unwrap_or_default()].get(method).is_some()
+    };
     let more: Vec<String> = demands(&new).difference(&demands(&old)).filter(|demand| calls(demand)).cloned().collect();
     assert!(more.is_empty(), "clients would have to send more: {more:#?}");
 }

@@ -152,7 +152,7 @@ def test_the_app_frees_the_seats_of_a_real_server(app: App, project: Path, tmp_p
         join(sockets, lost, "ben").close()
         until(lambda: app.printed("Freed call-8") == ["Freed call-8/ben"])
 
-    # A new cluster resets the app, and its versions start over.
+    # A new cluster resets the app, and its versions are higher.
     with ExitStack() as stack:
         rebuilt = start(stack)
         until(lambda: app.printed("Freed call-8") == ["Freed call-8/ben", "Freed call-8/ann"])
@@ -173,10 +173,12 @@ def test_the_app_orders_seats_by_version_and_keeps_those_that_a_sync_names(app: 
     change("ben", False, 6)
     change("ben", True, 5)
     app.deliver(path, "room.reset")
-    change("ann", True, 1)
-    change("dee", True, 1)
+    change("ann", True, 7)
+    change("ben", True, 5)
+    change("dee", True, 8)
     app.deliver(path, "room.synced")
-    change("dee", False, 2)
+    change("ben", False, 9)
+    change("dee", False, 10)
     assert app.printed("Freed call-7") == ["Freed call-7/ben", "Freed call-7/cy", "Freed call-7/dee"]
 
 

@@ -353,7 +353,7 @@ mod tests {
         let restart = MembershipRequest::RestartPlacement { last_term: 2, term: 3, lost: vec![4] };
         assert_eq!(restart.sealed()[envelope::HEADER_BYTES..], [9, 2, 3, 1, 4]);
         assert_eq!(MembershipRequest::IsFenced { raft_id: 4 }.sealed()[envelope::HEADER_BYTES..], [10, 4]);
-        assert_eq!(MembershipRequest::Report(EventReport::BackupSent).sealed()[envelope::HEADER_BYTES..], [11, 1]);
+        assert_eq!(MembershipRequest::Report(EventReport::BackupConfirmed).sealed()[envelope::HEADER_BYTES..], [11, 1]);
         let (placement, reaches, replicas) = Default::default();
         let survey = MembershipResponse::Survey(Box::new(SurvivorReport { placement, reaches, replicas }));
         assert_eq!(survey.sealed()[envelope::HEADER_BYTES..], [9, 0, 0, 0, 0, 0, 0, 0, 0]);

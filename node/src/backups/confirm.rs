@@ -28,7 +28,7 @@ pub(crate) async fn confirm(node: &Node) -> Result<(), ServiceError> {
     }
     let before = links.event_summary().last_backup_at;
     // A report has no result, so the replicated summary shows whether it was committed.
-    links.report(EventReport::BackupSent).await;
+    links.report(EventReport::BackupConfirmed).await;
     let applied = async {
         while links.event_summary().last_backup_at == before {
             tokio::time::sleep(POLL_INTERVAL).await;

@@ -211,7 +211,7 @@ impl RoomSender {
 
     async fn finish_pass(&mut self) -> Option<()> {
         if let Some((request, ListingPhase::Delivering)) = self.listing
-            && self.delivery.rejections.iter().len() == 0
+            && !self.has_rejected_entry()
         {
             self.home.update_webhook(self.name(), WebhookUpdate::FinishListing(request)).await.then_some(())?;
             self.listing = None;
@@ -220,6 +220,13 @@ impl RoomSender {
             self.delivery.behind_since = None;
         }
         Some(())
+    }
+
+    /// Whether the receiver rejects a user who is present. `room.synced` would tell it that this user is absent.
+    fn has_rejected_entry(&self) -> bool {
+        let is_exit =
+            |of| self.home.room_event(self.name(), of).is_ok_and(|event| event.is_none_or(|it| !it.is_present));
+        !self.delivery.rejections.iter().all(|(occupant, _)| is_exit(occupant))
     }
 
     async fn acknowledge(&self, events: Vec<(Occupant, u64)>) -> Option<()> {

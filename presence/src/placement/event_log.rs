@@ -38,8 +38,8 @@ pub enum TimedAction {
 pub enum EventReport {
     /// The protocol version rose with an entry that had no time.
     ProtocolRaised,
-    /// A node has sent a complete backup.
-    BackupSent,
+    /// A client has confirmed that it stored a complete backup.
+    BackupConfirmed,
     /// A node is restoring users.
     Restoring {
         /// Whether existing users are replaced.
@@ -56,7 +56,7 @@ pub struct EventSummary {
     pub last_id: u64,
     /// The cluster's protocol version, as far as the events show it.
     pub protocol_version: u16,
-    /// When a node last finished sending a complete backup.
+    /// When a backup was last confirmed.
     pub last_backup_at: Option<UnixMs>,
     /// The time of the last report of a restore, and whether that restore overwrites.
     pub last_restore: Option<(UnixMs, bool)>,
@@ -101,7 +101,7 @@ impl EventSummary {
     fn record_report(&mut self, report: EventReport, at: UnixMs) -> Vec<Draft> {
         match report {
             EventReport::ProtocolRaised => {}
-            EventReport::BackupSent => self.last_backup_at = Some(at),
+            EventReport::BackupConfirmed => self.last_backup_at = Some(at),
             EventReport::Restoring { overwrite } => {
                 let continues =
                     |(last_at, mode): (UnixMs, bool)| mode == overwrite && at.abs_diff(last_at) <= RESTORE_GAP_MS;

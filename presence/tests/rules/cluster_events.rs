@@ -136,7 +136,7 @@ fn an_upgrade_by_an_entry_without_a_time_is_recorded_once() {
 #[test]
 fn a_backup_is_no_event_and_a_long_restore_is_one() {
     let mut log = Log::of_four();
-    assert!(log.report(EventReport::BackupSent).is_empty());
+    assert!(log.report(EventReport::BackupConfirmed).is_empty());
     assert_eq!(log.summary.last_backup_at, Some(log.now));
     let restoring = |overwrite| EventReport::Restoring { overwrite };
     assert_eq!(log.report(restoring(false)), ["restore: A restore started, skipping existing users"]);
@@ -177,7 +177,8 @@ fn undrain_ends_a_drain_in_any_stage_but_no_removal() {
 fn the_bytes_of_entries_and_events() {
     let undrain = TimedAction::Command(Command::Undrain { name: node(1) });
     golden(&TimedEntry { at: 7, action: undrain }, "070011036e3031");
-    let reports = [EventReport::ProtocolRaised, EventReport::BackupSent, EventReport::Restoring { overwrite: true }];
+    let reports =
+        [EventReport::ProtocolRaised, EventReport::BackupConfirmed, EventReport::Restoring { overwrite: true }];
     golden(&reports.map(TimedAction::Report), "01000101010201");
     golden(&ClusterEvent { id: 2, at: 7, node: Some(node(1)), detail: EventDetail::NodeDown }, "020701036e303104");
     let details = [

@@ -6,6 +6,7 @@ use rollcall_tests::{
     eventually_within,
     room_events::{RoomChange, RoomModel},
 };
+use serde_json::Value;
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering::SeqCst},
@@ -79,4 +80,21 @@ async fn a_sync_waits_for_its_reset_and_for_every_part_of_a_split_batch() {
         }
     }
     assert!(posted.iter().any(|posted| RoomChange::all_in(&posted.body).len() > 2), "no batch had to be split");
+}
+
+#[tokio::test]
+async fn a_rejected_exit_does_not_hold_up_a_sync() {
+    let has_exit = |body: &Value| RoomChange::all_in(body).iter().any(|change| !change.present);
+    let backend =
+        Backend::responding(move |body| if has_exit(body) { "413 Content Too Large" } else { "204 No Content" }).await;
+    let mut server = backend.launch(&CALLS).set("presence.grace_ms", 1_000).start();
+    let mut ann = enter(&server, "ann", &["call-1"]).await;
+    backend.until_synced(1).await;
+    backend.until_users("call-1", &["ann"]).await;
+    ann.leave("call-1").await;
+    eventually_within(PATIENCE, "a rejected exit", async || backend.exits_of("ann").pop()).await;
+
+    server.relaunch(|launch| launch.set("webhooks", backend.setting(&[CALLS[0], r#"rooms = ["*"]"#])));
+    server.restart();
+    assert_eq!(backend.until_synced(2).await.freed_by_sync, [("call-1".to_owned(), "ann".to_owned())]);
 }

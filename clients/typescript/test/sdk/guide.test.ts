@@ -166,7 +166,7 @@ describe('the app', () => {
     await until(() => printed('Freed call-8')).toEqual(['Freed call-8/ben']);
     await lost.kill();
 
-    // A new cluster resets the app, and its versions start over.
+    // A new cluster resets the app, and its versions are higher.
     const rebuilt = await startCluster();
     await until(() => printed('Freed call-8')).toEqual(['Freed call-8/ben', 'Freed call-8/ann']);
     await enter(rebuilt, 'ben');
@@ -182,10 +182,12 @@ describe('the app', () => {
     await change('ben', false, 6);
     await change('ben', true, 5);
     await deliver(path, 'room.reset');
-    await change('ann', true, 1);
-    await change('dee', true, 1);
+    await change('ann', true, 7);
+    await change('ben', true, 5);
+    await change('dee', true, 8);
     await deliver(path, 'room.synced');
-    await change('dee', false, 2);
+    await change('ben', false, 9);
+    await change('dee', false, 10);
     await until(() => printed('Freed call-7')).toEqual(['Freed call-7/ben', 'Freed call-7/cy', 'Freed call-7/dee']);
   });
 

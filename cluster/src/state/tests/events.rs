@@ -48,7 +48,7 @@ fn the_last_thousand_events_are_kept_and_one_more_writes_four_rows() {
         apply(&mut replica, TimedAction::Command(PlacementCommand::Admit(node(1, generation))));
     }
     assert_eq!(replica.changed, 4, "the placement, the summary, the new event and the oldest one");
-    assert!(!apply(&mut replica, TimedAction::Report(EventReport::BackupSent)));
+    assert!(!apply(&mut replica, TimedAction::Report(EventReport::BackupConfirmed)));
     assert_eq!(replica.changed, 1, "a backup changes only the summary");
     replica.restart();
     let ids = |limit| {
