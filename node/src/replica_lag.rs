@@ -71,6 +71,11 @@ pub(crate) fn warnings(lagging: impl IntoIterator<Item = ReplicaLag>) -> impl It
     })
 }
 
+/// Removes the warning that the replicas of `node` are behind.
+pub(crate) fn drop_warning(warnings: &mut Vec<Warning>, node: &NodeName) {
+    warnings.retain(|warning| warning.code != WarningCode::ReplicaLagging.name() || !warning.nodes.contains(node));
+}
+
 fn progress(node: &NodeName, lags: &[ReplicaLag]) -> String {
     let counted = |count: usize, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
     let percents: Vec<usize> = lags.iter().filter_map(|lag| lag.snapshot_percent.map(usize::from)).collect();
@@ -100,6 +105,9 @@ mod tests {
         };
         let lags =
             [lag("n2", 6_000, None), lag("n3", 7_000, Some(9)), lag("n2", 9_500, None), lag("n2", 6_000, Some(40))];
+        let mut remaining = warnings(lags.clone()).collect();
+        drop_warning(&mut remaining, &lags[0].node);
+        assert!(matches!(&remaining[..], [only] if only.detail.starts_with("n3")), "{remaining:?}");
         let details: Vec<String> = warnings(lags).map(|warning| warning.detail).collect();
         let [n2, n3] = &details[..] else { panic!("{details:?}") };
         assert!(n2.contains("9 s behind in 3 partitions: 200 log entries to go, 40% of 1 snapshot received."), "{n2}");

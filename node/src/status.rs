@@ -107,9 +107,13 @@ impl ClusterView {
         let homes = &node.homes;
         let placement = homes.peers().placement();
         let has_placement_leader = homes.peers().links().has_placement_leader();
-        let (reports, warnings, details) =
+        let (reports, mut warnings, details) =
             join3(self.reports(node), warnings(node, &placement), ClusterDetails::collect(node)).await;
         let nodes = self.nodes(node, &placement, has_placement_leader, &reports, &details);
+        // Without a quorum, a dead node cannot be declared so. Its replicas are missing, not catching up.
+        for unknown in nodes.iter().filter(|node| node.state == NodeState::Unknown) {
+            replica_lag::drop_warning(&mut warnings, &unknown.name);
+        }
         let partitions: Vec<PartitionStatus> =
             homes.partitions().iter().map(|home| partition_status(homes, &placement, home.id(), &reports)).collect();
         let up = nodes.iter().filter(|n| !matches!(n.state, NodeState::Unreachable | NodeState::Unknown)).count();
