@@ -156,7 +156,8 @@ impl WatchSlot {
     }
 
     fn allowed(&self, latest: Arc<EncodedPresence>) -> Arc<EncodedPresence> {
-        if self.is_allowed() { latest } else { self.hidden(false) }
+        // A replica that is still catching up may deny a viewer that the home allows.
+        if self.is_allowed() { latest } else { self.hidden(self.is(UNCONFIRMED)) }
     }
 
     /// Applies a decision of the subject's home. Returns `false` if it is not newer than the last one.
