@@ -61,8 +61,9 @@ pub type UnixMs = u64;
 ///
 /// 1: the initial version. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`] restores
 /// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair,
-/// stored webhook state, packed rows and groups, among others. Each addition has a constant with the version that introduced it.
-pub const PROTOCOL_VERSION: u16 = 5;
+/// stored webhook state, packed rows and groups, among others. 6: group memberships that expire, and recent removals from groups.
+/// Each addition has a constant with the version that introduced it.
+pub const PROTOCOL_VERSION: u16 = 6;
 
 /// The first protocol version in which history has a maximum age.
 pub const PROTOCOL_WITH_HISTORY_AGE: u16 = 2;
