@@ -13,8 +13,14 @@ fn reference_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference").join(name)
 }
 
+/// The text of a page. That of the HTTP API includes the pages of its resources.
 fn read_page(name: &str) -> String {
-    fs::read_to_string(reference_path(name)).expect("a reference page")
+    let mut paths = vec![reference_path(name)];
+    if name == "http-api.md" {
+        let resources = fs::read_dir(reference_path("http")).expect("a directory");
+        paths.extend(resources.map(|entry| entry.expect("a directory entry").path()));
+    }
+    paths.iter().map(|path| fs::read_to_string(path).expect("a reference page")).collect()
 }
 
 /// The OpenAPI document of a running server.

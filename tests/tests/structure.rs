@@ -290,7 +290,7 @@ fn paths(page: &str) -> Vec<&str> {
 #[test]
 fn the_pages_name_only_what_is_there() {
     let mut named = 0;
-    for page in ["README.md", "CONTRIBUTING.md", "docs/ARCHITECTURE.md"] {
+    for page in ["README.md", "CONTRIBUTING.md", "docs/ARCHITECTURE.md", "docs/extending.md"] {
         let text = read(root().join(page));
         for path in paths(&text).into_iter().filter(|path| *path != "blobs/") {
             assert!(root().join(path).exists(), "{page} names {path}, which does not exist");

@@ -18,7 +18,7 @@ fn aggregate(record: &UserRecord) -> (bool, bool, BTreeSet<Device>) {
     (!record.sessions.is_empty(), active, devices)
 }
 
-/// The reasons that `docs/reference/http-api.md` specifies, computed independently of the rules.
+/// The reasons that `docs/reference/http/presence.md` specifies, computed independently of the rules.
 fn reason(done: &Done) -> Option<Reason> {
     let (was, is) = (done.before.known(), done.after.known());
     if was.setting != is.setting {

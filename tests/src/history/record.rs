@@ -270,7 +270,7 @@ pub struct ReadEntry {
     pub status: String,
     /// The text. `None` also while the user is offline.
     pub text: Option<String>,
-    /// The reason that `docs/reference/http-api.md` defines.
+    /// The reason that `docs/reference/http/presence.md` defines.
     pub reason: String,
     /// When the change happened, by the home's wall clock. `None` if this was before the run.
     #[serde(default)]

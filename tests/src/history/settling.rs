@@ -9,9 +9,9 @@ use std::{collections::BTreeMap, time::Duration};
 pub(super) const SETTLING_MAX: Duration = Duration::from_secs(30);
 /// The time limit for one answer at the end, when no client writes any more.
 const ANSWER_MAX: Duration = Duration::from_secs(20);
-/// How many users one query may name, according to `docs/reference/http-api.md`.
+/// How many users one query may name, according to `docs/reference/http/presence.md`.
 const QUERY_MAX: usize = 500;
-/// How many entries one page of history may have, according to `docs/reference/http-api.md`.
+/// How many entries one page of history may have, according to `docs/reference/http/presence.md`.
 const PAGE: usize = 1_000;
 /// The service that reads the final state in every run.
 pub(crate) const SERVICE: &str = "the-service";
