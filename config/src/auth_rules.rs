@@ -1,9 +1,10 @@
-//! Validates identity providers, and the `groups_claim` and `rooms` of providers and keys.
+//! Validates identity providers, and the token rules of providers and keys.
 
 use crate::{
     provider_url,
     room_patterns::KeyRooms,
     settings::{Auth, AuthProvider},
+    token_rules::{ClaimCondition, GroupsMode, TokenRules},
 };
 use rollcall_presence::{GroupId, UserId};
 
@@ -13,6 +14,12 @@ const PROVIDERS_MAX: usize = 16;
 const ISSUER_MAX_BYTES: usize = 256;
 /// The longest prefix, bytes. It leaves most of an id's 128 bytes to the provider.
 const PREFIX_MAX_BYTES: usize = 32;
+/// The most claims in `require` or `reject`. Each is parsed whenever a token is verified.
+const CONDITIONS_MAX: usize = 64;
+/// The most entries in `groups_allow`. Each claimed group is compared with all of them.
+const GROUPS_ALLOW_MAX: usize = 1_000;
+/// The longest `groups_keep_s`: ten years. A larger value is probably in the wrong unit.
+const GROUPS_KEEP_MAX_S: u64 = 315_360_000;
 /// The claims that can name the recipient of a token.
 const AUDIENCE_CLAIMS: [&str; 3] = ["aud", "azp", "client_id"];
 
@@ -24,19 +31,29 @@ pub(crate) fn violations(auth: &Auth) -> Vec<(&'static str, String)> {
         rules.push(format!("auth.providers has {count} entries, but must have at most {PROVIDERS_MAX}"));
     }
     for (i, provider) in auth.providers.iter().enumerate() {
-        let broken = [bad_urls(provider), bad_claims(provider), bad_prefix(provider), conflicts(&auth.providers, i)];
+        let broken = [
+            bad_urls(provider),
+            bad_claims(provider),
+            bad_token_rules(&provider.token_rules()),
+            bad_prefix(provider),
+            conflicts(&auth.providers, i),
+        ];
         rules.extend(broken.into_iter().flatten().map(|rule| format!("auth.providers[{i}].{rule}")));
     }
     let mut violations: Vec<_> = rules.into_iter().map(|rule| ("auth.providers", rule)).collect();
-    for (i, _) in auth.keys.iter().enumerate().filter(|(_, key)| key.groups_claim.as_deref() == Some("")) {
-        violations.push(("auth.keys", format!("auth.keys[{i}].groups_claim (\"\") must be the name of a claim")));
+    for (i, key) in auth.keys.iter().enumerate() {
+        let broken = bad_token_rules(&key.token_rules()).into_iter();
+        violations.extend(broken.map(|rule| ("auth.keys", format!("auth.keys[{i}].{rule}"))));
     }
     violations.extend(bad_rooms(auth));
     violations
 }
 
-fn bad_urls(AuthProvider { issuer, jwks_url, .. }: &AuthProvider) -> Vec<String> {
+fn bad_urls(AuthProvider { issuer, jwks_url, ca_file, .. }: &AuthProvider) -> Vec<String> {
     let mut rules = Vec::new();
+    if ca_file.as_ref().is_some_and(|file| file.as_os_str().is_empty()) {
+        rules.push("ca_file (\"\") must be a path".into());
+    }
     let is_plain = |b: u8| b.is_ascii_graphic() && !b"\"\\".contains(&b);
     if !(1..=ISSUER_MAX_BYTES).contains(&issuer.len()) || !issuer.bytes().all(is_plain) {
         rules.push(format!(
@@ -64,17 +81,50 @@ fn bad_claims(provider: &AuthProvider) -> Vec<String> {
     if !AUDIENCE_CLAIMS.contains(&audience_claim.as_str()) {
         rules.push(format!("audience_claim ({audience_claim:?}) must be \"aud\", \"azp\" or \"client_id\""));
     }
-    for (field, claim) in [
-        ("user_claim", Some(&provider.user_claim)),
-        ("scope_claim", Some(&provider.scope_claim)),
-        ("groups_claim", provider.groups_claim.as_ref()),
-    ] {
-        if claim.is_some_and(String::is_empty) {
+    for (field, claim) in [("user_claim", &provider.user_claim), ("scope_claim", &provider.scope_claim)] {
+        if claim.is_empty() {
             rules.push(format!("{field} (\"\") must be the name of a claim"));
         }
     }
     if provider.scopes.is_empty() {
         rules.push("scopes ([]) must name at least one scope".into());
+    }
+    rules
+}
+
+fn bad_token_rules(of: &TokenRules) -> Vec<String> {
+    let mut rules = Vec::new();
+    for (field, opposite, conditions) in [("require", "reject", &of.require), ("reject", "require", &of.reject)] {
+        if conditions.len() > CONDITIONS_MAX {
+            rules.push(format!("{field} has {} entries, but must have at most {CONDITIONS_MAX}", conditions.len()));
+        }
+        for (claim, condition) in conditions {
+            rules.push(match condition {
+                _ if claim.is_empty() => format!("{field} has an entry without the name of a claim"),
+                ClaimCondition::IsSet(false) => format!(
+                    "{field}.{claim:?} (false) must be true or a list: write [false] to match that value, or set it to true in {opposite}"
+                ),
+                ClaimCondition::OneOf(values) if values.is_empty() => {
+                    format!("{field}.{claim:?} ([]) must list one or more values")
+                }
+                _ => continue,
+            });
+        }
+    }
+    match of.groups_claim.as_deref() {
+        Some("") => rules.push("groups_claim (\"\") must be the name of a claim".into()),
+        None if of.groups_mode == GroupsMode::Active => {
+            rules.push("groups_mode (\"active\") has no effect; set groups_claim, or remove it".into());
+        }
+        _ => {}
+    }
+    if of.groups_allow.as_ref().is_some_and(|all| all.len() > GROUPS_ALLOW_MAX || all.iter().any(String::is_empty)) {
+        rules.push(format!(
+            "groups_allow must list at most {GROUPS_ALLOW_MAX} non-empty names or prefixes, such as \"ws-*\""
+        ));
+    }
+    if let Some(keep_s) = of.groups_keep_s.filter(|keep_s| !(1..=GROUPS_KEEP_MAX_S).contains(keep_s)) {
+        rules.push(format!("groups_keep_s ({keep_s}) must be 1 to {GROUPS_KEEP_MAX_S} s"));
     }
     rules
 }
@@ -156,6 +206,7 @@ mod tests {
     fn valid_providers_break_no_rule() {
         for settings in [
             A.to_owned(),
+            format!("{A}require = {{ scp = true, 'a.b' = ['x', 0, 1.5, false] }}\nrooms_claim = ''"),
             format!("{A}prefix = 'a:'\n{B}prefix = 'b-'\ngroups_claim = 'org.ids'"),
             format!("{A}prefix = ''\n{B}prefix = ''"),
             format!("rooms = ['team-{{group}}:*']\n{A}rooms = ['org-{{group}}:*']"),
@@ -174,6 +225,12 @@ mod tests {
             (format!("{A}jwks_url = 'http://a.example/keys'"), "jwks_url (\"http://a.example/keys\") must be an https"),
             (format!("{A}audience_claim = 'iss'"), "audience_claim (\"iss\") must be"),
             (format!("{A}user_claim = ''"), "user_claim (\"\") must be"),
+            (format!("{A}require = {{ guest = false }}"), "require.\"guest\" (false) must be true or a list"),
+            (format!("{A}reject = {{ sts = [] }}"), "reject.\"sts\" ([]) must list"),
+            (format!("{A}groups_mode = 'active'"), "set groups_claim"),
+            (format!("{A}groups_allow = ['']"), "groups_allow must list"),
+            (format!("{A}groups_keep_s = 0"), "groups_keep_s (0) must be 1 to"),
+            (format!("{A}ca_file = ''"), "ca_file (\"\") must be a path"),
             (format!("{A}scopes = []"), "scopes ([]) must"),
             (format!("{A}prefix = 'a b'"), "prefix (\"a b\") must be at most 32 bytes of"),
             (format!("{A}prefix = 'a:'\ngroups_claim = 'groups'"), "must not contain a colon"),

@@ -70,8 +70,12 @@ fn normalize_key(given: Value) -> Value {
         let given = std::mem::replace(value, Value::from(""));
         *value = match (name.as_str(), given) {
             ("algorithm", given) => normalize(&ALGORITHMS, given),
-            ("default", given) => normalize(&Constraint::Flag { recommended: None }, given),
-            ("audience" | "rooms", one @ Value::String(..)) => Value::from(vec![one]),
+            ("default" | "groups_escape" | "groups_from_keys", given) => {
+                normalize(&Constraint::Flag { recommended: None }, given)
+            }
+            ("groups_mode", given) => normalize(&Constraint::OneOf(&["all", "active"]), given),
+            ("groups_keep_s", given) => normalize(&Constraint::Integer { min: 0, max: u64::MAX, unit: "s" }, given),
+            ("audience" | "rooms" | "groups_allow", one @ Value::String(..)) => Value::from(vec![one]),
             ("scopes", Value::Array(tag, scopes)) => {
                 Value::Array(tag, scopes.into_iter().map(|scope| normalize(&SCOPES, scope)).collect())
             }

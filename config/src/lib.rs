@@ -15,6 +15,7 @@ pub mod room_patterns;
 pub mod settings;
 pub mod table;
 pub mod text_file;
+pub mod token_rules;
 pub mod validate;
 
 pub use load::{CLIENT_VARIABLES, Effective, LoadError, Loaded, Origin, Override, load, load_auth, log_format};

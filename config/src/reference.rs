@@ -38,6 +38,7 @@ const KEYS: &str = "\
 #   scopes     The scopes that this key's tokens can be granted: user (the default), service, admin, monitor.
 #   default    Whether this key verifies tokens without a `kid`. At most one key can be the default.
 #   groups_claim, rooms  Like `auth.groups_claim` and `auth.rooms`, for this key.
+#   require, reject, rooms_claim and the other groups_ fields  As for a provider, below.
 #
 # [[auth.keys]]
 # kid = \"2026-11\"
@@ -56,9 +57,18 @@ const PROVIDERS: &str = "\
 #   user_claim      The claim with the user id: sub by default.
 #   scope_claim     The claim with the scopes: scope by default.
 #   scopes          The scopes that the provider's tokens can be granted: user (the default), service, admin, monitor.
-#   groups_claim    Optional. The claim that lists all groups of the user. A token without it has no groups.
+#   require         Optional. Claims that a token must have, each true or a list of values: { scp = true, acct = [0] }.
+#   reject          Optional. Claims that a token must not have, in the same form.
+#   groups_claim    Optional. The claim that lists the user's groups. A token without it has no groups.
+#   groups_allow    Optional. Only these claimed groups count. An entry that ends in * is a prefix.
+#   groups_escape   Whether bytes that a group id cannot contain are escaped as ~XX: false by default.
+#   groups_from_keys  Whether the groups claim may be an object, whose keys are the groups: false by default.
+#   groups_mode     all (the default) if the claim lists all groups, or active if it names only those in use.
+#   groups_keep_s   In the mode active, how long a group is kept after a token last named it: a day by default.
+#   rooms_claim     The claim that grants rooms: rooms by default. If it is empty, no claim does.
 #   rooms           Optional. Like `auth.rooms`, for this provider.
 #   prefix          Precedes the provider's user and group ids. Required if there are several providers.
+#   ca_file         Optional. A PEM file with more certificates to trust for this provider.
 #
 # [[auth.providers]]
 # issuer = \"https://login.example.net/\"
@@ -72,6 +82,7 @@ const WEBHOOKS: &str = "\
 #   name         Identifies the delivery progress. A new name starts with the changes made after it is added.
 #   url          The URL to post to.
 #   secret_file  The signing secret: `whsec_` followed by base64. During rotation, both secrets, one per line.
+#   ca_file      Optional. A PEM file with more certificates to trust for this URL.
 #   users        Optional. Limits presence events to user ids with this prefix.
 #   events       Optional. \"presence\", \"rooms\" or both. The default is [\"presence\"].
 #   rooms        Required for room events. Room ids and patterns, such as [\"call-*\"].

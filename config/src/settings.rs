@@ -3,7 +3,10 @@
 //! A section's declaration creates its struct, its defaults and its rows in the [table](crate::table::table). The reference page and the
 //! example file are generated from these rows, so the `///` texts of fields in a `section!` appear there.
 
-use crate::table::{Constraint, SettingRow};
+use crate::{
+    table::{Constraint, SettingRow},
+    token_rules::{ClaimConditions, GroupsMode, with_token_rules},
+};
 use rollcall_presence::{Visibility, limits};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -173,62 +176,81 @@ section! {
     }
 }
 
-/// A key that verifies tokens.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AuthKey {
-    /// The key id, matched against the token's `kid` header.
-    pub kid: String,
-    /// The only algorithm it is used with.
-    pub algorithm: Algorithm,
-    /// The file with the key: an HMAC secret, or a public key in PEM.
-    pub file: PathBuf,
-    /// The scopes that its tokens can be granted. Defaults to `["user"]`.
-    #[serde(default = "user_scope")]
-    pub scopes: Vec<Scope>,
-    /// Whether it is used for tokens without a `kid`.
-    #[serde(default)]
-    pub default: bool,
-    /// The claim that lists all groups of the user.
-    #[serde(default)]
-    pub groups_claim: Option<String>,
-    /// The rooms that all its users may join.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub rooms: Vec<String>,
+with_token_rules! {
+    /// A key that verifies tokens.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct AuthKey {
+        /// The key id, matched against the token's `kid` header.
+        pub kid: String,
+        /// The only algorithm it is used with.
+        pub algorithm: Algorithm,
+        /// The file with the key: an HMAC secret, or a public key in PEM.
+        pub file: PathBuf,
+        /// The scopes that its tokens can be granted. Defaults to `["user"]`.
+        #[serde(default = "user_scope")]
+        pub scopes: Vec<Scope>,
+        /// Whether it is used for tokens without a `kid`.
+        #[serde(default)]
+        pub default: bool,
+    }
 }
 
-/// An identity provider that publishes its keys as a JSON Web Key Set.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AuthProvider {
-    /// The exact `iss` claim of its tokens.
-    pub issuer: String,
-    /// The accepted values of the audience claim.
-    pub audience: Vec<String>,
-    /// The URL of its key set. Defaults to the one in the issuer's discovery document.
-    #[serde(default)]
-    pub jwks_url: Option<String>,
-    /// The claim that names the audience.
-    #[serde(default = "audience_claim")]
-    pub audience_claim: String,
-    /// The claim with the user id.
-    #[serde(default = "user_claim")]
-    pub user_claim: String,
-    /// The claim with the scopes.
-    #[serde(default = "scope_claim")]
-    pub scope_claim: String,
-    /// The scopes that its tokens can be granted.
-    #[serde(default = "user_scope")]
-    pub scopes: Vec<Scope>,
-    /// The claim that lists all groups of the user.
-    #[serde(default)]
-    pub groups_claim: Option<String>,
-    /// The rooms that all its users may join.
-    #[serde(default)]
-    pub rooms: Vec<String>,
-    /// Precedes its user and group ids.
-    #[serde(default)]
-    pub prefix: Option<String>,
+impl AuthKey {
+    /// A key whose other fields have their defaults.
+    #[must_use]
+    pub fn new(kid: &str, algorithm: Algorithm, file: impl Into<PathBuf>) -> Self {
+        Self {
+            kid: kid.to_owned(),
+            algorithm,
+            file: file.into(),
+            scopes: user_scope(),
+            default: false,
+            require: ClaimConditions::new(),
+            reject: ClaimConditions::new(),
+            groups_claim: None,
+            groups_allow: None,
+            groups_escape: false,
+            groups_from_keys: false,
+            groups_mode: GroupsMode::All,
+            groups_keep_s: None,
+            rooms: Vec::new(),
+            rooms_claim: None,
+        }
+    }
+}
+
+with_token_rules! {
+    /// An identity provider that publishes its keys as a JSON Web Key Set.
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    pub struct AuthProvider {
+        /// The exact `iss` claim of its tokens.
+        pub issuer: String,
+        /// The accepted values of the audience claim.
+        pub audience: Vec<String>,
+        /// The URL of its key set. Defaults to the one in the issuer's discovery document.
+        #[serde(default)]
+        pub jwks_url: Option<String>,
+        /// The claim that names the audience.
+        #[serde(default = "audience_claim")]
+        pub audience_claim: String,
+        /// The claim with the user id.
+        #[serde(default = "user_claim")]
+        pub user_claim: String,
+        /// The claim with the scopes.
+        #[serde(default = "scope_claim")]
+        pub scope_claim: String,
+        /// The scopes that its tokens can be granted.
+        #[serde(default = "user_scope")]
+        pub scopes: Vec<Scope>,
+        /// Precedes its user and group ids.
+        #[serde(default)]
+        pub prefix: Option<String>,
+        /// A PEM file with more certificates to trust when its keys are fetched.
+        #[serde(default)]
+        pub ca_file: Option<PathBuf>,
+    }
 }
 
 fn audience_claim() -> String {
@@ -266,6 +288,9 @@ pub struct Webhook {
     /// The rooms that it receives room events for: ids and patterns.
     #[serde(default)]
     pub rooms: Vec<String>,
+    /// A PEM file with more certificates to trust for its URL.
+    #[serde(default)]
+    pub ca_file: Option<PathBuf>,
 }
 
 /// A kind of webhook events.

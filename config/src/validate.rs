@@ -157,6 +157,9 @@ impl Settings {
             if webhook.secret_file.as_os_str().is_empty() {
                 reject(format!("webhooks[{i}].secret_file (\"\") must be a path"));
             }
+            if webhook.ca_file.as_ref().is_some_and(|file| file.as_os_str().is_empty()) {
+                reject(format!("webhooks[{i}].ca_file (\"\") must be a path"));
+            }
             bad_webhook_events(webhook).into_iter().for_each(|rule| reject(format!("webhooks[{i}].{rule}")));
         }
         violations
@@ -241,7 +244,7 @@ fn has_valid_port(address: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::settings::{Algorithm, AuthKey, Scope};
+    use crate::settings::{Algorithm, AuthKey};
 
     fn rejection(change: impl FnOnce(&mut Settings)) -> String {
         let mut settings = Settings::default();
@@ -290,6 +293,7 @@ mod tests {
             name: name.into(),
             url: url.into(),
             secret_file: "s".into(),
+            ca_file: None,
             users: None,
             events: vec![WebhookEvents::Presence],
             rooms: Vec::new(),
@@ -348,15 +352,7 @@ mod tests {
 
     #[test]
     fn keys_have_one_name_each_and_one_default_at_most() {
-        let key = |kid: &str, default| AuthKey {
-            kid: kid.into(),
-            algorithm: Algorithm::HS256,
-            file: "k".into(),
-            scopes: vec![Scope::User],
-            default,
-            groups_claim: None,
-            rooms: Vec::new(),
-        };
+        let key = |kid: &str, default| AuthKey { default, ..AuthKey::new(kid, Algorithm::HS256, "k") };
         assert!(rejection(|s| s.auth.keys = vec![key("a", false), key("a", false)]).contains("must be unique"));
         assert!(rejection(|s| s.auth.keys = vec![key("a", true), key("b", true)]).contains("\"a\" and \"b\""));
         assert!(rejection(|s| s.auth.keys = vec![key("", false)]).contains("auth.keys[0].kid (\"\")"));

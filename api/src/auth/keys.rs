@@ -242,16 +242,7 @@ mod tests {
     use rollcall_config::{Algorithm, AuthKey, Scope};
 
     fn key(kid: &str, file: &std::path::Path, default: bool) -> AuthKey {
-        let (algorithm, scopes) = (Algorithm::HS256, vec![Scope::User]);
-        AuthKey {
-            kid: kid.into(),
-            algorithm,
-            file: file.into(),
-            scopes,
-            default,
-            groups_claim: None,
-            rooms: Vec::new(),
-        }
+        AuthKey { default, ..AuthKey::new(kid, Algorithm::HS256, file) }
     }
 
     fn error(keys: Vec<AuthKey>) -> String {

@@ -84,7 +84,7 @@ mod tests {
     };
     use jsonwebtoken::{EncodingKey, Header};
     use rcgen::KeyPair;
-    use rollcall_config::{Auth, AuthKey, Scope};
+    use rollcall_config::{Auth, AuthKey};
 
     const NOW: UnixMs = 1_700_000_000_000;
     const LIMITS: ClaimLimits = ClaimLimits { rooms: 1, groups: 1 };
@@ -94,16 +94,7 @@ mod tests {
     fn key_set(algorithm: Algorithm, content: &str) -> KeySet {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, content).unwrap();
-        let (kid, scopes) = ("a".into(), vec![Scope::User]);
-        let key = AuthKey {
-            kid,
-            algorithm,
-            file: file.path().into(),
-            scopes,
-            default: true,
-            groups_claim: None,
-            rooms: Vec::new(),
-        };
+        let key = AuthKey { default: true, ..AuthKey::new("a", algorithm, file.path()) };
         KeySet::load(&Auth { keys: vec![key], ..Auth::default() }, None, &[]).unwrap()
     }
 

@@ -8,7 +8,10 @@ use hmac::{Hmac, Mac};
 use parking_lot::Mutex;
 use rollcall_api::{Keys, LoadedKey, keys::LOCAL_KID};
 use rollcall_cluster::NodeIdentity;
-use rollcall_config::{Auth, AuthProvider, Scope, Settings, Webhook};
+use rollcall_config::{
+    Auth, AuthProvider, Scope, Settings, Webhook,
+    token_rules::{ClaimConditions, TokenRules},
+};
 use rollcall_presence::codec;
 use sha2::{Digest, Sha256};
 use std::{
@@ -55,7 +58,7 @@ impl LocalSettings {
         }
         add_token_rules(&settings.auth, &mut entries, &mut values, &mut secrets);
         for webhook in &settings.webhooks {
-            let Webhook { name, url, users, events, rooms, secret_file: _ } = webhook;
+            let Webhook { name, url, users, events, rooms, secret_file: _, ca_file: _ } = webhook;
             let name = format!("webhooks[{name}]");
             values.insert(format!("{name}.users"), users.as_ref().map_or("none".into(), |users| format!("{users:?}")));
             values.insert(format!("{name}.events"), format!("{:?}", BTreeSet::from_iter(events)).to_lowercase());
@@ -86,31 +89,21 @@ impl LocalSettings {
     }
 }
 
-/// Adds the providers, and the groups and rooms of the keys.
+/// Adds the providers, and the token rules of the keys.
 fn add_token_rules(
     auth: &Auth,
     entries: &mut BTreeSet<String>,
     values: &mut BTreeMap<String, String>,
     secrets: &mut BTreeMap<String, Vec<u8>>,
 ) {
-    let optional = |text: &Option<String>| text.as_ref().map_or("none".into(), |text| format!("{text:?}"));
     for key in &auth.keys {
-        values.insert(format!("auth.keys[{}] (groups_claim)", key.kid), optional(&key.groups_claim));
-        values.insert(format!("auth.keys[{}] (rooms)", key.kid), sorted(key.rooms.iter().cloned()));
+        let fields = rule_values(&key.token_rules());
+        values.extend(fields.map(|(field, value)| (format!("auth.keys[{}] ({field})", key.kid), value)));
     }
     for provider in &auth.providers {
-        // Every field is named, so that a new field does not compile until it is compared.
+        // The other fields are the token rules, and `ca_file`, which is a path on this node.
         let AuthProvider {
-            issuer,
-            audience,
-            jwks_url,
-            audience_claim,
-            user_claim,
-            scope_claim,
-            scopes,
-            groups_claim,
-            rooms,
-            prefix,
+            issuer, audience, jwks_url, audience_claim, user_claim, scope_claim, scopes, prefix, ..
         } = provider;
         let name = format!("auth.providers[{issuer}]");
         let fields = [
@@ -119,15 +112,53 @@ fn add_token_rules(
             ("user_claim", format!("{user_claim:?}")),
             ("scope_claim", format!("{scope_claim:?}")),
             ("scopes", scope_list(scopes)),
-            ("groups_claim", optional(groups_claim)),
-            ("rooms", sorted(rooms.iter().cloned())),
             ("prefix", format!("{:?}", prefix.as_deref().unwrap_or_default())),
         ];
+        let fields = fields.into_iter().chain(rule_values(&provider.token_rules()));
         values.extend(fields.map(|(field, value)| (format!("{name}.{field}"), value)));
         // Its query may contain an API key.
-        secrets.insert(format!("{name}.jwks_url"), optional(jwks_url).into_bytes());
+        secrets.insert(format!("{name}.jwks_url"), optional(jwks_url.as_deref()).into_bytes());
         entries.insert(name);
     }
+}
+
+/// The effective value of each rule. Every field is named, so that a new field does not compile until it is compared.
+fn rule_values(rules: &TokenRules) -> [(&'static str, String); 10] {
+    let TokenRules {
+        require,
+        reject,
+        groups_claim,
+        groups_allow,
+        groups_escape,
+        groups_from_keys,
+        groups_mode,
+        groups_keep_s: _,
+        rooms,
+        rooms_claim: _,
+    } = rules;
+    [
+        ("require", condition_list(require)),
+        ("reject", condition_list(reject)),
+        ("groups_claim", optional(groups_claim.as_deref())),
+        ("groups_allow", groups_allow.as_ref().map_or("none".into(), |names| sorted(names.iter().cloned()))),
+        ("groups_escape", groups_escape.to_string()),
+        ("groups_from_keys", groups_from_keys.to_string()),
+        ("groups_mode", format!("{groups_mode:?}").to_lowercase()),
+        ("groups_keep_s", rules.effective_groups_keep_s().to_string()),
+        ("rooms", sorted(rooms.iter().cloned())),
+        ("rooms_claim", optional(rules.effective_rooms_claim())),
+    ]
+}
+
+fn condition_list(conditions: &ClaimConditions) -> String {
+    let entries = conditions.iter().map(|(claim, condition)| {
+        format!("{claim:?} = {}", condition.values().map_or("true".into(), |values| sorted(values.into_iter())))
+    });
+    format!("{{{}}}", Vec::from_iter(entries).join(", "))
+}
+
+fn optional(text: Option<&str>) -> String {
+    text.map_or("none".into(), |text| format!("{text:?}"))
 }
 
 /// A list whose order has no effect.

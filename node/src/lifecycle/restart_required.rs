@@ -46,7 +46,15 @@ mod tests {
         current.presence.grace_ms += 1;
         let (name, url) = ("crm".into(), "https://crm.example/".into());
         let (events, rooms) = Default::default();
-        current.webhooks.push(Webhook { name, url, secret_file: "crm.secret".into(), users: None, events, rooms });
+        current.webhooks.push(Webhook {
+            name,
+            url,
+            secret_file: "crm.secret".into(),
+            users: None,
+            events,
+            rooms,
+            ca_file: None,
+        });
         assert_eq!(changed_settings(&started, &current), ["node.zone", "presence.grace_ms", "webhooks"]);
     }
 

@@ -111,15 +111,7 @@ mod tests {
     #[test]
     fn with_keys_of_somebody_elses_what_to_try_asks_for_a_token() {
         let mut settings = Settings::default();
-        settings.auth.keys = vec![AuthKey {
-            kid: "k".into(),
-            algorithm: Algorithm::ES256,
-            file: "k.pem".into(),
-            scopes: Vec::new(),
-            default: false,
-            groups_claim: None,
-            rooms: Vec::new(),
-        }];
+        settings.auth.keys = vec![AuthKey { scopes: Vec::new(), ..AuthKey::new("k", Algorithm::ES256, "k.pem") }];
         let text = WelcomeText { http: DEFAULT_HTTP, settings: &settings, config: None }.text("rollcall");
         assert!(text.contains("rollcall connect --token JWT alice bob\n"), "{text}");
         settings.auth.keys[0].algorithm = Algorithm::HS256;

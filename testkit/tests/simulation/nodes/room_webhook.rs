@@ -192,6 +192,7 @@ pub(super) fn webhooks(world: &Arc<World>, incarnation: &Arc<Incarnation>) -> Op
         name: "rooms".into(),
         url: String::new(),
         secret_file: PathBuf::new(),
+        ca_file: None,
         users: None,
         events: vec![WebhookEvents::Rooms],
         rooms: NAMED_ROOMS.map(str::to_owned).into(),
