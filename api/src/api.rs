@@ -19,7 +19,6 @@ use crate::{
 use bytes::Bytes;
 use ipnet::IpNet;
 use rollcall_config::{Http, Limits, Presence, table::network};
-use rollcall_presence::UserId;
 use std::{
     fmt,
     sync::OnceLock,
@@ -194,15 +193,6 @@ impl Api {
     /// The OpenAPI document as JSON. `make` builds it on the first call, because this type does not know the routes.
     pub(crate) fn document(&self, make: fn() -> Bytes) -> Bytes {
         self.0.document.get_or_init(make).clone()
-    }
-
-    /// Rejects a token whose `sub` needs a newer protocol version than the cluster's.
-    ///
-    /// # Errors
-    /// 400.
-    pub(crate) fn check_user_id_supported(&self, identity: &Identity) -> Result<(), Problem> {
-        let known = UserId::new_for_protocol_version(self.service().protocol_version(), &identity.user);
-        known.map(drop).map_err(|e| Problem::invalid("sub", e.rule))
     }
 
     /// Sets the user's groups to those that the token claims, if it claims any and this node has not just done so.

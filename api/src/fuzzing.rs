@@ -12,7 +12,7 @@ use crate::{
 use http::Uri;
 use percent_encoding::percent_decode_str;
 use rollcall_config::Auth;
-use rollcall_presence::{ListKind, PROTOCOL_VERSION, limits};
+use rollcall_presence::{ListKind, limits};
 use std::sync::OnceLock;
 
 /// A secret that no token in the corpus was signed with.
@@ -38,16 +38,16 @@ pub fn token(bytes: &[u8]) {
 pub fn cursor(bytes: &[u8]) {
     let Ok(text) = std::str::from_utf8(bytes) else { return };
     for list in [ListKind::Contacts, ListKind::Blocks] {
-        if let Ok(user) = cursor::to_user(list, text, PROTOCOL_VERSION) {
+        if let Ok(user) = cursor::to_user(list, text) {
             assert!(user.len() <= limits::USER_ID_MAX_BYTES);
-            assert_eq!(cursor::to_user(list, &cursor::after_user(list, &user), PROTOCOL_VERSION).ok(), Some(user));
+            assert_eq!(cursor::to_user(list, &cursor::after_user(list, &user)).ok(), Some(user));
         }
     }
     if let Ok(seq) = cursor::to_entry(text) {
         assert_eq!(cursor::to_entry(&cursor::before_entry(seq)).ok(), Some(seq));
     }
-    if let Ok(place) = cursor::to_position(text, PROTOCOL_VERSION) {
-        assert_eq!(cursor::to_position(&cursor::after_position(&place), PROTOCOL_VERSION).ok(), Some(place));
+    if let Ok(place) = cursor::to_position(text) {
+        assert_eq!(cursor::to_position(&cursor::after_position(&place)).ok(), Some(place));
     }
     sse::read_any_id(text);
     if let Ok(uri) = text.parse::<Uri>()
@@ -65,7 +65,7 @@ pub fn cursor(bytes: &[u8]) {
 
 /// Decodes a request body.
 pub fn request_body(bytes: &[u8]) {
-    let members = || ObjectMembers::parse(bytes, "body", PROTOCOL_VERSION);
+    let members = || ObjectMembers::parse(bytes, "body");
     let _ = members().and_then(|mut body| status::read_status(&mut body));
     let _ = members().and_then(|mut body| body.users("users"));
     let _ = members().and_then(|mut body| body.watches("users"));

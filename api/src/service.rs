@@ -519,7 +519,7 @@ pub trait PresenceService: Send + Sync + 'static {
     /// Records the current time as that of the last good backup.
     ///
     /// # Errors
-    /// `Unavailable` while a node runs an older version, or without a quorum.
+    /// `Unavailable` without a quorum.
     async fn confirm_backup(&self) -> Result<(), ServiceError>;
 
     /// Restores the users in `items`, which is a part of a backup. Existing users are replaced only with `overwrite`.

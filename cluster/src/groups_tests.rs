@@ -134,15 +134,6 @@ impl GroupNode {
         self.disk.close();
     }
 
-    /// Makes this node send promises, as it does once it knows that its leaders can decode them.
-    fn send_promises(&self) {
-        self.replica_set.publish_placement(Placement {
-            epoch: 1,
-            protocol_version: PROTOCOL_VERSION,
-            ..Placement::default()
-        });
-    }
-
     fn partition(&self) -> &Arc<Partition> {
         &self.replica_set.partitions()[usize::from(P.0)]
     }

@@ -84,7 +84,7 @@ impl PresenceLane for LaneServer {
             let parts = self.parts.get()?;
             let request = peer::decode_request(&request)?;
             let of = match &request {
-                PeerRequest::Announce { instance, .. } | PeerRequest::Compare { instance, .. } => Some(instance),
+                PeerRequest::Announce { instance, .. } => Some(instance),
                 PeerRequest::Subscribe(batch) => Some(&batch.instance),
                 _ => None,
             };
@@ -93,7 +93,6 @@ impl PresenceLane for LaneServer {
             }
             let reply = match request {
                 PeerRequest::Report => PeerReply::Report(report::of(&parts.node, parts.started).await),
-                PeerRequest::Recent => PeerReply::Recent(recent_stats::own_points(&parts.node)),
                 PeerRequest::History(request) => {
                     PeerReply::History(parts.node.stats_history.respond(&parts.homes.peers().this().node, request))
                 }

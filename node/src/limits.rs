@@ -231,8 +231,6 @@ pub const ROOM_EMPTY_MS: u64 = 10_000;
 pub const GRACE_CHECK_MS: u64 = 500;
 /// Users in one such request: about a millisecond of reading, and a response of at most 3 KiB each by default.
 pub const GRACE_USERS_PER_REQUEST: usize = 200;
-/// Users per partition and check while a node runs protocol version 4, where each user costs three requests.
-pub const GRACE_USERS_UNBATCHED: usize = 16;
 /// How long a stopping node waits for the homes of its rooms to discard its counted members, ms. Its clients wait as long.
 pub const ROOM_STOPPING_MS: u64 = 1_000;
 /// Changes of a room that may arrive before one that they build on. Beyond that they are dropped, and the room is fetched again.

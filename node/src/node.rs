@@ -28,9 +28,7 @@ use crate::{
     },
 };
 use rollcall_api::{service::ServiceError, warnings::Warnings, wire::EncodedPresence};
-use rollcall_presence::{
-    GroupId, PROTOCOL_WITH_GROUPS, PartitionId, Rejection, UserId, Viewer, visibility::viewer_allows,
-};
+use rollcall_presence::{GroupId, PartitionId, Rejection, UserId, Viewer, visibility::viewer_allows};
 use std::sync::{Arc, OnceLock};
 
 /// The viewer's half of the visibility decision: the users that the viewer blocks.
@@ -113,8 +111,7 @@ impl Node {
             let subjects = subjects.into_iter().map(|user| CheckedUser { user, blocked: false }).collect();
             return Ok(CheckedSubjects { subjects, groups: Vec::new(), revision: 0, stale: false });
         }
-        let has_groups = self.homes.peers().protocol_version() >= PROTOCOL_WITH_GROUPS;
-        let call = call::check_viewer(viewer.user.clone(), subjects.clone(), has_groups);
+        let call = call::check_viewer(viewer.user.clone(), subjects.clone());
         let (AtRevision { value: blocked, revision, stale }, groups) = self.homes.request(&viewer.user, call).await?;
         if blocked.len() != subjects.len() {
             return Err(ServiceError::Internal);

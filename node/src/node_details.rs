@@ -5,7 +5,7 @@ use crate::{
     limits::REPORT_DEADLINE_MS,
     messages::{
         peer::{PeerReply, PeerRequest},
-        stats::{NodeDetails, NodeLag, PROTOCOL_WITH_STATS_HISTORY},
+        stats::{NodeDetails, NodeLag},
     },
     node::Node,
     replica_lag,
@@ -37,11 +37,10 @@ pub(crate) async fn of(node: &Node) -> NodeDetails {
 pub(crate) struct ClusterDetails(BTreeMap<NodeName, NodeDetails>);
 
 impl ClusterDetails {
-    /// The details of this node, and of the live nodes that respond in time if the cluster's protocol version has them.
+    /// The details of this node, and of the live nodes that respond in time.
     pub(crate) async fn collect(node: &Node) -> Self {
         let peers = node.homes.peers();
-        let is_supported = peers.protocol_version() >= PROTOCOL_WITH_STATS_HISTORY;
-        let others = peers.live().into_iter().skip(1).filter(|_| is_supported).map(|other| async move {
+        let others = peers.live().into_iter().skip(1).map(|other| async move {
             match peers.request(&other.node, &PeerRequest::Details, Duration::from_millis(REPORT_DEADLINE_MS)).await {
                 Ok(PeerReply::Details(details)) => Some((other.node, *details)),
                 _ => None,

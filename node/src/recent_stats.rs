@@ -7,7 +7,7 @@ use crate::{
     limits::REPORT_DEADLINE_MS,
     messages::{
         peer::{PeerReply, PeerRequest},
-        stats::{HistoryPoint, PROTOCOL_WITH_STATS_HISTORY, RecentPoint},
+        stats::{HistoryPoint, RecentPoint},
     },
     node::Node,
     report,
@@ -43,9 +43,7 @@ pub(crate) async fn run(node: Arc<Node>) {
     let mut before = CounterValues { changes: 0, deliveries: 0, cpu_ms: cpu_ms(), taken_at: Instant::now() };
     loop {
         aligned_sleep(Duration::from_millis(LATE_MAX_MS)).await;
-        if shares_history(&node) {
-            collect(&node, |_| true).await;
-        }
+        collect(&node, |_| true).await;
         let now = node.clock.unix_ms();
         let due = (now + 1).next_multiple_of(SAMPLE_INTERVAL_MS);
         sleep(Duration::from_millis(due - now)).await;
@@ -87,11 +85,6 @@ fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<His
     })
 }
 
-/// Whether every member keeps the points of the others.
-fn shares_history(node: &Node) -> bool {
-    node.homes.peers().protocol_version() >= PROTOCOL_WITH_STATS_HISTORY
-}
-
 /// Adds the points of the reachable members that are `wanted` and respond in time.
 async fn collect(node: &Node, wanted: impl Fn(&NodeName) -> bool) {
     let peers = node.homes.peers();
@@ -103,30 +96,16 @@ async fn collect(node: &Node, wanted: impl Fn(&NodeName) -> bool) {
 
 async fn collect_from(node: &Node, peer: &NodeName) {
     let (history, now) = (&node.stats_history, node.clock.unix_ms());
-    let request =
-        if shares_history(node) { PeerRequest::History(history.request_for(peer, now)) } else { PeerRequest::Recent };
-    match node.homes.peers().request(peer, &request, Duration::from_millis(REPORT_DEADLINE_MS)).await {
-        Ok(PeerReply::History(points)) => {
-            history.merge(points, node.clock.unix_ms());
-            history.set_collected(peer, now);
-        }
-        Ok(PeerReply::Recent(points)) => {
-            let points = points.into_iter().map(|base| HistoryPoint { base, ..HistoryPoint::default() });
-            history.merge([(peer.clone(), points.collect())].into(), node.clock.unix_ms());
-        }
-        _ => {}
+    let request = PeerRequest::History(history.request_for(peer, now));
+    let reply = node.homes.peers().request(peer, &request, Duration::from_millis(REPORT_DEADLINE_MS)).await;
+    if let Ok(PeerReply::History(points)) = reply {
+        history.merge(points, node.clock.unix_ms());
+        history.set_collected(peer, now);
     }
 }
 
-/// The points of this node, as older nodes request them.
-pub(crate) fn own_points(node: &Node) -> Vec<RecentPoint> {
-    let (this, now) = (&node.homes.peers().this().node, node.clock.unix_ms());
-    let points = node.stats_history.between(now.saturating_sub(WINDOW_MS), UnixMs::MAX, Some(this));
-    points.into_values().flatten().map(|point| point.base).collect()
-}
-
 /// The last 15 minutes of all members, and of former members that have points in that time. This waits for other nodes only until it has
-/// their history: just after a start, and during an upgrade.
+/// their history, just after a start.
 pub(crate) async fn of_cluster(node: &Node) -> ClusterFigures {
     collect(node, |peer| !node.stats_history.has_collected(peer)).await;
     let (peers, until) = (node.homes.peers(), node.clock.unix_ms().saturating_sub(SETTLED_MS));

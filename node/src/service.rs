@@ -174,17 +174,17 @@ impl PresenceService for NodeService {
     }
 
     async fn change_members(&self, group: &GroupId, add: Vec<UserId>, remove: Vec<UserId>) -> Result<(), ServiceError> {
-        self.admit_group_call()?;
+        self.node.admission.admit_request()?;
         self.node.homes.change_members(group, add, remove, self.node.limits.groups).await
     }
 
     async fn delete_group(&self, group: &GroupId) -> Result<(), ServiceError> {
-        self.admit_group_call()?;
+        self.node.admission.admit_request()?;
         self.node.homes.delete_group(group, self.node.limits.groups).await
     }
 
     async fn group_size(&self, group: &GroupId) -> Result<GroupSize, ServiceError> {
-        self.admit_group_call()?;
+        self.node.admission.admit_request()?;
         Ok(self.node.homes.group_size(group).await?)
     }
 
@@ -194,7 +194,7 @@ impl PresenceService for NodeService {
         group: &GroupId,
         wanted: StatusQuery,
     ) -> Result<GroupPage, ServiceError> {
-        self.admit_group_call()?;
+        self.node.admission.admit_request()?;
         self.member_page(viewer, group, wanted).await
     }
 
@@ -204,7 +204,7 @@ impl PresenceService for NodeService {
         after: Option<GroupId>,
         limit: usize,
     ) -> Result<Page<(GroupId, UnixMs), GroupId>, ServiceError> {
-        self.admit_group_call()?;
+        self.node.admission.admit_request()?;
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
         let mut items = self.request(user, call::user_groups(user.clone(), after, one_more)).await?;
         let more = items.len() > limit;
@@ -214,7 +214,7 @@ impl PresenceService for NodeService {
     }
 
     async fn sync_groups(&self, user: &UserId, groups: Vec<GroupId>, issued_at_s: u64) -> Result<(), ServiceError> {
-        self.admit_group_call()?;
+        self.node.admission.admit_request()?;
         self.apply_claim(user, groups, issued_at_s).await
     }
 

@@ -7,7 +7,7 @@ use crate::{
     disk_space::{self, DiskUsage},
     lifecycle::open_files,
     limits::REPORT_DEADLINE_MS,
-    messages::peer::{LeaderReport, PROTOCOL_WITH_WARNINGS, PeerReply, PeerRequest, ReportedWarning},
+    messages::peer::{LeaderReport, PeerReply, PeerRequest, ReportedWarning},
     node::Node,
     node_details::ClusterDetails,
     replica_lag,
@@ -214,8 +214,7 @@ impl ClusterView {
 async fn warnings(node: &Node, placement: &Placement) -> Vec<Warning> {
     let peers = node.homes.peers();
     let this = &peers.this().node;
-    let reports_them = |member: &Member| !member.is_down() && member.protocol_version >= PROTOCOL_WITH_WARNINGS;
-    let others = placement.members.iter().filter(|(name, member)| *name != this && reports_them(member));
+    let others = placement.members.iter().filter(|(name, member)| *name != this && !member.is_down());
     let deadline = Duration::from_millis(REPORT_DEADLINE_MS);
     let requests = others.flat_map(|(name, _)| {
         [PeerRequest::Warnings, PeerRequest::LaggingReplicas]

@@ -1,9 +1,6 @@
 //! Identifiers. Each is validated on construction, including when it is decoded from disk or from another node.
 
-use crate::{
-    PROTOCOL_WITH_WIDE_IDS,
-    limits::{DEVICE_MAX_BYTES, NODE_NAME_MAX_BYTES, SESSION_ID_MAX_BYTES, USER_ID_MAX_BYTES},
-};
+use crate::limits::{DEVICE_MAX_BYTES, NODE_NAME_MAX_BYTES, SESSION_ID_MAX_BYTES, USER_ID_MAX_BYTES};
 use alloc::{string::String, sync::Arc};
 use bincode::{
     BorrowDecode, Decode, Encode,
@@ -192,30 +189,6 @@ impl MemberId {
     }
 }
 
-impl UserId {
-    /// The first protocol version that allows this id's characters. Older nodes cannot decode the id.
-    #[must_use]
-    pub fn min_protocol_version(&self) -> u16 {
-        if self.bytes().any(|b| matches!(b, b'|' | b'=')) { PROTOCOL_WITH_WIDE_IDS } else { 1 }
-    }
-
-    /// Validates `text` like [`new`](Self::new), for a cluster that runs the given protocol version.
-    ///
-    /// # Errors
-    /// [`InvalidId`]. If only a newer protocol version allows the id, the error says that all nodes must be upgraded first.
-    pub fn new_for_protocol_version(protocol_version: u16, text: &str) -> Result<Self, InvalidId> {
-        let id = Self::new(text)?;
-        if id.min_protocol_version() <= protocol_version {
-            Ok(id)
-        } else {
-            Err(InvalidId { what: "user id", rule: UPGRADE_REQUIRED })
-        }
-    }
-}
-
-/// The reason given when some node of the cluster could not decode the id yet.
-const UPGRADE_REQUIRED: &str = "can contain | and = once every node is upgraded to a version that supports them";
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -229,17 +202,6 @@ mod tests {
         for bad in ["", ".", "..", "me", "a b", "a/b", "ä", "a%", &"x".repeat(129)] {
             assert!(UserId::new(bad).is_err(), "{bad}");
         }
-    }
-
-    #[test]
-    fn an_id_that_an_older_node_cannot_read_waits_until_all_are_renewed() {
-        for wide in ["auth0|5f7c8e", "YW5hIGI="] {
-            let error = UserId::new_for_protocol_version(PROTOCOL_WITH_WIDE_IDS - 1, wide).unwrap_err();
-            assert!(error.rule.contains("once every node"), "{error}");
-            assert_eq!(UserId::new_for_protocol_version(PROTOCOL_WITH_WIDE_IDS, wide).as_deref(), Ok(wide));
-        }
-        assert_eq!(UserId::new_for_protocol_version(1, "a+b@c").as_deref(), Ok("a+b@c"));
-        assert!(UserId::new_for_protocol_version(PROTOCOL_WITH_WIDE_IDS, "a/b").is_err());
     }
 
     #[test]

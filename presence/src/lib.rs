@@ -71,26 +71,14 @@ pub const PROTOCOL_WITH_HISTORY_AGE: u16 = 2;
 /// The first protocol version in which a user can be restored.
 pub const PROTOCOL_WITH_RESTORE: u16 = 3;
 
-/// The first protocol version in which user ids may contain `|` and `=`.
-pub const PROTOCOL_WITH_WIDE_IDS: u16 = 4;
-
 /// The first protocol version in which an entry may correct a partition's time.
 pub const PROTOCOL_WITH_CORRECTION: u16 = 4;
 
 /// The first protocol version that supports session status.
 pub const PROTOCOL_WITH_SESSION_STATUS: u16 = 4;
 
-/// The first protocol version in which nodes notify a connection of changes to its user's manual status.
-pub const PROTOCOL_WITH_SETTING_FRAME: u16 = 4;
-
 /// The first protocol version that supports zones.
 pub const PROTOCOL_WITH_ZONES: u16 = 4;
-
-/// The first protocol version that supports listing users by status.
-pub const PROTOCOL_WITH_USERS_BY_STATUS: u16 = 4;
-
-/// The first protocol version that supports rooms.
-pub const PROTOCOL_WITH_ROOMS: u16 = 4;
 
 /// The first protocol version in which homes know the invisible members of rooms, and store who is in the rooms that webhooks name.
 pub const PROTOCOL_WITH_ROOM_EVENTS: u16 = 5;

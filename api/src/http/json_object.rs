@@ -21,27 +21,26 @@ const USER_IDS_RULE: &str = "must be an array of user ids as strings; put numeri
 /// The largest integer. Integers stay below 2^53, so that every client can represent them.
 pub(crate) const INTEGER_MAX: u64 = (1 << 53) - 1;
 
-/// The members of an object that were not read yet, and the protocol version that its user ids are validated against.
+/// The members of an object that were not read yet.
 #[derive(Debug, Default)]
-pub(crate) struct ObjectMembers<'a>(Vec<(String, &'a RawValue)>, u16);
+pub(crate) struct ObjectMembers<'a>(Vec<(String, &'a RawValue)>);
 
 impl<'a> ObjectMembers<'a> {
-    /// Parses `json`. `what` (`body` or `frame`) names it in error messages. `protocol_version` is the cluster's protocol version.
+    /// Parses `json`. `what` (`body` or `frame`) names it in error messages.
     ///
     /// # Errors
     /// 400 for malformed JSON, anything other than an object, or a repeated member.
-    pub(crate) fn parse(json: &'a [u8], what: &str, protocol_version: u16) -> Result<Self, Problem> {
+    pub(crate) fn parse(json: &'a [u8], what: &str) -> Result<Self, Problem> {
         let text = std::str::from_utf8(json).map_err(|_| {
             Problem::invalid(what, format_args!("must be JSON in UTF-8; it is not valid UTF-8, or {CUT}"))
         })?;
         let members: Result<Self, _> = serde_json::from_str(text);
-        let members = members.map_err(|e| {
+        members.map_err(|e| {
             if is_truncated_char(&e) {
                 return Problem::invalid(what, format_args!("has a field whose name {CUT}"));
             }
             Problem::invalid(what, format_args!("must be a JSON object ({e})"))
-        })?;
-        Ok(Self(members.0, protocol_version))
+        })
     }
 
     /// The member's JSON; `None` if it is absent or `null`.
@@ -119,7 +118,7 @@ impl<'a> ObjectMembers<'a> {
         let Some(texts) = self.parsed::<Vec<String>>(name, USER_IDS_RULE)? else {
             return Ok(None);
         };
-        let ids: Result<Vec<_>, _> = texts.iter().map(|t| UserId::new_for_protocol_version(self.1, t)).collect();
+        let ids: Result<Vec<_>, _> = texts.iter().map(|t| UserId::new(t)).collect();
         ids.map(Some).map_err(|e| Problem::invalid(name, e))
     }
 
@@ -169,8 +168,7 @@ impl<'a> ObjectMembers<'a> {
             if known.is_some_and(|v| v > INTEGER_MAX) {
                 return Err(Problem::invalid(name, "a version must be below 2^53"));
             }
-            users
-                .push((UserId::new_for_protocol_version(self.1, &user).map_err(|e| Problem::invalid(name, e))?, known));
+            users.push((UserId::new(&user).map_err(|e| Problem::invalid(name, e))?, known));
         }
         users.sort_by(|a, b| a.0.cmp(&b.0));
         users.dedup_by(|later, first| later.0 == first.0);
@@ -181,11 +179,6 @@ impl<'a> ObjectMembers<'a> {
     /// Whether there is such a member that is not `null`. It counts as read.
     pub(crate) fn has(&mut self, name: &str) -> bool {
         self.raw(name).is_some()
-    }
-
-    /// The cluster's protocol version.
-    pub(crate) fn protocol_version(&self) -> u16 {
-        self.1
     }
 
     /// Rejects members that were not read.
@@ -257,7 +250,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for ObjectMembers<'a> {
                     }
                     members.push((name, map.next_value()?));
                 }
-                Ok(ObjectMembers(members, 0))
+                Ok(ObjectMembers(members))
             }
         }
         deserializer.deserialize_map(MembersVisitor)
@@ -301,22 +294,16 @@ impl<'de> Deserialize<'de> for Watches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::{PROTOCOL_VERSION, PROTOCOL_WITH_WIDE_IDS};
 
     fn members(json: &str) -> ObjectMembers<'_> {
-        ObjectMembers::parse(json.as_bytes(), "body", PROTOCOL_VERSION).unwrap()
+        ObjectMembers::parse(json.as_bytes(), "body").unwrap()
     }
 
     #[test]
     fn a_member_that_was_not_taken_or_comes_twice_is_refused() {
         assert!(members(r#"{"a":1}"#).finish().unwrap_err().detail.starts_with("a:"));
-        assert!(
-            ObjectMembers::parse(br#"{"a":1,"a":2}"#, "body", PROTOCOL_VERSION)
-                .unwrap_err()
-                .detail
-                .contains("duplicate field")
-        );
-        assert!(ObjectMembers::parse(br#"{"a":1,"\u0061":2}"#, "body", PROTOCOL_VERSION).is_err());
+        assert!(ObjectMembers::parse(br#"{"a":1,"a":2}"#, "body").unwrap_err().detail.contains("duplicate field"));
+        assert!(ObjectMembers::parse(br#"{"a":1,"\u0061":2}"#, "body").is_err());
     }
 
     #[test]
@@ -374,7 +361,7 @@ mod tests {
                 assert!(rejected.detail.starts_with("t: contains a truncated character"), "{cut}: {}", rejected.detail);
             }
         }
-        let bytes = ObjectMembers::parse(b"{\"t\":\"\xf0\x9f\x98\"}", "body", PROTOCOL_VERSION).unwrap_err();
+        let bytes = ObjectMembers::parse(b"{\"t\":\"\xf0\x9f\x98\"}", "body").unwrap_err();
         assert!(bytes.detail.contains("truncated character"), "{}", bytes.detail);
         assert_eq!(members(r#"{"t":"\ud83d\ude00"}"#).single_line("t", 4).unwrap().as_deref(), Some("😀"));
     }
@@ -396,16 +383,6 @@ mod tests {
         assert!(members(&deep).watches("users").is_err());
         assert!(members(&deep).users("users").is_err());
         assert!(members(&deep).meta("users", 1_000).is_err());
-    }
-
-    #[test]
-    fn an_id_that_some_node_cannot_read_is_refused_wherever_it_stands() {
-        let older =
-            |json: &'static str| ObjectMembers::parse(json.as_bytes(), "body", PROTOCOL_WITH_WIDE_IDS - 1).unwrap();
-        assert!(older(r#"{"users":["a","auth0|b"]}"#).users("users").unwrap_err().detail.contains("once every node"));
-        assert!(older(r#"{"users":["YWI="]}"#).watches("users").unwrap_err().detail.contains("once every node"));
-        assert!(older(r#"{"users":{"auth0|b":7}}"#).watches("users").is_err());
-        assert_eq!(members(r#"{"users":["auth0|b"]}"#).users("users").unwrap().unwrap().len(), 1);
     }
 
     #[test]

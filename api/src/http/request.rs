@@ -206,8 +206,7 @@ impl Call {
 
     /// Parses `text` as a user id that every node can read. `name` is the field for the error message.
     pub(crate) fn known(&self, name: &str, text: &str) -> Result<UserId, Problem> {
-        UserId::new_for_protocol_version(self.service().protocol_version(), text)
-            .map_err(|e| Problem::invalid(name, e.rule))
+        UserId::new(text).map_err(|e| Problem::invalid(name, e.rule))
     }
 
     /// `{session}` of the path. `None` if no node can have created such an id: ids are opaque to clients, so this is
@@ -234,12 +233,7 @@ impl Call {
     /// The members of the body. An absent body has none.
     pub(crate) fn members(&self) -> Result<ObjectMembers<'_>, Problem> {
         self.query(&[])?;
-        let protocol_version = self.service().protocol_version();
-        if self.body.is_empty() {
-            Ok(ObjectMembers::default())
-        } else {
-            ObjectMembers::parse(&self.body, "body", protocol_version)
-        }
+        if self.body.is_empty() { Ok(ObjectMembers::default()) } else { ObjectMembers::parse(&self.body, "body") }
     }
 
     /// Rejects query parameters and members of the body.
@@ -313,7 +307,6 @@ async fn admit(
     if let Some(typed) = typed {
         typed(parts)?;
     }
-    api.check_user_id_supported(&identity)?;
     api.sync_groups(&identity).await?;
     Ok(identity)
 }

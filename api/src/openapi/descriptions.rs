@@ -378,8 +378,7 @@ pub(crate) fn undrain() -> RouteDescription {
     call(Admin, "cluster", "undrainNode", "Cancel the drain of a node")
         .text(
             "The node accepts leadership, replicas and clients again, without a restart. Nothing changes if it is \
-             not draining or drained. The request is rejected with 409 if the node is being removed, or while any \
-             node runs an older version.",
+             not draining or drained. The request is rejected with 409 if the node is being removed.",
         )
         .without_body()
         .fails_with(Code::NotFound)
@@ -405,7 +404,7 @@ pub(crate) fn repair() -> RouteDescription {
             "Fences the lost nodes and restarts each group without a quorum from its most advanced surviving \
              replica. Writes stored only on lost nodes are lost. Each request performs one step: repeat it until \
              `state` is `done`, as `rollcall repair` does. It is rejected with 409 if a lost node is unknown or \
-             still responds, or if a survivor is unreachable or runs an older version.",
+             still responds, or if a survivor is unreachable.",
         )
         .body("RepairRequest", true)
         .fails_with(Code::Conflict)
@@ -425,8 +424,7 @@ pub(crate) fn confirm_backup() -> RouteDescription {
     call(Admin, "cluster", "confirmBackup", "Confirm that a backup is stored")
         .text(
             "Sets `last_backup_at` in the cluster status to the current time. A download alone does not, because the \
-             client may fail to store it. The request is safe to retry. It fails with 503 without a quorum, or \
-             while any node runs an older version.",
+             client may fail to store it. The request is safe to retry. It fails with 503 without a quorum.",
         )
         .without_body()
         .responses(204, "The time is recorded.", Nothing)
@@ -436,8 +434,7 @@ pub(crate) fn restore() -> RouteDescription {
     call(Admin, "cluster", "restore", "Restore users from a backup")
         .text(
             "`rollcall restore` validates a backup file and sends it to this endpoint. The body contains complete \
-             user items in their original order, and no other items. The request is safe to retry. \
-             It is rejected while any node runs an older version.",
+             user items in their original order, and no other items. The request is safe to retry.",
         )
         .flag("overwrite", "true overwrites existing users. The default is false.")
         .bytes_body()

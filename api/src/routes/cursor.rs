@@ -2,7 +2,7 @@
 
 use crate::{problem::Problem, rooms::RoomTotal, service::UserPosition};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use rollcall_presence::{GroupId, ListKind, MemberId, PROTOCOL_WITH_GROUPS, PartitionId, RoomId, UserId};
+use rollcall_presence::{GroupId, ListKind, MemberId, PartitionId, RoomId, UserId};
 
 /// The longest cursor, bytes. This fits a user id of 128 bytes.
 const MAX_BYTES: usize = 256;
@@ -27,11 +27,9 @@ pub(crate) fn after_user(list: ListKind, user: &UserId) -> String {
     encode(tag(list), user)
 }
 
-/// The user after which the page starts, if the id is valid at protocol version `protocol_version`.
-pub(crate) fn to_user(list: ListKind, cursor: &str, protocol_version: u16) -> Result<UserId, Problem> {
-    decode(tag(list), cursor)
-        .and_then(|user| UserId::new_for_protocol_version(protocol_version, &user).ok())
-        .ok_or_else(malformed)
+/// The user after which the page starts.
+pub(crate) fn to_user(list: ListKind, cursor: &str) -> Result<UserId, Problem> {
+    decode(tag(list), cursor).and_then(|user| UserId::new(&user).ok()).ok_or_else(malformed)
 }
 
 /// The cursor of the page that starts before the history entry `seq`.
@@ -54,16 +52,15 @@ fn encode_position(tag: char, position: &UserPosition) -> String {
     encode(tag, &format!("{}/{}", position.partition.0, position.after.as_deref().unwrap_or_default()))
 }
 
-/// The position at which the page of all users starts, if its id is valid at protocol version `protocol_version`.
-pub(crate) fn to_position(cursor: &str, protocol_version: u16) -> Result<UserPosition, Problem> {
-    decode_position(USERS, cursor, protocol_version)
+/// The position at which the page of all users starts.
+pub(crate) fn to_position(cursor: &str) -> Result<UserPosition, Problem> {
+    decode_position(USERS, cursor)
 }
 
-fn decode_position(tag: char, cursor: &str, protocol_version: u16) -> Result<UserPosition, Problem> {
+fn decode_position(tag: char, cursor: &str) -> Result<UserPosition, Problem> {
     let position = |text: String| {
         let (partition, user) = text.split_once('/')?;
-        let after =
-            if user.is_empty() { None } else { Some(UserId::new_for_protocol_version(protocol_version, user).ok()?) };
+        let after = if user.is_empty() { None } else { Some(UserId::new(user).ok()?) };
         Some(UserPosition { partition: PartitionId(partition.parse().ok()?), after })
     };
     decode(tag, cursor).and_then(position).ok_or_else(malformed)
@@ -76,7 +73,7 @@ pub(crate) fn after_group_member(position: &UserPosition) -> String {
 
 /// The position at which the page of a group's members starts.
 pub(crate) fn to_group_member(cursor: &str) -> Result<UserPosition, Problem> {
-    decode_position(GROUP_MEMBERS, cursor, PROTOCOL_WITH_GROUPS)
+    decode_position(GROUP_MEMBERS, cursor)
 }
 
 /// The cursor of the page of a user's groups that starts after `group`.
@@ -132,12 +129,11 @@ fn malformed() -> Problem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::PROTOCOL_VERSION;
 
     #[test]
     fn a_cursor_leads_back_to_its_position() {
         let user = UserId::new(&"u".repeat(128)).unwrap();
-        assert_eq!(to_user(ListKind::Blocks, &after_user(ListKind::Blocks, &user), PROTOCOL_VERSION).unwrap(), user);
+        assert_eq!(to_user(ListKind::Blocks, &after_user(ListKind::Blocks, &user)).unwrap(), user);
         assert_eq!(to_entry(&before_entry(u64::MAX)).unwrap(), u64::MAX);
         let room = RoomTotal { total: u64::MAX, room: RoomId::new(&"r".repeat(128)).unwrap() };
         assert_eq!(to_room(&after_room(&room)).unwrap(), room);
@@ -145,18 +141,18 @@ mod tests {
         assert_eq!(to_member(&after_member(&member)).unwrap(), member);
         for after in [None, Some(user)] {
             let position = UserPosition { partition: PartitionId(1_023), after };
-            assert_eq!(to_position(&after_position(&position), PROTOCOL_VERSION).unwrap(), position);
+            assert_eq!(to_position(&after_position(&position)).unwrap(), position);
         }
     }
 
     #[test]
     fn a_malformed_or_foreign_cursor_is_refused() {
         let contacts = after_user(ListKind::Contacts, &UserId::new("bob").unwrap());
-        assert!(to_user(ListKind::Blocks, &contacts, PROTOCOL_VERSION).is_err());
+        assert!(to_user(ListKind::Blocks, &contacts).is_err());
         for bad in ["", "!", "aGFsbG8", "ä", &"a".repeat(300)] {
-            assert!(to_user(ListKind::Contacts, bad, PROTOCOL_VERSION).is_err(), "{bad}");
+            assert!(to_user(ListKind::Contacts, bad).is_err(), "{bad}");
             assert!(to_entry(bad).is_err(), "{bad}");
-            assert!(to_position(bad, PROTOCOL_VERSION).is_err(), "{bad}");
+            assert!(to_position(bad).is_err(), "{bad}");
             assert!(to_member(bad).is_err() && to_room(bad).is_err(), "{bad}");
         }
     }

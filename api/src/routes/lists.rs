@@ -42,7 +42,7 @@ async fn page(list: ListKind, api: Api, request: Request) -> HandlerResult {
     let call = Call::read(api, request, Permission::Own).await?;
     let user = call.user()?;
     let query = call.query(&["limit", "cursor"])?;
-    let after = query.get("cursor").map(|c| cursor::to_user(list, c, call.service().protocol_version())).transpose()?;
+    let after = query.get("cursor").map(|c| cursor::to_user(list, c)).transpose()?;
     call.charge(1)?;
     let Page { items, next } = call.service().list(&user, list, after, query.limit()?).await?;
     call.charge_results(items.len());

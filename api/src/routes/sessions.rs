@@ -14,8 +14,8 @@ use axum::extract::{Request, State};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use http::{HeaderValue, StatusCode, header};
 use rollcall_presence::{
-    Activity, CommandReply, Device, EndCause, Intent, PROTOCOL_WITH_SESSION_STATUS, SessionId, SessionKind,
-    SessionStatus, SessionStatusKind, UnixMs, limits,
+    Activity, CommandReply, Device, EndCause, Intent, SessionId, SessionKind, SessionStatus, SessionStatusKind, UnixMs,
+    limits,
 };
 use serde::Serialize;
 
@@ -65,14 +65,7 @@ pub(crate) fn session_status(
 ) -> Result<Option<SessionStatus>, Problem> {
     let status = members.keyword("status", "must be \"online\" or \"dnd\"")?.or(absent);
     let text = members.single_line("text", limits::TEXT_MAX_BYTES)?;
-    let session_status = status.map(|status| SessionStatus { status, text });
-    if members.protocol_version() >= PROTOCOL_WITH_SESSION_STATUS {
-        return Ok(session_status);
-    }
-    match session_status.filter(|session_status| *session_status != SessionStatus::default()) {
-        Some(_) => Err(Problem::invalid("status", "is not supported until every node in the cluster is upgraded")),
-        None => Ok(None), // no session has a session status yet
-    }
+    Ok(status.map(|status| SessionStatus { status, text }))
 }
 
 /// Creates an unguessable session id.
@@ -169,15 +162,10 @@ mod tests {
 
     #[test]
     fn a_text_alone_is_carried_by_a_new_session_and_changes_no_other() {
-        let read = |json: &str, protocol_version, absent| {
-            session_status(&mut ObjectMembers::parse(json.as_bytes(), "body", protocol_version)?, absent)
-        };
+        let read = |json: &str, absent| session_status(&mut ObjectMembers::parse(json.as_bytes(), "body")?, absent);
         let (new, text) = (Some(SessionStatusKind::Online), r#"{"text":"at work"}"#);
         let at_work = SessionStatus { status: SessionStatusKind::Online, text: Some("at work".into()) };
-        let protocol_version = PROTOCOL_WITH_SESSION_STATUS;
-        assert_eq!(read(text, protocol_version, new).unwrap(), Some(at_work));
-        assert_eq!(read(text, protocol_version, None).unwrap(), None);
-        assert!(read(text, protocol_version - 1, new).is_err(), "some node would not know it");
-        assert_eq!(read("{}", protocol_version - 1, new).unwrap(), None, "a client that names neither is served");
+        assert_eq!(read(text, new).unwrap(), Some(at_work));
+        assert_eq!(read(text, None).unwrap(), None);
     }
 }

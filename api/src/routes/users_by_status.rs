@@ -39,7 +39,7 @@ fn statuses(query: &Query) -> Result<Vec<Status>, Problem> {
 pub(crate) async fn list(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::read(api, request, Permission::Service).await?;
     let query = call.query(&["status", "limit", "cursor"])?;
-    let after = query.get("cursor").map(|c| cursor::to_position(c, call.service().protocol_version())).transpose()?;
+    let after = query.get("cursor").map(cursor::to_position).transpose()?;
     let wanted = StatusQuery { statuses: statuses(&query)?, limit: query.limit()?, after };
     call.charge(0)?;
     let Page { items, next } = call.service().users_by_status(wanted).await?;

@@ -122,8 +122,7 @@ fn selected(call: &Call) -> Result<Selected, Problem> {
         (Some("all"), None) => Err(Problem::new(Code::Forbidden, "insufficient scope: watch=all requires `service`")),
         (Some(_), None) => Err(query.invalid("watch", "must be contacts, or all with a service token")),
         (None, Some(users)) => {
-            let protocol_version = call.service().protocol_version();
-            let ids = users.split(',').map(|user| UserId::new_for_protocol_version(protocol_version, user));
+            let ids = users.split(',').map(UserId::new);
             let ids: BTreeSet<UserId> = ids.collect::<Result<_, _>>().map_err(|e| query.invalid("users", e))?;
             check_id_count("users", ids.len(), WATCH_FRAME_MAX_IDS)?;
             Ok(Selected::Users(ids.into_iter().collect()))

@@ -314,7 +314,7 @@ impl ConnectionHandler {
         }
         match message {
             Message::Text(text) => {
-                let parsed = inbound::parse(&text, self.api.service().protocol_version());
+                let parsed = inbound::parse(&text);
                 drop(text);
                 match parsed {
                     Ok((id, request)) => {

@@ -77,10 +77,10 @@ pub(crate) struct RejectedFrame {
     pub(crate) malformed: bool,
 }
 
-/// Parses a text frame into its id and request. `protocol_version` is the cluster's protocol version.
-pub(crate) fn parse(text: &str, protocol_version: u16) -> Result<(Option<i64>, ClientRequest), RejectedFrame> {
+/// Parses a text frame into its id and request.
+pub(crate) fn parse(text: &str) -> Result<(Option<i64>, ClientRequest), RejectedFrame> {
     let malformed = |problem| RejectedFrame { id: None, problem, malformed: true };
-    let mut frame = ObjectMembers::parse(text.as_bytes(), "frame", protocol_version).map_err(malformed)?;
+    let mut frame = ObjectMembers::parse(text.as_bytes(), "frame").map_err(malformed)?;
     let id = frame.echo("id").map_err(malformed)?;
     let kind = frame.text("type").map_err(|problem| RejectedFrame { id, ..malformed(problem) })?;
     let request = match kind.as_deref() {
@@ -162,10 +162,9 @@ fn state(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rollcall_presence::PROTOCOL_VERSION;
 
     fn parse(text: &str) -> Result<(Option<i64>, ClientRequest), RejectedFrame> {
-        super::parse(text, PROTOCOL_VERSION)
+        super::parse(text)
     }
 
     #[test]

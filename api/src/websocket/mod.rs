@@ -42,7 +42,7 @@ use handshake::offers_our_subprotocol;
 use http::header;
 use hyper::upgrade::OnUpgrade;
 pub(crate) use outbound::{fit_count, goodbye_json};
-use rollcall_presence::{Device, PROTOCOL_WITH_SETTING_FRAME};
+use rollcall_presence::Device;
 use socket::ServedSocket;
 use std::{
     hash::{BuildHasher, RandomState},
@@ -53,7 +53,7 @@ pub(crate) use timers::{ConnectionTimers, Due};
 /// Parses any text as a frame.
 #[cfg(any(test, fuzzing))]
 pub(crate) fn read_any_frame(text: &str) {
-    let _ = inbound::parse(text, rollcall_presence::PROTOCOL_VERSION);
+    let _ = inbound::parse(text);
 }
 
 /// The longest resume token that is looked up, bytes. A longer one cannot be valid, so it opens a new session like any
@@ -146,8 +146,7 @@ async fn admitted(api: &Api, request: &Request<()>, handshake_response: bool) ->
     if !offers_our_subprotocol(headers) {
         return Err(Problem::invalid("Sec-WebSocket-Protocol", "must include rollcall.v1"));
     }
-    api.check_user_id_supported(&identity)?;
-    let request = connect_request(&identity, request.uri().query(), api.service().protocol_version())?;
+    let request = connect_request(&identity, request.uri().query())?;
     api.rates().user(&identity, Cost { contacts: request.watch_contacts, ..Cost::write(0) })?;
     api.sync_groups(&identity).await?;
     let service = api.options().service.clone();
@@ -158,8 +157,8 @@ async fn admitted(api: &Api, request: &Request<()>, handshake_response: bool) ->
     Ok(Admitted { identity, request, welcome, connection })
 }
 
-/// Parses the query parameters. `protocol_version` is the cluster's protocol version.
-fn connect_request(identity: &Identity, query: Option<&str>, protocol_version: u16) -> Result<ConnectRequest, Problem> {
+/// Parses the query parameters.
+fn connect_request(identity: &Identity, query: Option<&str>) -> Result<ConnectRequest, Problem> {
     let query = Query::parse(query, &["device", "watch", "session", "setting", "resume"])?;
     let one_of = |name, yes, no| match query.get(name) {
         None => Ok(true),
@@ -176,9 +175,6 @@ fn connect_request(identity: &Identity, query: Option<&str>, protocol_version: u
         None
     };
     let setting = query.get("setting").is_some() && one_of("setting", "true", "false")?;
-    if setting && protocol_version < PROTOCOL_WITH_SETTING_FRAME {
-        return Err(query.invalid("setting", "is not supported until every node in the cluster is upgraded"));
-    }
     Ok(ConnectRequest { viewer: identity.viewer(), session, watch_contacts, setting })
 }
 

@@ -8,6 +8,6 @@ mod stage;
 mod connections;
 mod errors;
 mod metrics;
-mod older_nodes;
 mod repeated_frames;
 mod starting;
+mod user_ids;

@@ -25,7 +25,6 @@ async fn confirms(replica: &crate::replicas::replica::Replica) -> bool {
 async fn a_leader_with_a_longer_timeout_confirms_no_read_once_it_is_replaced() {
     for id in [P, PLACEMENT] {
         let three = group_with([LONG_MS, ELECTION_MS, ELECTION_MS], id).await;
-        three.nodes.values().for_each(GroupNode::send_promises);
         let replica = |n: u64| three.nodes[&n].replica_set.replica(id).unwrap();
         // On a busy machine the others may have elected one of themselves.
         let holds_lease = |n| replica(n).holds_lease(replica(n).metrics().current_term);
@@ -39,18 +38,10 @@ async fn a_leader_with_a_longer_timeout_confirms_no_read_once_it_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn reads_take_a_round_trip_until_a_quorum_has_promised() {
+async fn reads_take_no_round_trip_once_a_quorum_has_promised() {
     let three = group_with([LONG_MS; 3], P).await;
     let leader = &three.nodes[&1];
     wait_for_home(leader).await;
-    leader.put(1, "acknowledged without a promise").await.unwrap();
-    assert_eq!(leader.partition().confirmed(), None);
-    leader.partition().confirm().await.unwrap();
-    three.network.isolate(&name(1));
-    assert!(!confirms(&leader.replica_set.replica(P).unwrap()).await);
-
-    three.network.heal_all();
-    three.nodes[&2].send_promises();
     until("the leader has a lease", || leader.partition().confirmed().is_some()).await;
     three.network.isolate(&name(1));
     leader.partition().confirm().await.unwrap();

@@ -57,7 +57,6 @@ async fn a_home_counts_on_its_lease_until_it_begins_to_hand_over() {
     let three = TestGroup::start_electing_after(60_000).await.spread_over_all(P).await;
     let first = &three.nodes[&1];
     wait_for_home(first).await;
-    three.nodes.values().for_each(GroupNode::send_promises);
     until("the others have confirmed the home", || first.partition().confirmed().is_some()).await;
     // The transfer request never arrives, so this node stays the leader.
     three.network.isolate(&name(1));

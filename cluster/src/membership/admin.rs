@@ -10,9 +10,7 @@ use crate::{
     limits::{LEADER_REQUEST_TIMEOUT_MS, SWEEP_MS},
 };
 use openraft::async_runtime::watch::WatchReceiver;
-use rollcall_presence::{
-    Member, NodeName, PROTOCOL_WITH_UNDRAIN, PartitionId, Placement, PlacementCommand, PlacementRejection,
-};
+use rollcall_presence::{Member, NodeName, PartitionId, Placement, PlacementCommand, PlacementRejection};
 use std::{sync::atomic::Ordering, time::Duration};
 use thiserror::Error;
 use tokio::time::{Instant, timeout_at};
@@ -43,8 +41,10 @@ impl Controller {
     }
 
     pub(crate) async fn undrain(&self, node: &NodeName) -> Result<(), AdminError> {
-        if let Some(error) = undrain_blocker(&self.current_placement(), node) {
-            return Err(error);
+        if self.current_placement().members.get(node).is_some_and(Member::is_removing) {
+            return Err(AdminError::Rejected(format!(
+                "{node} is being removed, which cannot be canceled; afterward it can rejoin with an empty data directory"
+            )));
         }
         self.submit(PlacementCommand::Undrain { name: node.clone() }).await
     }
@@ -119,43 +119,5 @@ impl Controller {
         };
         let is_candidate = |name: &NodeName, raft_id: u64| name != self.me() && all.contains(&raft_id);
         placement.members.iter().any(|(name, member)| member.accepts_replicas() && is_candidate(name, member.raft_id))
-    }
-}
-
-/// Why the drain of `node` cannot be canceled. An older node could not read the command, so it must not be sent.
-fn undrain_blocker(placement: &Placement, node: &NodeName) -> Option<AdminError> {
-    let member = placement.members.get(node);
-    if member.is_some_and(Member::is_removing) {
-        return Some(AdminError::Rejected(format!(
-            "{node} is being removed, which cannot be canceled; afterward it can rejoin with an empty data directory"
-        )));
-    }
-    (placement.protocol_version < PROTOCOL_WITH_UNDRAIN).then(|| match member {
-        None => AdminError::Unknown,
-        Some(_) => AdminError::Rejected(format!(
-            "a node runs an older version that cannot cancel a drain; upgrade all nodes, or restart {node} to end its drain"
-        )),
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use rollcall_presence::MemberState;
-
-    #[test]
-    fn undrain_is_not_sent_to_older_nodes_or_for_a_node_that_is_being_removed() {
-        let name = |name| NodeName::new(name).unwrap();
-        let blocker = |protocol_version, state, node| {
-            let (http, peer, version) = ("h:1".into(), "p:1".into(), "0".into());
-            let member = Member { raft_id: 1, generation: 1, http, peer, version, protocol_version, state };
-            let members = [(name("n1"), member)].into();
-            let placement = Placement { protocol_version, members, ..Placement::default() };
-            undrain_blocker(&placement, &name(node)).map(|error| error.to_string())
-        };
-        assert_eq!(blocker(5, MemberState::Drained, "n1"), None);
-        assert!(blocker(4, MemberState::Drained, "n1").unwrap().contains("upgrade all nodes, or restart n1"));
-        assert!(blocker(5, MemberState::Removing, "n1").unwrap().contains("n1 is being removed"));
-        assert_eq!(blocker(4, MemberState::Drained, "n2"), Some(AdminError::Unknown.to_string()));
     }
 }

@@ -5,7 +5,7 @@ use super::{
     message::{MembershipRequest, MembershipResponse},
 };
 use crate::limits::LEADER_REQUEST_TIMEOUT_MS;
-use rollcall_presence::{EventReport, PROTOCOL_WITH_EVENTS, limits::RESTORE_GAP_MS};
+use rollcall_presence::{EventReport, limits::RESTORE_GAP_MS};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -13,9 +13,9 @@ use tokio::time::Instant;
 const RESTORE_REPORT_INTERVAL: Duration = Duration::from_millis(RESTORE_GAP_MS / 4);
 
 impl Controller {
-    /// Commits `report`, if the cluster has an event log. A failure is only logged: backups and restores need no placement leader.
+    /// Commits `report`. A failure is only logged: backups and restores need no placement leader.
     pub(crate) async fn report_event(&self, report: EventReport) {
-        if self.current_placement().protocol_version < PROTOCOL_WITH_EVENTS || self.is_reported(report) {
+        if self.is_reported(report) {
             return;
         }
         let max_wait = Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS);

@@ -54,8 +54,8 @@ impl Controller {
             Some(MembershipResponse::HeartbeatResponse(ack)) => {
                 // Alone, the median clock is this node's own.
                 let is_known = placement.members.len() > 1 || self.context.cluster_time.is_steady(own_clock);
-                if let Some(median) = ack.median_time(placement.protocol_version).filter(|_| is_known) {
-                    self.context.cluster_time.sample(own_clock, sent_at, median);
+                if is_known && ack.median_unix_ms > 0 {
+                    self.context.cluster_time.sample(own_clock, sent_at, ack.median_unix_ms);
                 }
                 self.confirm(sent_at, ack);
             }

@@ -8,10 +8,7 @@ use crate::{
     store::envelope::{self, ContentKind},
 };
 use bincode::{Decode, Encode};
-use rollcall_presence::{
-    Applied, EventReport, JoiningNode, NodeName, PROTOCOL_WITH_CORRECTION, PlacementCommand, PlacementRejection,
-    UnixMs, codec,
-};
+use rollcall_presence::{Applied, EventReport, JoiningNode, NodeName, PlacementCommand, PlacementRejection, codec};
 
 /// A heartbeat, with what its sender is doing.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -35,14 +32,6 @@ pub(crate) struct HeartbeatResponse {
     pub epoch: u64,
     /// The median time of the clocks of a majority, ms since the epoch; 0 while the leader does not know that.
     pub median_unix_ms: u64,
-}
-
-impl HeartbeatResponse {
-    /// The median time, if known. Under an older protocol version the leader may run an older release, which responds without a majority of
-    /// the clocks, and uses measurements from before its own clock was set.
-    pub(crate) fn median_time(self, protocol: u16) -> Option<UnixMs> {
-        Some(self.median_unix_ms).filter(|shown| *shown > 0 && protocol >= PROTOCOL_WITH_CORRECTION)
-    }
 }
 
 /// A request.
@@ -86,9 +75,9 @@ pub(crate) enum MembershipRequest {
     Waiting,
     /// Requests the identity of a running process. Sent only on the join lane, where nodes before protocol version 5 ignore it.
     Identify,
-    /// Requests a survivor's report for a repair. Older versions ignore it, which is how a repair detects them.
+    /// Requests a survivor's report for a repair.
     Survey,
-    /// Makes a survivor the only voter of the placement group, and fences the lost nodes. Sent only if all survivors support it.
+    /// Makes a survivor the only voter of the placement group, and fences the lost nodes.
     RestartPlacement {
         /// The term of that survivor's last entry, as surveyed. The request is ignored if its log has moved on.
         last_term: u64,
@@ -97,12 +86,12 @@ pub(crate) enum MembershipRequest {
         /// The Raft ids of the lost nodes.
         lost: Vec<u64>,
     },
-    /// Checks with any node whether a repair has fenced the sender. Older versions ignore it.
+    /// Checks with any node whether a repair has fenced the sender.
     IsFenced {
         /// The sender's Raft id.
         raft_id: u64,
     },
-    /// Something that the placement leader should commit to the event log. Sent only under protocol version 5 or later.
+    /// Something that the placement leader should commit to the event log.
     Report(EventReport),
 }
 
@@ -182,20 +171,6 @@ pub(crate) enum JoinRejection {
     },
 }
 
-/// The first protocol version whose nodes can read [`JoinRejection::Unadvertised`].
-const PROTOCOL_WITH_UNADVERTISED: u16 = 4;
-
-impl JoinRejection {
-    /// Reports that `newcomer` and the node `name` at `peer` could not reach each other, in a form that the newcomer's version can read.
-    pub(crate) fn unadvertised(newcomer: &JoiningNode, name: NodeName, peer: String) -> Self {
-        if newcomer.protocol_version < PROTOCOL_WITH_UNADVERTISED {
-            let reason = format!("{peer}, which no other machine can reach: set peer.advertise on {name}");
-            return Self::Placement(PlacementRejection::BadAddress(reason));
-        }
-        Self::Unadvertised { name, peer }
-    }
-}
-
 /// A response.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub(crate) enum MembershipResponse {
@@ -256,14 +231,6 @@ impl MembershipResponse {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_leader_that_may_be_older_is_not_asked_for_the_time() {
-        let leased = |median_unix_ms| HeartbeatResponse { term: 1, epoch: 1, median_unix_ms };
-        assert_eq!(leased(7).median_time(PROTOCOL_WITH_CORRECTION), Some(7));
-        assert_eq!(leased(7).median_time(PROTOCOL_WITH_CORRECTION - 1), None);
-        assert_eq!(leased(0).median_time(PROTOCOL_WITH_CORRECTION), None);
-    }
-
     fn newcomer() -> JoiningNode {
         JoiningNode {
             name: NodeName::new("n2").unwrap(),
@@ -318,17 +285,6 @@ mod tests {
         for response in responses {
             assert_eq!(MembershipResponse::opened(&response.sealed()), Some(response));
         }
-    }
-
-    #[test]
-    fn an_older_newcomer_gets_a_refusal_that_it_knows() {
-        let rejection = |protocol| {
-            let newcomer = JoiningNode { protocol_version: protocol, ..newcomer() };
-            JoinRejection::unadvertised(&newcomer, NodeName::new("n1").unwrap(), "0.0.0.0:1".into())
-        };
-        let JoinRejection::Placement(reason) = rejection(3) else { panic!("the last one that it knows") };
-        assert!(reason.to_string().contains("set peer.advertise on n1"), "{reason}");
-        assert!(matches!(rejection(4), JoinRejection::Unadvertised { .. }));
     }
 
     #[test]

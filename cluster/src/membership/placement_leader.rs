@@ -11,10 +11,7 @@ use crate::{
     ticks::aligned_interval,
 };
 use openraft::async_runtime::watch::WatchReceiver;
-use rollcall_presence::{
-    EventReport, Move, NodeName, ObservedNodes, PROTOCOL_WITH_EVENTS, Placement, PlacementCommand, apply_placement,
-    plan_moves,
-};
+use rollcall_presence::{Move, NodeName, ObservedNodes, Placement, PlacementCommand, apply_placement, plan_moves};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
@@ -99,9 +96,6 @@ impl Controller {
                 return Duration::from_millis(PLAN_EVERY_MS);
             }
         }
-        if !self.record_upgrade(&placement).await {
-            return Duration::from_millis(PLAN_EVERY_MS);
-        }
         let (moves, spared) = {
             let (leases, now_ms) = (self.leases.lock(), self.now_ms());
             let (live, trusted) = (leases.live(&placement, now_ms), leases.trusted(&placement, now_ms));
@@ -138,15 +132,6 @@ impl Controller {
         // If something was due and did not happen, there is no reason to hurry.
         let wait_ms = if due <= now_ms { SWEEP_MS } else { due - now_ms };
         Duration::from_millis(wait_ms.clamp(PLAN_EVERY_MS, 60 * SWEEP_MS))
-    }
-
-    /// Records the upgrade to the first protocol version with events. The entry that raised the version could not, because older nodes
-    /// had to read it. `false` when the leader should commit nothing more for now.
-    async fn record_upgrade(&self, placement: &Placement) -> bool {
-        let recorded = self.context.replica_set.event_summary().protocol_version;
-        placement.protocol_version < PROTOCOL_WITH_EVENTS
-            || placement.protocol_version <= recorded
-            || matches!(self.commit_report(EventReport::ProtocolRaised).await, MembershipResponse::Done(_))
     }
 
     /// Whether the placement group counts on a member's vote, in its latest or its committed membership.

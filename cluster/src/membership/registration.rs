@@ -9,7 +9,7 @@ use super::{
 };
 use crate::limits::{JOIN_BACKOFF_MS, LEADER_REQUEST_TIMEOUT_MS, REDISCOVER_AFTER_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
-use rollcall_presence::{JoiningNode, PROTOCOL_WITH_ZONES, Placement, PlacementCommand};
+use rollcall_presence::{JoiningNode, Placement, PlacementCommand};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
 
@@ -65,10 +65,10 @@ impl Controller {
         }
     }
 
-    /// Records this node's zone in the placement, if it differs. Older nodes do not support zones.
+    /// Records this node's zone in the placement, if it differs.
     async fn register_zone(&self, placement: &Placement) {
         let zone = self.context.zone.clone();
-        if placement.protocol_version < PROTOCOL_WITH_ZONES || placement.zones.get(self.me()) == zone.as_ref() {
+        if placement.zones.get(self.me()) == zone.as_ref() {
             return;
         }
         let request = MembershipRequest::Propose(PlacementCommand::SetZone { name: self.me().clone(), zone });

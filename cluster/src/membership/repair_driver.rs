@@ -106,12 +106,7 @@ impl Controller {
             }
         }
         if let Some(silent) = survivors(&placement, lost).find(|node| !reports.contains_key(*node)) {
-            // An older version ignores the request. The placement alone cannot tell: without a quorum it records no upgrade.
-            let member = &placement.members[silent];
-            let is_outdated =
-                member.protocol_version < PROTOCOL_WITH_REPAIR && self.context.link.reaches(silent, member.raft_id);
-            let silent = silent.clone();
-            return Err(if is_outdated { RepairError::Outdated(silent) } else { RepairError::Unreachable(silent) });
+            return Err(RepairError::Unreachable(silent.clone()));
         }
         reports.retain(|node, _| survivors(&placement, lost).any(|survivor| survivor == node));
         Ok(Survey { placement, reports })

@@ -104,7 +104,7 @@ impl Controller {
             "rejected a join request from another machine: other machines cannot reach {name} at {peer}; set \
              peer.advertise on {name}, and also peer.listen if it is a loopback address"
         );
-        Some(JoinRejection::unadvertised(newcomer, name, peer))
+        Some(JoinRejection::Unadvertised { name, peer })
     }
 
     /// Links with a member at the address that it announces, even without a placement leader. Returns whether the address is new.
@@ -273,7 +273,7 @@ impl Controller {
         self.propose(Proposal::for_placement(command, protocol_version, self.unix_ms())).await
     }
 
-    /// Proposes `report` to the placement group, which this node leads. The reporter has checked the cluster's protocol version.
+    /// Proposes `report` to the placement group, which this node leads.
     pub(super) async fn commit_report(&self, report: EventReport) -> MembershipResponse {
         self.propose(TimedEntry { at: self.unix_ms(), action: TimedAction::Report(report) }.into()).await
     }

@@ -6,7 +6,7 @@
 pub(crate) mod plan;
 pub(crate) mod report;
 
-use rollcall_presence::{NodeName, PROTOCOL_WITH_REPAIR, PartitionId};
+use rollcall_presence::{NodeName, PartitionId};
 use thiserror::Error;
 
 /// What a repair still has to do.
@@ -66,11 +66,6 @@ pub enum RepairError {
     /// A member does not respond and is not listed as lost.
     #[error("{0} is not responding and is not listed as lost; start it, or add it to --lost if it is permanently gone")]
     Unreachable(NodeName),
-    /// A survivor runs an older version.
-    #[error(
-        "{0} runs an older version; a repair requires protocol version {PROTOCOL_WITH_REPAIR} on every survivor, so upgrade it first"
-    )]
-    Outdated(NodeName),
     /// The node that received the request is not a member.
     #[error("this node is not a member of a cluster; send the request to a surviving member")]
     NotMember,

@@ -383,7 +383,7 @@ impl ReplicaSet {
             return None;
         }
         match request {
-            RaftRequest::Append(rpc) => replica.append(rpc).await.map(|response| self.with_promise(from, response)),
+            RaftRequest::Append(rpc) => replica.append(rpc).await.map(|response| self.with_promise(response)),
             _ if !replica.is_participating() => None,
             RaftRequest::TransferLeader(rpc) => {
                 group.handle_transfer_leader(rpc).await.ok().map(RaftResponse::TransferLeader)
@@ -402,10 +402,10 @@ impl ReplicaSet {
         }
     }
 
-    /// Adds this node's promise to the response to a successful append, if `leader` can decode it.
-    fn with_promise(&self, leader: &Peer, response: AppendEntriesResponse<TypeConfig>) -> RaftResponse {
+    /// Adds this node's promise to the response to a successful append.
+    fn with_promise(&self, response: AppendEntriesResponse<TypeConfig>) -> RaftResponse {
         let is_success = matches!(response, AppendEntriesResponse::Success);
-        if !is_success || !vote_promise::is_supported_by(leader, &self.placement().borrow()) {
+        if !is_success {
             return RaftResponse::Append(response);
         }
         let withheld_ms = u32::try_from(vote_promise::promised_ms(&self.context.config)).unwrap_or(u32::MAX);

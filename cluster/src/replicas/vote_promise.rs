@@ -5,7 +5,6 @@
 
 use crate::{
     injected::{self, InjectedClusterBug},
-    links::interface::Peer,
     store::{
         disk::Disk,
         envelope::ContentKind,
@@ -17,11 +16,7 @@ use crate::{
 };
 use bincode::{Decode, Encode};
 use openraft::Config;
-use rollcall_presence::Placement;
 use std::{io, sync::Arc, time::Duration};
-
-/// The first protocol version whose leaders can decode a promise.
-const PROTOCOL_WITH_VOTE_PROMISES: u16 = 5;
 
 /// The longest promise that may still be in force. Earlier releases ignore this row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -36,16 +31,6 @@ impl MetadataRow for PromiseRow {
 /// How long a node with this configuration withholds its vote after an append, ms.
 pub(crate) fn promised_ms(config: &Config) -> u64 {
     config.election_timeout_max
-}
-
-/// Whether `leader` can decode a promise. A member may be rolled back until all are upgraded, so its version counts only for the
-/// generation that reported it.
-pub(crate) fn is_supported_by(leader: &Peer, placement: &Placement) -> bool {
-    placement.protocol_version >= PROTOCOL_WITH_VOTE_PROMISES
-        || placement.members.get(&leader.name).is_some_and(|member| {
-            (member.raft_id, member.generation) == (leader.raft_id, leader.generation)
-                && member.protocol_version >= PROTOCOL_WITH_VOTE_PROMISES
-        })
 }
 
 /// How long a replica that starts now must withhold its vote.
@@ -96,37 +81,11 @@ async fn store(writer: &Writer, withheld_ms: u64) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::store::envelope::HEADER_BYTES;
-    use rollcall_presence::{JoiningNode, NodeName, PlacementCommand, apply_placement};
 
     #[test]
     fn the_stored_row_is_pinned() {
         let sealed = PromiseRow { withheld_ms: 1_200 }.sealed();
         assert_eq!((key::VOTE_PROMISE, sealed[2]), (&b"\0w"[..], 15));
         assert_eq!(sealed[HEADER_BYTES..], [251, 176, 4]);
-    }
-
-    #[test]
-    fn only_a_leader_that_is_known_to_decode_promises_gets_them() {
-        let name = |n: u64| NodeName::new(&format!("n{n}")).unwrap();
-        let node = |n, generation, protocol| JoiningNode {
-            name: name(n),
-            raft_id: n,
-            generation,
-            http: "h:1".into(),
-            peer: "p:1".into(),
-            version: "0".into(),
-            protocol_version: protocol,
-        };
-        let leader = |n, generation| Peer { name: name(n), raft_id: n, generation };
-        let mut placement = Placement::default();
-        let first = node(1, 1, 4);
-        let found = PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 1, replication: 3, first };
-        apply_placement(&mut placement, &found).unwrap();
-        apply_placement(&mut placement, &PlacementCommand::Admit(node(2, 1, 5))).unwrap();
-        assert!(!is_supported_by(&leader(1, 1), &placement));
-        assert!(is_supported_by(&leader(2, 1), &placement));
-        assert!(!is_supported_by(&leader(2, 2), &placement), "it may have been rolled back");
-        apply_placement(&mut placement, &PlacementCommand::Admit(node(1, 2, 5))).unwrap();
-        assert!(is_supported_by(&leader(2, 2), &placement));
     }
 }

@@ -5,7 +5,7 @@ use crate::{
     node::Node,
 };
 use rollcall_api::service::ServiceError;
-use rollcall_presence::{EventReport, PROTOCOL_WITH_EVENTS};
+use rollcall_presence::EventReport;
 use std::time::Duration;
 
 /// How often a confirmation checks whether this node's replica has applied it.
@@ -14,13 +14,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Commits the current time as that of the last backup, and waits until this node reports it.
 ///
 /// # Errors
-/// `Unavailable` while a node runs an older version, or without a quorum.
+/// `Unavailable` without a quorum.
 pub(crate) async fn confirm(node: &Node) -> Result<(), ServiceError> {
     let unavailable = |why: &'static str| ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS };
     let peers = node.homes.peers();
-    if peers.protocol_version() < PROTOCOL_WITH_EVENTS {
-        return Err(unavailable("the time of a backup cannot be recorded until all nodes are upgraded"));
-    }
     let links = peers.links();
     let reaches_majority = *links.reaches_majority().borrow();
     if !reaches_majority {

@@ -12,35 +12,15 @@ use crate::{
 use futures::{StreamExt, TryStreamExt, stream};
 use rollcall_api::service::{RestoreCounts, ServiceError};
 use rollcall_cluster::backup::{Item, Wrapper};
-use rollcall_presence::{
-    EventReport, HistoryEntry, Intent, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_SESSION_STATUS,
-    Reason, RestoreOutcome, RestorePart, UnixMs, UserId,
-};
+use rollcall_presence::{EventReport, Intent, RestoreOutcome, RestorePart, UnixMs, UserId};
 
 /// Restores the users in `body`, which contains items of a backup.
 ///
 /// # Errors
-/// `Malformed` when anything is wrong, and `Conflict` while a node of the cluster runs a version that cannot restore. Nothing was written
-/// in both cases. After `Unavailable` some users may be restored, and the request can safely be repeated.
+/// `Malformed` when anything is wrong; nothing was written then.
+/// After `Unavailable` some users may be restored, and the request can safely be repeated.
 pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result<RestoreCounts, ServiceError> {
     let users = users(body, overwrite, node.clock.unix_ms()).map_err(ServiceError::Malformed)?;
-    let protocol_version = node.homes.peers().protocol_version();
-    if let Some(id) = users.iter().flat_map(ids).find(|id| id.min_protocol_version() > protocol_version) {
-        let reason = format!(
-            "{id}: a node runs an older version that does not support this user id; upgrade all nodes, then restore"
-        );
-        return Err(ServiceError::Malformed(reason));
-    }
-    let is_newer =
-        |entry: &HistoryEntry| entry.reason == Reason::SessionStatus && protocol_version < PROTOCOL_WITH_SESSION_STATUS;
-    if protocol_version < PROTOCOL_WITH_RESTORE
-        || (protocol_version < PROTOCOL_WITH_GROUPS
-            && users.iter().flat_map(|user| &user.parts).any(RestorePart::has_groups))
-        || users.iter().flat_map(|user| &user.parts).flat_map(|p| &p.history).any(is_newer)
-    {
-        let reason = "a node runs an older version that cannot restore this backup; upgrade all nodes, then restore";
-        return Err(ServiceError::Conflict(reason.into()));
-    }
     if !users.is_empty() {
         node.homes.peers().links().report(EventReport::Restoring { overwrite }).await;
     }
@@ -58,12 +38,6 @@ pub(crate) async fn restore(node: &Node, body: &[u8], overwrite: bool) -> Result
 struct RestoredUser {
     user: UserId,
     parts: Vec<RestorePart>,
-}
-
-/// All user ids in the parts of a user.
-fn ids(RestoredUser { user, parts }: &RestoredUser) -> impl Iterator<Item = &UserId> {
-    let listed = parts.iter().flat_map(|part| part.contacts.iter().chain(&part.blocks));
-    std::iter::once(user).chain(listed.map(|(other, _)| other))
 }
 
 /// The users in the request, or the reason why the request is wrong.

@@ -1,6 +1,6 @@
 //! The last report of each member, and the effective settings that follow from them. It has no clock and does no I/O.
 
-use crate::messages::settings::{PROTOCOL_WITH_SETTINGS_REPORTS, ReportVersions, SettingsExchange, SettingsReport};
+use crate::messages::settings::{ReportVersions, SettingsExchange, SettingsReport};
 use rollcall_presence::{Member, MemberState, NodeName, Placement, Visibility};
 use std::collections::BTreeMap;
 
@@ -61,13 +61,7 @@ impl ReportTable {
         }
         let member = |raft_id: u64| placement.members.values().find(|member| member.raft_id == raft_id);
         self.acknowledged.retain(|raft_id, _| member(*raft_id).is_some());
-        self.others.retain(|raft_id, report| {
-            // A member that was downgraded could never replace its report.
-            let reports = |m: &Member| {
-                m.protocol_version >= PROTOCOL_WITH_SETTINGS_REPORTS || m.generation <= report.version.generation
-            };
-            member(*raft_id).is_some_and(reports)
-        });
+        self.others.retain(|raft_id, _| member(*raft_id).is_some());
         let live: Vec<&Member> = self.peers(placement).map(|(_, member)| member).filter(|m| is_live(m)).collect();
         let is_current =
             |m: &&Member| self.others.get(&m.raft_id).is_some_and(|r| r.version.generation >= m.generation);
@@ -83,10 +77,7 @@ impl ReportTable {
         placement: &'a Placement,
     ) -> impl Iterator<Item = (&'a NodeName, &'a Member)> + use<'a> {
         let own = self.own.raft_id;
-        placement
-            .members
-            .iter()
-            .filter(move |(_, m)| m.raft_id != own && m.protocol_version >= PROTOCOL_WITH_SETTINGS_REPORTS)
+        placement.members.iter().filter(move |(_, m)| m.raft_id != own)
     }
 
     pub(super) fn is_caught_up(&self) -> bool {
@@ -189,14 +180,5 @@ mod tests {
         let outdated = placement(&[(0, 5)]);
         table.apply_placement(&outdated);
         assert_eq!(table.visibility(&outdated, true), Some(Contacts));
-    }
-
-    #[test]
-    fn nodes_of_the_previous_version_are_neither_asked_nor_awaited() {
-        let (mut table, members) =
-            (ReportTable::new(report(1, Everyone), Vec::new()), placement(&[(1, 5), (1, 4), (1, 4)]));
-        table.apply_placement(&members);
-        assert_eq!(table.peers(&members).count(), 0);
-        assert_eq!((table.visibility(&members, false), table.history()), (Some(Everyone), Some((5, 6))));
     }
 }

@@ -10,8 +10,8 @@ use crate::{
     limits::ENTRIES_PER_PAGE,
     messages::{
         announcement::{
-            AnnouncementDigest, AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest,
-            Corrections, SubjectCorrection, SubjectEntry,
+            AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest, Corrections,
+            SubjectCorrection, SubjectEntry,
         },
         leader_term::LeaderTerm,
         peer::{AnnouncementStep, PeerReply},
@@ -61,19 +61,6 @@ pub(crate) async fn handle(home: &Arc<HomePartition>, instance: NodeInstance, st
         }
     };
     reply.unwrap_or_else(|| not_home(home))
-}
-
-/// Whether the home knows the same connections and watches of `instance` as the node itself.
-pub(crate) async fn compare(home: &HomePartition, instance: NodeInstance, digest: AnnouncementDigest) -> PeerReply {
-    if home.term().is_none() {
-        return not_home(home);
-    }
-    let stale = home.confirm_lease().await.is_err();
-    let comparing = home.mailbox.ask(move |state, _| {
-        let (known, number) = state.digest::<AnnouncementDigest>(&instance);
-        PeerReply::Compared { leader_term: state.leader_term().clone(), number, same: known == digest, stale }
-    });
-    comparing.await.unwrap_or_else(|_| not_home(home))
 }
 
 fn not_home(home: &HomePartition) -> PeerReply {

@@ -30,16 +30,6 @@ impl HomePartition {
         let reply = match request {
             ChangesRequest::Now => ChangesReply::At(self.revision()?),
             ChangesRequest::After(revision) => self.changes_after(revision).await?,
-            ChangesRequest::SaveProgress { webhook, revision } => {
-                if !self.save_progress(&webhook, revision).await {
-                    return Err(HomeError::OutcomeUnknown);
-                }
-                ChangesReply::At(revision)
-            }
-            ChangesRequest::RequestReset { webhook } => {
-                self.webhooks.request_reset(webhook);
-                ChangesReply::At(self.revision()?)
-            }
             ChangesRequest::UpdateWebhook { webhook, update } => {
                 ChangesReply::At(self.serve_webhook_update(&webhook, update).await?)
             }

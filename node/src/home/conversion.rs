@@ -4,9 +4,9 @@
 //! partitions that it leads, and converts them one after the other.
 
 use super::partition::HomePartition;
-use crate::{limits::HOME_DEADLINE_MS, peers::PeerNodes};
+use crate::limits::HOME_DEADLINE_MS;
 use rollcall_cluster::aligned_sleep;
-use rollcall_presence::{Command, Intent, PROTOCOL_WITH_PACKED_ROWS, UserId};
+use rollcall_presence::{Command, Intent, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -21,14 +21,12 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Every command names a user. This one is neither read nor changed.
 const PLACEHOLDER_USER: &str = "conversion";
 
-/// Converts each of `partitions` while this node is its home, once the cluster's protocol version allows it.
-pub(crate) async fn convert_rows(partitions: Vec<Arc<HomePartition>>, peers: Arc<PeerNodes>) {
+/// Converts each of `partitions` while this node is its home.
+pub(crate) async fn convert_rows(partitions: Vec<Arc<HomePartition>>) {
     loop {
         aligned_sleep(CHECK_INTERVAL).await;
-        if peers.protocol_version() >= PROTOCOL_WITH_PACKED_ROWS {
-            for partition in partitions.iter().filter(|partition| partition.conversion_term().is_some()) {
-                partition.guard_async("converting rows", partition.convert()).await;
-            }
+        for partition in partitions.iter().filter(|partition| partition.conversion_term().is_some()) {
+            partition.guard_async("converting rows", partition.convert()).await;
         }
     }
 }

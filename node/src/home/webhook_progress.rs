@@ -72,14 +72,4 @@ impl HomePartition {
         let pending = state.resets.pending().or(state.syncs.pending());
         Ok(self.webhooks.claim(webhook, pending, node, self.clock.monotonic_ms()))
     }
-
-    /// Whether a node has requested a reset of a webhook.
-    pub(crate) fn is_reset_requested(&self, webhook: &str) -> bool {
-        self.webhooks.is_reset_requested(webhook)
-    }
-
-    /// The webhook has started over, or another node has to do it.
-    pub(crate) fn forget_reset(&self, webhook: &str) {
-        self.webhooks.forget_reset(webhook);
-    }
 }

@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use tokio::sync::watch;
 
 /// How long a registration lasts, ms. Nodes repeat theirs every 5 s, so a webhook that expires is configured on no running node.
@@ -16,11 +16,9 @@ struct ByName {
     registered: BTreeMap<String, u64>,
     /// The node that sends each webhook's reset, and when it last renewed its claim.
     claims: BTreeMap<String, (NodeName, u64)>,
-    /// Resets that were requested under protocol version 4, which cannot store them.
-    wanted: BTreeSet<String>,
 }
 
-/// The registrations, claims and requested resets of a partition's webhooks.
+/// The registrations and claims of a partition's webhooks.
 #[derive(Debug, Default)]
 pub(super) struct WebhookTable {
     by_name: Mutex<ByName>,
@@ -61,17 +59,5 @@ impl WebhookTable {
         }
         claims.insert(webhook, (node, now));
         reset
-    }
-
-    pub(super) fn request_reset(&self, webhook: String) {
-        self.by_name.lock().wanted.insert(webhook);
-    }
-
-    pub(super) fn is_reset_requested(&self, webhook: &str) -> bool {
-        self.by_name.lock().wanted.contains(webhook)
-    }
-
-    pub(super) fn forget_reset(&self, webhook: &str) {
-        self.by_name.lock().wanted.remove(webhook);
     }
 }

@@ -75,7 +75,6 @@ impl Comparison {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::messages::announcement::Digest;
     use rollcall_presence::UserId;
 
     /// The difference that these watches make.

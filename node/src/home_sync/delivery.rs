@@ -4,9 +4,9 @@ use super::HomeSync;
 use crate::{
     home::partition::Nodes,
     messages::{
+        
         leader_term::LeaderTerm,
         peer::{PeerMessage, SessionSeen, UpdateBatch},
-        request::{PROTOCOL_WITH_LOST_SESSIONS, Update},
     },
     peers::PeerNodes,
 };
@@ -47,18 +47,11 @@ impl Nodes for AllNodes {
         self.peers.this()
     }
 
-    fn send(&self, instance: &NodeInstance, mut batch: UpdateBatch) {
+    fn send(&self, instance: &NodeInstance, batch: UpdateBatch) {
         *self.sent.lock().entry(instance.node.clone()).or_default() += 1;
         if instance == self.peers.this() {
             self.home_sync.receive(batch);
         } else if instance.node != self.peers.this().node {
-            for update in &mut batch.updates {
-                if let Update::Lost { number } = *update
-                    && self.peers.protocol_version() < PROTOCOL_WITH_LOST_SESSIONS
-                {
-                    *update = Update::Revoked { number };
-                }
-            }
             // If this fails, the node notices the missing number, or announces everything again when the link is back.
             self.peers.send(&instance.node, &PeerMessage::UpdateBatch(batch));
         }

@@ -10,7 +10,7 @@ use crate::{
     messages::{
         leader_term::LeaderTerm,
         peer::{AnnouncementStep, PeerReply, PeerRequest, UpdateBatch},
-        resume::{BucketDigest, DIGEST_BUCKETS, HomeDigest, PROTOCOL_WITH_RESUME},
+        resume::HomeDigest,
     },
     routing::homes::Homes,
     subscriptions::{latest::KnownDecisions, registry::ConnectionRegistry},
@@ -122,8 +122,7 @@ impl HomeSync {
     pub fn receive(self: &Arc<Self>, batch: UpdateBatch) {
         tracing::trace!(target: "rollcall::path", hop = "HomeSync::receive");
         let UpdateBatch { partition, leader_term, number, updates } = batch;
-        // Homes of older releases also send empty batches for other reasons.
-        if updates.is_empty() && self.homes.peers().protocol_version() >= PROTOCOL_WITH_RESUME {
+        if updates.is_empty() {
             self.on(partition, SyncEvent::VisibilityChanged);
         }
         if number > 0 {
@@ -276,9 +275,7 @@ impl HomeSync {
                     let announced = catch_panic(partition, this.announce(partition, from)).await.and_then(Result::ok);
                     let Some(announced) = announced else { return this.on(partition, SyncEvent::NotAnnounced) };
                     this.on(partition, announced);
-                    if this.homes.peers().protocol_version() >= PROTOCOL_WITH_RESUME {
-                        this.on(partition, SyncEvent::CompareSoon); // only a comparison gives a new resume point
-                    }
+                    this.on(partition, SyncEvent::CompareSoon); // only a comparison gives a new resume point
                 });
             }
             SyncEffect::Compare => {
@@ -301,23 +298,11 @@ impl HomeSync {
     }
 
     async fn compare(&self, partition: PartitionId) -> Option<Compared> {
-        if self.homes.peers().protocol_version() < PROTOCOL_WITH_RESUME {
-            return self.compare_without_buckets(partition).await;
-        }
-        let own: BucketDigest = self.registry.digest(partition);
+        let own = self.registry.digest(partition);
         let PeerReply::Digest(reply) = self.send_step(partition, AnnouncementStep::Digest).await.ok()? else {
             return None;
         };
         let HomeDigest { leader_term, number, point, digest, stale } = *reply;
         Some(Compared { leader_term, number, point, difference: own.difference(&digest), stale })
-    }
-
-    /// A home of an older release says only whether the digests are equal. All differences then count as the same one.
-    async fn compare_without_buckets(&self, partition: PartitionId) -> Option<Compared> {
-        let (instance, digest) = (self.registry.instance().clone(), self.registry.digest(partition));
-        let reply = self.request_once(partition, PeerRequest::Compare { partition, instance, digest }).await.ok()?;
-        let PeerReply::Compared { leader_term, number, same, stale } = reply else { return None };
-        let difference = BucketDigest([u64::from(!same); DIGEST_BUCKETS]);
-        Some(Compared { leader_term, number, point: None, difference, stale })
     }
 }

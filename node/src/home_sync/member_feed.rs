@@ -2,12 +2,12 @@
 
 use crate::{
     clock::Clock,
-    limits::{END_RETRY_MS, HOME_POLL_MS},
+    limits::HOME_POLL_MS,
     messages::call,
     routing::homes::Homes,
     subscriptions::groups::{directory::GroupDirectory, member::Times},
 };
-use rollcall_presence::{PROTOCOL_WITH_GROUPS, PartitionId};
+use rollcall_presence::PartitionId;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -18,10 +18,6 @@ pub(crate) async fn poll_members(homes: &Homes, directory: &GroupDirectory, cloc
             directory.job_queued(partition).await;
             continue;
         };
-        if homes.peers().protocol_version() < PROTOCOL_WITH_GROUPS {
-            sleep(Duration::from_millis(END_RETRY_MS)).await;
-            continue;
-        }
         let (sent, only_waits) = (Times::now(clock), request.jobs.is_empty() && request.wait_ms > 0);
         // A new job replaces a poll that only waits. Its changes come with the next one, because the cursor has not moved.
         let reply = tokio::select! {

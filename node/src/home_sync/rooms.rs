@@ -5,14 +5,13 @@ use crate::{
     injected_bugs::{self, InjectedBug},
     limits::INVISIBLE_MEMBERS_PER_PAGE,
     messages::{
-        grace::PROTOCOL_WITH_GRACE_CHECKS,
         leader_term::LeaderTerm,
         peer::{PeerReply, PeerRequest},
         request::{HomeReply, HomeRequest},
         room::{InvisibleAnnouncement, RoomAnnouncement, RoomReply, RoomRequest},
     },
 };
-use rollcall_presence::{PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_ROOMS, PartitionId};
+use rollcall_presence::PartitionId;
 
 impl HomeSync {
     /// Reports to the home of a partition which members of its rooms are on this node, even if there are none: the home waits for that.
@@ -21,17 +20,13 @@ impl HomeSync {
         partition: PartitionId,
         leader_term: &LeaderTerm,
     ) -> Result<(), HomeLost> {
-        if self.homes.peers().protocol_version() < PROTOCOL_WITH_ROOMS {
-            return Ok(()); // an older node could not read it, and no one can be in a room yet
-        }
         let (rooms, instance) = (self.registry.rooms(), self.registry.instance());
         let _announcing = rooms.announcing(partition).await;
-        if rooms.is_stopping() && self.homes.peers().protocol_version() >= PROTOCOL_WITH_GRACE_CHECKS {
+        if rooms.is_stopping() {
             self.send_to_rooms(partition, RoomRequest::Stopping(instance.clone())).await?;
         }
         let mut pages = rooms.announcement(partition, instance, leader_term);
-        let with_invisible = self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOM_EVENTS;
-        let invisible = if with_invisible { rooms.invisible_members(partition) } else { Vec::new() };
+        let invisible = rooms.invisible_members(partition);
         // They go between the first page and the last.
         pages.extend((!invisible.is_empty()).then(Vec::new));
         let (last, order) = (pages.len() - 1, rooms.next_order());

@@ -166,19 +166,18 @@ impl AssembledNode {
 /// Starts the tasks that run for as long as the node.
 fn spawn_tasks(node: &Arc<Node>, home_sync: &Arc<HomeSync>, on_fatal: &OnFatal) -> Vec<JoinHandle<()>> {
     let (peers, partitions) = (node.homes.peers(), node.homes.partitions().to_vec());
-    let [of_rooms, for_grace, for_losses, for_upgrade, for_lag] = std::array::from_fn(|_| node.clone());
+    let [of_rooms, for_grace, for_losses, for_lag] = std::array::from_fn(|_| node.clone());
     let mut tasks = vec![
         spawn_critical("advancing timers", on_fatal, tick(node.clone(), home_sync.clone())),
         spawn_supervised("maintaining rooms", move || maintain_rooms(of_rooms.clone())),
         spawn_supervised("polling members in their grace period", move || for_grace.clone().poll_grace_members()),
         spawn_supervised("tracking lost nodes", move || for_losses.clone().track_node_losses()),
-        spawn_supervised("announcing invisible members", move || for_upgrade.clone().announce_invisible_members()),
         spawn_supervised("monitoring replica lag", move || replica_lag::monitor(for_lag.clone())),
         spawn_critical("sampling statistics", on_fatal, recent_stats::run(node.clone())),
         spawn_critical("checking leader leases", on_fatal, check_quorums(node.clone())),
         spawn_critical("watching the placement", on_fatal, follow_placement(node.clone(), peers.clone())),
         spawn_critical("watching quorum connectivity", on_fatal, follow_majority(home_sync.clone(), peers.clone())),
-        spawn_critical("converting rows", on_fatal, conversion::convert_rows(partitions.clone(), peers.clone())),
+        spawn_critical("converting rows", on_fatal, conversion::convert_rows(partitions.clone())),
         spawn_critical("watching for isolation", on_fatal, draining::watch_isolation(node.clone(), peers.clone())),
         spawn_critical("watching for a drain", on_fatal, draining::watch_drain(node.clone(), peers.clone())),
         spawn_critical("replicating last-seen times", on_fatal, send_last_seen(node.clone())),

@@ -1,6 +1,6 @@
 //! The parts of an announcement, the home's corrections to them, and the digests that both sides compare.
 
-use super::request::Permission;
+use super::permission::Permission;
 use bincode::{Decode, Encode};
 use rollcall_presence::{PublicPresence, SessionId, UnixMs, UserId};
 
@@ -113,21 +113,6 @@ pub struct Corrections {
     pub stale: bool,
 }
 
-/// A digest of all connections and watches of a node that concern one home, before
-/// [`PROTOCOL_WITH_RESUME`](super::resume::PROTOCOL_WITH_RESUME).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
-pub struct AnnouncementDigest {
-    /// The number of connections.
-    pub connections: u32,
-    /// Their hashes, combined in a way that does not depend on the order. They cover the session, the attachment number and whether the
-    /// connection follows contacts.
-    pub connections_hash: u64,
-    /// The number of watched users.
-    pub subjects: u32,
-    /// Their hashes, combined in the same way.
-    pub subjects_hash: u64,
-}
-
 /// A hash that is the same on every node.
 pub(super) fn hash(parts: &[&[u8]]) -> u64 {
     // FNV-1a over each part and its length. It only has to reveal lost messages between nodes that trust each other.
@@ -145,40 +130,5 @@ impl ContactsDigest {
     pub fn add(&mut self, user: &UserId) {
         self.count += 1;
         self.hash ^= hash(&[user.as_bytes()]);
-    }
-}
-
-/// The hash of what a digest covers of a connection.
-pub(super) fn connection_hash(number: u64, session: Option<&HeldSession>, follows: bool) -> u64 {
-    let (id, attachment) = session.map_or((&b""[..], 0), |held| (held.id.as_bytes(), held.attachment));
-    hash(&[&number.to_le_bytes(), id, &attachment.to_le_bytes(), &[u8::from(follows)]])
-}
-
-/// A digest of connections and watches that does not depend on their order.
-pub trait Digest: Default {
-    /// Adds a connection.
-    fn connection(&mut self, number: u64, session: Option<&HeldSession>, follows: bool);
-
-    /// Adds a watched user.
-    fn subject(&mut self, user: &UserId);
-}
-
-impl Digest for AnnouncementDigest {
-    fn connection(&mut self, number: u64, session: Option<&HeldSession>, follows: bool) {
-        self.connections += 1;
-        self.connections_hash ^= connection_hash(number, session, follows);
-    }
-
-    fn subject(&mut self, user: &UserId) {
-        self.subjects += 1;
-        self.subjects_hash ^= hash(&[user.as_bytes()]);
-    }
-}
-
-impl AnnouncementDigest {
-    /// Whether there are no connections and no watches.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.connections == 0 && self.subjects == 0
     }
 }

@@ -5,9 +5,6 @@ use crate::limits::SUBJECTS_PER_REQUEST;
 use bincode::{Decode, Encode};
 use rollcall_presence::{NodeInstance, PartitionId, PublicPresence, UserId, Viewer};
 
-/// The first protocol version whose nodes accept these messages.
-pub const PROTOCOL_WITH_BATCHES: u16 = 5;
-
 /// Subscribes one viewer to users of several partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SubscribeBatch {

@@ -126,16 +126,11 @@ pub(crate) fn check_blocks(viewer: UserId, subjects: Vec<UserId>) -> Call<AtRevi
     )
 }
 
-/// The same with the viewer's groups, which only a cluster that `has_groups` is asked for.
-pub(crate) fn check_viewer(
-    viewer: UserId,
-    subjects: Vec<UserId>,
-    has_groups: bool,
-) -> Call<(AtRevision<Vec<bool>>, Vec<GroupId>)> {
+/// The same with the viewer's groups.
+pub(crate) fn check_viewer(viewer: UserId, subjects: Vec<UserId>) -> Call<(AtRevision<Vec<bool>>, Vec<GroupId>)> {
     call!(
-        if has_groups { HomeRequest::CheckViewer { viewer, subjects } } else { HomeRequest::CheckBlocks { viewer, subjects } },
-        HomeReply::ViewerChecked { blocked, groups, revision, stale } => (AtRevision { value: blocked, revision, stale }, groups),
-        HomeReply::BlocksChecked { blocked, revision, stale } => (AtRevision { value: blocked, revision, stale }, Vec::new())
+        HomeRequest::CheckViewer { viewer, subjects },
+        HomeReply::ViewerChecked { blocked, groups, revision, stale } => (AtRevision { value: blocked, revision, stale }, groups)
     )
 }
 

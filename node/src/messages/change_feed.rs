@@ -1,6 +1,6 @@
-//! The messages between homes and the nodes that stream the change feed to backends. Available since
-//! [`PROTOCOL_WITH_DELETIONS`](rollcall_presence::PROTOCOL_WITH_DELETIONS).
+//! The messages between homes and the nodes that stream the change feed to backends.
 
+use super::retired::Retired;
 use bincode::{Decode, Encode};
 use rollcall_presence::{
     NodeName, PublicPresence, UserId,
@@ -24,19 +24,11 @@ pub enum ChangesRequest {
         /// Only users who are not offline.
         is_shown: bool,
     },
-    /// A webhook's receiver has received everything up to a revision. The home stores it, and responds with `At`.
-    SaveProgress {
-        /// The webhook's name.
-        webhook: String,
-        /// The revision.
-        revision: u64,
-    },
-    /// For the home of the first partition: a webhook's receiver has to start over, because a partition does not know what it lacks.
-    RequestReset {
-        /// The webhook's name.
-        webhook: String,
-    },
-    /// Stores an update of a webhook. The response is `At` with the number of the pending reset, or 0. Since protocol version 5.
+    /// Reserves its tag.
+    SaveProgress(Retired),
+    /// Reserves its tag.
+    RequestReset(Retired),
+    /// Stores an update of a webhook. The response is `At` with the number of the pending reset, or 0.
     UpdateWebhook {
         /// The webhook's name.
         webhook: String,
@@ -44,14 +36,14 @@ pub enum ChangesRequest {
         update: WebhookUpdate,
     },
     /// For the home of the first partition: `node` offers to send a webhook's pending reset. The response is `At` with the number of that
-    /// reset, or 0 if there is none or another node sends it. Since protocol version 5.
+    /// reset, or 0 if there is none or another node sends it.
     ClaimReset {
         /// The webhook's name.
         webhook: String,
         /// The node that offers.
         node: NodeName,
     },
-    /// Reads the stored state of a webhook. Since protocol version 5.
+    /// Reads the stored state of a webhook.
     WebhookState {
         /// The webhook's name.
         webhook: String,

@@ -6,10 +6,6 @@ use rollcall_presence::{
     Audience, Device, ManualStatus, NodeInstance, Privacy, Session, SessionId, StatusSetting, UserId,
 };
 
-/// The first protocol version with [`GraceRequest`], [`RoomRequest::Stopping`] and
-/// [`PeerMessage::SessionMoved`](super::peer::PeerMessage::SessionMoved).
-pub const PROTOCOL_WITH_GRACE_CHECKS: u16 = 5;
-
 /// The device that rooms show for users who hide theirs.
 pub const HIDDEN_DEVICE: &str = "unknown";
 

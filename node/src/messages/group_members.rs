@@ -1,5 +1,4 @@
-//! The reads of group membership that nodes send to homes. Available since
-//! [`PROTOCOL_WITH_GROUPS`](rollcall_presence::PROTOCOL_WITH_GROUPS).
+//! The reads of group membership that nodes send to homes.
 
 use bincode::{Decode, Encode};
 use rollcall_presence::{GroupId, Status, UnixMs, UserId};

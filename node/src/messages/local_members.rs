@@ -4,9 +4,6 @@ use super::room::RoomMember;
 use bincode::{Decode, Encode};
 use rollcall_presence::{MemberId, NodeInstance, RoomId};
 
-/// The first protocol version with [`LocalMembersQuery`].
-pub const PROTOCOL_WITH_LOCAL_MEMBERS: u16 = 5;
-
 /// Selects a page of listed members, in the order of their ids.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct LocalMembersQuery {

@@ -1,5 +1,4 @@
-//! The member feed, through which a node follows group members at a partition's home. Available since
-//! [`PROTOCOL_WITH_GROUPS`](rollcall_presence::PROTOCOL_WITH_GROUPS).
+//! The member feed, through which a node follows group members at a partition's home.
 //!
 //! The node polls, with one request in flight per partition. The home never sends a difference, only a member's whole state as it is at one
 //! revision. A lost response therefore loses nothing, and no presence ever arrives without the lists that say who may see it.

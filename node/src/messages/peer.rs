@@ -4,14 +4,15 @@
 //! completely and within the limits are rejected.
 
 use super::{
-    announcement::{AnnouncementDigest, AnnouncementPage, Corrections, HeldSession},
+    announcement::{AnnouncementPage, Corrections, HeldSession},
     batch::{self, PartitionGrants, PartitionRequest, SubscribeBatch},
     leader_term::LeaderTerm,
     local_members::{LocalMembers, LocalMembersQuery},
     request::{HomeError, HomeReply, HomeRequest, Update},
     resume::{HomeDigest, PageChanges, ResumePage},
+    retired::Retired,
     settings::SettingsExchange,
-    stats::{HistoryRequest, NodeDetails, PointsByNode, RecentPoint},
+    stats::{HistoryRequest, NodeDetails, PointsByNode},
 };
 use bincode::{Decode, Encode};
 use rollcall_cluster::backup::BackupPage;
@@ -54,15 +55,8 @@ pub enum PeerRequest {
         /// The step.
         step: AnnouncementStep,
     },
-    /// Whether the node and the home know the same connections and watches.
-    Compare {
-        /// The partition.
-        partition: PartitionId,
-        /// The requesting node.
-        instance: NodeInstance,
-        /// The digest of its connections and watches.
-        digest: AnnouncementDigest,
-    },
+    /// Reserves its tag.
+    Compare(Retired),
     /// What the node reports about itself.
     Report,
     /// Gives the next home of a partition the times that only the current one knows.
@@ -90,33 +84,30 @@ pub enum PeerRequest {
         /// The ticket that came with the previous page; `None` for the first one.
         ticket: Option<u64>,
     },
-    /// The node's recent statistics. Older nodes do not respond.
-    Recent,
-    /// Remove all connections of a user on this node from a room. Available since
-    /// [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
+    /// Reserves its tag.
+    Recent(Retired),
+    /// Remove all connections of a user on this node from a room.
     RemoveFromRoom {
         /// The room.
         room: RoomId,
         /// The user.
         user: UserId,
     },
-    /// Show or hide the devices of this user's members on this node, as the privacy setting is now. Available since
-    /// [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
+    /// Show or hide the devices of this user's members on this node, as the privacy setting is now.
     RefreshRoomDevices(UserId),
-    /// The node's current warnings. Available since [`PROTOCOL_WITH_WARNINGS`].
+    /// The node's current warnings.
     Warnings,
-    /// Exchanges reports of settings. Available since [`PROTOCOL_WITH_SETTINGS_REPORTS`](super::settings::PROTOCOL_WITH_SETTINGS_REPORTS).
+    /// Exchanges reports of settings.
     Settings(SettingsExchange),
-    /// The replicas that are too far behind the node. Available since [`PROTOCOL_WITH_WARNINGS`].
+    /// The replicas that are too far behind the node.
     LaggingReplicas,
-    /// For the homes of several partitions. Available since [`PROTOCOL_WITH_BATCHES`](batch::PROTOCOL_WITH_BATCHES).
+    /// For the homes of several partitions.
     Subscribe(SubscribeBatch),
-    /// Recent points. Available since [`PROTOCOL_WITH_STATS_HISTORY`](super::stats::PROTOCOL_WITH_STATS_HISTORY).
+    /// Recent points.
     History(HistoryRequest),
-    /// The node's disk usage and lags. Available since [`PROTOCOL_WITH_STATS_HISTORY`](super::stats::PROTOCOL_WITH_STATS_HISTORY).
+    /// The node's disk usage and lags.
     Details,
-    /// The members of a room that the node holds. Available since
-    /// [`PROTOCOL_WITH_LOCAL_MEMBERS`](super::local_members::PROTOCOL_WITH_LOCAL_MEMBERS).
+    /// The members of a room that the node holds.
     LocalMembers(LocalMembersQuery),
 }
 
@@ -133,9 +124,6 @@ impl PeerRequest {
         }
     }
 }
-
-/// The first protocol version whose nodes report warnings.
-pub const PROTOCOL_WITH_WARNINGS: u16 = 5;
 
 /// A warning of a node, with the fields that it has in the cluster status.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -177,10 +165,9 @@ pub enum AnnouncementStep {
     Page(LeaderTerm, AnnouncementPage),
     /// The announcement is complete, except for connections from this number on.
     End(LeaderTerm, u64),
-    /// One page of a resumed announcement. Available since [`PROTOCOL_WITH_RESUME`](super::resume::PROTOCOL_WITH_RESUME).
+    /// One page of a resumed announcement.
     Resume(LeaderTerm, ResumePage),
-    /// Between announcements: what the home knows of the node. Available since
-    /// [`PROTOCOL_WITH_RESUME`](super::resume::PROTOCOL_WITH_RESUME).
+    /// Between announcements: what the home knows of the node.
     Digest,
 }
 
@@ -219,25 +206,16 @@ pub enum PeerReply {
     },
     /// To `Announce` with `Page`: the home's corrections.
     Corrected(Corrections),
-    /// To `Compare`.
-    Compared {
-        /// The home.
-        leader_term: LeaderTerm,
-        /// The number of the last batch sent to the node.
-        number: u64,
-        /// Whether both know the same connections and watches.
-        same: bool,
-        /// Whether the home could not confirm its lease.
-        stale: bool,
-    },
+    /// Reserves its tag.
+    Compared(Retired),
     /// To `Report`.
     Report(NodeReport),
     /// To everything that needs no other response.
     Done,
     /// To `Section`.
     Section(Result<SectionPage, SectionError>),
-    /// To `Recent`.
-    Recent(Vec<RecentPoint>),
+    /// Reserves its tag.
+    Recent(Retired),
     /// To `Warnings`.
     Warnings(Vec<ReportedWarning>),
     /// To `Settings`.
@@ -324,8 +302,7 @@ pub enum PeerMessage {
         /// The sessions and times.
         last_seen: Vec<SessionSeen>,
     },
-    /// To the home of a partition, for its log: a request that it did not serve. Available since
-    /// [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
+    /// To the home of a partition, for its log: a request that it did not serve.
     Failed {
         /// The partition.
         partition: PartitionId,
@@ -334,15 +311,14 @@ pub enum PeerMessage {
         /// The code of the problem that the client got.
         code: String,
     },
-    /// A resumed session has joined or left a room on the sender, so the member of an older connection is obsolete. Available since
-    /// [`PROTOCOL_WITH_GRACE_CHECKS`](super::grace::PROTOCOL_WITH_GRACE_CHECKS).
+    /// A resumed session has joined or left a room on the sender, so the member of an older connection is obsolete.
     SessionMoved {
         /// The room.
         room: RoomId,
         /// The session, with the attachment that the sender holds.
         session: HeldSession,
     },
-    /// For the homes of several partitions, in order. Available since [`PROTOCOL_WITH_BATCHES`](batch::PROTOCOL_WITH_BATCHES).
+    /// For the homes of several partitions, in order.
     Requests(Vec<PartitionRequest>),
 }
 

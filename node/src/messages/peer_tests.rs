@@ -100,9 +100,7 @@ fn room_replies() -> Vec<RoomReply> {
 
 fn changes_requests() -> Vec<ChangesRequest> {
     let since = ChangesRequest::Since { revision: 1, after: Some(user("a")), is_shown: true };
-    let posted = ChangesRequest::SaveProgress { webhook: "crm".into(), revision: 3 };
-    let start_over = ChangesRequest::RequestReset { webhook: "crm".into() };
-    vec![ChangesRequest::Now, ChangesRequest::After(2), since, posted, start_over]
+    vec![ChangesRequest::Now, ChangesRequest::After(2), since]
 }
 
 fn changes_replies() -> Vec<ChangesReply> {
@@ -137,12 +135,10 @@ fn requests() -> Vec<PeerRequest> {
         announce(AnnouncementStep::Begin),
         announce(AnnouncementStep::Page(leader_term(), page)),
         announce(AnnouncementStep::End(leader_term(), 14)),
-        PeerRequest::Compare { partition, instance: instance.clone(), digest: AnnouncementDigest::default() },
         PeerRequest::Report,
         PeerRequest::Transfer { partition, last_seen },
         PeerRequest::Relay { to: instance.node.clone(), partition, request },
         PeerRequest::Section { partition, backup: 15, ticket: Some(16) },
-        PeerRequest::Recent,
         PeerRequest::RemoveFromRoom { room: room(), user: user("a") },
         PeerRequest::RefreshRoomDevices(user("a")),
     ]
@@ -165,13 +161,11 @@ fn replies() -> Vec<PeerReply> {
         PeerReply::NotLeader { leader: Some(leader_term().instance.node) },
         PeerReply::Begun { leader_term: leader_term(), number: 3, stale: false },
         PeerReply::Corrected(corrections),
-        PeerReply::Compared { leader_term: leader_term(), number: 4, same: true, stale: false },
         PeerReply::Report(NodeReport::default()),
         PeerReply::Done,
         PeerReply::Section(Err(SectionError::Busy)),
         PeerReply::Home(Ok(HomeReply::ManualStatuses { settings: vec![StatusSetting::automatic()], revision: 2 })),
         PeerReply::Home(Ok(HomeReply::UsersByStatus { presences: Vec::new(), last: Some(user("a")) })),
-        PeerReply::Recent(vec![RecentPoint { at: 17, commit_p50_us: Some(18), ..RecentPoint::default() }]),
     ]
 }
 
@@ -359,18 +353,16 @@ fn what_was_sealed_opens_as_what_it_was_and_as_nothing_else() {
     }
 }
 
-const GOLDEN: [&str; 64] = [
+const GOLDEN: &[&str] = &[
     "00050601610101620101",
     "01050601610101620101",
     "0205026e3102000101",
     "0205026e310201026e310203040106016101017307010809010a010162010b010161010101",
     "0205026e310202026e310203040e0101",
-    "0305026e3102000000000101",
     "040101",
     "050501016101730c0d0101",
     "06026e31050601610101620101",
     "07050f01100101",
-    "080101",
     "09017201610101",
     "0a01610101",
     "0000010201",
@@ -378,13 +370,11 @@ const GOLDEN: [&str; 64] = [
     "0101026e310201",
     "02026e3102030403000201",
     "030101030101620101620300027b7d000000000101610002000201",
-    "04026e310203040401000201",
     "050000000000000000000201",
     "060201",
     "0701000201",
     "00000d010000027b7d00020201",
     "00000e000101610201",
-    "0801110000000001120000000201",
     "0005090161000101620301",
     "0105026e31020304020106010301",
     "0105026e31020304020107010301",
@@ -418,8 +408,6 @@ const GOLDEN: [&str; 64] = [
     "000514000301",
     "00051401020301",
     "0005140201010161010301",
-    "000514030363726d030301",
-    "000514040363726d0301",
     "00001000040201",
     "000010010101620300027b7d00000000030101610201",
     "000010020201",
@@ -465,5 +453,21 @@ fn every_kept_input_is_read_without_a_panic() {
     assert!(!packed.is_empty(), "{} is empty", file.display());
     for line in packed.lines() {
         read_any(&STANDARD.decode(line.rsplit_once(':').unwrap().1).unwrap());
+    }
+}
+
+#[test]
+fn retired_messages_do_not_decode() {
+    for retired in [
+        "0305026e3102000000000101",
+        "080101",
+        "04026e310203040401000201",
+        "0801110000000001120000000201",
+        "000514030363726d030301",
+        "000514040363726d0301",
+    ] {
+        let bytes: Vec<u8> =
+            (0..retired.len()).step_by(2).map(|at| u8::from_str_radix(&retired[at..at + 2], 16).unwrap()).collect();
+        assert_eq!((decode_request(&bytes), decode_reply(&bytes), decode_message(&bytes)), (None, None, None));
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! All of them can be encoded, so a request to another node is the same as one to this node.
 
+pub use super::permission::Permission;
 use super::{
     change_feed::{ChangesReply, ChangesRequest},
     grace::{GraceReply, GraceRequest},
@@ -16,9 +17,6 @@ use rollcall_presence::{
     UserId, Viewer,
 };
 
-/// The first protocol version whose nodes know [`Update::Lost`].
-pub const PROTOCOL_WITH_LOST_SESSIONS: u16 = 4;
-
 /// A user, and whether the viewer blocks it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct CheckedUser {
@@ -26,15 +24,6 @@ pub struct CheckedUser {
     pub user: UserId,
     /// Whether the viewer blocks it.
     pub blocked: bool,
-}
-
-/// One half of the decision about a viewer and a subject.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-pub struct Permission {
-    /// The other one of the two: the viewer where the subject decides, the subject where the viewer decides.
-    pub user: UserId,
-    /// Whether the viewer may see the subject.
-    pub allowed: bool,
 }
 
 /// A viewer, with the groups that its own home has reported.
@@ -199,16 +188,14 @@ pub enum HomeRequest {
         /// The most entries to return.
         limit: u32,
     },
-    /// Return the manual statuses of these users, all of this partition, and send later changes to their connections. Available since
-    /// [`PROTOCOL_WITH_SETTING_FRAME`](rollcall_presence::PROTOCOL_WITH_SETTING_FRAME).
+    /// Return the manual statuses of these users, all of this partition, and send later changes to their connections.
     FollowManualStatuses {
         /// The node that holds the sockets.
         instance: NodeInstance,
         /// The connections, with their users.
         connections: Vec<ConnectedUser>,
     },
-    /// Return the presences of the partition's users that are shown with one of these statuses, in byte order. Available since
-    /// [`PROTOCOL_WITH_USERS_BY_STATUS`](rollcall_presence::PROTOCOL_WITH_USERS_BY_STATUS).
+    /// Return the presences of the partition's users that are shown with one of these statuses, in byte order.
     UsersByStatus {
         /// The statuses; offline users are never listed.
         statuses: Vec<Status>,
@@ -217,8 +204,7 @@ pub enum HomeRequest {
         /// The most users to return.
         limit: u32,
     },
-    /// A heartbeat of an HTTP session that sets the session status. Available since
-    /// [`PROTOCOL_WITH_SESSION_STATUS`](rollcall_presence::PROTOCOL_WITH_SESSION_STATUS).
+    /// A heartbeat of an HTTP session that sets the session status.
     HeartbeatWithStatus {
         /// The user.
         user: UserId,
@@ -231,17 +217,17 @@ pub enum HomeRequest {
         /// The client's idempotency key.
         key: Option<RequestKey>,
     },
-    /// About rooms whose home this is. Available since [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
+    /// About rooms whose home this is.
     Room(Box<RoomRequest>),
-    /// Who has changed. Available since [`PROTOCOL_WITH_DELETIONS`](rollcall_presence::PROTOCOL_WITH_DELETIONS).
+    /// Who has changed.
     Changes(ChangesRequest),
-    /// About sessions in their grace period. Available since [`PROTOCOL_WITH_GRACE_CHECKS`](super::grace::PROTOCOL_WITH_GRACE_CHECKS).
+    /// About sessions in their grace period.
     Grace(Box<GraceRequest>),
-    /// A read of group membership. Available since [`PROTOCOL_WITH_GROUPS`](rollcall_presence::PROTOCOL_WITH_GROUPS).
+    /// A read of group membership.
     Members(Box<MembersRequest>),
-    /// A poll of the member feed. Available since [`PROTOCOL_WITH_GROUPS`](rollcall_presence::PROTOCOL_WITH_GROUPS).
+    /// A poll of the member feed.
     MemberFeed(Box<FeedRequest>),
-    /// Like `CheckBlocks`, and return the viewer's groups. Available since the same version, as are the next two.
+    /// Like `CheckBlocks`, and return the viewer's groups.
     CheckViewer {
         /// The viewer.
         viewer: UserId,
@@ -470,8 +456,7 @@ pub enum Update {
     },
     /// A room has changed in which someone on this node is.
     Room(Box<RoomUpdate>),
-    /// Like `SubjectDecision`, for a subject that is in a group, which may still permit the view. Available since
-    /// [`PROTOCOL_WITH_GROUPS`](rollcall_presence::PROTOCOL_WITH_GROUPS).
+    /// Like `SubjectDecision`, for a subject that is in a group, which may still permit the view.
     MemberDecision {
         /// The subject.
         subject: UserId,

@@ -1,14 +1,11 @@
 //! The messages with which a node verifies what it knows of a partition, and later resumes from there instead of announcing everything.
 
 use super::{
-    announcement::{ConnectionCorrection, ConnectionEntry, Digest, HeldSession, connection_hash, hash},
+    announcement::{ConnectionCorrection, ConnectionEntry, HeldSession, hash},
     leader_term::LeaderTerm,
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{PublicPresence, UserId, Visibility};
-
-/// The first protocol version whose homes know these messages.
-pub const PROTOCOL_WITH_RESUME: u16 = 5;
 
 /// The buckets of a digest: enough that the requests in flight at one moment leave most of them equal. Part of the protocol.
 pub const DIGEST_BUCKETS: usize = 64;
@@ -43,14 +40,15 @@ impl BucketDigest {
     pub fn difference(&self, other: &Self) -> Self {
         Self(std::array::from_fn(|bucket| self.0[bucket] ^ other.0[bucket]))
     }
-}
 
-impl Digest for BucketDigest {
-    fn connection(&mut self, number: u64, session: Option<&HeldSession>, follows: bool) {
-        self.add(connection_hash(number, session, follows));
+    /// Adds a connection.
+    pub fn connection(&mut self, number: u64, session: Option<&HeldSession>, follows: bool) {
+        let (id, attachment) = session.map_or((&b""[..], 0), |held| (held.id.as_bytes(), held.attachment));
+        self.add(hash(&[&number.to_le_bytes(), id, &attachment.to_le_bytes(), &[u8::from(follows)]]));
     }
 
-    fn subject(&mut self, user: &UserId) {
+    /// Adds a watched user.
+    pub fn subject(&mut self, user: &UserId) {
         self.add(hash(&[user.as_bytes()]));
     }
 }

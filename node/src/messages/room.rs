@@ -1,5 +1,4 @@
-//! The messages about rooms between the nodes that hold the sockets and the home of each room. Available since
-//! [`PROTOCOL_WITH_ROOMS`](rollcall_presence::PROTOCOL_WITH_ROOMS).
+//! The messages about rooms between the nodes that hold the sockets and the home of each room.
 
 use super::{announcement::HeldSession, leader_term::LeaderTerm};
 use bincode::{Decode, Encode};
@@ -167,7 +166,7 @@ pub enum MemberChange {
     Joins(JoiningSession),
     /// The session is not a listed member.
     Leaves(HeldSession),
-    /// The session is an invisible member. Available since [`PROTOCOL_WITH_ROOM_EVENTS`](rollcall_presence::PROTOCOL_WITH_ROOM_EVENTS).
+    /// The session is an invisible member.
     JoinsInvisibly(InvisibleSession),
 }
 
@@ -322,10 +321,8 @@ pub enum RoomRequest {
         /// The user.
         user: UserId,
     },
-    /// The node is stopping. Its counted members are about to be counted on other nodes. Available since
-    /// [`PROTOCOL_WITH_GRACE_CHECKS`](super::grace::PROTOCOL_WITH_GRACE_CHECKS).
+    /// The node is stopping. Its counted members are about to be counted on other nodes.
     Stopping(NodeInstance),
-    /// Available since [`PROTOCOL_WITH_ROOM_EVENTS`](rollcall_presence::PROTOCOL_WITH_ROOM_EVENTS).
     AnnounceInvisible(InvisibleAnnouncement),
 }
 

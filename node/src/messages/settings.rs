@@ -7,9 +7,6 @@ use std::{
     fmt,
 };
 
-/// The first protocol version whose nodes exchange reports of their settings.
-pub const PROTOCOL_WITH_SETTINGS_REPORTS: u16 = 5;
-
 /// An HMAC under a cluster key, truncated to 128 bits. It is never shown or logged.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub struct Fingerprint(pub [u8; 16]);

@@ -4,9 +4,6 @@ use bincode::{Decode, Encode};
 use rollcall_presence::{NodeName, UnixMs};
 use std::collections::BTreeMap;
 
-/// The first protocol version whose nodes serve [`HistoryRequest`] and [`NodeDetails`].
-pub const PROTOCOL_WITH_STATS_HISTORY: u16 = 5;
-
 /// What a node did and used in the time since the point before.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct RecentPoint {
@@ -30,10 +27,10 @@ pub struct RecentPoint {
     pub rss_bytes: Option<u64>,
 }
 
-/// A [`RecentPoint`] with the values that its encoding has no room for. They are `None` in a point of an older node.
+/// A [`RecentPoint`] with the values that its encoding has no room for.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Encode, Decode)]
 pub struct HistoryPoint {
-    /// The values that all protocol versions have.
+    /// The values of the presence service and the process.
     pub base: RecentPoint,
     /// Users with a live session that the node is the home of.
     pub online: Option<u64>,

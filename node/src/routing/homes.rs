@@ -20,7 +20,7 @@ use crate::{
 use parking_lot::Mutex;
 use rollcall_api::{FailedRequest, NotifyHome, record_failed_home};
 use rollcall_cluster::Role;
-use rollcall_presence::{NodeName, PROTOCOL_WITH_ROOMS, PartitionId, RoomId, UserId, partition_of, partition_of_room};
+use rollcall_presence::{NodeName, PartitionId, RoomId, UserId, partition_of, partition_of_room};
 use std::{
     sync::{
         Arc,
@@ -223,9 +223,7 @@ impl Homes {
     fn failure_notifier(&self, partition: PartitionId, home: Option<NodeName>) -> NotifyHome {
         let peers = Arc::clone(&self.peers);
         Box::new(move |failed: FailedRequest| {
-            let Some(home) =
-                home.filter(|home| *home != peers.this().node && peers.protocol_version() >= PROTOCOL_WITH_ROOMS)
-            else {
+            let Some(home) = home.filter(|home| *home != peers.this().node) else {
                 return;
             };
             peers.send(&home, &PeerMessage::Failed { partition, request_id: failed.id, code: failed.code.into() });
@@ -394,10 +392,6 @@ impl Homes {
                 Some(home) => announcements::handle(home, instance, step).await,
                 None => PeerReply::NotLeader { leader: None },
             },
-            PeerRequest::Compare { partition, instance, digest } => match self.partition(partition) {
-                Some(home) => announcements::compare(home, instance, digest).await,
-                None => PeerReply::NotLeader { leader: None },
-            },
             PeerRequest::Transfer { partition, last_seen } => {
                 if let Some(home) = self.partition(partition) {
                     home.merge_last_seen(last_seen, true);
@@ -411,7 +405,6 @@ impl Homes {
             },
             PeerRequest::Subscribe(batch) => self.serve_subscribe(batch).await,
             PeerRequest::Report
-            | PeerRequest::Recent
             | PeerRequest::History(_)
             | PeerRequest::Details
             | PeerRequest::Warnings

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     limits::{HOME_ATTEMPT_MS, SUBSCRIBE_SLICE_US},
     messages::{
-        batch::{BatchItem, PROTOCOL_WITH_BATCHES, PartitionGrants, PartitionSubjects, SubjectGrant, SubscribeBatch},
+        batch::{BatchItem, PartitionGrants, PartitionSubjects, SubjectGrant, SubscribeBatch},
         call::{self, AtRevision},
         peer::{PeerReply, PeerRequest},
         request::{Grant, HomeError},
@@ -67,12 +67,11 @@ impl Homes {
         store: StoreGrants<'_>,
     ) -> Result<(), HomeError> {
         self.flush_unsubscribes();
-        let can_batch = self.peers().protocol_version() >= PROTOCOL_WITH_BATCHES;
         let (mut local, mut remote, mut unbatched) = (Vec::new(), Vec::new(), Vec::new());
         for (index, subjects) in wanted.into_iter().enumerate() {
             match self.partition(subjects.partition).ok_or(HomeError::NoHome)?.role() {
                 Role::Leader { .. } => local.push(Part(index, subjects)),
-                Role::Follower { leader: Some(node) } if can_batch && node != self.peers().this().node => {
+                Role::Follower { leader: Some(node) } if node != self.peers().this().node => {
                     batches::add(&mut remote, node, Part(index, subjects));
                 }
                 Role::Follower { .. } => unbatched.push(Part(index, subjects)),

@@ -6,11 +6,7 @@
 use super::{batches, homes::Homes};
 use crate::{
     limits::SUBJECTS_PER_REQUEST,
-    messages::{
-        batch::{PROTOCOL_WITH_BATCHES, PartitionRequest},
-        peer::PeerMessage,
-        request::HomeRequest,
-    },
+    messages::{batch::PartitionRequest, peer::PeerMessage, request::HomeRequest},
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{PartitionId, UserId};
@@ -56,13 +52,7 @@ impl Homes {
             }
         }
         for batch in remote {
-            if self.peers().protocol_version() >= PROTOCOL_WITH_BATCHES {
-                self.peers().send(&batch.node, &PeerMessage::Requests(batch.items));
-                continue;
-            }
-            for PartitionRequest { partition, request } in batch.items {
-                self.peers().send(&batch.node, &PeerMessage::Request { partition, request });
-            }
+            self.peers().send(&batch.node, &PeerMessage::Requests(batch.items));
         }
     }
 }

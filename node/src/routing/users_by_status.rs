@@ -4,12 +4,12 @@
 
 use super::homes::Homes;
 use crate::{
-    limits::{BY_STATUS_CONCURRENCY, BY_STATUS_ITERATIONS_MAX, RETRY_AFTER_MS},
+    limits::{BY_STATUS_CONCURRENCY, BY_STATUS_ITERATIONS_MAX},
     messages::call,
 };
 use futures::future::try_join_all;
 use rollcall_api::service::{Page, ServiceError, StatusQuery, UserPosition};
-use rollcall_presence::{PROTOCOL_WITH_USERS_BY_STATUS, PartitionId, PublicPresence, Status, UserId};
+use rollcall_presence::{PartitionId, PublicPresence, Status, UserId};
 
 /// The response of a home.
 struct FoundUsers {
@@ -22,15 +22,11 @@ impl Homes {
     /// One page of the users that are shown with one of the wanted statuses. It may be short, or empty, before the end.
     ///
     /// # Errors
-    /// `Unavailable` if a home does not respond, and while a node runs a version that cannot list users.
+    /// `Unavailable` if a home does not respond.
     pub async fn users_by_status(
         &self,
         wanted: StatusQuery,
     ) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
-        if self.peers().protocol_version() < PROTOCOL_WITH_USERS_BY_STATUS {
-            let reason = "a node runs an older version that cannot list users by status; upgrade all nodes";
-            return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
-        }
         let StatusQuery { statuses, limit, after } = wanted;
         let mut place = after.unwrap_or(UserPosition { partition: PartitionId(0), after: None });
         let mut items = Vec::new();

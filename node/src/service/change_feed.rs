@@ -4,7 +4,7 @@
 //! the latest state of each user stands for all changes since.
 
 use crate::{
-    limits::{CHANGES_AHEAD, RETRY_AFTER_MS},
+    limits::CHANGES_AHEAD,
     messages::call,
     node::Node,
     routing::changes::{ChangesFollower, PartitionEvent},
@@ -18,7 +18,7 @@ use rollcall_api::{
     service::ServiceError,
     wire::EncodedPresence,
 };
-use rollcall_presence::{PROTOCOL_WITH_DELETIONS, PartitionId};
+use rollcall_presence::PartitionId;
 use std::sync::Arc;
 use tokio::{sync::mpsc, task::JoinSet};
 
@@ -91,10 +91,6 @@ impl Node {
         from: FeedStart,
         cluster: u64,
     ) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
-        if self.homes.peers().protocol_version() < PROTOCOL_WITH_DELETIONS {
-            let reason = "a node runs an older version that does not support the change feed; upgrade all nodes";
-            return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
-        }
         let (now, partitions) = (self.clock.unix_ms(), self.homes.partitions().len());
         let (revisions, is_reset) = match from {
             FeedStart::Now => (self.revisions().await?, false),

@@ -2,24 +2,14 @@
 
 use super::NodeService;
 use crate::{
-    limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP, RETRY_AFTER_MS},
+    limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP},
     messages::call,
     routing::group_members::MemberScan,
 };
 use rollcall_api::service::{GroupPage, PresenceService, ServiceError, StatusQuery, UserPosition, VisiblePresence};
-use rollcall_presence::{GroupId, Intent, PROTOCOL_WITH_GROUPS, Status, UserId, Viewer};
+use rollcall_presence::{GroupId, Intent, Status, UserId, Viewer};
 
 impl NodeService {
-    /// Admits a call about groups.
-    pub(super) fn admit_group_call(&self) -> Result<(), ServiceError> {
-        self.node.admission.admit_request()?;
-        if self.protocol_version() < PROTOCOL_WITH_GROUPS {
-            let reason = "a node runs an older version that does not support groups; upgrade all nodes";
-            return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
-        }
-        Ok(())
-    }
-
     /// Writes a token's claim if it changes the user's groups.
     pub(super) async fn apply_claim(
         &self,

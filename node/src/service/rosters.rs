@@ -16,7 +16,7 @@ use rollcall_api::{
     roster::RosterList,
     service::{Delivery, ServiceError},
 };
-use rollcall_presence::{GroupId, PROTOCOL_WITH_GROUPS};
+use rollcall_presence::GroupId;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -32,11 +32,7 @@ impl From<HomeSilent> for ServiceError {
 }
 
 /// Runs a request about groups, with a deadline.
-async fn bounded<T>(node: &Node, request: impl Future<Output = Result<T, ServiceError>>) -> Result<T, ServiceError> {
-    if node.homes.peers().protocol_version() < PROTOCOL_WITH_GROUPS {
-        let why = "a node runs an older version that does not support groups; upgrade all nodes";
-        return Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS });
-    }
+async fn bounded<T>(request: impl Future<Output = Result<T, ServiceError>>) -> Result<T, ServiceError> {
     timeout(Duration::from_millis(HOME_WAIT_MS), request).await.unwrap_or(Err(NO_RESPONSE))
 }
 
@@ -60,7 +56,7 @@ pub(super) async fn load_group_watches(node: &Node, outbox: &Arc<Outbox>, users:
         }
         Ok(())
     };
-    let _corrected_later = Box::pin(bounded(node, loading)).await;
+    let _corrected_later = Box::pin(bounded(loading)).await;
 }
 
 /// The state of a connection that concerns groups.
@@ -98,7 +94,7 @@ impl ConnectionGroups {
                 };
             }
         };
-        let list = bounded(node, following).await;
+        let list = bounded(following).await;
         if list.is_err() && !was_followed {
             self.unfollow(node, outbox, &group);
         }
@@ -113,7 +109,7 @@ impl ConnectionGroups {
 
     /// The user's groups. Later changes are delivered.
     pub(super) async fn of_user(&mut self, node: &Node, outbox: &Arc<Outbox>) -> Result<Arc<[GroupId]>, ServiceError> {
-        let groups = bounded(node, load_groups(node, outbox)).await?;
+        let groups = bounded(load_groups(node, outbox)).await?;
         self.reported = Some(groups.clone());
         Ok(groups)
     }

@@ -7,7 +7,8 @@ use super::{
 use crate::{
     limits::{ENTRIES_PER_PAGE, RESUMED_SUBJECTS_PER_PAGE},
     messages::{
-        announcement::{AnnouncementPage, ConnectionEntry, ContactsDigest, Digest, SubjectEntry},
+        announcement::{AnnouncementPage, ConnectionEntry, ContactsDigest, SubjectEntry},
+        resume::BucketDigest,
         resume::{ResumePage, ResumePoint},
     },
 };
@@ -43,8 +44,8 @@ impl ConnectionRegistry {
 
     /// A digest of all connections and watches that concern the home of a partition.
     #[must_use]
-    pub fn digest<D: Digest>(&self, partition: PartitionId) -> D {
-        let mut digest = D::default();
+    pub fn digest(&self, partition: PartitionId) -> BucketDigest {
+        let mut digest = BucketDigest::default();
         for of in self.of_partition(partition).connections {
             digest.connection(of.number, of.session.as_ref(), of.follows);
         }

@@ -4,7 +4,6 @@
 use super::{
     attempt::{DeliveryAttempt, Item, ItemOutcome, Plan, Response},
     backoff::Backoff,
-    partitions::stores_state,
     receiver::{Backlog, RequestLog, random},
     rejections::Rejections,
     stream::Stream,
@@ -108,8 +107,8 @@ impl<K: Key> Delivery<K> {
     pub(super) fn plan(&self, revision: u64) -> Option<Plan> {
         let receiver = &self.stream.receiver;
         let moment = receiver.moment(&*self.node.clock);
-        let limit = if stores_state(&self.node) { REJECTED_USERS_MAX } else { 0 };
-        let (failures, capacity) = (self.backoff.failures(), limit.saturating_sub(self.rejections.iter().len()));
+        let (failures, capacity) =
+            (self.backoff.failures(), REJECTED_USERS_MAX.saturating_sub(self.rejections.iter().len()));
         let plan = Plan { failures, capacity, is_up: self.backoff.is_receiver_up(moment), ..Plan::default() };
         let Some(Stall { response, revision: stalled_at }) = self.stall else { return Some(plan) };
         let is_due = self.backoff.is_due(moment);

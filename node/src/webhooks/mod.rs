@@ -83,7 +83,6 @@ async fn send(node: Arc<Node>, home: Arc<HomePartition>, stream: Arc<Stream>) {
         }
         // The next home posts what is left.
         stream.backlogs.lock().remove(&home.id());
-        home.forget_reset(&stream.name);
     }
 }
 

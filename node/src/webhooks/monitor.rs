@@ -3,7 +3,7 @@
 //! It covers the partitions that this node leads, and also the webhooks that only other nodes have.
 
 use super::{
-    partitions::{TICK, stores_state},
+    partitions::TICK,
     stream::{Stream, parse_stream_name},
 };
 use crate::{home::partition::HomePartition, node::Node};
@@ -87,9 +87,6 @@ pub(super) async fn run(node: Arc<Node>, streams: Vec<Arc<Stream>>) {
         aligned_sleep(TICK).await;
         for of_webhook in streams.chunk_by(|one, other| Arc::ptr_eq(&one.receiver, &other.receiver)) {
             update_warnings(&node, of_webhook);
-        }
-        if !stores_state(&node) {
-            continue;
         }
         let (now, lags) = (node.clock.unix_ms(), lags(&node, &streams));
         let mut updates = Vec::new();

@@ -4,10 +4,7 @@ use crate::{
     messages::change_feed::{ChangesReply, ChangesRequest},
     node::Node,
 };
-use rollcall_presence::{
-    PartitionId,
-    webhook::{PROTOCOL_WITH_WEBHOOK_STATE, WebhookUpdate},
-};
+use rollcall_presence::{PartitionId, webhook::WebhookUpdate};
 use std::time::Duration;
 
 /// The partition that schedules the resets of all partitions.
@@ -16,11 +13,6 @@ pub(super) const FIRST: PartitionId = PartitionId(0);
 pub(super) const TICK: Duration = Duration::from_secs(1);
 /// Requests to other partitions that one task has in flight, well below the limit of a peer link.
 pub(super) const UPDATE_CONCURRENCY: usize = 64;
-
-/// Whether every member can store the state of webhooks.
-pub(super) fn stores_state(node: &Node) -> bool {
-    node.homes.peers().protocol_version() >= PROTOCOL_WITH_WEBHOOK_STATE
-}
 
 /// Stores an update in a partition, wherever its home is. Returns the number of its pending reset or 0, and `None` on failure.
 pub(super) async fn update(node: &Node, partition: PartitionId, webhook: &str, update: WebhookUpdate) -> Option<u64> {

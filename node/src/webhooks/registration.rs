@@ -2,7 +2,7 @@
 //! lag for as long as some node has the webhook.
 
 use super::{
-    partitions::{FIRST, UPDATE_CONCURRENCY, stores_state, update},
+    partitions::{FIRST, UPDATE_CONCURRENCY, update},
     stream::Stream,
 };
 use crate::{
@@ -36,9 +36,8 @@ impl Registration {
     /// Makes the first attempt.
     pub(super) async fn start(node: &Arc<Node>, stream: &Stream) -> Self {
         // A room webhook starts with a reset in every cluster. Its senders request that.
-        let is_new_cluster = stream.events == WebhookEvents::Presence
-            && stores_state(node)
-            && timeout(START_TIMEOUT, is_unused(node)).await == Ok(true);
+        let is_new_cluster =
+            stream.events == WebhookEvents::Presence && timeout(START_TIMEOUT, is_unused(node)).await == Ok(true);
         let mut registration =
             Self { node: node.clone(), webhook: stream.name.clone(), is_new_cluster, is_complete: false };
         // `run` repeats what is unfinished.
@@ -54,9 +53,6 @@ impl Registration {
     }
 
     async fn register(&mut self) {
-        if !stores_state(&self.node) {
-            return;
-        }
         let (node, webhook) = (&*self.node, self.webhook.as_str());
         let mut is_new_cluster = self.is_new_cluster && !self.is_complete;
         if is_new_cluster {

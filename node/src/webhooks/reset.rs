@@ -6,7 +6,7 @@
 use super::{
     attempt::Response,
     backoff::Backoff,
-    partitions::{FIRST, TICK, UPDATE_CONCURRENCY, stores_state, update},
+    partitions::{FIRST, TICK, UPDATE_CONCURRENCY, update},
     receiver::{RequestLog, random},
     stream::Stream,
 };
@@ -113,9 +113,6 @@ impl ResetSender {
 
     /// The number of the pending reset, if this node is the one to send it.
     async fn claim(&mut self) -> Option<u64> {
-        if !stores_state(&self.node) {
-            return None;
-        }
         let (webhook, node) = (self.stream.name.clone(), self.node.homes.peers().this().node.clone());
         match self.node.homes.request_changes(FIRST, ChangesRequest::ClaimReset { webhook, node }).await {
             Ok(ChangesReply::At(reset)) if reset > 0 => Some(reset),

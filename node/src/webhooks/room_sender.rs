@@ -6,7 +6,7 @@
 use super::{
     attempt::Item,
     delivery::{Delivery, Key, READ_AHEAD_ITEMS},
-    partitions::{TICK, stores_state},
+    partitions::TICK,
     rejections::Rejections,
     reset,
     stream::Stream,
@@ -74,9 +74,8 @@ pub(super) struct RoomSender {
 }
 
 impl RoomSender {
-    /// Posts until the store cannot be read. Returns at once unless the lease is confirmed and every member supports room events.
+    /// Posts until the store cannot be read. Returns at once unless the lease is confirmed.
     pub(super) async fn run(node: &Arc<Node>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
-        stores_state(node).then_some(())?;
         home.confirm_lease().await.ok()?;
         let mut sender = Self {
             home: home.clone(),

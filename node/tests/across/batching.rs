@@ -11,16 +11,13 @@ use rollcall_config::Settings;
 use rollcall_node::{
     limits::{PEER_SUBJECTS_MAX, SUBJECTS_PER_REQUEST},
     messages::{
-        batch::{KnownSubject, PROTOCOL_WITH_BATCHES, PartitionGrants, PartitionSubjects, SubscribeBatch},
+        batch::{KnownSubject, PartitionGrants, PartitionSubjects, SubscribeBatch},
         peer::{PeerMessage, PeerReply, PeerRequest, decode_reply, encode_request},
         request::HomeRequest,
     },
 };
 use rollcall_presence::{ListKind, NodeName, PartitionId, UserId, Viewer, partition_of};
-use std::{
-    pin::pin,
-    sync::{Arc, atomic::Ordering},
-};
+use std::{pin::pin, sync::atomic::Ordering};
 
 /// The node of the connections in these tests.
 const HERE: usize = 2;
@@ -32,9 +29,8 @@ fn user_in(partition: u16, nth: usize) -> UserId {
 }
 
 /// A cluster whose homes hold leases and know [`HERE`] as a watching node, and the connection that keeps it so.
-async fn stage(protocol_version: u16, change: impl FnOnce(&mut Settings)) -> (Stage, Client) {
+async fn stage(change: impl FnOnce(&mut Settings)) -> (Stage, Client) {
     let stage = Stage::with(change).await;
-    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = protocol_version);
     stage.nodes.iter().flat_map(|node| &node.groups).for_each(|group| group.has_lease.store(true, Ordering::Relaxed));
     let others: Vec<UserId> = (0..PARTITIONS).map(|partition| user_in(partition, 9)).collect();
     let mut first = Client::connect(&stage, HERE, &others[HERE]).await;
@@ -89,7 +85,7 @@ async fn is_published_here(stage: &Stage, user: &UserId) -> (bool, Client) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_connection_and_its_end_take_one_message_for_each_node() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (stage, first) = stage(|_| ()).await;
     let (viewer, contacts) = viewer_with_contacts(&stage).await;
     let mut client = Client::connect(&stage, HERE, &viewer).await;
     client.follow().await;
@@ -109,24 +105,8 @@ async fn a_connection_and_its_end_take_one_message_for_each_node() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_with_older_nodes_gets_one_message_for_each_partition() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES - 1, |_| ()).await;
-    let (viewer, contacts) = viewer_with_contacts(&stage).await;
-    let mut client = Client::connect(&stage, HERE, &viewer).await;
-    client.follow().await;
-    assert_eq!(client.held.len(), contacts.len());
-    let sent = take_sent(&stage);
-    assert_eq!((per_node(&sent), subscribe_batches(&sent).len()), ([2, 2], 0));
-    drop(client);
-    // The viewer's home also gets the last liveness signal and the disconnect.
-    assert_eq!(per_node(&take_sent(&stage)), [4, 2]);
-    drop(first);
-    stage.end().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn subjects_beyond_the_size_of_a_batch_take_another_one() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (stage, first) = stage(|_| ()).await;
     let users = (0..).map(|n| UserId::new(&format!("other{n}")).unwrap());
     let users = users.filter(|user| partition_of(user, PARTITIONS).0.is_multiple_of(3));
     let users: Vec<UserId> = users.take(SUBJECTS_PER_REQUEST + 1).collect();
@@ -141,7 +121,7 @@ async fn subjects_beyond_the_size_of_a_batch_take_another_one() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_queued_unsubscribe_is_sent_before_a_later_subscribe() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (stage, first) = stage(|_| ()).await;
     let (viewer, contacts) = viewer_with_contacts(&stage).await;
     let mut client = Client::connect(&stage, HERE, &viewer).await;
     // As if another thread had removed the last watcher, and were preempted before it sends the queue.
@@ -159,7 +139,7 @@ async fn a_queued_unsubscribe_is_sent_before_a_later_subscribe() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_partition_that_moved_or_has_no_lease_does_not_affect_the_others_of_its_batch() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (stage, first) = stage(|_| ()).await;
     let (viewer, contacts) = viewer_with_contacts(&stage).await;
     let mut client = Client::connect(&stage, HERE, &viewer).await;
     let (moved, unconfirmed) = (user_in(3, 0), user_in(4, 0));
@@ -181,7 +161,7 @@ async fn a_partition_that_moved_or_has_no_lease_does_not_affect_the_others_of_it
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn subscribes_are_relayed_around_a_cut_link_and_marked_stale() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (stage, first) = stage(|_| ()).await;
     let (viewer, contacts) = viewer_with_contacts(&stage).await;
     let mut client = Client::connect(&stage, HERE, &viewer).await;
     // Without replicas here, the presences can only come from their homes.
@@ -197,7 +177,7 @@ async fn subscribes_are_relayed_around_a_cut_link_and_marked_stale() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_presence_that_the_node_has_is_shown_only_to_viewers_that_the_home_allows() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (stage, first) = stage(|_| ()).await;
     let (viewer, contacts) = viewer_with_contacts(&stage).await;
     let (subject, online) = (&contacts[0], Client::connect(&stage, 0, &contacts[0]).await);
     let mut clients = Vec::new();
@@ -233,7 +213,7 @@ async fn subscribe(stage: &Stage, user: &UserId, version: Option<u64>, registrat
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_home_leaves_out_known_presences_and_watches_that_its_term_has_registered() {
-    let (stage, mut first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (stage, mut first) = stage(|_| ()).await;
     let granted = subscribe(&stage, &user_in(0, 0), Some(7), None).await;
     assert!(granted.grants[0].presence.is_some());
     let again = subscribe(&stage, &user_in(0, 1), Some(0), granted.registration).await;
@@ -258,7 +238,7 @@ async fn a_home_leaves_out_known_presences_and_watches_that_its_term_has_registe
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_opening_lasts_until_the_contacts_are_watched() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |settings| settings.limits.connects_in_flight = 1).await;
+    let (stage, first) = stage(|settings| settings.limits.connects_in_flight = 1).await;
     let viewer = Viewer { user: user_in(0, 0), service: false };
     let request = ConnectRequest { viewer, session: None, watch_contacts: true, setting: false };
     let connect = async || stage.service(HERE).connect(request.clone()).await.map(|(_, connection)| connection);
@@ -274,7 +254,7 @@ async fn an_opening_lasts_until_the_contacts_are_watched() {
 /// On one thread, so that no response arrives between the polls.
 #[tokio::test]
 async fn subscribes_beyond_the_limit_of_a_peer_wait_for_their_turn() {
-    let (stage, first) = stage(PROTOCOL_WITH_BATCHES, |_| ()).await;
+    let (stage, first) = stage(|_| ()).await;
     let users = (0..).map(|n| UserId::new(&format!("other{n}")).unwrap());
     let users = users.filter(|user| partition_of(user, PARTITIONS).0 == 0);
     let users: Vec<_> = users.take(SUBJECTS_PER_REQUEST).map(|user| (user, None)).collect();

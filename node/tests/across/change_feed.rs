@@ -11,8 +11,8 @@ use rollcall_api::{
     service::PresenceService,
 };
 use rollcall_node::limits::CHANGES_KEPT;
-use rollcall_presence::{Intent, PROTOCOL_VERSION, PartitionId, UserId, partition_of};
-use std::{collections::BTreeMap, sync::Arc};
+use rollcall_presence::{Intent, PartitionId, UserId, partition_of};
+use std::collections::BTreeMap;
 
 const PARTITION: PartitionId = PartitionId(0);
 const BUSY_USERS: usize = 100;
@@ -33,7 +33,6 @@ async fn catch_up(stage: &Stage, from: FeedStart) -> (FeedPosition, BTreeMap<Use
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_that_falls_behind_gets_the_changed_users_without_a_scan() {
     let stage = Stage::new().await;
-    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     let users = (0..).map(|n| UserId::new(&format!("user{n}")).unwrap());
     let users: Vec<_> = users.filter(|user| partition_of(user, PARTITIONS) == PARTITION).take(BUSY_USERS + 2).collect();
     let (quiet, deleted, busy) = (&users[0], &users[1], &users[2..]);

@@ -14,10 +14,9 @@ use rollcall_node::{
     messages::{peer::SessionSeen, request::HomeRequest},
 };
 use rollcall_presence::{
-    Device, EndCause, Intent, ListKind, MemberPhase, MemberState, PROTOCOL_VERSION, Reason, SessionId, SessionKind,
-    UserId, partition_of,
+    Device, EndCause, Intent, ListKind, MemberPhase, MemberState, Reason, SessionId, SessionKind, UserId, partition_of,
 };
-use std::sync::{Arc, atomic::Ordering};
+use std::sync::atomic::Ordering;
 
 async fn watched(stage: &Stage, at: usize) -> (UserId, Client) {
     let (alice, bob) = (Stage::user_at(0, 0), Stage::user_at(1, 0));
@@ -152,10 +151,7 @@ async fn a_connection_is_told_whether_its_session_was_lost_or_revoked_whatever_i
         online.goodbye.unwrap()
     };
     assert_eq!(reported(0, EndCause::Closed).await, GoodbyeReason::Revoked);
-    assert_eq!(reported(1, EndCause::NodeLost).await, GoodbyeReason::Revoked, "some node may not know more");
-    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
-    assert_eq!(reported(2, EndCause::Closed).await, GoodbyeReason::Revoked);
-    assert_eq!(reported(3, EndCause::NodeLost).await, GoodbyeReason::Isolated);
+    assert_eq!(reported(1, EndCause::NodeLost).await, GoodbyeReason::Isolated);
     stage.end().await;
 }
 

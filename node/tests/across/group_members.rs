@@ -6,15 +6,11 @@ use super::{
 };
 use rollcall_api::service::{PresenceService, ServiceError, StatusQuery};
 use rollcall_node::limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP};
-use rollcall_presence::{GroupId, PROTOCOL_WITH_GROUPS, Status, UserId, Viewer, partition_of};
-use std::sync::{Arc, atomic::Ordering};
+use rollcall_presence::{GroupId, Status, UserId, Viewer, partition_of};
+use std::sync::atomic::Ordering;
 
 fn group(name: &str) -> GroupId {
     GroupId::new(name).unwrap()
-}
-
-fn upgrade(stage: &Stage) {
-    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_WITH_GROUPS);
 }
 
 fn is_unavailable<T>(result: &Result<T, ServiceError>) -> bool {
@@ -26,7 +22,7 @@ fn wanted(status: Status) -> StatusQuery {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_call_about_groups_is_served_before_every_node_supports_them_or_without_a_home() {
+async fn no_call_about_groups_is_served_without_a_home() {
     let stage = Stage::new().await;
     let (service, acme, alice) = (stage.service(1), group("acme"), Stage::user_at(0, 0));
     let viewer = Viewer { user: alice.clone(), service: true };
@@ -41,8 +37,6 @@ async fn no_call_about_groups_is_served_before_every_node_supports_them_or_witho
         );
         <[_; 6]>::from(results).map(|result| is_unavailable(&result))
     };
-    assert_eq!(rejected().await, [true; 6]);
-    upgrade(&stage);
     assert_eq!(rejected().await, [false; 6]);
     let bob = Stage::user_at(0, 1);
     service.sync_groups(&bob, vec![acme.clone()], 1).await.unwrap();
@@ -59,7 +53,6 @@ async fn no_group_can_be_followed_before_every_node_supports_groups() {
     let alice = Stage::user_at(0, 0);
     let mut client = Client::connect(&stage, 1, &alice).await;
     assert!(is_unavailable(&client.connection.follow_group(group("acme")).await));
-    upgrade(&stage);
     stage.service(1).change_members(&group("acme"), vec![alice], Vec::new()).await.unwrap();
     assert_eq!(client.connection.follow_group(group("acme")).await.unwrap().online, 1);
     drop(client);
@@ -69,7 +62,6 @@ async fn no_group_can_be_followed_before_every_node_supports_groups() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_claim_is_written_only_if_it_changes_the_list() {
     let stage = Stage::new().await;
-    upgrade(&stage);
     let (service, alice) = (stage.service(1), Stage::user_at(0, 0));
     let claims: [(&[&str], u64, u32); 5] =
         [(&[], 9, 0), (&["b", "a", "b"], 10, 1), (&["a", "b"], 11, 1), (&["c"], 9, 1), (&["a", "c"], 10, 2)];
@@ -85,7 +77,6 @@ async fn a_claim_is_written_only_if_it_changes_the_list() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_that_takes_many_steps_is_counted_listed_and_deleted_completely() {
     let stage = Stage::new().await;
-    upgrade(&stage);
     let (service, acme, size) = (stage.service(2), group("acme"), MEMBER_PAGE_SCAN_MAX + 4 * MEMBER_SCAN_STEP);
     let users: Vec<_> = (0..size).map(|n| UserId::new(&format!("u{n:04}")).unwrap()).collect();
     service.change_members(&acme, users.clone(), Vec::new()).await.unwrap();

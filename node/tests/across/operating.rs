@@ -173,20 +173,13 @@ async fn every_node_shows_the_whole_cluster_and_null_for_what_it_cannot_confirm(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn details_and_history_are_requested_only_from_protocol_version_5_on() {
+async fn details_and_history_cover_the_other_nodes() {
     let stage = Stage::new().await;
     let node = &stage.nodes[0];
-    for (version, is_supported) in [(4, false), (5, true)] {
-        stage.placement.send_modify(|placement| std::sync::Arc::make_mut(placement).protocol_version = version);
-        let status = node.service.cluster_status().await;
-        assert_eq!(status.nodes[1].replica_lag_ms, is_supported.then_some(0));
-        assert_eq!(node.service.cluster_stats().await.nodes.len(), 3);
-        let was_sent = |is_kind: fn(&PeerRequest) -> bool| {
-            node.links.sent.lock().unwrap().iter().any(|(_, sent)| matches!(sent, Sent::Request(r) if is_kind(r)))
-        };
-        assert!(was_sent(|request| *request == PeerRequest::Recent));
-        assert_eq!(was_sent(|request| *request == PeerRequest::Details), is_supported);
-        assert_eq!(was_sent(|request| matches!(request, PeerRequest::History(_))), is_supported);
-    }
+    assert_eq!(node.service.cluster_status().await.nodes[1].replica_lag_ms, Some(0));
+    assert_eq!(node.service.cluster_stats().await.nodes.len(), 3);
+    assert!(
+        node.links.sent.lock().unwrap().iter().any(|(_, sent)| matches!(sent, Sent::Request(PeerRequest::History(_))))
+    );
     stage.end().await;
 }

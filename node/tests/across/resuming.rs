@@ -5,8 +5,8 @@ use super::{
     stage::{PARTITIONS, Stage, node_name},
 };
 use rollcall_node::home::effective_settings::EffectiveSettings;
-use rollcall_presence::{ListKind, PROTOCOL_VERSION, PartitionId, Placement, UserId, Visibility, partition_of};
-use std::sync::{Arc, atomic::Ordering};
+use rollcall_presence::{ListKind, PartitionId, UserId, Visibility, partition_of};
+use std::sync::atomic::Ordering;
 
 /// The partition of all users here. Node 0 is its first home, and the clients connect to node 2.
 const PARTITION: PartitionId = PartitionId(0);
@@ -16,11 +16,8 @@ fn users<const N: usize>() -> [UserId; N] {
     [(); N].map(|()| all.next().unwrap())
 }
 
-/// Upgrades the cluster to the current protocol, and waits until node 2 has a resume point.
+/// Waits until node 2 has a resume point.
 async fn agree(stage: &Stage) {
-    stage.placement.send_modify(|placement| {
-        *placement = Arc::new(Placement { protocol_version: PROTOCOL_VERSION, ..Placement::clone(placement) });
-    });
     let sync = &stage.nodes[2].assembled.home_sync;
     sync.compare_soon();
     stage.until("a resume point", || sync.can_resume(PARTITION)).await;

@@ -9,18 +9,17 @@ use rollcall_api::{
     service::PresenceService,
 };
 use rollcall_presence::{
-    Audience, EndCause, Intent, ManualStatus, MemberPhase, MemberState, Meta, PROTOCOL_VERSION, PartitionId, Privacy,
-    RoomId, UserId, partition_of_room,
+    Audience, EndCause, Intent, ManualStatus, MemberPhase, MemberState, Meta, PartitionId, Privacy, RoomId, UserId,
+    partition_of_room,
 };
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 /// Longer than any test.
 const LONG_GRACE_MS: u64 = 600_000;
 
 /// Three nodes at a protocol version, and a room whose home is node `home`.
-async fn stage(rules: u16, grace_ms: u64, home: usize) -> (Stage, RoomId) {
+async fn stage(grace_ms: u64, home: usize) -> (Stage, RoomId) {
     let stage = Stage::with(|settings| settings.presence.grace_ms = grace_ms).await;
-    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = rules);
     // New leader terms, to which the nodes announce their rooms.
     (0..PARTITIONS).for_each(|p| stage.make_home(PartitionId(p), usize::from(p) % 3));
     let mut rooms = (0..).map(|n| RoomId::new(&format!("room{n}")).unwrap());
@@ -82,22 +81,19 @@ async fn follows_its_user(stage: &Stage, room: &RoomId, user: &UserId) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changes_of_a_user_reach_the_member_of_a_lost_connection() {
-    for rules in [4, PROTOCOL_VERSION] {
-        let (stage, room) = stage(rules, LONG_GRACE_MS, 1).await;
-        let alice = Stage::user_at(0, 0);
-        drop(member(&stage, 2, &alice, &room, true).await);
-        follows_its_user(&stage, &room, &alice).await;
-        stage.write(0, &alice, Intent::DeleteUser).await.unwrap();
-        let page = until(&stage, &room, "deleted", |page| page.total == 0).await;
-        assert!(page.stale || rules == PROTOCOL_VERSION, "rooms are stale until every node is upgraded");
-        stage.end().await;
-    }
+    let (stage, room) = stage(LONG_GRACE_MS, 1).await;
+    let alice = Stage::user_at(0, 0);
+    drop(member(&stage, 2, &alice, &room, true).await);
+    follows_its_user(&stage, &room, &alice).await;
+    stage.write(0, &alice, Intent::DeleteUser).await.unwrap();
+    until(&stage, &room, "deleted", |page| page.total == 0).await;
+    stage.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn changes_of_a_user_reach_the_member_of_a_dead_node() {
     for home in [1, 2] {
-        let (stage, room) = stage(PROTOCOL_VERSION, LONG_GRACE_MS, home).await;
+        let (stage, room) = stage(LONG_GRACE_MS, home).await;
         let alice = Stage::user_at(0, 0);
         let client = member(&stage, 2, &alice, &room, true).await;
         // If the room's home dies too, the next one learns of the member from this observer's node.
@@ -115,7 +111,7 @@ async fn changes_of_a_user_reach_the_member_of_a_dead_node() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_that_resumes_on_another_node_is_in_the_room_once() {
-    let (stage, room) = stage(PROTOCOL_VERSION, LONG_GRACE_MS, 1).await;
+    let (stage, room) = stage(LONG_GRACE_MS, 1).await;
     let alice = Stage::user_at(0, 0);
     let mut client = member(&stage, 2, &alice, &room, false).await;
     for (at, is_listed) in [(0, false), (1, true), (2, false), (0, true)] {
@@ -133,7 +129,7 @@ async fn a_session_that_resumes_on_another_node_is_in_the_room_once() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_resumed_on_the_home_keeps_its_grace_period_when_the_home_dies() {
-    let (stage, room) = stage(PROTOCOL_VERSION, LONG_GRACE_MS, 2).await;
+    let (stage, room) = stage(LONG_GRACE_MS, 2).await;
     let alice = Stage::user_at(0, 0);
     let first = member(&stage, 1, &alice, &room, true).await;
     let mut observer = Client::picker(&stage, 0, &Stage::user_at(0, 1)).await;
@@ -151,7 +147,7 @@ async fn a_member_that_resumed_on_the_home_keeps_its_grace_period_when_the_home_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_room_is_stale_while_a_member_that_died_with_its_home_can_resume() {
-    let (stage, room) = stage(PROTOCOL_VERSION, 1_000, 2).await;
+    let (stage, room) = stage(1_000, 2).await;
     let alice = Stage::user_at(0, 0);
     let _client = member(&stage, 2, &alice, &room, true).await;
     until(&stage, &room, "fresh", |page| !page.stale && page.total == 1).await;

@@ -4,16 +4,9 @@ use super::{
     client::{Client, Services},
     stage::{DEADLINE, PARTITIONS, Stage},
 };
-use rollcall_api::{
-    rooms::RoomEntry,
-    service::{PresenceService, ServiceError},
-};
-use rollcall_node::messages::local_members::PROTOCOL_WITH_LOCAL_MEMBERS;
-use rollcall_presence::{Intent, ManualStatus, Meta, PROTOCOL_VERSION, RoomId, partition_of_room};
-use std::{
-    sync::{Arc, atomic::Ordering},
-    time::Duration,
-};
+use rollcall_api::{rooms::RoomEntry, service::PresenceService};
+use rollcall_presence::{Intent, ManualStatus, Meta, RoomId, partition_of_room};
+use std::{sync::atomic::Ordering, time::Duration};
 
 /// Waits until the room has this number of members.
 async fn until_members(stage: &Stage, room: &RoomId, count: usize) {
@@ -29,7 +22,6 @@ async fn until_members(stage: &Stage, room: &RoomId, count: usize) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_invisible_user_is_in_no_list_whatever_the_client_says_meanwhile() {
     let stage = Stage::new().await;
-    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     let alice = Stage::user_at(0, 0);
     let mut rooms = (0..).map(|n| RoomId::new(&format!("room{n}")).unwrap());
     let room = rooms.find(|room| partition_of_room(room, PARTITIONS).0 % 3 == 1).unwrap();
@@ -56,11 +48,6 @@ async fn an_invisible_user_is_in_no_list_whatever_the_client_says_meanwhile() {
 
     let listed = stage.service(2).room_members(&room, None, 10, true).await;
     assert!(matches!(listed, Ok(page) if page.members.len() == 1), "a service can ask for invisible members");
-    stage
-        .placement
-        .send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_WITH_LOCAL_MEMBERS - 1);
-    let rejected = stage.service(2).room_members(&room, None, 10, true).await;
-    assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "older nodes do not know the request");
     drop(client);
     stage.end().await;
 }

@@ -212,7 +212,7 @@ impl Stage {
             epoch: 1,
             cluster_id: "stage".into(),
             replication: 3,
-            protocol_version: 1,
+            protocol_version: rollcall_presence::PROTOCOL_VERSION,
             members,
             partitions: vec![everywhere; usize::from(PARTITIONS)],
             ..Placement::default()
@@ -303,7 +303,15 @@ impl Stage {
 
 fn member() -> Member {
     let (http, peer, version) = ("-".to_owned(), "-".to_owned(), "-".to_owned());
-    Member { raft_id: 0, generation: 1, http, peer, version, protocol_version: 1, state: MemberState::Up }
+    Member {
+        raft_id: 0,
+        generation: 1,
+        http,
+        peer,
+        version,
+        protocol_version: rollcall_presence::PROTOCOL_VERSION,
+        state: MemberState::Up,
+    }
 }
 
 async fn node(

@@ -5,8 +5,8 @@ use super::{
     stage::{PARTITIONS, Stage},
 };
 use rollcall_api::service::{Page, PresenceService, ServiceError, StatusQuery};
-use rollcall_presence::{PROTOCOL_VERSION, PartitionId, Status, UserId};
-use std::{collections::BTreeSet, sync::Arc};
+use rollcall_presence::{PartitionId, Status, UserId};
+use std::collections::BTreeSet;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_are_not_listed_while_the_home_of_some_cannot_answer() {
@@ -21,8 +21,6 @@ async fn users_are_not_listed_while_the_home_of_some_cannot_answer() {
         stage.service(2).users_by_status(wanted).await
     };
     let rejected = |page: Result<Page<_, _>, ServiceError>| matches!(page, Err(ServiceError::Unavailable { .. }));
-    assert!(rejected(page(100).await), "some node does not know this request");
-    stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = PROTOCOL_VERSION);
     let all = page(100).await.unwrap();
     assert_eq!((all.items.into_iter().map(|p| p.user).collect::<BTreeSet<_>>(), all.next), (users, None));
     let last = PartitionId(PARTITIONS - 1);

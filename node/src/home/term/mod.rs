@@ -28,9 +28,10 @@ use super::{
 use crate::{
     limits::ROOM_REJOIN_MS,
     messages::{
-        announcement::{ConnectionEntry, ConnectionFix, Digest, HeldSession},
+        announcement::{ConnectionEntry, ConnectionFix, HeldSession},
         leader_term::LeaderTerm,
         request::Update,
+        resume::BucketDigest,
         room::{RoomReply, RoomRequest},
     },
 };
@@ -334,8 +335,8 @@ impl TermState {
     }
 
     /// The digest of a node's connections and watches, and the number of the last batch sent to it.
-    pub(crate) fn digest<D: Digest>(&self, instance: &NodeInstance) -> (D, u64) {
-        let mut known = D::default();
+    pub(crate) fn digest(&self, instance: &NodeInstance) -> (BucketDigest, u64) {
+        let mut known = BucketDigest::default();
         self.connections.for_each_of(instance, |c| known.connection(c.at.number, c.session.as_ref(), c.follows));
         self.watches.for_each_of(instance, |user| known.subject(user));
         (known, self.watches.sent(instance))

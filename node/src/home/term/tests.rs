@@ -221,8 +221,10 @@ fn an_announcement_keeps_only_what_it_names_and_what_was_added_during_it() {
         home.with(|state, cx| state.begin_announcement(&node("n2"), cx)).unwrap();
         during(home);
         assert!(home.state.end_announcement(&node("n2"), 8));
-        let (digest, _) = home.state.digest::<crate::messages::announcement::AnnouncementDigest>(&node("n2"));
-        (digest.subjects, digest.connections)
+        let (mut subjects, mut connections) = (0, 0);
+        home.state.watches.for_each_of(&node("n2"), |_| subjects += 1);
+        home.state.connections.for_each_of(&node("n2"), |_| connections += 1);
+        (subjects, connections)
     };
     for number in [7, 8] {
         assert_eq!(home.on(TermEvent::Observing { user: alice(), at: at("n2", number) }), []);
@@ -328,10 +330,7 @@ fn the_end_of_a_session_closes_its_connection_and_forgets_it() {
     let end = Outcome { ended: vec![id()], end_cause: EndCause::NodeLost, ..change(2) };
     let sent = batches(home.apply(end, &Arc::new(UserRecord::unknown())));
     assert_eq!(sent, [(node("n2"), 1, vec![Update::Lost { number: 4 }])]);
-    assert!(
-        home.state.size() == 0
-            && home.state.digest::<crate::messages::announcement::AnnouncementDigest>(&node("n2")).0.is_empty()
-    );
+    assert!(home.state.size() == 0 && home.state.digest(&node("n2")).0 == BucketDigest::default());
 }
 
 #[test]

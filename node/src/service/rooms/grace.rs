@@ -5,15 +5,12 @@
 
 use crate::{
     home::Orphan,
-    limits::{GRACE_CHECK_MS, GRACE_USERS_PER_REQUEST, GRACE_USERS_UNBATCHED},
-    messages::{
-        call,
-        grace::{PROTOCOL_WITH_GRACE_CHECKS, UserSnapshot},
-    },
+    limits::{GRACE_CHECK_MS, GRACE_USERS_PER_REQUEST},
+    messages::{call, grace::UserSnapshot},
     node::Node,
     subscriptions::rooms::room::LocalRoom,
 };
-use futures::future::{join_all, try_join3};
+use futures::future::join_all;
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::aligned_sleep;
 use rollcall_presence::{PartitionId, UserId};
@@ -62,16 +59,6 @@ impl Node {
 
     async fn poll_users(self: Arc<Self>, partition: PartitionId, members: MembersByUser) {
         let users: Vec<UserId> = members.keys().cloned().collect();
-        if self.homes.peers().protocol_version() < PROTOCOL_WITH_GRACE_CHECKS {
-            // The order of the map is random, so successive polls cover different users.
-            let snapshots = join_all(users.iter().take(GRACE_USERS_UNBATCHED).map(|user| self.read_user(user))).await;
-            for (user, snapshot) in users.iter().zip(snapshots) {
-                if let Some(snapshot) = snapshot {
-                    self.update_members(&members[user], &snapshot);
-                }
-            }
-            return;
-        }
         for users in users.chunks(GRACE_USERS_PER_REQUEST) {
             let reply = self.homes.request_partition(partition, call::user_snapshots(users.to_vec())).await;
             let Ok(snapshots) = reply else { return };
@@ -80,15 +67,6 @@ impl Node {
             }
             tokio::task::yield_now().await;
         }
-    }
-
-    /// Reads a user with the requests of protocol version 4.
-    async fn read_user(&self, user: &UserId) -> Option<UserSnapshot> {
-        let status = self.homes.request(user, call::status(user.clone()));
-        let privacy = self.homes.request(user, call::privacy(user.clone()));
-        let sessions = self.homes.request(user, call::sessions(user.clone()));
-        let ((setting, _, stale), privacy, live) = try_join3(status, privacy, sessions).await.ok()?;
-        (!stale).then(|| UserSnapshot::new(&setting, privacy, live.iter().map(|live| &live.session)))
     }
 
     fn update_members(self: &Arc<Self>, members: &[GraceMember], user: &UserSnapshot) {

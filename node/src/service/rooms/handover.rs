@@ -4,7 +4,7 @@
 
 use crate::{
     limits::ROOM_STOPPING_MS,
-    messages::{announcement::HeldSession, grace::PROTOCOL_WITH_GRACE_CHECKS, peer::PeerMessage, room::RoomRequest},
+    messages::{announcement::HeldSession, peer::PeerMessage, room::RoomRequest},
     node::Node,
     subscriptions::rooms::room::{Departure, LocalRoom},
 };
@@ -18,11 +18,9 @@ impl Node {
     pub(super) fn announce_moved_session(&self, room: &RoomId, session: Option<&HeldSession>) {
         let peers = self.homes.peers();
         let Some(session) = session.filter(|session| session.is_resumed()) else { return };
-        if peers.protocol_version() >= PROTOCOL_WITH_GRACE_CHECKS {
-            let message = PeerMessage::SessionMoved { room: room.clone(), session: session.clone() };
-            for other in peers.live().into_iter().skip(1) {
-                peers.send(&other.node, &message);
-            }
+        let message = PeerMessage::SessionMoved { room: room.clone(), session: session.clone() };
+        for other in peers.live().into_iter().skip(1) {
+            peers.send(&other.node, &message);
         }
     }
 
@@ -51,9 +49,6 @@ impl Node {
     pub(crate) async fn withdraw_counted_members(&self) {
         let rooms = self.registry.rooms();
         rooms.set_stopping();
-        if self.homes.peers().protocol_version() < PROTOCOL_WITH_GRACE_CHECKS {
-            return;
-        }
         let partitions = self.homes.partitions().iter().map(|home| home.id()).filter(|id| rooms.has_any_of(*id));
         let requests =
             partitions.map(|id| self.homes.request_room(id, RoomRequest::Stopping(self.registry.instance().clone())));

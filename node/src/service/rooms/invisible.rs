@@ -8,7 +8,7 @@ use crate::{
     limits::HOME_WAIT_MS,
     messages::{
         call,
-        local_members::{ListedMember, LocalMembers, LocalMembersQuery, PROTOCOL_WITH_LOCAL_MEMBERS},
+        local_members::{ListedMember, LocalMembers, LocalMembersQuery},
         peer::{PeerReply, PeerRequest},
     },
     node::Node,
@@ -26,11 +26,6 @@ impl Node {
         after: Option<MemberId>,
         limit: usize,
     ) -> Result<MemberPage, ServiceError> {
-        if self.homes.peers().protocol_version() < PROTOCOL_WITH_LOCAL_MEMBERS {
-            return Err(unavailable(
-                "a node runs an older version that cannot list invisible members; upgrade all nodes",
-            ));
-        }
         let query = LocalMembersQuery { room: id.clone(), after, limit: u32::try_from(limit + 1).unwrap_or(u32::MAX) };
         let live = self.nodes_for_fresh_read();
         let request = call::room_members(id.clone(), query.after.clone(), query.limit);

@@ -32,9 +32,7 @@ use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     service::ServiceError,
 };
-use rollcall_presence::{
-    Audience, Device, MemberState, Meta, NodeName, PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_ROOMS, RoomId, UserId,
-};
+use rollcall_presence::{Audience, Device, MemberState, Meta, NodeName, RoomId, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::RwLockReadGuard, time::Instant};
 
@@ -60,14 +58,6 @@ fn unavailable(reason: &'static str) -> ServiceError {
 }
 
 impl Node {
-    /// Whether every node of the cluster knows rooms.
-    fn require_room_support(&self) -> Result<(), ServiceError> {
-        let is_known = self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOMS;
-        is_known
-            .then_some(())
-            .ok_or(unavailable("a node runs an older version that does not support rooms; upgrade all nodes"))
-    }
-
     /// Adds a connection to a room, or changes its membership. Returns the member list for the client.
     pub(in crate::service) async fn join_room(
         &self,
@@ -75,7 +65,6 @@ impl Node {
         id: RoomId,
         entry: Option<RoomEntry>,
     ) -> Result<RoomList, ServiceError> {
-        self.require_room_support()?;
         let known = self.registry.rooms().get(&id).and_then(|room| room.local(of.number));
         let joined_at = known.as_ref().filter(|local| local.entry.is_some()).map(|local| local.joined_at);
         let changing = known.map(|local| local.changing).unwrap_or_default();
@@ -154,9 +143,6 @@ impl Node {
 
     /// Shows or hides the devices of a user's members on every node.
     pub(in crate::service) async fn refresh_devices_everywhere(self: &Arc<Self>, user: &UserId) {
-        if self.require_room_support().is_err() {
-            return; // no one is in a room yet
-        }
         self.refresh_devices(user).await;
         let request = PeerRequest::RefreshRoomDevices(user.clone());
         let others = self.homes.peers().live().into_iter().skip(1);
@@ -210,7 +196,7 @@ impl Node {
             (Departure::Listed(session), _) => self.report_left(&rooms.open(id), session).await,
             (Departure::Counted, _) => self.report_count(id).await,
             // An earlier connection may have left the session in the room, perhaps on another node.
-            (Departure::Absent, Some(session)) if self.require_room_support().is_ok() => {
+            (Departure::Absent, Some(session)) => {
                 let room = rooms.open(id);
                 room.remove_session(&session.id);
                 self.report_left(&room, session.clone()).await;
@@ -272,8 +258,7 @@ impl Node {
                 let reporting = rooms.reporting(partition).await;
                 let room = rooms.open(id);
                 let order = rooms.next_order();
-                let with_invisible = self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOM_EVENTS;
-                let report = room.report(self.registry.instance(), order, number, wanted, with_invisible);
+                let report = room.report(self.registry.instance(), order, number, wanted);
                 let (counted, known) = (report.counted, report.known);
                 let Call { request, reply: expected } = call::room_report(report);
                 let reply = self.homes.request_room(partition, request).await?;
@@ -343,7 +328,6 @@ impl Node {
         id: &RoomId,
         user: &UserId,
     ) -> Result<(), ServiceError> {
-        self.require_room_support()?;
         self.remove_from_room(id, user).await;
         let removal = PeerRequest::RemoveFromRoom { room: id.clone(), user: user.clone() };
         let others = self.homes.peers().live().into_iter().skip(1);

@@ -8,10 +8,7 @@ use crate::{
     node::Node,
 };
 use rollcall_cluster::{Role, aligned_sleep};
-use rollcall_presence::{
-    PROTOCOL_WITH_ROOM_EVENTS,
-    occupancy::{Occupancy, OccupancyUpdate},
-};
+use rollcall_presence::occupancy::{Occupancy, OccupancyUpdate};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::sleep;
 
@@ -19,23 +16,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(OCCUPANCY_CHECK_MS);
 const BATCH_INTERVAL: Duration = Duration::from_millis(OCCUPANCY_BATCH_MS);
 
 impl Node {
-    /// Announces the invisible members that homes of an older protocol version could not be sent, once the cluster is upgraded.
-    pub(crate) async fn announce_invisible_members(self: Arc<Self>) {
-        let is_upgraded = || self.homes.peers().protocol_version() >= PROTOCOL_WITH_ROOM_EVENTS;
-        if is_upgraded() {
-            return;
-        }
-        while !is_upgraded() {
-            aligned_sleep(CHECK_INTERVAL).await;
-        }
-        // Joins that began before the upgrade finish meanwhile.
-        sleep(CHECK_INTERVAL).await;
-        let partitions = self.homes.partitions().iter().map(|home| home.id());
-        for partition in partitions.filter(|id| !self.registry.rooms().invisible_members(*id).is_empty()) {
-            self.registry.flag_unconfirmed(partition);
-        }
-    }
-
     /// Records the occupants of a partition's rooms whenever this node is its home.
     pub(crate) async fn record_occupancy(self: Arc<Self>, home: Arc<HomePartition>) {
         let mut role = home.role_changes();

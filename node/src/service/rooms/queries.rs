@@ -70,7 +70,6 @@ impl Node {
         after: Option<MemberId>,
         limit: usize,
     ) -> Result<MemberPage, ServiceError> {
-        self.require_room_support()?;
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
         let request = call::room_members(id.clone(), after, one_more);
         let live = self.nodes_for_fresh_read();
@@ -85,7 +84,6 @@ impl Node {
         after: Option<RoomTotal>,
         limit: usize,
     ) -> Result<RoomPage, ServiceError> {
-        self.require_room_support()?;
         let after = after.map(|RoomTotal { total, room }| RoomSize { total, room });
         let request = || call::largest_rooms(after.clone(), u32::try_from(limit + 1).unwrap_or(u32::MAX));
         let live = self.nodes_for_fresh_read();
@@ -105,7 +103,6 @@ impl Node {
 
     /// How many are in each of these rooms.
     pub(in crate::service) async fn room_totals(&self, rooms: &[RoomId]) -> Result<Vec<RoomSummary>, ServiceError> {
-        self.require_room_support()?;
         let live = self.nodes_for_fresh_read();
         let live = live.as_deref();
         let mut by_partition: BTreeMap<PartitionId, Vec<usize>> = BTreeMap::new();

@@ -6,7 +6,7 @@
 use crate::{
     home::partition::Nodes,
     limits::{GRACE_CHECK_MS, ROOM_REJOIN_MS},
-    messages::{call, grace::PROTOCOL_WITH_GRACE_CHECKS},
+    messages::call,
     node::Node,
 };
 use futures::future::try_join_all;
@@ -36,10 +36,7 @@ impl Node {
         loop {
             let (live, now) = (self.observe_live_nodes(), self.clock.monotonic_ms());
             let is_due = self.registry.rooms().node_losses.lock().needs_confirmation(now);
-            if is_due
-                && self.homes.peers().protocol_version() >= PROTOCOL_WITH_GRACE_CHECKS
-                && let Some(remaining_ms) = self.remaining_grace(&live).await
-            {
+            if is_due && let Some(remaining_ms) = self.remaining_grace(&live).await {
                 self.registry.rooms().node_losses.lock().confirm(now, remaining_ms, self.clock.monotonic_ms());
             }
             let latest = self.own_deaths();

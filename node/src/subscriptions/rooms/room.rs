@@ -238,14 +238,13 @@ impl LocalRoom {
         state.locals.iter().filter(|(_, local)| local.user == *user).map(|(number, _)| *number).collect()
     }
 
-    /// The report that makes the home know connection `number` as `wanted`, or as gone. Homes of older versions know no invisible members.
+    /// The report that makes the home know connection `number` as `wanted`, or as gone.
     pub(crate) fn report(
         &self,
         instance: &NodeInstance,
         order: u64,
         number: u64,
         wanted: Option<&LocalMember>,
-        with_invisible: bool,
     ) -> RoomReport {
         let state = self.state.lock();
         let session =
@@ -253,7 +252,7 @@ impl LocalRoom {
         // The session may be here already, under the number of a connection that was lost.
         let held = session.as_ref().and_then(|session| state.by_session.get(&session.id)).unwrap_or(&number);
         let held = state.locals.get(held);
-        let invisible = wanted.filter(|_| with_invisible).and_then(LocalMember::invisible_session);
+        let invisible = wanted.and_then(LocalMember::invisible_session);
         let change = match (&session, wanted, invisible) {
             (_, _, Some(invisible)) => MemberChange::JoinsInvisibly(invisible),
             (Some(session), Some(wanted), _) if wanted.is_shown() => MemberChange::Joins(JoiningSession {

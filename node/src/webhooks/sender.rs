@@ -3,12 +3,10 @@
 //! Every attempt reads the latest states again. The progress moves past a change only once it is accepted or its user is on the list of
 //! rejected users, and both are stored by one command.
 
-mod version4;
-
 use super::{
     attempt::Item,
     delivery::{Delivery, Key, READ_AHEAD_ITEMS},
-    partitions::{TICK, stores_state},
+    partitions::TICK,
     rejections::Rejections,
     reset,
     stream::{Stream, stream_name},
@@ -87,10 +85,6 @@ impl PartitionSender {
     pub(super) async fn run(node: &Arc<Node>, home: &Arc<HomePartition>, stream: &Arc<Stream>) -> Option<()> {
         home.confirm_lease().await.ok()?;
         let name = &stream.name;
-        if !stores_state(node) && home.webhook_progress(name).ok()?.is_none() {
-            let revision = home.revision().ok()?;
-            home.save_progress(name, revision).await;
-        }
         let progress = home.webhook_progress(name).ok()??;
         let rejected = home.group().read(|view| view.rejected_users(name)).ok()?.ok()?;
         let rejections = Rejections::load(rejected.into_iter().map(|RejectedUser { user, since }| (user, since)));
@@ -128,8 +122,6 @@ impl PartitionSender {
         } else if state.is_paused {
             self.delivery.fall_behind();
             self.wait().await;
-        } else if !stores_state(&self.node) && self.home.is_reset_requested(self.name()) {
-            self.reset_under_version_4().await;
         } else {
             if let Some(request) = state.listings.pending()
                 && self.listing.as_ref().is_none_or(|listing| listing.request != request)
@@ -219,9 +211,6 @@ impl PartitionSender {
 
     async fn require_reset(&mut self) {
         self.delivery.fall_behind();
-        if !stores_state(&self.node) {
-            return self.reset_under_version_4().await;
-        }
         // A receiver of both kinds of events gets both resets.
         let settings = &self.stream.receiver.settings;
         for events in

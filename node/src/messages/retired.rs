@@ -1,0 +1,7 @@
+//! The placeholder for messages that no supported release sends.
+
+use bincode::{Decode, Encode};
+
+/// The content of a variant that only reserves its position, since tags are positional. It has no value, so it never decodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum Retired {}
