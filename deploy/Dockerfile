@@ -6,6 +6,8 @@ WORKDIR /src
 # hadolint ignore=DL3008
 RUN apt-get update && apt-get install --yes --no-install-recommends llvm-22 && rm -rf /var/lib/apt/lists/*
 COPY . .
+# The build context has no git directory. Pass --build-arg BUILD_COMMIT="$(git rev-parse HEAD)" to record the commit.
+ARG BUILD_COMMIT
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
     deploy/program && cp target/dist/rollcall /usr/bin/rollcall
 

@@ -16,6 +16,7 @@ mod http;
 mod metrics;
 mod openapi;
 mod problem;
+pub mod release;
 pub mod repair;
 pub mod rooms;
 pub mod roster;

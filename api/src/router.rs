@@ -115,6 +115,7 @@ pub(crate) fn table() -> Vec<Route> {
         get("/v1/cluster/locate/{user}", cluster::locate, descriptions::locate),
         post("/v1/cluster/nodes/{name}/drain", cluster::drain, descriptions::drain),
         delete("/v1/cluster/nodes/{name}/drain", cluster::undrain, descriptions::undrain),
+        post("/v1/cluster/finalize", cluster::finalize, descriptions::finalize),
         delete("/v1/cluster/nodes/{name}", cluster::remove, descriptions::remove),
         post("/v1/cluster/repair", cluster::repair, descriptions::repair),
         get("/v1/cluster/backup", cluster::backup, descriptions::backup),

@@ -503,6 +503,9 @@ pub trait PresenceService: Send + Sync + 'static {
     /// Cancels the drain of a node. Does nothing if the node is not draining.
     async fn undrain(&self, node: &NodeName) -> Result<(), ServiceError>;
 
+    /// Raises the cluster to this binary's protocol version, and returns it.
+    async fn finalize(&self) -> Result<u16, ServiceError>;
+
     /// Starts to rebuild a node's replicas on other nodes, and removes the node from the cluster afterwards.
     async fn remove(&self, node: &NodeName) -> Result<(), ServiceError>;
 

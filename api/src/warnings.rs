@@ -25,6 +25,8 @@ pub enum WarningCode {
     NoPrivilegedKey,
     /// A setting was changed that takes effect only after a restart.
     RestartRequired,
+    /// The cluster stays at the previous protocol version until `rollcall finalize`.
+    UpgradeNotFinalized,
     /// The receiver of a webhook responded with 410.
     WebhookGone,
     /// The receiver of a webhook rejects the changes of some users.
@@ -50,6 +52,7 @@ impl WarningCode {
         Self::CertificateExpired,
         Self::NoPrivilegedKey,
         Self::RestartRequired,
+        Self::UpgradeNotFinalized,
         Self::WebhookGone,
         Self::WebhookRejectsUsers,
         Self::WebhookRejectsReset,
@@ -69,6 +72,7 @@ impl WarningCode {
             Self::CertificateExpired => "certificate_expired",
             Self::NoPrivilegedKey => "no_privileged_key",
             Self::RestartRequired => "restart_required",
+            Self::UpgradeNotFinalized => "upgrade_not_finalized",
             Self::WebhookGone => "webhook_gone",
             Self::WebhookRejectsUsers => "webhook_rejects_users",
             Self::WebhookRejectsReset => "webhook_rejects_reset",

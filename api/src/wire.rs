@@ -94,6 +94,7 @@ pub struct GroupSize {
 pub struct ClusterStatus {
     pub cluster_id: String,
     pub version: String,
+    pub protocol: u16,
     pub healthy: bool,
     pub nodes_up: Option<u32>,
     pub nodes_total: u32,
@@ -134,6 +135,8 @@ pub struct NodeStatus {
     pub http: Option<String>,
     pub peer: Option<String>,
     pub version: Option<String>,
+    pub build: Option<String>,
+    pub protocol: u16,
     pub uptime_s: Option<u64>,
     pub sessions: Option<u64>,
     pub connections: Option<u64>,

@@ -12,11 +12,13 @@ use rollcall_node::commands::{
     compact::CompactOptions, configuration::ConfigOptions, recover::RecoverOptions, serve::ServeOptions,
 };
 use rollcall_presence::NodeName;
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, sync::LazyLock, time::Duration};
+
+static VERSION: LazyLock<String> = LazyLock::new(|| rollcall_api::release::current().to_string());
 
 /// A clustered presence server: tracks who is online and notifies their contacts in real time.
 #[derive(Debug, Parser)]
-#[command(name = "rollcall", version, args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
+#[command(name = "rollcall", version = VERSION.as_str(), args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 #[command(after_help = "Without a command, rollcall runs a node and stores its data in ./rollcall-data.")]
 pub(crate) struct CommandLine {
     #[command(subcommand)]
@@ -44,6 +46,9 @@ pub(crate) enum Command {
     Undrain(NodeOptions),
     /// Permanently remove a node, after rebuilding its replicas on other nodes
     Remove(RemoveOptions),
+    /// Finalize an upgrade that cluster.auto_finalize = false holds back; nodes cannot be rolled back afterward
+    #[command(after_help = "Examples:\n  rollcall finalize")]
+    Finalize(ClientOptions),
     /// Print a signed token (JWT) for a user
     Token(TokenOptions),
     /// Show the effective configuration and the source of each value

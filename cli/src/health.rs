@@ -19,6 +19,7 @@ pub(crate) type CommitIndexes = BTreeMap<u32, u64>;
 pub(crate) struct ClusterHealth {
     pub(crate) cluster_id: String,
     pub(crate) version: String,
+    pub(crate) protocol: Option<u16>,
     pub(crate) healthy: bool,
     pub(crate) nodes_up: Option<u32>,
     pub(crate) nodes_total: u32,
@@ -53,6 +54,9 @@ pub(crate) struct NodeHealth {
     pub(crate) zone: Option<String>,
     pub(crate) state: String,
     pub(crate) http: Option<String>,
+    pub(crate) version: Option<String>,
+    pub(crate) build: Option<String>,
+    pub(crate) protocol: Option<u16>,
     pub(crate) uptime_s: Option<u64>,
     pub(crate) sessions: Option<u64>,
     pub(crate) connections: Option<u64>,

@@ -15,6 +15,7 @@ mod decommission;
 mod dev;
 mod events;
 mod failure;
+mod finalize;
 mod health;
 mod latency;
 mod manual;
@@ -42,6 +43,9 @@ use rollcall_node::commands::{
     serve::{self, ServeCommandError},
 };
 use std::process::ExitCode;
+
+/// The commit that `build.rs` has found; empty if there is none.
+const COMMIT: &str = env!("BUILD_COMMIT");
 
 macro_rules! fails {
     ($($error:ty),*) => {
@@ -111,6 +115,9 @@ impl From<CompactCommandError> for Failure {
 /// Runs the command given by the process's arguments.
 #[must_use]
 pub fn run() -> ExitCode {
+    if !COMMIT.is_empty() {
+        rollcall_api::release::set_commit(COMMIT);
+    }
     let line = CommandLine::parse();
     let outcome = match line.command {
         None => serve::run(&line.serve).map_err(Failure::from),
@@ -124,6 +131,7 @@ pub fn run() -> ExitCode {
         Some(Command::Events(options)) => run_async(events::run(&options)),
         Some(Command::Drain(options)) => run_async(decommission::drain(&options)),
         Some(Command::Undrain(options)) => run_async(decommission::undrain(&options)),
+        Some(Command::Finalize(options)) => run_async(finalize::run(&options)),
         Some(Command::Remove(options)) => run_async(decommission::remove(&options)),
         Some(Command::Connect(options)) => run_async(connect::run(&options)),
         Some(Command::Dev(options)) => run_async(dev::run(&options)),

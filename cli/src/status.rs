@@ -197,8 +197,14 @@ fn table(cluster: &ClusterHealth) -> String {
     let up = or_unknown(cluster.nodes_up);
     let ring = &cluster.ring;
     let mut text = format!(
-        "cluster {} {style}{health}{style:#}, {up} of {} nodes up{spare}, {} partitions, replication {}, epoch {}, version {}\n",
-        cluster.cluster_id, cluster.nodes_total, ring.partitions, ring.replication, ring.epoch, cluster.version
+        "cluster {} {style}{health}{style:#}, {up} of {} nodes up{spare}, {} partitions, replication {}, epoch {}, version {}, protocol {}\n",
+        cluster.cluster_id,
+        cluster.nodes_total,
+        ring.partitions,
+        ring.replication,
+        ring.epoch,
+        cluster.version,
+        or_unknown(cluster.protocol)
     );
     for problem in cluster.problems() {
         let _ = writeln!(text, "{style}-{style:#} {problem}"); // writing to a string cannot fail
@@ -248,6 +254,9 @@ fn write_nodes(text: &mut String, cluster: &ClusterHealth) {
             "store",
             "disk",
             "lag",
+            "version",
+            "commit",
+            "protocol",
         ]
         .map(String::from),
     )];
@@ -267,6 +276,9 @@ fn write_nodes(text: &mut String, cluster: &ClusterHealth) {
             or_unknown(n.store_bytes.map(|b| format!("{} MiB", b.div_ceil(1_048_576)))),
             or_unknown(disk_used_percent(n).map(|percent| format!("{percent} %"))),
             or_unknown(n.replica_lag_ms.map(|ms| format_duration(ms / 1_000))),
+            or_unknown(n.version.as_ref()),
+            or_unknown(n.build.as_ref()),
+            or_unknown(n.protocol),
         ];
         (state_style(&n.state), cells)
     }));
@@ -398,7 +410,8 @@ mod tests {
     fn what_is_not_known_is_no_zero() {
         let cluster = r#"{"cluster_id":"c","version":"0.1.0","healthy":false,"nodes_up":null,"nodes_total":2,
             "ring":{"partitions":2,"replication":1,"epoch":1},"moves":[],
-            "nodes":[{"name":"n1","state":"up","http":"127.0.0.1:7700","peer":null,"version":null,"uptime_s":5,
+            "nodes":[{"name":"n1","state":"up","http":"127.0.0.1:7700","peer":null,"version":"0.2.0","uptime_s":5,
+                "build":"1a2b3c4d","protocol":6,
                 "sessions":1,"connections":1,"user_actors":1,"partitions_led":2,"partitions_held":2,"rss_bytes":2097152,
                 "store_bytes":5242880,"disk_available_bytes":750,"disk_size_bytes":1000,"replica_lag_ms":7400},
                 {"name":"n2","state":"unknown","http":null,"peer":null,"version":null,"uptime_s":null,"sessions":null,
@@ -407,7 +420,8 @@ mod tests {
                 "online":null,"healthy":false}]}"#;
         let text = anstream::adapter::strip_str(&table(&serde_json::from_str(cluster).unwrap())).to_string();
         assert!(text.contains("? of 2 nodes up"), "{text}");
-        assert!(text.contains("MiB  store  disk  lag\n") && text.contains("5 MiB  25 %  7s\n"), "{text}");
+        assert!(text.contains("MiB  store  disk  lag  version  commit    protocol\n"), "{text}");
+        assert!(text.contains("5 MiB  25 %  7s   0.2.0    1a2b3c4d  6\n"), "{text}");
         assert!(text.contains("down:\npartition  leader"), "{text}");
         assert!(text.ends_with("? users, ? online"), "{text}");
         let twice = cluster.replace(

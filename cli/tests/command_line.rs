@@ -18,7 +18,11 @@ fn printed(output: &Output) -> String {
 fn the_version_is_that_of_the_package() {
     let output = rollcall(&["--version"]);
     assert_eq!(output.status.code(), Some(0));
-    assert_eq!(printed(&output).trim(), concat!("rollcall ", env!("CARGO_PKG_VERSION")));
+    let commit = Some(env!("BUILD_COMMIT")).filter(|commit| !commit.is_empty()).unwrap_or("unknown");
+    assert_eq!(
+        printed(&output).trim(),
+        format!("rollcall {} (commit {commit}, protocol 6)", env!("CARGO_PKG_VERSION"))
+    );
 }
 
 #[test]

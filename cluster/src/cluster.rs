@@ -224,6 +224,14 @@ impl Cluster {
         Box::pin(self.control.undrain(node))
     }
 
+    /// Raises the cluster to this binary's protocol version, and returns it. Earlier releases cannot rejoin afterward.
+    ///
+    /// # Errors
+    /// [`AdminError`], which names the members that are older or down.
+    pub fn finalize(&self) -> BoxFuture<'_, Result<u16, AdminError>> {
+        Box::pin(self.control.finalize())
+    }
+
     /// Up to `limit` cluster events as applied here, newest first. This needs no quorum. `None` if this node has no readable replica of
     /// the placement group.
     #[must_use]

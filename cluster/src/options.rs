@@ -50,8 +50,10 @@ pub struct Options {
     pub peer_advertise: Option<String>,
     /// The `host:port` that is advertised to clients.
     pub http_advertise: String,
-    /// The release version, for display.
+    /// The [label](rollcall_presence::Release::label) of the binary.
     pub version: String,
+    /// Whether the cluster may advance to this binary's protocol version without an operator's request.
+    pub auto_finalize: bool,
     /// The keys with which nodes prove that they may be members, at least one. Any of them is accepted, and the first that another node
     /// accepts is used there.
     pub cluster_keys: Vec<Vec<u8>>,
@@ -88,6 +90,7 @@ impl Options {
             peer_advertise: None,
             http_advertise: "127.0.0.1:7700".into(),
             version: env!("CARGO_PKG_VERSION").into(),
+            auto_finalize: true,
             cluster_keys: vec![Vec::new()],
             peer_tls: None,
             replace_after_ms: 300_000,

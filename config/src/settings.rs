@@ -428,6 +428,10 @@ section! {
         /// How long a node can be down before its replicas are rebuilt on other nodes, in milliseconds.
         replace_after_ms: u64 = 300_000, Constraint::Integer { min: 1_000, max: 604_800_000, unit: "ms" },
             "Longer than a reboot, but short enough to restore redundancy before a second failure";
+        /// Whether the cluster advances to a new protocol version as soon as all nodes are upgraded. If it is `false` on any node, the
+        /// cluster waits for `rollcall finalize`.
+        auto_finalize: bool = true, Constraint::Flag { recommended: None },
+            "Nodes can go back to the previous release only until the upgrade is finalized";
         /// Deadline for removing a user's data from all Raft logs after `DELETE /v1/users/{user}`, in seconds.
         erase_within_s: u64 = 3_600, Constraint::Integer { min: 1, max: 86_400, unit: "s" },
             "After half this time the partition takes a snapshot and truncates its log. A follower that is \

@@ -54,6 +54,12 @@ pub trait Admin: Send + Sync + 'static {
     /// [`AdminRejection`].
     async fn undrain(&self, node: &NodeName) -> Result<(), AdminRejection>;
 
+    /// Raises the cluster to this binary's protocol version, and returns it.
+    ///
+    /// # Errors
+    /// [`AdminRejection`].
+    async fn finalize(&self) -> Result<u16, AdminRejection>;
+
     /// Up to `limit` cluster events from this node's replica, newest first; `None` if it has no readable replica.
     fn events(&self, limit: usize) -> Option<Vec<ClusterEvent>>;
 

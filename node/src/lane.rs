@@ -7,7 +7,7 @@ use crate::{
     node::Node,
     node_details,
     peers::PeerNodes,
-    recent_stats, replica_lag, report,
+    replica_lag, report,
     routing::homes::Homes,
 };
 use futures::future::BoxFuture;

@@ -308,6 +308,10 @@ impl PresenceService for NodeService {
         Ok(self.admin.undrain(node).await?)
     }
 
+    async fn finalize(&self) -> Result<u16, ServiceError> {
+        Ok(self.admin.finalize().await?)
+    }
+
     async fn remove(&self, node: &NodeName) -> Result<(), ServiceError> {
         Ok(self.admin.remove(node).await?)
     }

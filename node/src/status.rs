@@ -17,6 +17,7 @@ use crate::{
 use futures::future::{join, join_all, join3};
 use rollcall_api::wire::{ClusterStatus, Located, MoveStatus, NodeState, NodeStatus, PartitionStatus, RingStatus};
 use rollcall_api::{
+    release,
     stats::NodeStats,
     warnings::{Warning, WarningCode},
 };
@@ -122,7 +123,8 @@ impl ClusterView {
         ClusterStatus {
             cluster_id: self.cluster_id.clone(),
             last_backup_at: homes.peers().links().event_summary().last_backup_at,
-            version: env!("CARGO_PKG_VERSION").into(),
+            version: release::current().version.into(),
+            protocol: homes.peers().protocol_version(),
             healthy: has_placement_leader && partitions.iter().all(|p| p.healthy),
             nodes_up: if has_placement_leader { u32::try_from(up).ok() } else { None },
             nodes_total: u32::try_from(placement.members.len().max(1)).unwrap_or(u32::MAX),
@@ -180,6 +182,7 @@ impl ClusterView {
             let member_field = |of: fn(&Member) -> &String, own_value: &str| {
                 if own { Some(own_value.to_owned()) } else { member.map(|member| of(member).clone()) }
             };
+            let release = member.filter(|_| !own).map_or(release::current(), Member::release);
             NodeStatus {
                 name: name.clone(),
                 zone: placement.zones.get(name).cloned(),
@@ -187,7 +190,9 @@ impl ClusterView {
                 down_since: events.down_since.get(name).copied().filter(|_| is_missing),
                 http: member_field(|m| &m.http, &self.http),
                 peer: member_field(|m| &m.peer, &self.peer),
-                version: member_field(|m| &m.version, env!("CARGO_PKG_VERSION")),
+                version: Some(release.version.into()),
+                build: release.commit.map(Into::into),
+                protocol: release.protocol,
                 uptime_s: report.map(|r| r.uptime_s),
                 sessions: report.map(|r| r.sessions),
                 connections: report.map(|r| r.connections),

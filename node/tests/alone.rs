@@ -27,6 +27,10 @@ impl Admin for OnlyNode {
         if *node == self.0 { Ok(()) } else { Err(AdminRejection::UnknownNode) }
     }
 
+    async fn finalize(&self) -> Result<u16, AdminRejection> {
+        Ok(rollcall_presence::PROTOCOL_VERSION)
+    }
+
     fn events(&self, _: usize) -> Option<Vec<ClusterEvent>> {
         None
     }

@@ -23,6 +23,7 @@ pub mod outcome;
 pub mod placement;
 pub mod public;
 pub mod record;
+pub mod release;
 pub mod restored;
 pub mod ring;
 pub mod status;
@@ -48,6 +49,7 @@ pub use record::{
     Activity, Audience, ConnectionRef, Meta, NodeInstance, Privacy, Profile, Session, SessionKind, SessionStatus,
     StatusSetting, UserRecord,
 };
+pub use release::Release;
 pub use restored::{BackupRecord, RestoreOutcome, RestorePart, RestoreProgress};
 pub use ring::{PartitionId, Ring, partition_of, partition_of_room};
 pub use status::{ManualStatus, SessionStatusKind, Status, TrueStatus};
@@ -64,6 +66,9 @@ pub type UnixMs = u64;
 /// stored webhook state, packed rows and groups, among others. 6: group memberships that expire, and recent removals from groups.
 /// Each addition has a constant with the version that introduced it.
 pub const PROTOCOL_VERSION: u16 = 6;
+
+/// The protocol version of the previous release, the oldest that a peer may run. Older versions occur only in stored data.
+pub const OLDEST_PEER_PROTOCOL: u16 = 5;
 
 /// The first protocol version in which history has a maximum age.
 pub const PROTOCOL_WITH_HISTORY_AGE: u16 = 2;

@@ -45,12 +45,23 @@ pub struct Launch {
     pub program: Option<PathBuf>,
 }
 
+/// The environment variable of a setting.
+fn variable(setting: &str) -> String {
+    format!("ROLLCALL_{}", setting.to_uppercase().replace('.', "__"))
+}
+
 impl Launch {
     /// Changes a setting through the environment, by its dotted name.
     #[must_use]
     pub fn set(mut self, name: &str, value: impl ToString) -> Self {
-        let name = format!("ROLLCALL_{}", name.to_uppercase().replace('.', "__"));
-        self.settings.push((name, value.to_string()));
+        self.settings.push((variable(name), value.to_string()));
+        self
+    }
+
+    /// Removes a setting that [`set`](Self::set) has changed.
+    #[must_use]
+    pub fn unset(mut self, name: &str) -> Self {
+        self.settings.retain(|(set, _)| *set != variable(name));
         self
     }
 
@@ -264,6 +275,11 @@ impl Server {
     pub fn wipe(&mut self) {
         self.kill9();
         fs::remove_dir_all(&self.data).expect("a data directory");
+    }
+
+    /// Gives a node that has never run a copy of the directory `data`.
+    pub fn copy_data_from(&self, data: &Path) {
+        copy_directory(data, &self.data);
     }
 
     /// Kills the node without warning.

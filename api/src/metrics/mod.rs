@@ -233,12 +233,23 @@ impl Collector for StatsCollector {
         webhooks(&stats, &mut encoder)?;
         certificates(&stats, &mut encoder)?;
         key_sets::encode(&stats.key_sets, &mut encoder)?;
-        let build = [("version", env!("CARGO_PKG_VERSION")), ("node", stats.node.as_str())];
-        let kind = prometheus_client::metrics::MetricType::Gauge;
-        let mut info =
-            encoder.encode_descriptor("rollcall_build_info", "Server version and node name; always 1", None, kind)?;
-        gauge(1).encode(info.encode_family(&build)?)
+        build_info(&stats, &mut encoder)
     }
+}
+
+fn build_info(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let release = crate::release::current();
+    let (commit, protocol) = (release.commit.unwrap_or("unknown"), release.protocol.to_string());
+    let build =
+        [("version", release.version), ("node", stats.node.as_str()), ("build", commit), ("protocol", &protocol)];
+    let kind = prometheus_client::metrics::MetricType::Gauge;
+    let mut info = encoder.encode_descriptor(
+        "rollcall_build_info",
+        "Version, commit and protocol version; always 1",
+        None,
+        kind,
+    )?;
+    ConstGauge::new(1_u64).encode(info.encode_family(&build)?)
 }
 
 /// The number of warnings for every code, so that a cleared warning reads as 0.

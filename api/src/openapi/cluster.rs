@@ -146,6 +146,7 @@ fn status() -> Vec<(&'static str, Shape)> {
                 [
                     ("cluster_id", string("The cluster ID.")),
                     ("version", string("The server version of the responding node.")),
+                    ("protocol", count("The protocol version in effect.")),
                     (
                         "healthy",
                         boolean("Whether every partition has a leader and this node reaches a majority of the nodes."),
@@ -222,6 +223,8 @@ fn members() -> Vec<(&'static str, Shape)> {
                     ("http", string_or_null("The client address.")),
                     ("peer", string_or_null("The peer address.")),
                     ("version", string_or_null("The server version.")),
+                    ("build", string_or_null("The commit that the server was built from.")),
+                    ("protocol", count("The newest protocol version that the node supports.")),
                     ("uptime_s", count_or_null("Uptime in seconds.")),
                     ("sessions", count_or_null("Live sessions in the partitions that the node leads.")),
                     ("connections", count_or_null("Open client connections.")),

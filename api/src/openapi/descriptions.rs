@@ -398,6 +398,18 @@ pub(crate) fn remove() -> RouteDescription {
         .responses(202, "The node is being removed.", Json("Begun"))
 }
 
+pub(crate) fn finalize() -> RouteDescription {
+    call(Admin, "cluster", "finalizeUpgrade", "Finalize an upgrade")
+        .text(
+            "Raises a cluster with `cluster.auto_finalize = false` to the new protocol version. Nodes cannot go back \
+             to the previous release afterward. The request is safe to retry. It is rejected with 409 if a member is \
+             down or runs an older release.",
+        )
+        .without_body()
+        .fails_with(Code::Conflict)
+        .responses(200, "The upgrade is finalized.", Json("Finalized"))
+}
+
 pub(crate) fn repair() -> RouteDescription {
     call(Admin, "cluster", "repairCluster", "Repair the groups that lost their quorum")
         .text(

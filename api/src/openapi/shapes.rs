@@ -74,6 +74,10 @@ fn identifiers() -> Vec<(&'static str, Shape)> {
         ("Document", free_form_object("An OpenAPI 3.1 document.")),
         ("Health", response("The response of a healthy node.", [("status", constant("ok"))])),
         ("Begun", request("An empty object. The work has started and continues in the background.", &[], [])),
+        (
+            "Finalized",
+            response("The result of finalizing an upgrade.", [("protocol", count("The protocol version in effect."))]),
+        ),
         ("Total", response("The new size of a list.", [("total", count("The number of users in the list."))])),
     ]
 }

@@ -21,6 +21,13 @@ use std::convert::Infallible;
 #[derive(Serialize)]
 struct EmptyObject {}
 
+/// The result of finalizing an upgrade.
+#[derive(Serialize)]
+struct Finalized {
+    /// The protocol version in effect.
+    protocol: u16,
+}
+
 /// `GET /v1/cluster/status`
 pub(crate) async fn status(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::read(api, request, Permission::Monitor).await?;
@@ -82,6 +89,14 @@ pub(crate) async fn remove(State(api): State<Api>, request: Request) -> HandlerR
     call.charge(0)?;
     call.service().remove(&node).await?;
     json(StatusCode::ACCEPTED, &EmptyObject {})
+}
+
+/// `POST /v1/cluster/finalize`
+pub(crate) async fn finalize(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Admin).await?;
+    call.expect_empty()?;
+    call.charge(0)?;
+    json(StatusCode::OK, &Finalized { protocol: call.service().finalize().await? })
 }
 
 /// `POST /v1/cluster/repair`

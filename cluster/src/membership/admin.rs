@@ -63,7 +63,7 @@ impl Controller {
         self.submit(PlacementCommand::Remove { name: node.clone() }).await
     }
 
-    async fn submit(&self, command: PlacementCommand) -> Result<(), AdminError> {
+    pub(super) async fn submit(&self, command: PlacementCommand) -> Result<(), AdminError> {
         let request = MembershipRequest::Propose(command);
         match self.request_leader(&request, Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS)).await {
             Ok(MembershipResponse::Done(Ok(_))) => Ok(()),

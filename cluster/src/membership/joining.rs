@@ -7,6 +7,7 @@
 use super::{
     bootstrap::{find_waiting_nodes, should_bootstrap, waiting_reason},
     message::{JoinAccepted, JoinRejection, MembershipRequest, MembershipResponse, WaitingNode},
+    protocol_probe::{UPGRADE_PATH, probe},
 };
 use crate::{
     limits::{JOIN_BACKOFF_MS, JOIN_LOG_INTERVAL_MS},
@@ -15,7 +16,7 @@ use crate::{
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use parking_lot::Mutex;
-use rollcall_presence::{JoiningNode, PlacementRejection};
+use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PlacementRejection};
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -103,6 +104,12 @@ async fn join_with_retry(
     let mut pause_ms = JOIN_BACKOFF_MS.0;
     loop {
         for address in params.addresses {
+            // A cluster of an old release would admit a node that announces the previous version.
+            if params.newcomer.protocol_version == OLDEST_PEER_PROTOCOL
+                && probe(link, address, None).await.is_some_and(|protocol| protocol < OLDEST_PEER_PROTOCOL)
+            {
+                return Err(StartError::Incompatible { address: address.clone(), reason: UPGRADE_PATH.into() });
+            }
             let reason = match timeout_at(deadline, link.join(address, request.clone())).await {
                 Err(_) => "timed out".to_owned(),
                 Ok(Err(JoinFailure::WrongKey { address })) => return Err(StartError::WrongKey { address }),
@@ -193,8 +200,11 @@ fn start_error(params: &JoinParams<'_>, address: &str, rejection: JoinRejection)
         }
         JoinRejection::Partitions { ours } => StartError::Partitions { stored: ours, configured: params.partitions },
         JoinRejection::Placement(PlacementRejection::NameInUse { name }) => StartError::NameInUse { address, name },
+        JoinRejection::Placement(PlacementRejection::IncompatibleProtocol { ours: ..OLDEST_PEER_PROTOCOL, .. }) => {
+            StartError::Incompatible { address, reason: UPGRADE_PATH.into() }
+        }
         JoinRejection::Placement(reason @ PlacementRejection::IncompatibleProtocol { .. }) => {
-            StartError::Incompatible { address, reason: reason.to_string() }
+            StartError::Incompatible { address, reason: format!("{reason}; use the version that the other nodes run") }
         }
         JoinRejection::Removed => {
             StartError::Rejected { address, reason: "this node was removed from the cluster".into() }

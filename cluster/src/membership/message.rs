@@ -93,6 +93,8 @@ pub(crate) enum MembershipRequest {
     },
     /// Something that the placement leader should commit to the event log.
     Report(EventReport),
+    /// Requests the newest protocol version of a running process. Sent only on the join lane, where earlier releases ignore it.
+    NewestProtocol,
 }
 
 /// A running process. Processes that started from copies of one data directory have the same cluster and Raft id.
@@ -197,6 +199,8 @@ pub(crate) enum MembershipResponse {
     Identity(ProcessIdentity),
     /// To [`MembershipRequest::Survey`] and [`MembershipRequest::RestartPlacement`].
     Survey(Box<SurvivorReport>),
+    /// To [`MembershipRequest::NewestProtocol`].
+    NewestProtocol(u16),
 }
 
 impl MembershipRequest {
@@ -310,6 +314,8 @@ mod tests {
         assert_eq!(restart.sealed()[envelope::HEADER_BYTES..], [9, 2, 3, 1, 4]);
         assert_eq!(MembershipRequest::IsFenced { raft_id: 4 }.sealed()[envelope::HEADER_BYTES..], [10, 4]);
         assert_eq!(MembershipRequest::Report(EventReport::BackupConfirmed).sealed()[envelope::HEADER_BYTES..], [11, 1]);
+        assert_eq!(MembershipRequest::NewestProtocol.sealed()[envelope::HEADER_BYTES..], [12]);
+        assert_eq!(MembershipResponse::NewestProtocol(6).sealed()[envelope::HEADER_BYTES..], [10, 6]);
         let (placement, reaches, replicas) = Default::default();
         let survey = MembershipResponse::Survey(Box::new(SurvivorReport { placement, reaches, replicas }));
         assert_eq!(survey.sealed()[envelope::HEADER_BYTES..], [9, 0, 0, 0, 0, 0, 0, 0, 0]);

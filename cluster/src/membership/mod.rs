@@ -23,6 +23,7 @@ pub(crate) mod next_step;
 pub(crate) mod placement_group;
 pub(crate) mod placement_leader;
 pub(crate) mod placement_watch;
+mod protocol_probe;
 pub(crate) mod quorum_contact;
 pub(crate) mod reachability;
 pub(crate) mod reconciler;
@@ -30,6 +31,7 @@ mod reconciler_state;
 pub(crate) mod registration;
 mod repair_driver;
 mod server;
+mod upgrade;
 mod vote_probe;
 
 pub use admin::AdminError;
@@ -116,7 +118,7 @@ pub(crate) struct Controller {
     last_restore_report: Mutex<Option<(Instant, bool)>>,
     request_permits: Semaphore,
     /// Held for writing from the check that a node is a member until it is admitted again. Changes that may remove a
-    /// member hold it for reading, so the node cannot be removed in between.
+    /// member hold it for reading, so the node cannot be removed in between. A finalization excludes all admissions the same way.
     membership: tokio::sync::RwLock<()>,
     reconciler: Reconciler,
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -150,6 +152,7 @@ impl Controller {
             spawn_critical("the duplicate node monitor", on_fatal, Arc::clone(&control).watch_for_duplicates()),
             spawn_critical("the fence monitor", on_fatal, Arc::clone(&control).watch_for_fence()),
             spawn_critical("the registration task", on_fatal, Arc::clone(&control).register()),
+            spawn_critical("the upgrade task", on_fatal, Arc::clone(&control).advance_old_cluster()),
             spawn_critical("the placement leader task", on_fatal, Arc::clone(&control).lead()),
             spawn_critical("the placement reconciler", on_fatal, Arc::clone(&control).run_reconciler()),
         ];

@@ -9,15 +9,9 @@ use super::{
 };
 use crate::limits::{JOIN_BACKOFF_MS, LEADER_REQUEST_TIMEOUT_MS, REDISCOVER_AFTER_MS};
 use futures::{StreamExt, stream::FuturesUnordered};
-use rollcall_presence::{JoiningNode, Placement, PlacementCommand};
+use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement, PlacementCommand};
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::time::{Instant, timeout};
-
-/// The protocol version that a node announces if it supports up to `newest`. A cluster of several members admits at most the version
-/// after its own, so a node that skipped a release takes one step with each restart.
-fn offered_protocol(placement: &Placement, newest: u16) -> u16 {
-    if placement.members.len() > 1 { newest.min(placement.protocol_version.saturating_add(1)) } else { newest }
-}
 
 /// The outcome of announcing this incarnation.
 enum AnnounceOutcome {
@@ -97,7 +91,8 @@ impl Controller {
             cluster_id: self.context.cluster_id.clone(),
             partitions: self.context.partitions,
             replication: self.context.replication,
-            first: self.context.this_node.clone(),
+            // A new cluster has no release to go back to.
+            first: JoiningNode { protocol_version: PROTOCOL_VERSION, ..self.context.this_node.clone() },
         };
         match self.commit(command).await {
             MembershipResponse::Done(Ok(_)) => {
@@ -109,10 +104,9 @@ impl Controller {
 
     /// Announces this incarnation.
     async fn announce(&self, by_address: bool) -> AnnounceOutcome {
-        let protocol = offered_protocol(&self.current_placement(), self.context.this_node.protocol_version);
         let request = MembershipRequest::Announce {
             cluster_id: self.context.cluster_id.clone(),
-            newcomer: JoiningNode { protocol_version: protocol, ..self.context.this_node.clone() },
+            newcomer: self.context.this_node.clone(),
         };
         let max_wait = Duration::from_millis(if by_address {
             LEADER_REQUEST_TIMEOUT_MS / 5
@@ -125,12 +119,6 @@ impl Controller {
         }
         match response {
             Some(MembershipResponse::Accepted(accepted)) => {
-                if protocol < self.context.this_node.protocol_version {
-                    tracing::warn!(
-                        "the cluster advances one protocol version at a time, so this node runs version {protocol} for now: once all \
-                         nodes are upgraded, restart them again one by one"
-                    );
-                }
                 self.apply_join_accepted(&accepted);
                 return AnnounceOutcome::Accepted;
             }
@@ -184,37 +172,5 @@ impl Controller {
         }
         self.context.extra_peers.introduce(&accepted.members);
         self.update_peers();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use rollcall_presence::{NodeName, apply_placement};
-
-    #[test]
-    fn a_cluster_that_skipped_a_release_advances_one_version_per_round_of_restarts() {
-        let node = |raft_id: u64, generation, protocol| JoiningNode {
-            name: NodeName::new(&format!("n{raft_id}")).unwrap(),
-            raft_id,
-            generation,
-            http: format!("h:{raft_id}"),
-            peer: format!("p:{raft_id}"),
-            version: "0".into(),
-            protocol_version: protocol,
-        };
-        let mut placement = Placement::default();
-        let bootstrap =
-            PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 1, replication: 3, first: node(1, 1, 3) };
-        for command in [bootstrap, PlacementCommand::Admit(node(2, 1, 3))] {
-            apply_placement(&mut placement, &command).unwrap();
-        }
-        for (generation, expected) in [(2, 4), (3, 5)] {
-            for raft_id in [1, 2] {
-                let restarted = node(raft_id, generation, offered_protocol(&placement, 5));
-                apply_placement(&mut placement, &PlacementCommand::Admit(restarted)).unwrap();
-            }
-            assert_eq!(placement.protocol_version, expected);
-        }
     }
 }

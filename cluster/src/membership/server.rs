@@ -8,6 +8,7 @@ use super::{
     message::{
         Heartbeat, HeartbeatResponse, JoinAccepted, JoinRejection, MemberInfo, MembershipRequest, MembershipResponse,
     },
+    upgrade::admitted_protocol,
 };
 use crate::{
     limits::{HEARTBEAT_TIMEOUT_MS, LEADER_REQUEST_TIMEOUT_MS},
@@ -15,7 +16,9 @@ use crate::{
     raft::types::Proposal,
     replicas::proposer::ProposeError,
 };
-use rollcall_presence::{Applied, EventReport, JoiningNode, Placement, PlacementCommand, TimedAction, TimedEntry};
+use rollcall_presence::{
+    Applied, EventReport, JoiningNode, PROTOCOL_VERSION, Placement, PlacementCommand, TimedAction, TimedEntry,
+};
 use std::time::Duration;
 
 impl Controller {
@@ -54,6 +57,9 @@ impl Controller {
         let request = MembershipRequest::opened(&request)?;
         if request == MembershipRequest::Identify {
             return Some(MembershipResponse::Identity(self.process_identity()).sealed());
+        }
+        if request == MembershipRequest::NewestProtocol {
+            return Some(MembershipResponse::NewestProtocol(PROTOCOL_VERSION).sealed());
         }
         if let Some(response) = self.fence_response(&request) {
             return Some(response.sealed());
@@ -135,6 +141,9 @@ impl Controller {
                 Some(from) => self.renew_lease(from, &heartbeat).await,
                 None => MembershipResponse::OutcomeUnknown,
             },
+            MembershipRequest::Propose(PlacementCommand::RaiseProtocol { version }) => {
+                self.commit_finalize(version).await
+            }
             MembershipRequest::Propose(command) => self.commit(command).await,
             MembershipRequest::Report(report) => self.commit_report(report).await,
             MembershipRequest::Relayed { name, raft_id, heartbeat } => {
@@ -142,6 +151,7 @@ impl Controller {
             }
             MembershipRequest::CheckCluster { .. }
             | MembershipRequest::Identify
+            | MembershipRequest::NewestProtocol
             | MembershipRequest::Waiting
             | MembershipRequest::Survey
             | MembershipRequest::RestartPlacement { .. }
@@ -166,6 +176,7 @@ impl Controller {
         if partitions != ours {
             return MembershipResponse::Rejected(JoinRejection::Partitions { ours });
         }
+        let _guard = self.membership.read().await;
         self.admit(newcomer).await
     }
 
@@ -195,7 +206,7 @@ impl Controller {
     }
 
     /// Whether a quorum confirms that this node leads the placement. What is applied here is then as new as this call.
-    async fn is_confirmed(&self) -> bool {
+    pub(super) async fn is_confirmed(&self) -> bool {
         let Some(group) = self.placement_group() else { return false };
         tokio::time::timeout(Duration::from_millis(HEARTBEAT_TIMEOUT_MS), group.confirm_leadership())
             .await
@@ -203,6 +214,10 @@ impl Controller {
     }
 
     async fn admit(&self, newcomer: JoiningNode) -> MembershipResponse {
+        let newcomer = match admitted_protocol(&newcomer, self.current_placement().protocol_version) {
+            Ok(protocol_version) => JoiningNode { protocol_version, ..newcomer },
+            Err(response) => return response,
+        };
         let name = newcomer.name.clone();
         match self.commit(PlacementCommand::Admit(newcomer)).await {
             MembershipResponse::Done(Ok(applied)) => {
@@ -274,11 +289,11 @@ impl Controller {
     }
 
     /// Proposes `report` to the placement group, which this node leads.
-    pub(super) async fn commit_report(&self, report: EventReport) -> MembershipResponse {
+    async fn commit_report(&self, report: EventReport) -> MembershipResponse {
         self.propose(TimedEntry { at: self.unix_ms(), action: TimedAction::Report(report) }.into()).await
     }
 
-    async fn propose(&self, proposal: Proposal) -> MembershipResponse {
+    pub(super) async fn propose(&self, proposal: Proposal) -> MembershipResponse {
         let Some(group) = self.placement_group() else { return MembershipResponse::NotLeader { leader: None } };
         match group.propose(proposal).await {
             Ok(done) => MembershipResponse::Done(done),

@@ -15,7 +15,7 @@ use crate::{
     store::{data_dir, metadata::StoredIdentity, start_error::StartError, writer::Writer},
 };
 use futures::future::try_join;
-use rollcall_presence::{JoiningNode, PROTOCOL_VERSION, Placement};
+use rollcall_presence::{JoiningNode, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement};
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -30,7 +30,8 @@ pub(super) fn newcomer(options: &Options, identity: &StoredIdentity, addr: Socke
         http: options.http_advertise.clone(),
         peer: options.peer_advertise.clone().unwrap_or_else(|| addr.to_string()),
         version: options.version.clone(),
-        protocol_version: PROTOCOL_VERSION,
+        // The cluster advances as soon as all members announce the new version.
+        protocol_version: if options.auto_finalize { PROTOCOL_VERSION } else { OLDEST_PEER_PROTOCOL },
     }
 }
 

@@ -139,10 +139,7 @@ pub enum StartError {
         path: PathBuf,
     },
     /// This release is too old or too new for the cluster.
-    #[error(
-        "this version of Rollcall is incompatible with the cluster at {address}: {reason}; use the version that the \
-         other nodes run"
-    )]
+    #[error("this version of Rollcall is incompatible with the cluster at {address}: {reason}")]
     Incompatible {
         /// The address of the node that was contacted.
         address: String,

@@ -4,7 +4,6 @@ use super::HomeSync;
 use crate::{
     home::partition::Nodes,
     messages::{
-        
         leader_term::LeaderTerm,
         peer::{PeerMessage, SessionSeen, UpdateBatch},
     },

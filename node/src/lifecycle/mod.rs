@@ -16,4 +16,5 @@ mod restart_required;
 pub(crate) mod secret_files;
 pub mod serve;
 pub(crate) mod signals;
+mod upgrade;
 pub mod welcome;

@@ -13,7 +13,7 @@ use super::{
     data_dir, key_file, open_files,
     reload::{FileStamps, Reloader, SettingsSource},
     secret_files::{self, local_key},
-    signals,
+    signals, upgrade,
     welcome::WelcomeText,
 };
 use crate::{
@@ -207,6 +207,9 @@ async fn start_from(
     };
     core.adopt([spawn_supervised("reloading keys and certificates", move || reloading.clone().run())]);
     core.wait_ready().await?;
+    if !settings.cluster.auto_finalize {
+        core.adopt(upgrade::warn_until_finalized(&core.cluster, &core.node().warnings));
+    }
     core.start_webhooks(&webhooks).await;
     core.admit_clients();
     WelcomeText { http: &http, settings: &settings, config: config.as_deref() }.print();
@@ -314,7 +317,8 @@ async fn options(
         peer_listen: resolve(&settings.peer.listen).await?,
         peer_advertise: settings.peer.advertise.clone(),
         http_advertise: http,
-        version: env!("CARGO_PKG_VERSION").into(),
+        version: rollcall_api::release::current().label(),
+        auto_finalize: settings.cluster.auto_finalize,
         cluster_keys: keys.all(),
         replace_after_ms: settings.cluster.replace_after_ms,
         // It was checked with the settings.

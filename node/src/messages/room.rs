@@ -323,6 +323,7 @@ pub enum RoomRequest {
     },
     /// The node is stopping. Its counted members are about to be counted on other nodes.
     Stopping(NodeInstance),
+    /// A page of a node's invisible members, as part of its announcement.
     AnnounceInvisible(InvisibleAnnouncement),
 }
 

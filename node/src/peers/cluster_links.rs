@@ -130,6 +130,10 @@ impl Admin for Cluster {
         Ok(Self::undrain(self, node).await?)
     }
 
+    async fn finalize(&self) -> Result<u16, AdminRejection> {
+        Ok(Self::finalize(self).await?)
+    }
+
     fn events(&self, limit: usize) -> Option<Vec<ClusterEvent>> {
         Self::events(self, limit)
     }

@@ -60,6 +60,7 @@ pub fn apply_placement(placement: &mut Placement, command: &PlacementCommand) ->
         C::SetZone { name, zone } => set_zone(placement, name, zone.as_ref()),
         C::Fence { raft_ids } => Ok(fence(placement, raft_ids)),
         C::Repair { previous, restart, partitions } => Ok(repair(placement, *previous, *restart, partitions)),
+        C::RaiseProtocol { version } => Ok(raise_protocol(placement, *version)),
     }?;
     if applied == Applied::Changed {
         placement.epoch += 1;
@@ -132,6 +133,17 @@ fn set_zone(placement: &mut Placement, name: &NodeName, zone: Option<&ZoneName>)
         None => placement.zones.remove(name),
     };
     Ok(Applied::Changed)
+}
+
+fn raise_protocol(placement: &mut Placement, version: u16) -> Applied {
+    if version <= placement.protocol_version {
+        return Applied::Unchanged;
+    }
+    placement.protocol_version = version;
+    for member in placement.members.values_mut().filter(|member| member.release().protocol >= version) {
+        member.protocol_version = member.protocol_version.max(version);
+    }
+    Applied::Changed
 }
 
 fn is_address(text: &str) -> bool {

@@ -25,9 +25,9 @@ pub struct JoiningNode {
     pub http: String,
     /// Where nodes reach it, `host:port`.
     pub peer: String,
-    /// The version of its binary.
+    /// The [label](crate::Release::label) of its binary.
     pub version: String,
-    /// The newest protocol version that it supports.
+    /// The newest protocol version that it agrees to run.
     pub protocol_version: u16,
 }
 
@@ -156,6 +156,11 @@ pub enum PlacementCommand {
     Undrain {
         /// The node.
         name: NodeName,
+    },
+    /// Raises the cluster's protocol version. The proposer has checked that every running member can decode this command.
+    RaiseProtocol {
+        /// The new version.
+        version: u16,
     },
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The order of the variants gives their tags on disk. Messages are not stored, so their wording may change. No event names a user.
 
-use crate::{UnixMs, id::NodeName};
+use crate::{UnixMs, id::NodeName, release::Release};
 use alloc::string::String;
 use bincode::{Decode, Encode};
 use core::fmt;
@@ -106,7 +106,7 @@ impl fmt::Display for ClusterEvent {
             D::NodeJoined => write!(f, "Node {node} joined the cluster"),
             D::NodeRestarted => write!(f, "Node {node} restarted"),
             D::NodeUpgraded { version, protocol_version } => {
-                write!(f, "Node {node} restarted with version {version} (protocol version {protocol_version})")
+                write!(f, "Node {node} restarted with version {}", Release::from_label(version, *protocol_version))
             }
             D::NodeDown => write!(f, "Node {node} was declared dead"),
             D::NodeUp => write!(f, "Node {node} is up again"),

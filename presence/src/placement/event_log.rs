@@ -36,7 +36,7 @@ pub enum TimedAction {
 /// Something to record that no placement command shows. Repeating a report adds no event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum EventReport {
-    /// The protocol version rose with an entry that had no time.
+    /// The protocol version rose with an entry that had no time. Only the previous release proposes this.
     ProtocolRaised,
     /// A client has confirmed that it stored a complete backup.
     BackupConfirmed,
@@ -149,9 +149,12 @@ fn drafts_of(placement: &Placement, command: &PlacementCommand) -> Vec<Draft> {
             let empty = partitions.iter().filter(|repair| repair.mode == RepairMode::Empty).count() as u64;
             vec![(None, D::PartitionsRepaired { partitions: partitions.len() as u64, empty })]
         }
-        C::Begin { .. } | C::Cancel { .. } | C::Reached { .. } | C::PreferLeader { .. } | C::SetZone { .. } => {
-            Vec::new()
-        }
+        C::Begin { .. }
+        | C::Cancel { .. }
+        | C::Reached { .. }
+        | C::PreferLeader { .. }
+        | C::SetZone { .. }
+        | C::RaiseProtocol { .. } => Vec::new(),
     }
 }
 

@@ -3,6 +3,7 @@
 //! Its state determines two things: whether it keeps its replicas ([`Member::keeps_replicas`]), and whether it may be given more
 //! ([`Member::accepts_replicas`]). Only a command marks a member as down; the state of network links plays no part here.
 
+use crate::release::Release;
 use alloc::string::String;
 use bincode::{Decode, Encode};
 
@@ -49,15 +50,21 @@ pub struct Member {
     pub http: String,
     /// Where nodes reach it, `host:port`.
     pub peer: String,
-    /// The version of its binary, for display.
+    /// The [label](Release::label) of its binary.
     pub version: String,
-    /// The newest protocol version that it supports. It also supports the older ones.
+    /// The newest protocol version that it agrees to run.
     pub protocol_version: u16,
     /// Its state.
     pub state: MemberState,
 }
 
 impl Member {
+    /// Its binary.
+    #[must_use]
+    pub fn release(&self) -> Release<'_> {
+        Release::from_label(&self.version, self.protocol_version)
+    }
+
     /// Whether it was marked as down and has not been marked as up since.
     #[must_use]
     pub const fn is_down(&self) -> bool {

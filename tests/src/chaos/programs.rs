@@ -1,7 +1,6 @@
 //! Which program each node is started with when a run tests an upgrade. Every rolling restart changes to the other build.
 //!
-//! The cluster starts with the previous build, as in a real upgrade. Once all nodes support newer rules, the cluster uses them for good,
-//! and a node with only older rules can no longer join.
+//! The cluster starts with the previous build, as in a real upgrade. The upgrade is never finalized, so nodes can always go back.
 
 use crate::server::Launch;
 use std::{fmt, path::PathBuf};
@@ -41,7 +40,8 @@ impl Programs {
     /// Sets the program of a launch.
     pub(super) fn launch(&self, mut launch: Launch) -> Launch {
         launch.program = self.now().cloned();
-        launch
+        let launch = launch.unset("cluster.auto_finalize");
+        if self.previous.is_some() && self.upgraded { launch.set("cluster.auto_finalize", false) } else { launch }
     }
 }
 

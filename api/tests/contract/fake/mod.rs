@@ -331,6 +331,10 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
+    async fn finalize(&self) -> Result<u16, ServiceError> {
+        Ok(self.protocol_version())
+    }
+
     fn cluster_events(&self, _: usize) -> Result<rollcall_api::wire::ClusterEvents, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }

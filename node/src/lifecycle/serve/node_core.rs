@@ -11,7 +11,7 @@ use crate::{
     lifecycle::{
         alive,
         assembly::{AssembledNode, NodeParts},
-        last_seen_file,
+        last_seen_file, upgrade,
     },
     limits::{RECONNECT_JITTER_MS, TICK_MS},
     node::Node,
@@ -259,6 +259,7 @@ async fn wait_ready(node: &Node, cluster: &Cluster, cluster_settings: &ClusterSe
             let _ = partition.group().role().wait_for(known).await;
         }
         let _ = cluster.quorum_contact().wait_for(|quorum_contact| quorum_contact.confirmed).await;
+        upgrade::wait_for_protocol(cluster).await;
         cluster_settings.exchanged().await;
     };
     tokio::select! {

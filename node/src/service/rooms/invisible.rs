@@ -3,7 +3,7 @@
 //! Every live node lists the members that it holds, visible or not, so a user who turns invisible during the read appears exactly once.
 //! The room's home adds the visible members of nodes that did not respond, and the read is then stale.
 
-use super::{queries::member_page, unavailable};
+use super::queries::member_page;
 use crate::{
     limits::HOME_WAIT_MS,
     messages::{

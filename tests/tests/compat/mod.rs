@@ -2,25 +2,22 @@
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_tests::{
-    Client, FORMING_MAX, Launch, Load, LoadPlan, Output, Piped, ProcessCluster, Roll, Server, eventually, now_ms,
-};
+mod previous_release;
+mod stopped_cluster;
+
+use rollcall_tests::{Client, FORMING_MAX, Launch, Output, Piped, ProcessCluster, Reply, Server, eventually, now_ms};
 use serde_json::{Map, Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
     env, fs,
-    io::{self, Write},
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
 /// The released builds, oldest first. Each has a directory of files that it made.
-const BUILDS: [&str; 2] = ["2d9438d", "5433897"];
-/// The oldest build whose commands, settings and metrics were recorded.
-const BUILD_WITH_NAMES: &str = BUILDS[1];
-/// The environment variable with the program of an earlier build. It has no `ROLLCALL_` prefix, since nodes would take it for a setting.
-const PREVIOUS: &str = "PREVIOUS_PROGRAM";
+const BUILDS: [&str; 3] = ["2d9438d", "5433897", "a34e145a"];
+/// Those before protocol version 5.
+const OLD_BUILDS: [&str; 2] = [BUILDS[0], BUILDS[1]];
 
 fn kept(build: &str, file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("compat").join(build).join(file)
@@ -39,12 +36,29 @@ fn launch() -> Launch {
     Server::launch().set("limits.history_age_s", 315_360_000)
 }
 
+/// Waits until every running node reports `protocol` as the version in effect, and warns of a held upgrade exactly if `is_held`.
+async fn await_protocol(cluster: &ProcessCluster, protocol: u16, is_held: bool) {
+    cluster.await_formed(FORMING_MAX).await;
+    for at in cluster.running() {
+        eventually(&format!("protocol version {protocol}"), async || {
+            let status = cluster.admin(at).get("/v1/cluster/status").await.must(200);
+            let warns = status["warnings"].as_array()?.iter().any(|warning| warning["code"] == "upgrade_not_finalized");
+            (status["protocol"] == protocol && warns == is_held).then_some(())
+        })
+        .await;
+    }
+}
+
+async fn finalize(client: &Client) -> Reply {
+    client.send("POST", "/v1/cluster/finalize", &[], None).await
+}
+
 /// Everything that the API returns about a user.
 async fn everything(service: &Client, user: &str) -> Value {
     let encoded: String = user.bytes().map(|b| format!("%{b:02X}")).collect();
     let mut all = json!({});
-    for part in ["presence", "status", "contacts", "blocks", "privacy", "profile", "history"] {
-        let list = matches!(part, "contacts" | "blocks" | "history");
+    for part in ["presence", "status", "contacts", "blocks", "privacy", "profile", "history", "groups"] {
+        let list = matches!(part, "contacts" | "blocks" | "history" | "groups");
         let query = if list { "?limit=1000" } else { "" };
         let answer = service.get(&format!("/v1/users/{encoded}/{part}{query}")).await.must(200);
         all[part] = if part == "history" { answer["entries"].clone() } else { answer };
@@ -71,6 +85,9 @@ async fn is_all_there(server: &Server, build: &str) {
     let service = server.service();
     for (user, mut was) in expected {
         let mut is = everything(&service, &user).await;
+        if was["groups"].is_null() {
+            was["groups"] = is["groups"].clone(); // the build had no groups
+        }
         if was["status"]["setting"]["expires_at"].as_u64().is_some_and(|at| at <= now_ms()) {
             for part in ["status", "presence", "history"] {
                 (was[part], is[part]) = (json!(null), json!(null)); // the status has expired since
@@ -108,20 +125,20 @@ async fn open_data_directory(build: &str) {
     is_all_there(&server, build).await;
     let again = server.client(&new.id, "user").get("/v1/users/me/status").await.must(200);
     assert_eq!(again["setting"]["text"], "new");
-    // The event log begins with the upgrade, which the restart does not repeat.
+    // Each new protocol version is recorded once, despite the restart.
     let upgrades = eventually("the upgrade is recorded", async || {
         let body = server.admin().get("/v1/cluster/events").await.must(200);
         let is_upgrade = |event: &&Value| event["kind"] == "upgrade" && event["node"].is_null();
         Some(body["events"].as_array()?.iter().filter(is_upgrade).count()).filter(|count| *count > 0)
     });
-    assert_eq!(upgrades.await, 1);
+    assert_eq!(upgrades.await, if OLD_BUILDS.contains(&build) { 2 } else { 1 });
 }
 
 #[tokio::test]
 async fn the_data_of_an_earlier_build_is_converted_despite_a_crash() {
     const PARTITIONS: usize = 8;
     let converted = |output: &Output| output.to_string().matches("converted the partition").count();
-    for build in BUILDS {
+    for build in OLD_BUILDS {
         let mut server = start_on_fixture(build);
         let first = server.output().clone();
         eventually("a partition is converted", async || (converted(&first) > 0).then_some(())).await;
@@ -304,77 +321,26 @@ fn options(help: &str) -> BTreeSet<&str> {
 
 #[tokio::test]
 async fn the_commands_settings_and_metrics_of_an_earlier_build_still_exist() {
-    for section in text(BUILD_WITH_NAMES, "help.txt").split("=== ").skip(1) {
+    // They were not recorded for the first build.
+    for build in &BUILDS[1..] {
+        compare_names(build).await;
+    }
+}
+
+async fn compare_names(build: &str) {
+    for section in text(build, "help.txt").split("=== ").skip(1) {
         let (command, old) = section.split_once('\n').expect("a command and its help");
         let new = output_of(&[command, "--help"]);
         assert!(options(old).contains("--help") && options(old).is_subset(&options(&new)), "{old}\nis now\n{new}");
     }
     let settings = output_of(&["config"]);
-    for setting in text(BUILD_WITH_NAMES, "settings.txt").lines() {
+    for setting in text(build, "settings.txt").lines() {
         assert!(settings.split_whitespace().any(|word| word == setting), "{setting} is not in:\n{settings}");
     }
     let server = Server::launch().start();
     let metrics = reqwest::get(format!("http://{}/metrics", server.address)).await.expect("a response");
     let metrics = metrics.text().await.expect("text");
-    for declaration in text(BUILD_WITH_NAMES, "metrics.txt").lines() {
+    for declaration in text(build, "metrics.txt").lines() {
         assert!(metrics.lines().any(|line| line == declaration), "{declaration}");
     }
-}
-
-/// Runs only with the program of an earlier build: `PREVIOUS_PROGRAM=PATH cargo test -p rollcall-tests --test promises compat::`.
-#[tokio::test]
-async fn a_cluster_goes_over_from_an_earlier_build_node_by_node() {
-    const WIDE: &str = "auth0|5f7c8ec7";
-    let call = json!({"device": "call", "status": "dnd", "text": "in a call"});
-    let Some(previous) = env::var_os(PREVIOUS).map(PathBuf::from) else {
-        // Writes to the terminal directly, since the test harness hides the output of tests that pass.
-        let said =
-            writeln!(io::stderr().lock(), "NOT RUN: a cluster of two builds: {PREVIOUS} names no earlier program");
-        return said.expect("a terminal, or a log");
-    };
-    let by = |program: Option<&PathBuf>| {
-        let program = program.cloned();
-        move |mut launch: Launch| {
-            launch.program = program;
-            launch
-        }
-    };
-    let mut cluster = ProcessCluster::plan(3).set("limits.history_entries", 100_000).prepare().await;
-    for at in 0..cluster.len() {
-        cluster.relaunch(at, by(Some(&previous)));
-        cluster.awake(at);
-    }
-    cluster.get_ready();
-    cluster.await_formed(FORMING_MAX).await;
-    let knew_version_4 = cluster.client(0, WIDE, "user").get("/v1/users/me/presence").await.status == 200;
-    let plan = LoadPlan { users: 30, pace: Duration::from_millis(50), ..LoadPlan::default() };
-    let load = Load::begin(Roll::of(&cluster), plan).await;
-    for at in 0..cluster.len() {
-        load.more(300).await;
-        cluster.terminate(at);
-        cluster.relaunch(at, by(None));
-        cluster.restart(at);
-        cluster.await_formed(FORMING_MAX).await;
-        if at + 1 < cluster.len() && !knew_version_4 {
-            let refused = cluster.client(at, WIDE, "user").get("/v1/users/me/presence").await;
-            assert!(refused.problem(400, "invalid_request").contains("once every node"));
-            let refused = cluster.client(at, "caller", "user").post("/v1/users/me/sessions", call.clone()).await;
-            assert!(refused.problem(400, "invalid_request").contains("once every node"));
-        }
-    }
-    eventually("ids with | are taken once every node knows them", async || {
-        let set = cluster.client(0, WIDE, "user").put("/v1/users/me/status", json!({"status": "dnd"})).await;
-        (set.status == 200).then_some(())
-    })
-    .await;
-    eventually("sessions carry a status once every node knows that", async || {
-        let opened = cluster.client(0, "caller", "user").post("/v1/users/me/sessions", call.clone()).await;
-        (opened.status == 201).then_some(())
-    })
-    .await;
-    load.more(300).await;
-    load.settle().await.must_be_faultless();
-    cluster.terminate(2);
-    cluster.relaunch(2, by(Some(&previous)));
-    assert!(cluster.try_restart(2).is_err(), "it could not read what is stored by now");
 }

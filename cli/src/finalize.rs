@@ -1,0 +1,30 @@
+//! `rollcall finalize`: completes an upgrade that `cluster.auto_finalize = false` holds back.
+
+use super::{
+    client::{self, Credentials},
+    command_line::ClientOptions,
+    failure::Failure,
+};
+use rollcall_client::{Client, ClientError};
+use serde::Deserialize;
+use serde_json::json;
+use std::io::{self, Write as _};
+
+#[derive(Deserialize)]
+struct Finalized {
+    protocol: u16,
+}
+
+/// Raises the cluster's protocol version, and prints it.
+pub(crate) async fn run(options: &ClientOptions) -> Result<(), Failure> {
+    let client = Client::new(client::server(options)?, Credentials::of(options)?.admin_tokens())?;
+    let Finalized { protocol } = match client.post("/v1/cluster/finalize", &json!({})).await {
+        Err(error @ ClientError::Refused { status: 404, .. }) => {
+            let advice = "If the URL is right, this node runs an older release: upgrade all nodes first";
+            return Err(Failure::failed(format!("{error}\n{advice}")));
+        }
+        response => client.read(&response?)?,
+    };
+    writeln!(io::stdout(), "the upgrade is finalized: the cluster runs protocol version {protocol}")
+        .map_err(Failure::output)
+}

@@ -1,0 +1,176 @@
+//! Raises the cluster's protocol version where announcements do not: for `rollcall finalize`, and for data of old releases.
+//!
+//! Earlier releases cannot decode the command that does this, so it is proposed only while no member runs one of them.
+
+use super::{
+    AdminError, Controller,
+    message::{JoinRejection, MembershipResponse},
+    protocol_probe::{UPGRADE_PATH, probe},
+};
+use crate::limits::{LEADER_REQUEST_TIMEOUT_MS, PLAN_EVERY_MS};
+use futures::future::join_all;
+use rollcall_presence::{
+    JoiningNode, NodeName, OLDEST_PEER_PROTOCOL, PROTOCOL_VERSION, Placement, PlacementCommand, PlacementRejection,
+    Release, TimedAction, TimedEntry,
+};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+/// The newest protocol version of each member that responds.
+type RunningProtocols = BTreeMap<NodeName, u16>;
+
+impl Controller {
+    /// Raises the cluster to this binary's protocol version, and returns the version in effect.
+    pub(crate) async fn finalize(&self) -> Result<u16, AdminError> {
+        if self.current_placement().protocol_version < PROTOCOL_VERSION {
+            let running = self.running_protocols().await;
+            let blockers = finalize_blockers(&self.current_placement(), &running);
+            if !blockers.is_empty() {
+                let blockers = blockers.join("; ");
+                return Err(AdminError::Rejected(format!("cannot finalize the upgrade: {blockers}")));
+            }
+            self.submit(PlacementCommand::RaiseProtocol { version: PROTOCOL_VERSION }).await?;
+        }
+        // The caller's next request to this node may need the new version.
+        let mut placement = self.placement();
+        let applied = placement.wait_for(|placement| placement.protocol_version >= PROTOCOL_VERSION);
+        let _ = timeout(Duration::from_millis(LEADER_REQUEST_TIMEOUT_MS), applied).await;
+        Ok(PROTOCOL_VERSION)
+    }
+
+    /// The leader's part of [`finalize`](Self::finalize). No node is admitted between its check and the commit.
+    pub(super) async fn commit_finalize(&self, version: u16) -> MembershipResponse {
+        let _guard = self.membership.write().await;
+        if !self.is_confirmed().await {
+            return MembershipResponse::NotLeader { leader: None };
+        }
+        let oldest = self.current_placement().members.values().map(|member| member.release().protocol).min();
+        match oldest.filter(|oldest| *oldest < version) {
+            Some(offered) => {
+                MembershipResponse::Done(Err(PlacementRejection::IncompatibleProtocol { ours: version, offered }))
+            }
+            None => self.raise_protocol(version).await,
+        }
+    }
+
+    /// Brings a cluster that an old release has stored to the oldest supported version. That takes only a quorum. Terminates the
+    /// process if a member still runs such a release.
+    pub(super) async fn advance_old_cluster(self: Arc<Self>) {
+        let _ = self.placement().wait_for(|placement| placement.is_bootstrapped()).await;
+        let mut has_warned = false;
+        while self.current_placement().protocol_version < OLDEST_PEER_PROTOCOL {
+            match self.running_protocols().await.into_iter().min_by_key(|(_, protocol)| *protocol) {
+                Some((name, ..OLDEST_PEER_PROTOCOL)) => {
+                    return (self.context.on_fatal)(&format!("{name} runs an old release: {UPGRADE_PATH}"));
+                }
+                Some((name, OLDEST_PEER_PROTOCOL)) if !std::mem::replace(&mut has_warned, true) => tracing::warn!(
+                    "this node has not seen the cluster reach protocol version 5, and {name} runs the previous release. If `rollcall \
+                     status` keeps showing an older protocol version, upgrade the remaining nodes now"
+                ),
+                Some((_, PROTOCOL_VERSION..)) if self.leads_placement() => {
+                    let response = self.raise_protocol(OLDEST_PEER_PROTOCOL).await;
+                    tracing::info!(?response, "advancing the cluster to protocol version {OLDEST_PEER_PROTOCOL}");
+                }
+                _ => {}
+            }
+            sleep(Duration::from_millis(2 * PLAN_EVERY_MS)).await;
+        }
+    }
+
+    async fn raise_protocol(&self, version: u16) -> MembershipResponse {
+        let action = TimedAction::Command(PlacementCommand::RaiseProtocol { version });
+        self.propose(TimedEntry { at: self.unix_ms(), action }.into()).await
+    }
+
+    async fn running_protocols(&self) -> RunningProtocols {
+        let members = self.context.extra_peers.members(&self.current_placement());
+        let probes = members.into_iter().filter(|member| member.name != *self.me()).map(|member| async move {
+            let protocol = probe(&*self.context.link, &member.peer, Some(&self.context.cluster_id)).await?;
+            Some((member.name, protocol))
+        });
+        let probes: Vec<_> = probes.collect();
+        join_all(probes).await.into_iter().flatten().chain([(self.me().clone(), PROTOCOL_VERSION)]).collect()
+    }
+}
+
+/// What an operator must do about each member that prevents the finalization.
+fn finalize_blockers(placement: &Placement, running: &RunningProtocols) -> Vec<String> {
+    let blockers = placement.members.iter().filter_map(|(name, member)| match running.get(name) {
+        None => Some(format!("{name} is down, so start or remove it")),
+        Some(protocol) if *protocol < PROTOCOL_VERSION => Some(format!("{name} runs an older release, so upgrade it")),
+        Some(_) if member.is_down() || member.release().protocol < PROTOCOL_VERSION => {
+            Some(format!("{name} has not rejoined yet, so wait for it"))
+        }
+        Some(_) => None,
+    });
+    blockers.collect()
+}
+
+/// The protocol version with which `node` is admitted to a cluster that runs `in_effect`, or else the response to it.
+pub(super) fn admitted_protocol(node: &JoiningNode, in_effect: u16) -> Result<u16, MembershipResponse> {
+    let supported = Release::from_label(&node.version, node.protocol_version).protocol;
+    if supported < OLDEST_PEER_PROTOCOL {
+        tracing::warn!(node = %node.name, "rejected a node: {UPGRADE_PATH}");
+        // Old releases cannot decode a new kind of rejection, but they print the text of this one.
+        let advice =
+            format!("this node is too old for the cluster: upgrade it to Rollcall {}", env!("CARGO_PKG_VERSION"));
+        return Err(MembershipResponse::Rejected(JoinRejection::Placement(PlacementRejection::BadAddress(advice))));
+    }
+    if in_effect < OLDEST_PEER_PROTOCOL && node.protocol_version > in_effect + 1 {
+        return Err(MembershipResponse::Busy); // until the cluster has advanced
+    }
+    // A node that waits for `rollcall finalize` announces the previous version, also to a cluster that has left it.
+    Ok(node.protocol_version.max(in_effect.min(supported)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rollcall_presence::{Applied, apply_placement, codec};
+
+    fn node(raft_id: u64, version: &str, protocol_version: u16) -> JoiningNode {
+        let (name, http, peer) = (NodeName::new(&format!("n{raft_id}")).unwrap(), "h:1".into(), "p:1".into());
+        JoiningNode { name, raft_id, generation: 1, http, peer, version: version.into(), protocol_version }
+    }
+
+    fn cluster_of([first, second]: [JoiningNode; 2]) -> Placement {
+        let mut placement = Placement::default();
+        let bootstrap = PlacementCommand::Bootstrap { cluster_id: "c".into(), partitions: 1, replication: 3, first };
+        for command in [bootstrap, PlacementCommand::Admit(second)] {
+            apply_placement(&mut placement, &command).unwrap();
+        }
+        placement
+    }
+
+    #[test]
+    fn a_held_node_can_repeat_its_announcement_after_the_finalization() {
+        let held = node(1, "0.2.0+p6", 5);
+        let mut placement = cluster_of([held.clone(), node(2, "0.2.0+p6", 6)]);
+        assert_eq!((placement.protocol_version, admitted_protocol(&held, 5)), (5, Ok(5)));
+        let raise = PlacementCommand::RaiseProtocol { version: 6 };
+        assert_eq!(codec::encode(&raise), [18, 6]);
+        assert_eq!(
+            [(); 2].map(|()| apply_placement(&mut placement, &raise).unwrap()),
+            [Applied::Changed, Applied::Unchanged]
+        );
+        let again = JoiningNode { protocol_version: admitted_protocol(&held, 6).unwrap(), ..held };
+        assert_eq!(apply_placement(&mut placement, &PlacementCommand::Admit(again)), Ok(Applied::Unchanged));
+    }
+
+    #[test]
+    fn an_older_binary_is_never_admitted_with_a_newer_version() {
+        assert_eq!(admitted_protocol(&node(1, "0.1.0", 5), 6), Ok(5));
+        let rejection = admitted_protocol(&node(1, "0.1.0", 4), 4).unwrap_err();
+        assert!(format!("{rejection:?}").contains("upgrade it to Rollcall"), "{rejection:?}");
+    }
+
+    #[test]
+    fn a_member_that_was_rolled_back_blocks_the_finalization_before_it_has_announced_that() {
+        let placement = cluster_of([node(1, "0.2.0+p6", 5), node(2, "0.2.0+p6", 5)]);
+        let blockers = |running: [u16; 2]| {
+            finalize_blockers(&placement, &placement.members.keys().cloned().zip(running).collect())
+        };
+        assert!(blockers([6, 6]).is_empty());
+        assert_eq!(blockers([6, 5]), ["n2 runs an older release, so upgrade it"]);
+    }
+}

@@ -1,0 +1,63 @@
+//! Three nodes that an old release has stored start on this build, and advance as far as `cluster.auto_finalize` allows.
+
+use super::{OLD_BUILDS, await_protocol, finalize, is_all_there, kept, output_of};
+use rollcall_tests::{ProcessCluster, eventually};
+use serde_json::json;
+
+async fn stored_by(build: &str) -> ProcessCluster {
+    let plan = ProcessCluster::plan(3).set("cluster.partitions", 4).set("limits.history_age_s", 315_360_000);
+    let cluster = plan.prepare().await;
+    (0..3).for_each(|at| cluster.node(at).copy_data_from(&kept(build, "cluster").join(cluster.name(at))));
+    cluster
+}
+
+#[tokio::test]
+async fn it_reaches_the_newest_protocol_version_in_one_start() {
+    for build in OLD_BUILDS {
+        let mut cluster = stored_by(build).await;
+        cluster.restart_all();
+        await_protocol(&cluster, 6, false).await;
+        is_all_there(cluster.node(1), build).await;
+    }
+}
+
+#[tokio::test]
+async fn one_node_holds_it_at_version_5_until_it_is_finalized() {
+    let mut cluster = stored_by(OLD_BUILDS[0]).await;
+    cluster.relaunch(1, |launch| launch.set("cluster.auto_finalize", false));
+    (0..2).for_each(|at| cluster.awake(at));
+    cluster.get_ready();
+    eventually("a quorum is enough for the features of version 5", async || {
+        let added = cluster.service(0).post("/v1/groups/acme/members", json!({"add": ["auth0|new"]})).await;
+        (added.status < 300).then_some(())
+    })
+    .await;
+    cluster.restart(2);
+    await_protocol(&cluster, 5, true).await;
+
+    cluster.kill9(2);
+    assert!(finalize(&cluster.admin(0)).await.problem(409, "conflict").contains("n3 is down"));
+    cluster.restart(2);
+    await_protocol(&cluster, 5, true).await;
+    let version = output_of(&["--version"]);
+    for node in cluster.admin(0).get("/v1/cluster/status").await.must(200)["nodes"].as_array().expect("nodes") {
+        assert_eq!((&node["version"], &node["protocol"]), (&json!(env!("CARGO_PKG_VERSION")), &json!(6)));
+        assert!(version.contains(&format!("commit {},", node["build"].as_str().unwrap_or("unknown"))), "{node}");
+    }
+
+    finalize(&cluster.service(0)).await.problem(403, "forbidden");
+    let (url, key) =
+        (format!("http://{}", cluster.node(2).address), cluster.keys.join("auth.key").display().to_string());
+    assert!(output_of(&["finalize", "--url", &url, "--auth-key", &key]).contains("protocol version 6"));
+    assert_eq!(finalize(&cluster.admin(0)).await.must(200), json!({"protocol": 6}));
+    await_protocol(&cluster, 6, false).await;
+    cluster.restart_all();
+    await_protocol(&cluster, 6, false).await;
+    is_all_there(cluster.node(0), OLD_BUILDS[0]).await;
+}
+
+#[tokio::test]
+async fn a_new_cluster_is_never_held() {
+    let cluster = ProcessCluster::plan(3).set("cluster.auto_finalize", false).start().await;
+    await_protocol(&cluster, 6, false).await;
+}
