@@ -202,6 +202,8 @@ pub enum Delivery {
     Presences(Vec<Arc<EncodedPresence>>),
     /// Contacts that are no longer watched.
     Unwatched(Vec<UserId>),
+    /// Changes of the contact list: each user, and whether it is a contact now. Delivered only after [`Connection::track_contacts`].
+    Contacts(Vec<(UserId, bool)>),
     /// The user's current manual status.
     ManualStatus(Arc<StatusSetting>),
     /// The complete list of a room. It replaces the client's list.
@@ -285,6 +287,12 @@ pub trait Connection: Send + 'static {
     /// # Errors
     /// `LimitExceeded` (`watches per user`) or `Unavailable`; nothing changed.
     async fn watch_contacts(&mut self, known: Vec<(UserId, u64)>) -> Result<WatchedContacts, ServiceError>;
+
+    /// Delivers [`Delivery::Contacts`] from now on, while the contacts are watched.
+    fn track_contacts(&mut self);
+
+    /// Takes the content of a pending [`Delivery::Contacts`].
+    fn take_contact_changes(&mut self) -> Vec<(UserId, bool)>;
 
     /// Stops watching `users`. No delivery about them follows.
     async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError>;

@@ -281,6 +281,7 @@ impl ConnectionHandler {
                 }
             }
             Delivery::Unwatched(users) => self.send(outbound::unwatched(&users)).await?,
+            Delivery::Contacts(changes) => Box::pin(self.send_contact_changes(changes)).await?,
             Delivery::ManualStatus(setting) => self.send(outbound::setting(&setting)).await?,
             Delivery::RoomList(list) => self.send_room_list(None, &list).await?,
             Delivery::RoomChanges(changes) => self.send_room_changes(&changes).await?,
@@ -389,8 +390,15 @@ impl ConnectionHandler {
                 Err(error) => self.respond(id, Err(error)).await,
             },
             ClientRequest::WatchContacts(part) => Box::pin(self.watch_contacts(id, part)).await,
+            ClientRequest::TrackContacts => {
+                connection.track_contacts();
+                self.respond(id, Ok(())).await
+            }
             ClientRequest::Unwatch(users) => {
                 let done = connection.unwatch(users).await;
+                // At the `ok`, the client must know whether it has just unwatched a new contact.
+                let changes = connection.take_contact_changes();
+                Box::pin(self.send_contact_changes(changes)).await?;
                 self.respond(id, done).await
             }
             ClientRequest::Activity(activity, session_status) if self.has_session => {

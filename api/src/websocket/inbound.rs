@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 pub(crate) enum ClientRequest {
     Watch(Vec<(UserId, Option<u64>)>),
     WatchContacts(KnownContacts),
+    TrackContacts,
     Unwatch(Vec<UserId>),
     Activity(Option<Activity>, Option<SessionStatus>),
     Write(Intent),
@@ -62,7 +63,12 @@ impl ClientRequest {
             Self::WatchContacts(part) => Cost { contacts: !part.more, ..Cost::default() },
             Self::Activity(..) | Self::Write(_) => Cost::write(0),
             Self::Join(..) | Self::Leave(_) | Self::Follow(_) => Cost::ids(1),
-            Self::Unwatch(_) | Self::Unfollow(_) | Self::Token(_) | Self::State(..) | Self::Ping => Cost::default(),
+            Self::TrackContacts
+            | Self::Unwatch(_)
+            | Self::Unfollow(_)
+            | Self::Token(_)
+            | Self::State(..)
+            | Self::Ping => Cost::default(),
         }
     }
 }
@@ -85,6 +91,7 @@ pub(crate) fn parse(text: &str) -> Result<(Option<i64>, ClientRequest), Rejected
     let kind = frame.text("type").map_err(|problem| RejectedFrame { id, ..malformed(problem) })?;
     let request = match kind.as_deref() {
         Some("watch") => watch(&mut frame, id),
+        Some("track_contacts") => Ok(ClientRequest::TrackContacts),
         Some("unwatch") => unwatch(&mut frame),
         Some("activity") => activity(&mut frame),
         Some("status") => status::read_status(&mut frame).map(ClientRequest::Write),

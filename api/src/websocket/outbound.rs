@@ -109,6 +109,17 @@ pub(crate) fn unwatched(users: &[UserId]) -> Frame {
     object(&UnwatchedBody { r#type: "unwatched", users })
 }
 
+pub(crate) fn contacts(changes: &[(UserId, bool)]) -> Frame {
+    #[derive(Serialize)]
+    struct ContactsBody<'a> {
+        r#type: &'static str,
+        added: Vec<&'a UserId>,
+        removed: Vec<&'a UserId>,
+    }
+    let users = |added: bool| changes.iter().filter(|change| change.1 == added).map(|(user, _)| user).collect();
+    object(&ContactsBody { r#type: "contacts", added: users(true), removed: users(false) })
+}
+
 pub(crate) fn setting(setting: &StatusSetting) -> Frame {
     #[derive(Serialize)]
     struct SettingBody<'a> {

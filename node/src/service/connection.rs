@@ -303,6 +303,14 @@ impl Connection for LiveConnection {
         self.follow_known(known).await
     }
 
+    fn track_contacts(&mut self) {
+        self.outbox.track_contacts();
+    }
+
+    fn take_contact_changes(&mut self) -> Vec<(UserId, bool)> {
+        self.outbox.take_contact_changes()
+    }
+
     async fn unwatch(&mut self, users: Vec<UserId>) -> Result<(), ServiceError> {
         self.outbox.unfollow(&users);
         self.node.unwatch(&self.outbox, &users, WatchReason::Any);

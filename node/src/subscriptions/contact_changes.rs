@@ -1,7 +1,7 @@
 //! Changes of a user's contacts, as a connection that watches them gets them from the user's home.
 
 use rollcall_presence::UserId;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 /// A change of a contact, reported by the user's home.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,4 +28,19 @@ pub(super) struct ContactsState {
     pub(super) full_list_revision: u64,
     /// Whether changes are ignored: the home still sends them after the connection has stopped following.
     pub(super) ignored: bool,
+}
+
+/// The changes of the contact list that the client has not been sent yet.
+#[derive(Debug, Default)]
+pub(super) struct UnsentContacts {
+    /// Whether the client has requested them.
+    pub(super) is_tracked: bool,
+    /// Whether each user is a contact now.
+    pub(super) changes: BTreeMap<UserId, bool>,
+}
+
+impl UnsentContacts {
+    pub(super) fn take(&mut self) -> Vec<(UserId, bool)> {
+        std::mem::take(&mut self.changes).into_iter().collect()
+    }
 }

@@ -4,7 +4,7 @@
 //! A slow client therefore costs no more memory than a fast one, and always gets the latest state.
 
 use super::{
-    contact_changes::{ContactChange, ContactsState},
+    contact_changes::{ContactChange, ContactsState, UnsentContacts},
     groups::watches::GroupWatches,
     latest::{NOTHING_SENT, WatcherProgress},
     own_status::OwnManualStatus,
@@ -41,6 +41,7 @@ pub(super) struct OutboxState {
     explicit: u32,
     pub(super) follows: BTreeMap<UserId, ContactChange>,
     pub(super) followed: ContactsState,
+    pub(super) unsent_contacts: UnsentContacts,
     /// One more than the revision of the latest decision of the viewer's home, about any user; 0 before the first.
     viewer_decided: u64,
     pub(super) unwatched: Vec<UserId>,
@@ -394,7 +395,7 @@ impl Outbox {
     /// Ready if there is anything to do for the socket; otherwise wakes the task once there is. Takes nothing out.
     pub fn poll_pending(&self, cx: &Context<'_>, follow: bool) -> Poll<()> {
         let mut inner = self.inner.lock();
-        let follows = follow && !inner.follows.is_empty();
+        let follows = (follow && !inner.follows.is_empty()) || !inner.unsent_contacts.changes.is_empty();
         let setting = inner.setting.as_ref().is_some_and(|own| own.is_new());
         let turns = inner.turns.as_ref().is_some_and(|turns| turns.has_pending());
         let presences = !inner.unwatched.is_empty() || !inner.dirty.is_empty();
@@ -423,6 +424,9 @@ impl Outbox {
         }
         if !inner.unwatched.is_empty() {
             return Poll::Ready(OutboxItem::Delivery(Delivery::Unwatched(std::mem::take(&mut inner.unwatched))));
+        }
+        if !inner.unsent_contacts.changes.is_empty() {
+            return Poll::Ready(OutboxItem::Delivery(Delivery::Contacts(inner.unsent_contacts.take())));
         }
         // A busy connection always has presences to send. Rooms and rosters therefore take turns with them.
         if let Some(item) = inner.turns.as_mut().filter(|turns| turns.has_waited).and_then(|turns| turns.take_pending())

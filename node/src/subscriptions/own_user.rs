@@ -2,7 +2,7 @@
 
 use super::{
     contact_changes::{ContactChange, ContactsState},
-    outbox::Outbox,
+    outbox::{Outbox, OutboxState},
     slot::{BLOCK_UNCONFIRMED, CONTACT, VIEWER_ALLOWS},
 };
 use crate::{limits::CONTACT_CHANGES_MAX, messages::request::CheckedUser};
@@ -10,7 +10,27 @@ use rollcall_api::service::GoodbyeReason;
 use rollcall_presence::{StatusSetting, UserId};
 use std::collections::{BTreeSet, HashSet};
 
+impl OutboxState {
+    fn record_contact_change(&mut self, user: UserId, change: ContactChange) {
+        self.followed.unwatched.remove(&user);
+        if self.unsent_contacts.is_tracked {
+            self.unsent_contacts.changes.insert(user.clone(), change != ContactChange::Removed);
+        }
+        self.follows.insert(user, change);
+    }
+}
+
 impl Outbox {
+    /// The client is sent the changes of the contact list from now on.
+    pub(crate) fn track_contacts(&self) {
+        self.inner.lock().unsent_contacts.is_tracked = true;
+    }
+
+    /// Takes the changes of the contact list that the client has not been sent.
+    pub(crate) fn take_contact_changes(&self) -> Vec<(UserId, bool)> {
+        self.inner.lock().unsent_contacts.take()
+    }
+
     /// Applies changes of the contacts, made at `revision`.
     pub fn follow(&self, changes: impl Iterator<Item = (UserId, ContactChange)>, revision: u64) {
         let mut inner = self.inner.lock();
@@ -21,12 +41,12 @@ impl Outbox {
         }
         inner.followed.newest = inner.followed.newest.max(revision);
         for (user, change) in changes {
-            inner.followed.unwatched.remove(&user);
-            inner.follows.insert(user, change);
+            inner.record_contact_change(user, change);
         }
-        if inner.follows.len() > CONTACT_CHANGES_MAX {
+        if inner.follows.len().max(inner.unsent_contacts.changes.len()) > CONTACT_CHANGES_MAX {
             // No user may have that many contacts. Close the connection: its client comes back and starts over, which repairs any error.
             inner.follows.clear();
+            inner.unsent_contacts.changes.clear();
             inner.goodbye = Some((GoodbyeReason::Slow, 0));
         }
         inner.wake();
@@ -52,8 +72,7 @@ impl Outbox {
         }
         inner.followed.full_list_revision = inner.followed.full_list_revision.max(revision);
         for (user, change) in gone.into_iter().map(|user| (user, ContactChange::Removed)).chain(added) {
-            inner.followed.unwatched.remove(&user);
-            inner.follows.insert(user, change);
+            inner.record_contact_change(user, change);
         }
         inner.wake();
         true

@@ -92,13 +92,14 @@ impl Client {
                     Delivery::Presences(presences) => self.take(presences.iter().map(|p| p.json.as_ref())),
                     Delivery::Unwatched(users) => users.iter().for_each(|u| drop(self.held.remove(u))),
                     Delivery::ManualStatus(setting) => self.settings.push(setting.text.clone()),
-                    // No test here joins a room or follows a group.
+                    // No test here joins a room, follows a group or tracks the contact list.
                     Delivery::RoomList(_)
                     | Delivery::RoomChanges(_)
                     | Delivery::RoomRemoved(_)
                     | Delivery::Roster(_)
                     | Delivery::RosterChanges(_)
                     | Delivery::Unfollowed(_)
+                    | Delivery::Contacts(_)
                     | Delivery::Groups(_) => {}
                     Delivery::Goodbye { reason, .. } => {
                         self.goodbye = Some(reason);

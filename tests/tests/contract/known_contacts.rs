@@ -129,3 +129,19 @@ async fn one_who_is_watched_by_name_does_not_end_with_the_known_contacts() {
     socket.until_status(&alice.id, "dnd").await;
     assert!(socket.fence().await.is_empty(), "nobody was unwatched");
 }
+
+#[tokio::test]
+async fn changes_of_the_contact_list_are_sent_on_request_also_for_watched_users() {
+    let [bob, alice] = server().people(["bob", "alice"]);
+    let (mut tracking, mut other) = (back(&bob).await, back(&bob).await);
+    tracking.must(json!({"type": "track_contacts"})).await;
+    for socket in [&mut tracking, &mut other] {
+        assert!(presences(&socket.ask(json!({"type": "watch", "contacts": {}})).await).is_empty());
+        socket.watch(json!([alice.id])).await;
+    }
+    bob.adds(&alice).await;
+    assert_eq!(tracking.frame().await, json!({"type": "contacts", "added": [alice.id], "removed": []}));
+    remove(&bob, &alice).await;
+    assert_eq!(tracking.frame().await, json!({"type": "contacts", "added": [], "removed": [alice.id]}));
+    assert!(other.fence().await.is_empty());
+}

@@ -1,4 +1,4 @@
-//! Watches the contacts for a client that already knows some of them. The client may list them in several frames.
+//! Watches the contacts for a client that already knows some of them, and reports changes of the contact list.
 
 use super::ConnectionHandler;
 use crate::{
@@ -6,9 +6,19 @@ use crate::{
     service::ServiceError,
     websocket::{close_cause::CloseCause, inbound::KnownContacts, outbound},
 };
-use rollcall_presence::limits::{CONTACTS_MAX, WATCH_FRAME_MAX_IDS};
+use rollcall_presence::{
+    UserId,
+    limits::{CONTACTS_MAX, WATCH_FRAME_MAX_IDS},
+};
 
 impl ConnectionHandler {
+    pub(super) async fn send_contact_changes(&mut self, changes: Vec<(UserId, bool)>) -> Result<(), CloseCause> {
+        for part in changes.chunks(WATCH_FRAME_MAX_IDS) {
+            self.send(outbound::contacts(part)).await?;
+        }
+        Ok(())
+    }
+
     /// Collects the known contacts of one frame. After the last frame, watches the contacts and responds with their snapshot.
     pub(super) async fn watch_contacts(&mut self, id: Option<i64>, part: KnownContacts) -> Result<(), CloseCause> {
         if self.watches_contacts {

@@ -127,6 +127,12 @@ impl Connection for FakeConnection {
         Ok(WatchedContacts::default())
     }
 
+    fn track_contacts(&mut self) {}
+
+    fn take_contact_changes(&mut self) -> Vec<(UserId, bool)> {
+        Vec::new()
+    }
+
     async fn unwatch(&mut self, _: Vec<UserId>) -> Result<(), ServiceError> {
         Ok(())
     }
