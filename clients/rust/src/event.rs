@@ -51,11 +51,24 @@ pub enum Update {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Ending {
     /// The server closed the connection with this reason, and the client must not reconnect.
+    /// The reason `user_changed` is the follower's own: see [`Ending::is_user_changed`].
     #[error("{0}")]
     Goodbye(String),
     /// The server rejected the token, with this detail.
     #[error("the server rejected the token (401: {0})")]
     Unauthenticated(String),
+}
+
+impl Ending {
+    pub(crate) fn user_changed() -> Self {
+        Self::Goodbye("user_changed".into())
+    }
+
+    /// Whether the token source returned a token of another user. Start a new follower for that user.
+    #[must_use]
+    pub fn is_user_changed(&self) -> bool {
+        *self == Self::user_changed()
+    }
 }
 
 /// A session in a room.

@@ -8,6 +8,7 @@ use crate::{
     SocketError, SocketEvent, SocketOptions, TokenSource, Update, Welcome,
     backoff::fraction,
     command,
+    identity::{Identity, UserChanged},
     rooms::Rooms,
     rosters::Rosters,
     token::{fetch, time_to_renewal},
@@ -67,11 +68,14 @@ impl Following {
 }
 
 /// A WebSocket connection that delivers presence, room and group events, and reconnects automatically.
+///
+/// It belongs to one user, and ends if its token source returns another user's token: see [`Ending::is_user_changed`].
 pub struct Follower {
     following: Following,
     state: FollowerState,
     /// Counts the nodes that were tried.
     tried: usize,
+    identity: Option<Identity>,
     resume: Option<String>,
     versions: BTreeMap<String, (u64, bool)>,
     /// Users that were watched by name while the contacts are followed. The snapshot of the contacts lacks them.
@@ -106,6 +110,7 @@ enum FollowerState {
 struct Connected {
     socket: Socket,
     welcome: Welcome,
+    identity: Identity,
     renew_at: Instant,
 }
 
@@ -138,6 +143,7 @@ impl Follower {
             following,
             state: FollowerState::Closed,
             tried: 0,
+            identity: None,
             resume: None,
             versions: BTreeMap::new(),
             named: BTreeSet::new(),
@@ -216,6 +222,7 @@ impl Follower {
     /// Sends a frame, such as those of [`command`]. Returns `false` if there is no connection.
     pub fn send(&mut self, frame: String) -> BoxFuture<'_, bool> {
         Box::pin(async move {
+            self.send_due_joins().await;
             match &mut self.state {
                 FollowerState::Up { socket, .. } => socket.send(frame).await.is_ok(),
                 FollowerState::Down { .. } | FollowerState::Connecting(_) | FollowerState::Closed => false,
@@ -239,8 +246,19 @@ impl Follower {
         Box::pin(self.next_update())
     }
 
+    /// Rejoins rooms as they are now: the caller may have changed them while the connection was being opened.
+    async fn send_due_joins(&mut self) {
+        let FollowerState::Up { socket, .. } = &mut self.state else { return };
+        while let Some((room, frame)) = self.rooms.due(Instant::now()) {
+            // If the socket is broken, the next read finds out.
+            let _ = socket.send(frame).await;
+            self.rooms.sent(&room);
+        }
+    }
+
     async fn next_update(&mut self) -> Update {
         loop {
+            self.send_due_joins().await;
             if let Some(event) = self.pending.pop_front() {
                 return Update::Event(event);
             }
@@ -264,15 +282,10 @@ impl Follower {
                                 return update;
                             }
                         }
-                        Ok(SocketEvent::Ping) => {}
                         Ok(SocketEvent::Over(_)) => self.handle_disconnect(),
                         Err(_) if Instant::now() >= *renew_at => self.renew_token().await,
                         Err(_) if Instant::now() >= silent => self.handle_disconnect(),
-                        Err(_) => {
-                            for frame in self.rooms.retries(Instant::now()) {
-                                self.send(frame).await;
-                            }
-                        }
+                        Ok(SocketEvent::Ping) | Err(_) => {}
                     }
                 }
                 FollowerState::Down { until } => {
@@ -289,6 +302,9 @@ impl Follower {
                         Err(SocketError::Refused(ClientError::Unauthenticated { detail })) => {
                             self.state = FollowerState::Closed;
                             self.pending.push_back(Event::Ended(Ending::Unauthenticated(detail)));
+                        }
+                        Err(SocketError::Refused(ClientError::Token(error))) if error.is::<UserChanged>() => {
+                            self.end_for_user_change().await;
                         }
                         Err(SocketError::Later { after, .. }) => {
                             // Honors `Retry-After`, and adds up to a second of jitter because the header is rounded to
@@ -320,10 +336,13 @@ impl Follower {
         let (tokens, device) = (Arc::clone(tokens), device.clone());
         let (resume, contacts) = (self.resume.clone(), watched.is_none());
         let watched = watched.as_deref().unwrap_or_default();
-        let mut frames: Vec<String> = watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.watch(users)).collect();
-        frames.extend(self.rooms.frames());
+        let frames: Vec<String> = watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.watch(users)).collect();
+        let earlier = self.identity.clone();
         Box::pin(async move {
             let token = fetch(&*tokens).await?;
+            if earlier.as_ref().is_some_and(|earlier| earlier.excludes(&token)) {
+                return Err(SocketError::Refused(UserChanged.into()));
+            }
             let renew_at = Instant::now() + time_to_renewal(&token, SystemTime::now());
             let options = SocketOptions {
                 server: &server,
@@ -333,11 +352,15 @@ impl Follower {
                 session: device.is_some(),
                 resume: resume.as_deref(),
             };
-            let (mut socket, welcome) = Socket::open(&options).await?;
+            let (mut socket, welcome, user) = Socket::open_with_user(&options).await?;
+            if earlier.is_some_and(|earlier| earlier.user != user) {
+                socket.close().await;
+                return Err(SocketError::Refused(UserChanged.into()));
+            }
             for frame in frames {
                 socket.send(frame).await?;
             }
-            Ok(Connected { socket, welcome, renew_at })
+            Ok(Connected { socket, welcome, identity: Identity::new(user, &token), renew_at })
         })
     }
 
@@ -355,7 +378,8 @@ impl Follower {
 
     /// Switches to a new connection. Returns whether the session was resumed.
     fn attach(&mut self, connected: Connected) -> bool {
-        let Connected { socket, welcome, renew_at } = connected;
+        let Connected { socket, welcome, identity, renew_at } = connected;
+        self.identity = Some(identity);
         let idle_timeout = Duration::from_millis(welcome.ping_ms) * 2 + SILENCE_SLACK;
         self.state =
             FollowerState::Up { socket: Box::new(socket), idle_timeout, last_received: Instant::now(), renew_at };
@@ -390,10 +414,22 @@ impl Follower {
         self.pending.push_back(Event::Lost(wait));
     }
 
+    /// Ends the follower and its session, and forgets the rooms and rosters of its user.
+    async fn end_for_user_change(&mut self) {
+        (self.rooms, self.rosters) = (Rooms::new(false), Rosters::default());
+        self.pending.push_back(Event::Ended(Ending::user_changed()));
+        if let FollowerState::Up { socket, .. } = std::mem::replace(&mut self.state, FollowerState::Closed) {
+            socket.close().await;
+        }
+    }
+
     /// Renews the token, if the source can provide a new one.
     async fn renew_token(&mut self) {
         let tokens = &self.following.tokens;
         let fresh = if tokens.renews() { fetch(&**tokens).await.ok() } else { None };
+        if self.identity.as_ref().zip(fresh.as_ref()).is_some_and(|(identity, token)| identity.excludes(token)) {
+            return self.end_for_user_change().await;
+        }
         if let FollowerState::Up { socket, renew_at, .. } = &mut self.state {
             if let Some(token) = &fresh {
                 // If the socket is broken, the next read finds out.

@@ -1,6 +1,7 @@
 //! How a follower stays connected, against servers that close connections, reject tokens or go silent.
 
 use super::*;
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures::{SinkExt as _, StreamExt as _};
 use serde_json::json;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -245,4 +246,73 @@ fn a_goodbye_decides_whether_and_when_to_come_back() {
     follower.handle_frame(r#"{"type":"goodbye","reason":"replaced","reconnect":false,"after_ms":null}"#);
     follower.handle_disconnect();
     assert_eq!(follower.pending.pop_front(), Some(Event::Ended(Ending::Goodbye("replaced".into()))));
+}
+
+fn token_of(sub: &str) -> String {
+    format!("e30.{}.c2ln", URL_SAFE_NO_PAD.encode(json!({"sub": sub}).to_string()))
+}
+
+/// Alice's follower with a token for `sub`, after it has joined the room `old`.
+async fn in_a_room(sub: &str) -> (tokio::net::TcpListener, Follower, Peer) {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let server = Server::at(&format!("http://{}", listener.local_addr().unwrap())).unwrap();
+    let start = Follower::start(Following::contacts(server, token_of(sub)).online_on("web"));
+    let ((_, mut peer), follower) = both(serve(&listener, &[welcome(false)]), start).await;
+    let mut follower = follower.unwrap();
+    both(follower.join("old", Some(Map::new())), peer.next()).await;
+    (listener, follower, peer)
+}
+
+async fn both<A: Future, B: Future>(server: A, client: B) -> (A::Output, B::Output) {
+    tokio::time::timeout(DEADLINE, Box::pin(futures::future::join(server, client))).await.unwrap()
+}
+
+async fn expect_normal_close(mut peer: Peer) {
+    let message = peer.next().await.unwrap().unwrap();
+    assert!(matches!(&message, Message::Close(Some(close)) if u16::from(close.code) == 1000), "{message:?}");
+}
+
+#[tokio::test]
+async fn a_renewal_with_the_token_of_another_user_ends_the_follower() {
+    let (_listener, mut follower, peer) = in_a_room("alice").await;
+    follower.following.tokens = Arc::new(|| async { Ok::<_, crate::TokenError>(token_of("carol")) });
+    both(expect_normal_close(peer), follower.renew_token()).await;
+    assert!(matches!(follower.recv().await, Event::Ended(ending) if ending.is_user_changed()));
+    assert!(follower.room("old").is_none());
+}
+
+#[tokio::test]
+async fn the_token_of_another_user_opens_no_connection() {
+    let (listener, mut follower, _peer) = in_a_room("alice").await;
+    drop(listener);
+    follower.following.tokens = Arc::new(token_of("carol"));
+    follower.state = FollowerState::Down { until: Instant::now() };
+    assert_eq!(follower.recv().await, Event::Ended(Ending::user_changed()));
+}
+
+#[tokio::test]
+async fn the_welcome_decides_if_the_user_is_not_in_sub() {
+    let (listener, mut follower, _peer) = in_a_room("opaque-1").await;
+    follower.following.tokens = Arc::new(token_of("opaque-2"));
+    follower.state = FollowerState::Down { until: Instant::now() };
+    assert_eq!(both(serve(&listener, &[welcome(true)]), follower.recv()).await.1, Event::Back(true));
+
+    follower.state = FollowerState::Down { until: Instant::now() };
+    let as_carol = [json!({"type": "welcome", "user": "carol"})];
+    let server = async { expect_normal_close(serve(&listener, &as_carol).await.1).await };
+    assert_eq!(both(server, follower.recv()).await.1, Event::Ended(Ending::user_changed()));
+}
+
+#[tokio::test]
+async fn rooms_that_change_during_a_reconnect_are_joined_as_they_are_afterwards() {
+    let (listener, mut follower, _peer) = in_a_room("alice").await;
+    follower.state = FollowerState::Connecting(follower.connect());
+    follower.leave_room("old").await;
+    follower.join("recent", Some(Map::new())).await;
+    follower.set_room_state("recent", Map::from_iter([("typing".to_owned(), json!(true))])).await;
+    let server = async { serve(&listener, &[welcome(true)]).await.1.next().await.unwrap().unwrap() };
+    let (first, event) = both(server, follower.recv()).await;
+    let first: Value = serde_json::from_str(first.to_text().unwrap()).unwrap();
+    assert_eq!((&first["room"], &first["state"]), (&json!("recent"), &json!({"typing": true})));
+    assert_eq!(event, Event::Back(true));
 }

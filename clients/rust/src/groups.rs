@@ -3,7 +3,22 @@
 use crate::{Answer, Client, Presence, Status};
 use rollcall_presence::limits::LIST_CHANGE_MAX_IDS;
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt::Write as _};
+
+/// Converts a group name of an identity provider to the id that it has with `groups_escape`, without the provider's prefix.
+/// For example, `/Back End` becomes `~2FBack~20End`.
+#[must_use]
+pub fn escape_group(name: &str) -> String {
+    let mut id = String::with_capacity(name.len());
+    for byte in name.bytes() {
+        if byte.is_ascii_alphanumeric() || b"._@+-|=".contains(&byte) {
+            id.push(byte.into());
+        } else {
+            let _ = write!(id, "~{byte:02X}"); // writing to a string cannot fail
+        }
+    }
+    id
+}
 
 /// The size of a group. Both numbers are 0 for an unknown group.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -121,4 +136,13 @@ fn members_path(group: &str, statuses: &[Status], cursor: Option<&str>) -> Strin
     let filter = (!names.is_empty()).then(|| format!("status={}", names.join(",")));
     let query: Vec<_> = filter.into_iter().chain(cursor.map(|cursor| format!("cursor={cursor}"))).collect();
     format!("/v1/groups/{group}/members{}{}", if query.is_empty() { "" } else { "?" }, query.join("&"))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn group_names_are_escaped_bytewise() {
+        let ids = ["/Back End", "aZ9._@+-|=", "~:%*\n", "é😀"].map(super::escape_group);
+        assert_eq!(ids, ["~2FBack~20End", "aZ9._@+-|=", "~7E~3A~25~2A~0A", "~C3~A9~F0~9F~98~80"]);
+    }
 }

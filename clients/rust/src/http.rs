@@ -306,8 +306,17 @@ pub(crate) fn status_error(url: &str, status: u16, body: &str) -> ClientError {
         }
         Ok(problem) => ClientError::Refused { status, code: problem.code, detail: problem.detail },
         Err(_) => {
-            ClientError::Foreign { url: url.to_owned(), detail: format!("status {status} without problem details") }
+            let detail = format!("status {status} without problem details{}", proxy_hint(status));
+            ClientError::Foreign { url: url.to_owned(), detail }
         }
+    }
+}
+
+/// Explains the statuses with which proxies reject large headers. Empty for any other status.
+pub(crate) fn proxy_hint(status: u16) -> &'static str {
+    match status {
+        400 | 431 | 494 => "; if the token is large, raise the proxy's header size limit",
+        _ => "",
     }
 }
 

@@ -49,7 +49,7 @@ struct JoinedRoom {
     known: Room,
     /// The parts of a member list whose last part has not arrived yet.
     parts: Vec<Member>,
-    /// When to retry the join after a transient error.
+    /// When to repeat the join, after a transient error or a reconnect.
     retry_at: Option<Instant>,
 }
 
@@ -80,6 +80,7 @@ impl Rooms {
         });
         joined.request = request;
         joined.state = state;
+        joined.retry_at = None;
         joined.frame(room, self.has_session)
     }
 
@@ -102,33 +103,29 @@ impl Rooms {
         self.joined.get(room).map(|joined| &joined.known)
     }
 
-    /// The frames that join all rooms on a new connection.
-    pub(crate) fn frames(&self) -> Vec<String> {
-        self.joined.iter().map(|(room, joined)| joined.frame(room, self.has_session)).collect()
-    }
-
-    /// Forgets what belonged to the previous connection.
+    /// Forgets what belonged to the previous connection, and makes all joins due.
     pub(crate) fn reconnected(&mut self) {
         for joined in self.joined.values_mut() {
             joined.parts.clear();
-            joined.retry_at = None;
+            joined.retry_at = Some(Instant::now());
         }
     }
 
-    /// When the next join is retried.
+    /// When the next join is due.
     pub(crate) fn next_retry(&self) -> Option<Instant> {
         self.joined.values().filter_map(|joined| joined.retry_at).min()
     }
 
-    /// The join frames that are due for a retry.
-    pub(crate) fn retries(&mut self, now: Instant) -> Vec<String> {
-        let has_session = self.has_session;
-        let due = self.joined.iter_mut().filter(|(_, joined)| joined.retry_at.is_some_and(|at| at <= now));
-        due.map(|(room, joined)| {
+    /// A room whose join is due, and the frame. It stays due until [`sent`](Self::sent).
+    pub(crate) fn due(&self, now: Instant) -> Option<(String, String)> {
+        let (room, joined) = self.joined.iter().find(|(_, joined)| joined.retry_at.is_some_and(|at| at <= now))?;
+        Some((room.clone(), joined.frame(room, self.has_session)))
+    }
+
+    pub(crate) fn sent(&mut self, room: &str) {
+        if let Some(joined) = self.joined.get_mut(room) {
             joined.retry_at = None;
-            joined.frame(room, has_session)
-        })
-        .collect()
+        }
     }
 
     /// Handles an error frame. Returns whether the join will be retried, in which case the error is not reported.
@@ -277,7 +274,8 @@ mod tests {
         assert!(rooms.set_state("other", Map::new()).is_none());
         rooms.set_state("r", Map::from_iter([("too".to_owned(), json!("long"))])).unwrap();
         assert!(!rooms.handle_error(FIRST_ID + 1, None));
-        assert_eq!(rooms.frames(), [joined]);
+        rooms.reconnected();
+        assert_eq!(rooms.due(Instant::now()), Some(("r".into(), joined)));
     }
 
     #[tokio::test(start_paused = true)]
@@ -286,7 +284,8 @@ mod tests {
         let frame = rooms.join("r", None);
         assert!(rooms.handle_error(FIRST_ID, Some(Duration::from_secs(2))));
         let at = rooms.next_retry().unwrap();
-        assert_eq!((rooms.retries(Instant::now()), rooms.retries(at)), (vec![], vec![frame]));
+        assert_eq!((rooms.due(Instant::now()), rooms.due(at)), (None, Some(("r".into(), frame))));
+        rooms.sent("r");
         assert_eq!(rooms.next_retry(), None);
         assert!(!rooms.handle_error(FIRST_ID, None));
         assert!(rooms.get("r").is_none() && !rooms.handle_error(FIRST_ID, None));

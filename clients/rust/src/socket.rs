@@ -5,7 +5,7 @@
 
 use crate::{
     Answer, ClientError, Frame, Server, UnreadableFrame,
-    http::{CONNECT_TIMEOUT, status_error},
+    http::{CONNECT_TIMEOUT, proxy_hint, status_error},
     server::tls_error,
 };
 use futures::{
@@ -139,17 +139,20 @@ pub struct Socket {
 impl Socket {
     /// Connects, and waits for the server's welcome.
     pub fn open<'a>(options: &'a SocketOptions<'a>) -> Answer<'a, (Self, Welcome), SocketError> {
-        Box::pin(async move {
-            timeout(CONNECT_TIMEOUT, Self::upgrade(options)).await.unwrap_or_else(|_| {
-                Err(SocketError::Broken {
-                    url: options.server.url.to_string(),
-                    detail: "timed out waiting for the welcome frame".into(),
-                })
+        Box::pin(async move { Self::open_with_user(options).await.map(|(socket, welcome, _)| (socket, welcome)) })
+    }
+
+    /// Like [`open`](Self::open), and also returns the user that the server has welcomed.
+    pub(crate) async fn open_with_user(options: &SocketOptions<'_>) -> Result<(Self, Welcome, String), SocketError> {
+        timeout(CONNECT_TIMEOUT, Self::upgrade(options)).await.unwrap_or_else(|_| {
+            Err(SocketError::Broken {
+                url: options.server.url.to_string(),
+                detail: "timed out waiting for the welcome frame".into(),
             })
         })
     }
 
-    async fn upgrade(options: &SocketOptions<'_>) -> Result<(Self, Welcome), SocketError> {
+    async fn upgrade(options: &SocketOptions<'_>) -> Result<(Self, Welcome, String), SocketError> {
         let url = options.server.url.to_string();
         let broken = |detail: &dyn fmt::Display| SocketError::Broken { url: url.clone(), detail: detail.to_string() };
         let transport = transport(options.server, &broken).await?;
@@ -177,7 +180,7 @@ impl Socket {
         let mut socket = Self { stream, url: url.clone(), code: None };
         loop {
             match socket.recv().await {
-                SocketEvent::Text(text) => return Ok((socket, welcome(&text, &broken)?)),
+                SocketEvent::Text(text) => return Ok((socket, welcome(&text, &broken)?, welcomed_user(&text))),
                 SocketEvent::Ping => {}
                 SocketEvent::Over(code) => return Err(broken(&format!("closed before the welcome, code {code:?}"))),
             }
@@ -273,6 +276,11 @@ fn welcome(text: &str, broken: &dyn Fn(&dyn fmt::Display) -> SocketError) -> Res
     Ok(Welcome { resumed: frame.resumed, resume: frame.resume, ping_ms: frame.ping_ms.unwrap_or(PING_MS) })
 }
 
+fn welcomed_user(text: &str) -> String {
+    let frame: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+    frame["user"].as_str().unwrap_or_default().to_owned()
+}
+
 fn connect_url(options: &SocketOptions<'_>) -> Url {
     let mut url = options.server.url.clone();
     // Cannot fail: http, https, ws and wss are all special schemes, which may replace each other.
@@ -303,9 +311,11 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 fn handshake_error(url: &str, status: u16, body: &str) -> ClientError {
     match status_error(url, status, body) {
         ClientError::Foreign { .. } if status == 401 => ClientError::Unauthenticated { detail: "unauthorized".into() },
-        ClientError::Foreign { .. } => {
-            ClientError::Refused { status, code: String::new(), detail: "the WebSocket upgrade was rejected".into() }
-        }
+        ClientError::Foreign { .. } => ClientError::Refused {
+            status,
+            code: String::new(),
+            detail: format!("the WebSocket upgrade was rejected{}", proxy_hint(status)),
+        },
         other => other,
     }
 }
@@ -327,6 +337,12 @@ mod tests {
         };
         let wanted = "ws://[::1]:7700/v1/connect?device=web&watch=none&session=false&resume=a%2Bb";
         assert_eq!(connect_url(&options).as_str(), wanted);
+    }
+
+    #[test]
+    fn a_proxy_that_rejects_the_headers_is_named() {
+        let names_limit = |status| handshake_error("u", status, "<html>").to_string().contains("header size limit");
+        assert_eq!([400, 431, 502].map(names_limit), [true, true, false]);
     }
 
     #[tokio::test]

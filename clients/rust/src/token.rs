@@ -6,7 +6,7 @@
 use crate::ClientError;
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures::future::{BoxFuture, ready};
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use std::{
     future::Future,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -86,8 +86,12 @@ fn expiry(token: &str) -> Option<Duration> {
     struct Claims {
         exp: f64,
     }
-    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
-    Duration::try_from_secs_f64(serde_json::from_slice::<Claims>(&claims).ok()?.exp).ok()
+    Duration::try_from_secs_f64(claims::<Claims>(token)?.exp).ok()
+}
+
+/// The claims of a JWT. The signature is not verified.
+pub(crate) fn claims<T: DeserializeOwned>(token: &str) -> Option<T> {
+    serde_json::from_slice(&URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?).ok()
 }
 
 #[cfg(test)]
