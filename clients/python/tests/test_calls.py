@@ -13,7 +13,7 @@ from support import DEADLINE_S, KEY, Connect, Reply, Script, Server, someone, un
 from websockets.sync.client import ClientConnection
 from websockets.sync.client import connect as open_socket
 
-from rollcall_sdk import Rollcall, RollcallError
+from rollcall_sdk import Rollcall, RollcallError, escape_group
 
 
 def receive(socket: ClientConnection, *types: str) -> str:
@@ -166,3 +166,8 @@ def test_invalid_arguments_send_no_request(connect: Connect, script: Script) -> 
         with pytest.raises((TypeError, ValueError), match=message):
             call()
     assert node.requests == []
+
+
+def test_group_names_are_escaped_bytewise() -> None:
+    ids = [escape_group(name) for name in ("/Back End", "aZ9._@+-|=", "~:%*\n", "é😀")]
+    assert ids == ["~2FBack~20End", "aZ9._@+-|=", "~7E~3A~25~2A~0A", "~C3~A9~F0~9F~98~80"]

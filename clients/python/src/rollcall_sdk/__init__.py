@@ -3,6 +3,7 @@
 from ._async.client import AsyncRollcall
 from ._errors import RollcallError
 from ._feed import FeedEvent
+from ._ids import escape_group
 from ._sync.client import Rollcall
 from ._tokens import Algorithm
 from ._types import Room, SyncResult
@@ -28,5 +29,6 @@ __all__ = [
     "SyncResult",
     "UserGroup",
     "WebhookEvent",
+    "escape_group",
     "verify_webhook",
 ]

@@ -21,6 +21,7 @@ class RollcallError(Exception):
         status: The HTTP status, if there was a response.
         request_id: Identifies the request in the server's log.
         retry_after: The seconds that the server asked to wait before a retry.
+        user_deleted: Whether the cause of an `unknown_session` is that the user was deleted.
     """
 
     def __init__(
@@ -31,6 +32,7 @@ class RollcallError(Exception):
         status: int | None = None,
         request_id: str | None = None,
         retry_after: int | None = None,
+        user_deleted: bool = False,
     ) -> None:
         super().__init__(code, detail)
         self.code = code
@@ -38,6 +40,7 @@ class RollcallError(Exception):
         self.status = status
         self.request_id = request_id
         self.retry_after = retry_after
+        self.user_deleted = user_deleted
 
     def __str__(self) -> str:
         return f"{self.code}: {self.detail}" + (f" (request {self.request_id})" if self.request_id else "")
@@ -71,6 +74,7 @@ def response_error(response: httpx.Response) -> RollcallError:
         status=response.status_code,
         request_id=response.request.headers["x-request-id"],
         retry_after=int(retry_after) if retry_after.isdecimal() else None,
+        user_deleted=problem.get("user_deleted") is True,
     )
 
 

@@ -1,5 +1,6 @@
 """Checks IDs where a mistake would change the meaning of a request. The server validates their format."""
 
+import re
 from collections.abc import Iterable, Iterator
 from urllib.parse import quote
 
@@ -32,6 +33,14 @@ def room_path(room: str) -> str:
 
 def group_path(group: str) -> str:
     return f"/groups/{quote(_checked(group, 'group'), safe='')}"
+
+
+def escape_group(name: str) -> str:
+    """Converts a provider's group name to the ID that it has with `groups_escape`, without the provider's prefix.
+
+    For example, `/Back End` becomes `~2FBack~20End`.
+    """
+    return re.sub(r"[^A-Za-z0-9._@+|=-]", lambda match: "".join(f"~{byte:02X}" for byte in match[0].encode()), name)
 
 
 def session_path(user: str, session: str) -> str:

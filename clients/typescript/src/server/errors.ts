@@ -1,5 +1,5 @@
 // The error type of the server SDK, and its conversion from an HTTP response.
-import type { Problem, ProblemCode } from './schemas.js';
+import type { ProblemCode } from './schemas.js';
 
 /**
  * - `unreachable`: the connection failed or was lost. `cause` is the underlying error.
@@ -23,6 +23,7 @@ interface Context {
   status?: number | undefined;
   requestId?: string | undefined;
   retryAfter?: number | undefined;
+  userDeleted?: boolean;
   cause?: unknown;
 }
 
@@ -35,16 +36,19 @@ export class RollcallError extends Error {
   readonly requestId: string | undefined;
   /** The seconds that the server asked to wait before a retry. */
   readonly retryAfter: number | undefined;
+  /** Whether the cause of an `unknown_session` is that the user was deleted. */
+  readonly userDeleted: boolean;
 
   constructor(
     readonly code: ErrorCode,
     readonly detail: string,
-    { status, requestId, retryAfter, cause }: Context = {},
+    { status, requestId, retryAfter, userDeleted = false, cause }: Context = {},
   ) {
     super(`${code}: ${detail}${requestId ? ` (request ${requestId})` : ''}`, cause === undefined ? {} : { cause });
     this.status = status;
     this.requestId = requestId;
     this.retryAfter = retryAfter;
+    this.userDeleted = userDeleted;
   }
 }
 
@@ -61,8 +65,10 @@ export function isTransient(error: unknown): error is RollcallError {
 export function responseError(response: Response, body: string, requestId: string): RollcallError {
   const retryAfter = /^\d+$/.exec(response.headers.get('retry-after') ?? '');
   const context = { status: response.status, requestId, retryAfter: retryAfter ? Number(retryAfter[0]) : undefined };
-  const { code, detail } = (parseObject(body) ?? {}) as Partial<Problem>;
-  if (typeof code === 'string' && typeof detail === 'string') return new RollcallError(code, detail, context);
+  const { code, detail, user_deleted } = (parseObject(body) ?? {}) as Record<string, unknown>;
+  if (typeof code === 'string' && typeof detail === 'string') {
+    return new RollcallError(code, detail, { ...context, userDeleted: user_deleted === true });
+  }
   const hint = `HTTP ${String(response.status)} without a Rollcall body. Check the URL and any proxy.`;
   return new RollcallError('unexpected_response', hint, context);
 }

@@ -1,4 +1,5 @@
 // The server SDK for Node.js. It holds signing keys, so `package.json` does not export it to browsers.
+export { escapeGroup } from '../escape.js';
 export { Rollcall } from './client.js';
 export type { Options } from './client.js';
 export { RollcallError } from './errors.js';

@@ -33,7 +33,7 @@ export class Sessions {
 
   /**
    * Keeps a session open while `block` runs, and returns its result. If the session cannot be opened, `block` does not run.
-   * Later failures go to `onError`, and a session that has ended early is opened again.
+   * Later failures go to `onError`, and a session that has ended early is opened again, unless the user was deleted.
    */
   async hold<T>(user: string, options: OpenSession, block: () => T | Promise<T>): Promise<T> {
     const stop = new AbortController();
@@ -58,6 +58,7 @@ export class Sessions {
       } catch (error) {
         if (signal.aborted) break;
         this.#transport.report(error);
+        if (error instanceof RollcallError && error.userDeleted) return;
         delay = retryDelay(failures++, error);
       }
     }
@@ -65,13 +66,13 @@ export class Sessions {
     await this.end(user, opened.session).catch((error: unknown) => this.#transport.report(error));
   }
 
-  /** Sends one heartbeat. Returns whether the session is still live. */
+  /** Sends one heartbeat. Returns whether the session is still live. Throws if the user was deleted. */
   async #extend(user: string, session: string, signal: AbortSignal): Promise<boolean> {
     try {
       await this.#transport.call('PUT', sessionPath(user, session), { once: true, signal });
       return true;
     } catch (error) {
-      if (error instanceof RollcallError && error.code === 'unknown_session') return false;
+      if (error instanceof RollcallError && error.code === 'unknown_session' && !error.userDeleted) return false;
       throw error;
     }
   }

@@ -13,7 +13,7 @@ from .transport import AsyncTransport
 
 
 class AsyncRollcall:
-    """A backend's client for Rollcall. It acts for any user. Create one and share it.
+    """A backend's client for Rollcall. It acts for any user. Create one and share it, also across forks.
 
     Args:
         url: The server's base URL, or several. The SDK starts with the first, and moves to the next after a failure.
@@ -86,7 +86,7 @@ class AsyncRollcall:
 
     async def aclose(self) -> None:
         """Closes the connections."""
-        await self._transport.aclose()
+        await self._transport.pool.aclose()
 
     async def __aenter__(self) -> Self:
         return self

@@ -28,9 +28,7 @@ async def follow(transport: AsyncTransport, position: Position) -> AsyncGenerato
         goodbye: Goodbye | None = None
         try:
             with network_errors(request):
-                async with aclosing(
-                    await transport.http.send(request, stream=True, follow_redirects=False)
-                ) as response:
+                async with aclosing(await transport.pool.send(request, stream=True)) as response:
                     await _require_stream(response)
                     async for message in EventSource(response).aiter_sse():
                         failures = 0

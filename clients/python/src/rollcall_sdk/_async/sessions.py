@@ -38,7 +38,7 @@ class AsyncSessions:
     async def hold(self, user: str, **options: Unpack[OpenSession]) -> AsyncIterator[None]:
         """Keeps a session open during the block. If the session cannot be opened, the block does not run.
 
-        Later failures are logged, and a session that has ended early is opened again.
+        Later failures are logged, and a session that has ended early is opened again, unless the user was deleted.
         """
         opened = await self.open(user, **options)
         async with async_background(partial(self._keep_alive, user, options, opened)):
@@ -53,6 +53,9 @@ class AsyncSessions:
                     opened = await self.open(user, **options)
                 failures, delay = 0, opened["heartbeat_ms"] / 1000
             except Exception as error:
+                if isinstance(error, RollcallError) and error.user_deleted:
+                    logger.warning("a held session has ended because its user was deleted: %s", error)
+                    return
                 logger.warning("cannot extend a held session: %s", error)
                 failures, delay = failures + 1, retry_delay(failures, error)
         try:
@@ -61,11 +64,11 @@ class AsyncSessions:
             logger.warning("cannot end a held session, which will expire on its own: %s", error)
 
     async def _extend(self, user: str, session: str) -> bool:
-        """Sends one heartbeat. Returns whether the session is still live."""
+        """Sends one heartbeat. Returns whether the session is still live. Raises if the user was deleted."""
         try:
             await self._transport.call("PUT", session_path(user, session), once=True)
         except RollcallError as error:
-            if error.code == "unknown_session":
+            if error.code == "unknown_session" and not error.user_deleted:
                 return False
             raise
         return True

@@ -11,6 +11,7 @@ import httpx
 
 from .._concurrency import async_sleep
 from .._errors import RollcallError, is_transient, network_errors, parse_object, response_error
+from .._pools import AsyncPool
 from .._retries import RETRY_WINDOW_S, Urls, retry_delay
 
 # The server's largest page.
@@ -34,12 +35,7 @@ class AsyncTransport:
         self.timeout = timeout
         self._token = token
         self._retries = retries
-        self._owns_http = http_client is None
-        self.http = http_client or httpx.AsyncClient()
-
-    async def aclose(self) -> None:
-        if self._owns_http:
-            await self.http.aclose()
+        self.pool = AsyncPool(http_client)
 
     def build(
         self,
@@ -51,7 +47,7 @@ class AsyncTransport:
         body: dict[str, Any] | None = None,
         read_timeout: float | None = None,
     ) -> httpx.Request:
-        return self.http.build_request(
+        return self.pool.http.build_request(
             method,
             url,
             params={name: value for name, value in (query or {}).items() if value is not None},
@@ -109,7 +105,7 @@ class AsyncTransport:
 
     async def _send(self, request: httpx.Request) -> Any:
         with network_errors(request):
-            response = await self.http.send(request, follow_redirects=False)
+            response = await self.pool.send(request)
         if response.status_code == HTTPStatus.NO_CONTENT:
             return None
         body = parse_object(response.content) if response.is_success else None

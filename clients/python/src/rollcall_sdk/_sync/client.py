@@ -14,7 +14,7 @@ from .transport import SyncTransport
 
 
 class Rollcall:
-    """A backend's client for Rollcall. It acts for any user. Create one and share it.
+    """A backend's client for Rollcall. It acts for any user. Create one and share it, also across forks.
 
     Args:
         url: The server's base URL, or several. The SDK starts with the first, and moves to the next after a failure.
@@ -87,7 +87,7 @@ class Rollcall:
 
     def close(self) -> None:
         """Closes the connections."""
-        self._transport.close()
+        self._transport.pool.close()
 
     def __enter__(self) -> Self:
         return self

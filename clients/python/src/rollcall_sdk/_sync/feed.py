@@ -29,7 +29,7 @@ def follow(transport: SyncTransport, position: Position) -> Generator[FeedEvent,
         goodbye: Goodbye | None = None
         try:
             with network_errors(request):
-                with closing(transport.http.send(request, stream=True, follow_redirects=False)) as response:
+                with closing(transport.pool.send(request, stream=True)) as response:
                     _require_stream(response)
                     for message in EventSource(response).iter_sse():
                         failures = 0

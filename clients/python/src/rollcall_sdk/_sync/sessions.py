@@ -39,7 +39,7 @@ class SyncSessions:
     def hold(self, user: str, **options: Unpack[OpenSession]) -> Iterator[None]:
         """Keeps a session open during the block. If the session cannot be opened, the block does not run.
 
-        Later failures are logged, and a session that has ended early is opened again.
+        Later failures are logged, and a session that has ended early is opened again, unless the user was deleted.
         """
         opened = self.open(user, **options)
         with sync_background(partial(self._keep_alive, user, options, opened)):
@@ -54,6 +54,9 @@ class SyncSessions:
                     opened = self.open(user, **options)
                 failures, delay = 0, opened["heartbeat_ms"] / 1000
             except Exception as error:
+                if isinstance(error, RollcallError) and error.user_deleted:
+                    logger.warning("a held session has ended because its user was deleted: %s", error)
+                    return
                 logger.warning("cannot extend a held session: %s", error)
                 failures, delay = failures + 1, retry_delay(failures, error)
         try:
@@ -62,11 +65,11 @@ class SyncSessions:
             logger.warning("cannot end a held session, which will expire on its own: %s", error)
 
     def _extend(self, user: str, session: str) -> bool:
-        """Sends one heartbeat. Returns whether the session is still live."""
+        """Sends one heartbeat. Returns whether the session is still live. Raises if the user was deleted."""
         try:
             self._transport.call("PUT", session_path(user, session), once=True)
         except RollcallError as error:
-            if error.code == "unknown_session":
+            if error.code == "unknown_session" and not error.user_deleted:
                 return False
             raise
         return True

@@ -12,6 +12,7 @@ import httpx
 
 from .._concurrency import sync_sleep
 from .._errors import RollcallError, is_transient, network_errors, parse_object, response_error
+from .._pools import SyncPool
 from .._retries import RETRY_WINDOW_S, Urls, retry_delay
 
 # The server's largest page.
@@ -35,12 +36,7 @@ class SyncTransport:
         self.timeout = timeout
         self._token = token
         self._retries = retries
-        self._owns_http = http_client is None
-        self.http = http_client or httpx.Client()
-
-    def close(self) -> None:
-        if self._owns_http:
-            self.http.close()
+        self.pool = SyncPool(http_client)
 
     def build(
         self,
@@ -52,7 +48,7 @@ class SyncTransport:
         body: dict[str, Any] | None = None,
         read_timeout: float | None = None,
     ) -> httpx.Request:
-        return self.http.build_request(
+        return self.pool.http.build_request(
             method,
             url,
             params={name: value for name, value in (query or {}).items() if value is not None},
@@ -110,7 +106,7 @@ class SyncTransport:
 
     def _send(self, request: httpx.Request) -> Any:
         with network_errors(request):
-            response = self.http.send(request, follow_redirects=False)
+            response = self.pool.send(request)
         if response.status_code == HTTPStatus.NO_CONTENT:
             return None
         body = parse_object(response.content) if response.is_success else None
