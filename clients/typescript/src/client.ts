@@ -36,6 +36,8 @@ export interface Events {
   /** The user's manual status, emitted when it changes on any device. */
   status: MyStatus;
   connection: ConnectionState;
+  /** The user has changed. The client has dropped the earlier user's data, and ended their watches, rooms and groups. */
+  reset: undefined;
   /** A background operation failed. Without a listener, the error is logged to the console. */
   error: RollcallError;
 }
@@ -90,7 +92,11 @@ export class Rollcall {
   readonly #watched = new Map<string, Set<Listener<Presence>>>();
   /** The users that this connection watches explicitly. The value is 0, the id of a pending `unwatch`, or `REJECTED`. */
   readonly #sent = new Map<string, number>();
+  /** Users who became friends while an `unwatch` was in flight. It has stopped their updates, so they need an explicit watch. */
+  readonly #unwatchedFriends = new Set<string>();
   #syncing = false;
+  /** The function that ends each watch, and whether the watch is from before the client was last closed. */
+  readonly #watches = new Map<() => void, boolean>();
 
   readonly #rooms: Rooms;
   readonly #groups: Groups;
@@ -111,6 +117,7 @@ export class Rollcall {
       welcome: (frame, hasNewToken) => this.#welcome(frame, hasNewToken),
       frame: (frame) => this.#receive(frame),
       token: () => this.#groups.onToken(),
+      userChanged: () => this.#reset(),
       state: (state) => {
         if (state === 'disconnected') this.#onDisconnected();
         // The client is connected once it has all friends.
@@ -168,7 +175,7 @@ export class Rollcall {
    * has accepted it. Without a connection, it waits for the next one.
    */
   refreshToken(): Promise<void> {
-    return this.#state === 'disconnected' ? Promise.reject(closed()) : this.#connection.tokens.refresh();
+    return this.#state === 'disconnected' ? Promise.reject(closed()) : this.#connection.tokens.refresh(true);
   }
 
   /** Adds a listener. Returns a function that removes it. */
@@ -200,10 +207,13 @@ export class Rollcall {
   watch(users: string | readonly string[], listener?: Listener<Presence>): () => void {
     const ends = [users].flat().map((user) => add(this.#watched, user, (presence: Presence) => listener?.(presence)));
     this.#scheduleSync();
-    return () => {
+    const stop = () => {
+      this.#watches.delete(stop);
       for (const end of ends) end();
       this.#scheduleSync();
     };
+    this.#watches.set(stop, false);
+    return stop;
   }
 
   /**
@@ -330,18 +340,29 @@ export class Rollcall {
     this.#groups.onConnected();
     const earlier = [...this.#sent.keys()];
     this.#sent.clear();
+    this.#unwatchedFriends.clear();
     earlier.forEach((user) => this.#dropUnused(user));
     this.#complete = false;
     if (this.#connection.legacy) {
       this.#unconfirmed = new Set(this.#friends);
       return;
     }
+    this.#trackContacts();
     const friends = [...this.#friends];
     do {
       const contacts = this.#versions(friends.splice(0, FRAME_MAX_USERS));
       // The frame has no id. An error then ends the connection, and the next one sends the list again.
       this.#connection.send({ type: 'watch', contacts, more: friends.length > 0 });
     } while (friends.length);
+  }
+
+  /** Requests `contacts` frames. No other frame shows that an explicitly watched user has become a friend, or ceased to be one. */
+  #trackContacts(): void {
+    if (!this.#isOpen()) return;
+    this.#connection.request({ type: 'track_contacts' }, (response) => {
+      // Older servers do not know the frame, which is not worth an error.
+      if (response.type === 'error' && response.after_ms !== null) this.#retry(response, () => this.#trackContacts());
+    });
   }
 
   /** The known versions. The server sends only newer ones. */
@@ -370,6 +391,16 @@ export class Rollcall {
       case 'presence':
         for (const { user } of frame.presences) if (!this.#sent.has(user)) this.#addFriend(user);
         return this.#merge(frame.presences);
+      case 'contacts':
+        for (const user of frame.added) this.#addFriend(user);
+        // For the others, presences can still arrive until `unwatched`.
+        this.#removeFriends(
+          frame.removed.filter(
+            (user) => this.#sent.has(user) || this.#unwatchedFriends.has(user) || !this.#presences.has(user),
+          ),
+        );
+        this.#scheduleSync();
+        return this.#merge([]);
       case 'unwatched':
         this.#removeFriends(frame.users);
         this.#scheduleSync();
@@ -393,12 +424,13 @@ export class Rollcall {
     if (this.#friends.has(user)) return;
     this.#friends.add(user);
     this.#order = undefined;
-    this.#listIsOutdated = true;
+    this.#listIsOutdated ||= this.#presences.has(user);
   }
 
   #removeFriends(users: Iterable<string>): void {
     for (const user of users) {
       this.#friends.delete(user);
+      this.#unwatchedFriends.delete(user);
       this.#order = undefined;
       this.#listIsOutdated = true;
       this.#dropUnused(user);
@@ -461,9 +493,8 @@ export class Rollcall {
 
   #sync(): void {
     // An id of a pending `unwatch` is greater than 0.
-    const missing = [...this.#watched.keys()].filter(
-      (user) => !this.#friends.has(user) && (this.#sent.get(user) ?? 1) > 0,
-    );
+    const wanted = [...this.#watched.keys()].filter((user) => !this.#friends.has(user));
+    const missing = [...wanted, ...this.#unwatchedFriends].filter((user) => (this.#sent.get(user) ?? 1) > 0);
     const cached = missing.filter((user) => this.#presences.has(user));
     const unknown = missing.filter((user) => !this.#presences.has(user));
     for (const users of chunks(cached)) this.#watchNow(users, true);
@@ -484,6 +515,9 @@ export class Rollcall {
         for (const user of ended) {
           this.#sent.delete(user);
           this.#dropUnused(user);
+          if (!this.#friends.has(user)) continue;
+          this.#unwatchedFriends.add(user);
+          this.#scheduleSync();
         }
       });
       for (const user of users) this.#sent.set(user, id);
@@ -534,7 +568,24 @@ export class Rollcall {
     });
   }
 
+  /** Drops everything of the earlier user. What the app has requested since `close()` is for the new one. */
+  #reset(): void {
+    for (const [stop, isEarlier] of this.#watches) if (isEarlier) stop();
+    for (const known of [this.#presences, this.#staleCopies, this.#friends, this.#unconfirmed, this.#sent])
+      known.clear();
+    this.#order = undefined;
+    this.#list = this.#listBeforeLoss = [];
+    this.#listIsOutdated = true;
+    this.#complete = false;
+    this.#myStatus = null;
+    this.#rooms.onUserChanged();
+    this.#groups.onUserChanged();
+    this.#emit('friends', this.#list);
+    this.#emit('reset', undefined);
+  }
+
   #onDisconnected(): void {
+    for (const stop of this.#watches.keys()) this.#watches.set(stop, true);
     this.#page?.abort();
     this.#page = undefined;
     this.#frozen = false;

@@ -1,5 +1,6 @@
 import { endpointUrl, hostOf } from './address.js';
-import { RollcallError } from './errors.js';
+import { closed, RollcallError, userChanged } from './errors.js';
+import { Identity } from './identity.js';
 import type { ResponseFrame, Goodbye, ErrorFrame, ServerFrame, Welcome } from './protocol.js';
 import { FETCH_MAX_MS, fetchTimeout, Tokens, type TokenRequest } from './tokens.js';
 
@@ -23,6 +24,8 @@ const WAIT_MAX_MS = 60_000;
 /** Code 1000 ends the session. After any other code the session lasts for its grace period, and the next connection resumes it. */
 const CLOSE_NORMAL = 1000;
 const CLOSE_LOST = 3008;
+/** Proxies commonly allow 8 KB for one header or for all, including cookies. A token of half that size may be the cause of a failure. */
+const LARGE_TOKEN_BYTES = 4_096;
 
 /** The global objects. Outside of a page some of them are missing. */
 const runtime: Partial<typeof globalThis> = globalThis;
@@ -31,7 +34,7 @@ const runtime: Partial<typeof globalThis> = globalThis;
  * - `connecting`: the first connection is not open yet.
  * - `connected`: the presences are up to date.
  * - `reconnecting`: the connection is lost, and the client is trying again.
- * - `disconnected`: the client does not try again. It was closed, or another connection took over its session.
+ * - `disconnected`: the client does not try again. It was closed, its user changed, or another connection took over its session.
  */
 export type ConnectionState = 'connecting' | 'connected' | 'reconnecting' | 'disconnected';
 
@@ -50,6 +53,7 @@ export interface ConnectionOptions {
   /**
    * Fetches a JWT for the user from your backend. The client calls it again before the token expires, when a join is
    * forbidden, and before it rejoins rooms after a reconnect.
+   * All tokens must be for the same user until `close()`.
    */
   getToken: (request: TokenRequest) => string | Promise<string>;
   /** The device type that watchers see, such as `web` or `mobile`. Default: `web` in a browser, otherwise `unknown`. */
@@ -69,6 +73,8 @@ export interface ConnectionOwner {
   state(state: ConnectionState): void;
   /** The server has accepted a new token on the open connection. */
   token(): void;
+  /** Everything from before the connection was last closed is another user's. */
+  userChanged(): void;
   error(error: RollcallError): void;
 }
 
@@ -85,6 +91,7 @@ export class Connection {
 
   readonly #options: ConnectionOptions;
   readonly #owner: ConnectionOwner;
+  readonly #identity = new Identity((isAllowed) => this.#onUserChanged(isAllowed));
   readonly #urls: readonly string[];
   /** The position in the list of URLs. It starts at random, so that clients spread over the servers. */
   #url = Math.floor(Math.random() * 100);
@@ -117,6 +124,7 @@ export class Connection {
     this.#owner = owner;
     this.#urls = [options.url ?? '/'].flat();
     this.tokens = new Tokens({
+      identity: this.#identity,
       getToken: (request) => options.getToken(request),
       rooms: () => owner.rooms(),
       request: (frame, done) => this.request(frame, done),
@@ -128,18 +136,20 @@ export class Connection {
   open(): void {
     if (this.#open) return;
     this.#open = true;
+    this.tokens.onOpened();
     // Deferred, because React's strict mode opens, closes and opens again at once.
     this.#connectIn(0);
     this.#setState('connecting');
   }
 
   /** Closes the connection and does not reconnect. The default code also ends the session. */
-  close(code = CLOSE_NORMAL): void {
+  close(code = CLOSE_NORMAL, reason = closed()): void {
     this.#open = this.#suspended = false;
     // Without a socket the server is not notified, so the session can still be resumed.
     if (this.#socket) this.resume = null;
     this.#disconnect(code);
-    this.tokens.onClosed();
+    this.tokens.onClosed(reason);
+    this.#identity.onClosed();
     this.#setState('disconnected');
   }
 
@@ -188,10 +198,10 @@ export class Connection {
       response = await fetch(url, { headers: { authorization: `Bearer ${token}` }, signal });
       body = (await response.json()) as { code?: string; detail?: string };
     } catch (error) {
-      throw unreachable(url, error);
+      throw unreachable(url, token, error);
     }
     if (response.ok) return body;
-    throw body.code && body.detail ? new RollcallError(body.code, body.detail) : unreachable(url);
+    throw body.code && body.detail ? new RollcallError(body.code, body.detail) : unreachable(url, token);
   }
 
   report(error: RollcallError): void {
@@ -220,7 +230,6 @@ export class Connection {
     this.#canSkipWait = false;
     const attempt = (this.#attempt = {});
     try {
-      const address = this.#address();
       this.#hasNewToken = !this.tokens.isReusable();
       if (this.#hasNewToken) {
         this.#setTimer(FETCH_MAX_MS, () => this.#reconnect(fetchTimeout()));
@@ -228,6 +237,7 @@ export class Connection {
         if (attempt !== this.#attempt) return;
         this.tokens.current = token;
       }
+      const address = this.#address();
       const WebSocket = this.#options.WebSocket ?? runtime.WebSocket;
       if (!WebSocket) {
         throw new RollcallError(
@@ -246,7 +256,8 @@ export class Connection {
       };
       // On Node.js 22, a refused connection fires `error` and no `close`.
       socket.onclose = socket.onerror = () => {
-        if (socket === this.#socket) this.#reconnect(this.state === 'connected' ? undefined : unreachable(address));
+        if (socket === this.#socket)
+          this.#reconnect(this.state === 'connected' ? undefined : unreachable(address, this.tokens.current));
       };
     } catch (error) {
       if (attempt === this.#attempt) {
@@ -272,7 +283,12 @@ export class Connection {
   #receive(frame: ServerFrame): void {
     if (frame.type === 'goodbye') return this.#onGoodbye(frame);
     if (frame.type === 'error' && frame.id === null) return this.#onConnectionError(frame);
-    if (frame.type === 'welcome') this.#pingMs = Math.min(frame.ping_ms, SILENCE_MS);
+    if (frame.type === 'welcome') {
+      this.#identity.checkWelcome(frame.user);
+      // The check or a listener has closed the client.
+      if (!this.#socket) return;
+      this.#pingMs = Math.min(frame.ping_ms, SILENCE_MS);
+    }
     this.#pinged = false;
     this.#setTimer(this.#pingMs, () => this.#ping());
     if (frame.type === 'welcome') {
@@ -315,9 +331,18 @@ export class Connection {
     this.#setTimer(ms, () => this.#setTimer(PENDING_FRAMES_MS, onTimeout));
   }
 
+  /** A change is allowed only between `close()` and the next connection. Any other closes the client. */
+  #onUserChanged(isAllowed: boolean): void {
+    if (!isAllowed) this.close(CLOSE_NORMAL, userChanged());
+    this.resume = null;
+    this.#reported.clear();
+    this.#owner.userChanged();
+    if (!isAllowed) this.report(userChanged());
+  }
+
   /** Handles the end of a connection that the server announces. */
   #onGoodbye({ reason, reconnect, after_ms }: Goodbye): void {
-    if (reason === 'token_expired') this.tokens.current = '';
+    if (reason === 'token_expired') this.tokens.discard();
     if (reconnect) return this.#reconnect(undefined, after_ms);
     this.close(CLOSE_LOST);
     if (reason === 'revoked') {
@@ -334,7 +359,7 @@ export class Connection {
       this.#disconnect(CLOSE_LOST);
       return this.#connectIn(0);
     }
-    if (code === 'unauthenticated' || code === 'forbidden') this.tokens.current = '';
+    if (code === 'unauthenticated' || code === 'forbidden') this.tokens.discard();
     this.#reconnect(new RollcallError(code, detail), after_ms);
   }
 
@@ -364,7 +389,11 @@ export function backoff(failures: number, firstMs = WAIT_MS): number {
   return Math.random() * Math.min(WAIT_MAX_MS, firstMs * 2 ** failures);
 }
 
-function unreachable(address: string, cause?: unknown): RollcallError {
-  const hint = 'Check that the server is running and that http.allowed_origins includes this origin.';
+function unreachable(address: string, token = '', cause?: unknown): RollcallError {
+  // Browsers do not reveal why a handshake has failed.
+  const hint =
+    token.length > LARGE_TOKEN_BYTES
+      ? `The token has ${String(token.length)} bytes, which may exceed a proxy's header size limit. Raise that limit, or use fewer claims. Otherwise check that the server is running and allows this origin.`
+      : 'Check that the server is running and that http.allowed_origins includes this origin.';
   return new RollcallError('unreachable', `Cannot connect to ${hostOf(address)}. ${hint}`, cause);
 }

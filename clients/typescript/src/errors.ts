@@ -3,6 +3,7 @@
  * - `unreachable`: the connection could not be opened.
  * - `no_websocket`: the runtime has no `WebSocket`, and the `WebSocket` option is not set.
  * - `revoked`: the session was ended through the API.
+ * - `user_changed`: `getToken` returned another user's token, so the client has closed.
  * - `closed`: the client is closed, or was closed during the call.
  * - All other codes come from the server, with its message.
  */
@@ -11,6 +12,7 @@ export type ErrorCode =
   | 'unreachable'
   | 'no_websocket'
   | 'revoked'
+  | 'user_changed'
   | 'closed'
   | 'unauthenticated'
   | 'forbidden'
@@ -36,3 +38,9 @@ export class RollcallError extends Error {
 }
 
 export const closed = () => new RollcallError('closed', 'The client is closed. Call connect() first.');
+
+export const userChanged = () =>
+  new RollcallError(
+    'user_changed',
+    "getToken returned another user's token, so the client has closed. Call connect() to start as that user. In React, pass the user ID as the provider's key.",
+  );

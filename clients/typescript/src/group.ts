@@ -1,6 +1,7 @@
 // The public API of a group. Each `Group` is one caller's handle on the roster that the client follows.
 import type { RollcallError } from './errors.js';
 import { Handle, type Shared } from './handle.js';
+import type { Lease } from './leases.js';
 import type { Presence, Status } from './presence.js';
 import { bind } from './reactivity.js';
 
@@ -10,7 +11,7 @@ import { bind } from './reactivity.js';
  * - `reconnecting`: the roster is the last known one, marked `stale`. The client follows again automatically.
  * - `rejected`: the server rejected the request. `error.code` is `forbidden` if the user is not a member.
  * - `removed`: the user is no longer a member.
- * - `unfollowed`: `unfollow()` was called on this handle. This is final.
+ * - `unfollowed`: `unfollow()` was called on this handle, or the user has changed. This is final.
  *
  * After `rejected` and `removed`, the client tries again with each new token, connection or `group()` call.
  */
@@ -56,11 +57,11 @@ export class Group {
   constructor(
     readonly id: string,
     shared: Shared,
-    release: () => void,
+    lease: Lease,
     /** Fetches a page of the members over HTTP, including those who are offline. */
     readonly page: (options?: PageOptions) => Promise<MemberPage>,
   ) {
-    this.#handle = new Handle(this, shared, UNFOLLOWED, release);
+    this.#handle = new Handle(this, shared, UNFOLLOWED, lease);
     bind<Group>(this, ['on', 'unfollow']);
   }
 

@@ -1,6 +1,7 @@
 // All groups of a client. It follows them again after a reconnect or a new token, and fetches pages of members.
 import { RollcallError } from './errors.js';
 import { Group, type MemberPage, type PageOptions } from './group.js';
+import { call } from './listeners.js';
 import { toPresence, type Presence } from './presence.js';
 import type { GroupFrame, WirePresence } from './protocol.js';
 import { Roster, type RosterOwner } from './roster.js';
@@ -20,13 +21,13 @@ export class Groups {
   acquire(id: string): Group {
     const roster = this.#rosters.get(id) ?? new Roster(id, this.#owner);
     this.#rosters.set(id, roster);
-    if (!roster.handles++ || roster.isDenied) roster.follow(true);
-    const release = () => {
-      if (--roster.handles) return;
+    if (!roster.handles.count || roster.isDenied) roster.follow(true);
+    const lease = roster.handles.add(() => {
+      if (roster.handles.count) return;
       this.#rosters.delete(id);
       roster.unfollow();
-    };
-    return new Group(id, roster, release, (options) => this.page(id, options));
+    });
+    return new Group(id, roster, lease, (options) => this.page(id, options));
   }
 
   receive(frame: GroupFrame): void {
@@ -44,6 +45,15 @@ export class Groups {
 
   onDisconnected(isClosed: boolean): void {
     for (const roster of [...this.#rosters.values()]) roster.onDisconnected(isClosed);
+  }
+
+  /** Ends the handles of the earlier user. */
+  onUserChanged(): void {
+    for (const [id, { handles, listeners }] of [...this.#rosters]) {
+      handles.onUserChanged();
+      if (!handles.count) this.#rosters.delete(id);
+      call(listeners, undefined);
+    }
   }
 
   page(id: string, options: PageOptions = {}): Promise<MemberPage> {

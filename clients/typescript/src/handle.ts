@@ -1,4 +1,5 @@
 // What the handles on rooms and groups have in common: properties that show a shared snapshot, listeners, and the release.
+import type { Lease } from './leases.js';
 import { add, call, type Listener } from './listeners.js';
 import { publish } from './reactivity.js';
 
@@ -9,21 +10,24 @@ export interface Shared {
 }
 
 export class Handle<S extends Shared> {
-  /** `undefined` once the handle is released. */
-  shared: S | undefined;
-
+  #shared: S | undefined;
   readonly #target: object;
-  readonly #onRelease: () => void;
+  readonly #lease: Lease;
   readonly #listeners = new Map<'change', Set<Listener<never>>>();
   readonly #notifyProxy: () => void;
 
   /** Defines the fields of the snapshot as properties of `target`. After the release they are those of `released`. */
-  constructor(target: object, shared: S, released: S['snapshot'], onRelease: () => void) {
-    this.shared = shared;
+  constructor(target: object, shared: S, released: S['snapshot'], lease: Lease) {
+    this.#shared = shared;
     this.#target = target;
-    this.#onRelease = onRelease;
+    this.#lease = lease;
     const read = () => this.shared?.snapshot ?? released;
     this.#notifyProxy = publish(target, read, () => this.#subscribe());
+  }
+
+  /** `undefined` once the handle is released, or the client has another user. */
+  get shared(): S | undefined {
+    return this.#lease.isValid() ? this.#shared : undefined;
   }
 
   /** Calls `listener` with the target after each change. */
@@ -35,9 +39,9 @@ export class Handle<S extends Shared> {
   release(): void {
     const shared = this.shared;
     if (!shared) return;
-    this.shared = undefined;
+    this.#shared = undefined;
     shared.listeners.delete(this.#notify);
-    this.#onRelease();
+    this.#lease.release();
     this.#notify();
   }
 
@@ -47,6 +51,7 @@ export class Handle<S extends Shared> {
   }
 
   readonly #notify = () => {
+    if (!this.shared) this.#shared?.listeners.delete(this.#notify);
     this.#notifyProxy();
     call(this.#listeners.get('change'), this.#target as never);
   };

@@ -1,6 +1,7 @@
 // The client's membership in one room: the join and its retries, the local state, and the member list.
 import type { Connection } from './connection.js';
 import { RollcallError } from './errors.js';
+import { Leases } from './leases.js';
 import { call, type Listener } from './listeners.js';
 import type { ResponseFrame, ErrorFrame, RoomFrame, WireMember } from './protocol.js';
 import { JOINING, Room, type Member, type RoomSnapshot, type SharedRoom } from './room.js';
@@ -25,8 +26,8 @@ export class Membership implements SharedRoom {
 
   readonly #id: string;
   readonly #owner: MembershipOwner;
-  /** The number of handles with each preference. */
-  readonly #handles: Record<Listing, number> = { listed: 0, counted: 0, either: 0 };
+  /** The handles with each preference. */
+  readonly #handles: Record<Listing, Leases> = { listed: new Leases(), counted: new Leases(), either: new Leases() };
   #listed = false;
   #ended = false;
   /** Identifies the current join. Responses to earlier ones are ignored. */
@@ -41,6 +42,8 @@ export class Membership implements SharedRoom {
   #accepted: string;
   /** Replaces the newest state if the server rejects it: the last earlier one that looks valid, even if it was never sent. */
   #fallback: string;
+  /** The newest state from the handles that were created since the client was last closed. Another user starts with it. */
+  #recentState: string | undefined;
   #inFlight = 0;
 
   readonly #members = new Map<string, Member<unknown>>();
@@ -56,8 +59,10 @@ export class Membership implements SharedRoom {
   /** Returns a new handle. Its state applies only if it makes a counted member listed. */
   acquire<S>(listing: Listing, state?: S): Room<S> {
     if (listing === 'listed' && !this.#listed && state !== undefined) this.#store(state);
-    this.#count(listing, 1);
-    return new Room<S>(this.#id, this, () => this.#count(listing, -1));
+    if (state !== undefined) this.#recentState ??= JSON.stringify(state ?? {});
+    const lease = this.#handles[listing].add(() => this.#onHandlesChanged(listing));
+    this.#onHandlesChanged(listing);
+    return new Room<S>(this.#id, this, lease);
   }
 
   /** Leaves the room for all handles. */
@@ -103,7 +108,7 @@ export class Membership implements SharedRoom {
       } else if (
         response.code === 'limit_exceeded' &&
         this.#listed &&
-        (this.#handles.counted || this.snapshot.status === 'joined')
+        (this.#handles.counted.count || this.snapshot.status === 'joined')
       ) {
         // A full list must not remove a counted member from the room.
         this.#listed = false;
@@ -115,8 +120,9 @@ export class Membership implements SharedRoom {
     });
   }
 
-  set(state: unknown): void {
+  set(state: unknown, isRecent: boolean): void {
     this.#store(state);
+    if (isRecent) this.#recentState = this.#state;
     this.#sendState();
   }
 
@@ -178,18 +184,29 @@ export class Membership implements SharedRoom {
 
   /** The client is closed. It joins again after `connect()`. */
   onClosed(): void {
+    for (const leases of Object.values(this.#handles)) leases.onClosed();
+    this.#recentState = undefined;
     this.#reset();
     if (!this.#ended) this.#update(JOINING);
   }
 
-  /** Adds or removes a handle. Leaves after the last one, and joins again if `listed` changes. */
-  #count(listing: Listing, change: number): void {
-    this.#handles[listing] += change;
+  /** Ends the handles of the earlier user, and drops their state. */
+  onUserChanged(): void {
+    const all = Object.values(this.#handles);
+    for (const leases of all) leases.onUserChanged();
+    if (!all.some(({ count }) => count)) return this.leave();
+    this.#state = this.#accepted = this.#fallback = this.#recentState ?? '{}';
+    this.#listed = this.#handles.listed.count > 0 || !this.#handles.counted.count;
+    this.#update(JOINING);
+  }
+
+  /** Leaves after the last handle, and joins again if `listed` changes. */
+  #onHandlesChanged(listing: Listing): void {
     const { listed, counted, either } = this.#handles;
-    if (!listed && !counted) {
-      if (!either) this.leave();
-    } else if (listing !== 'either' && this.#listed !== listed > 0) {
-      this.#listed = listed > 0;
+    if (!listed.count && !counted.count) {
+      if (!either.count) this.leave();
+    } else if (listing !== 'either' && this.#listed !== listed.count > 0) {
+      this.#listed = listed.count > 0;
       // Without a current join, the next one includes the change. It may be waiting for a new token.
       if (this.#attempt) this.join();
     }

@@ -102,6 +102,7 @@ export type ServerFrame =
   | Goodbye
   | { type: 'presence'; presences: WirePresence[] }
   | { type: 'unwatched'; users: string[] }
+  | { type: 'contacts'; added: string[]; removed: string[] }
   | { type: 'setting'; setting: WireSetting }
   | GroupFrame
   | RoomChange

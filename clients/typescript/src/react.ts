@@ -82,7 +82,7 @@ export function usePresence(user: string): Presence | undefined;
 export function usePresence<T>(user: string, select: (presence: Presence | undefined) => T): T;
 export function usePresence(user: string, select: (presence: Presence | undefined) => unknown = identity): unknown {
   const rollcall = useRollcall();
-  const subscribe = useCallback((changed: () => void) => rollcall.watch(user, changed), [rollcall, user]);
+  const subscribe = useMemo(() => acrossUsers(rollcall, (changed) => rollcall.watch(user, changed)), [rollcall, user]);
   const read = useCallback(() => rollcall.presence(user), [rollcall, user]);
   return useSelected(subscribe, read, undefined, select);
 }
@@ -90,7 +90,7 @@ export function usePresence(user: string, select: (presence: Presence | undefine
 /** Returns the user's manual status, or `null` until it is known, and the function that sets it. */
 export function useMyStatus(): readonly [MyStatus | null, Rollcall['setStatus']] {
   const rollcall = useRollcall();
-  const subscribe = useCallback((changed: () => void) => rollcall.on('status', changed), [rollcall]);
+  const subscribe = useMemo(() => acrossUsers(rollcall, (changed) => rollcall.on('status', changed)), [rollcall]);
   const status = useSyncExternalStore(
     subscribe,
     () => rollcall.myStatus(),
@@ -176,7 +176,7 @@ function groupStore(rollcall: Rollcall, id: string) {
   return {
     loading,
     read: () => view,
-    subscribe: (changed: () => void) => {
+    subscribe: acrossUsers(rollcall, (changed) => {
       const group = rollcall.group(id);
       const update = () => {
         const { members, online, complete, status, error } = group;
@@ -190,7 +190,7 @@ function groupStore(rollcall: Rollcall, id: string) {
         group.unfollow();
         view = loading;
       };
-    },
+    }),
   };
 }
 
@@ -205,16 +205,29 @@ export function useConnection(): ConnectionState {
   );
 }
 
+type Subscribe = (changed: () => void) => () => void;
+
+/** Subscribes again when the client's user changes. Rooms must not do that: their state is the earlier user's. */
+function acrossUsers(rollcall: Rollcall, subscribe: Subscribe): Subscribe {
+  return (changed) => {
+    let stop = subscribe(changed);
+    const stopResets = rollcall.on('reset', () => {
+      stop();
+      stop = subscribe(changed);
+      changed();
+    });
+    return () => {
+      stopResets();
+      stop();
+    };
+  };
+}
+
 const NO_FRIENDS: readonly Presence[] = [];
 const identity = (value: unknown) => value;
 
 /** Like `useSyncExternalStore`, for a selected part of the store. An equal part keeps its identity, which avoids a render. */
-function useSelected<S, T>(
-  subscribe: (changed: () => void) => () => void,
-  read: () => S,
-  onServer: S,
-  select: (stored: S) => T,
-): T {
+function useSelected<S, T>(subscribe: Subscribe, read: () => S, onServer: S, select: (stored: S) => T): T {
   const shown = useRef<{ part: T } | null>(null);
   const [get, getOnServer] = useMemo(() => {
     let last: { stored: S; part: T } | undefined;

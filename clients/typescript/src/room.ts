@@ -1,6 +1,7 @@
 // The public API of a room. Each `Room` is one caller's handle on the client's membership in that room.
 import type { RollcallError } from './errors.js';
 import { Handle, type Shared } from './handle.js';
+import type { Lease } from './leases.js';
 import { bind } from './reactivity.js';
 
 /** A session in a room. */
@@ -26,7 +27,7 @@ export interface RoomOptions {
  * - `reconnecting`: the members are the last known ones. The client rejoins automatically.
  * - `rejected`: the server rejected the join. `error.code` is `forbidden`, or `limit_exceeded` if the room is full.
  * - `removed`: a service removed the user, or a new token does not permit the room.
- * - `left`: `leave()` or `leaveRoom()` was called.
+ * - `left`: `leave()` or `leaveRoom()` was called, or the user has changed.
  *
  * The last three are final. Call `room()` again for another attempt.
  */
@@ -41,7 +42,8 @@ const LEFT: RoomSnapshot<never> = { ...JOINING, status: 'left' };
 /** What all handles on one room share. */
 export interface SharedRoom extends Shared {
   readonly snapshot: RoomSnapshot<unknown>;
-  set(state: unknown): void;
+  /** `isRecent`: see `Lease`. */
+  set(state: unknown, isRecent: boolean): void;
 }
 
 /** A handle on a room, such as a chat, a document or a match. The client rejoins after every reconnect. */
@@ -57,14 +59,16 @@ export class Room<S = Record<string, unknown>> {
   declare readonly error: RollcallError | null;
 
   readonly #handle: Handle<SharedRoom>;
+  readonly #lease: Lease;
 
   /** @internal */
   constructor(
     readonly id: string,
     shared: SharedRoom,
-    release: () => void,
+    lease: Lease,
   ) {
-    this.#handle = new Handle(this, shared, LEFT, release);
+    this.#handle = new Handle(this, shared, LEFT, lease);
+    this.#lease = lease;
     bind<Room<S>>(this, ['on', 'set', 'leave']);
   }
 
@@ -75,7 +79,7 @@ export class Room<S = Record<string, unknown>> {
 
   /** Replaces this member's state. It can be called at any rate: while one state is in flight, only the newest one waits. */
   set(state: S): void {
-    this.#handle.shared?.set(state);
+    this.#handle.shared?.set(state, this.#lease.isRecent());
   }
 
   /** Releases this handle, which is empty afterwards. The client leaves the room when all its handles are released. */

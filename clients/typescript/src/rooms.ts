@@ -6,7 +6,7 @@ import type { Room, RoomOptions } from './room.js';
 
 export class Rooms implements MembershipOwner {
   readonly #memberships = new Map<string, Membership>();
-  /** The last token refresh that a room has started. */
+  /** The last token refresh after `forbidden`. */
   #refresh: Promise<void> | undefined;
   /** Identifies the current connection. */
   #epoch = 0;
@@ -41,7 +41,7 @@ export class Rooms implements MembershipOwner {
   prepareRefresh(): () => Promise<void> {
     const earlier = this.#refresh;
     return () => {
-      if (!this.#refresh || this.#refresh === earlier) this.#refresh = this.connection.tokens.refresh();
+      if (!this.#refresh || this.#refresh === earlier) this.#refresh = this.connection.tokens.refresh(true);
       return this.#refresh;
     };
   }
@@ -69,10 +69,14 @@ export class Rooms implements MembershipOwner {
     }
   }
 
+  onUserChanged(): void {
+    for (const membership of [...this.#memberships.values()]) membership.onUserChanged();
+  }
+
   async #rejoin(memberships: Membership[], failures: number): Promise<void> {
     const epoch = this.#epoch;
     try {
-      await (this.#refresh = this.connection.tokens.refresh());
+      await this.connection.tokens.refresh();
       if (epoch === this.#epoch) for (const membership of memberships) membership.join();
     } catch (error) {
       if (epoch !== this.#epoch) return;

@@ -3,6 +3,7 @@ import type { Connection } from './connection.js';
 import { RollcallError } from './errors.js';
 import { LOADING, type GroupSnapshot } from './group.js';
 import type { Shared } from './handle.js';
+import { Leases } from './leases.js';
 import { call, type Listener } from './listeners.js';
 import { toPresence, type Presence } from './presence.js';
 import type { GroupFrame } from './protocol.js';
@@ -16,8 +17,7 @@ export interface RosterOwner {
 export class Roster implements Shared {
   snapshot = LOADING;
   readonly listeners = new Set<Listener<undefined>>();
-  /** The number of handles. */
-  handles = 0;
+  readonly handles = new Leases();
 
   readonly #id: string;
   readonly #owner: RosterOwner;
@@ -108,6 +108,7 @@ export class Roster implements Shared {
   onDisconnected(isClosed: boolean): void {
     this.#reset();
     if (isClosed) {
+      this.handles.onClosed();
       this.#wasMember = false;
       this.#update(LOADING);
     } else if (this.snapshot.status === 'following') {

@@ -1,5 +1,6 @@
 // Fetches tokens from the app, and replaces the token of an open connection: before it expires, and on request.
-import { closed, RollcallError } from './errors.js';
+import { RollcallError, userChanged } from './errors.js';
+import { claimsOf, type Identity } from './identity.js';
 import type { ResponseFrame } from './protocol.js';
 
 /** The timeout for `getToken`, so that a request that hangs does not block all later ones. */
@@ -15,9 +16,12 @@ const TIMER_MAX_MS = 2 ** 31 - 1;
 export interface TokenRequest {
   /** The rooms that the client is in or wants to join. Your backend decides which of them the token permits. */
   rooms: string[];
+  /** Set if a cached token will not do: the server has rejected the last one, or the app has called `refreshToken()`. */
+  fresh?: true;
 }
 
 export interface TokenOwner {
+  readonly identity: Identity;
   getToken(request: TokenRequest): string | Promise<string>;
   rooms(): string[];
   request(frame: object, done: (response: ResponseFrame) => void): void;
@@ -28,6 +32,8 @@ export interface TokenOwner {
 
 /** A refresh, shared by all callers that requested it before it started. */
 class Refresh {
+  /** Whether `getToken` must bypass its cache. */
+  fresh = false;
   resolve!: (done: void | Promise<void>) => void;
   reject!: (error: RollcallError) => void;
   readonly done = new Promise<void>((resolve, reject) => {
@@ -42,6 +48,10 @@ export class Tokens {
 
   readonly #owner: TokenOwner;
   #connected = false;
+  /** Identifies the time from `connect()` to `close()`, in which all tokens must be for one user. */
+  #period: object | undefined;
+  /** Whether the server has rejected a token, and accepted none since. */
+  #wasRejected = false;
   /** Refreshes run one at a time, so that an older token never replaces a newer one. */
   #running: Refresh | undefined;
   #waiting: Refresh | undefined;
@@ -57,10 +67,23 @@ export class Tokens {
     return msLeft(this.current) > RENEWAL_MS / 2;
   }
 
-  /** Calls `getToken`. Rejects with `token_unavailable`. */
-  async fetch(rooms = this.#owner.rooms()): Promise<string> {
+  /** Drops the current token, which the server has rejected. */
+  discard(): void {
+    this.current = '';
+    this.#wasRejected = true;
+  }
+
+  /** Calls `getToken`. Rejects with `token_unavailable` or `user_changed`. */
+  async fetch(rooms = this.#owner.rooms(), fresh = false): Promise<string> {
+    const period = this.#period;
+    const token = await this.#getToken({ rooms: [...rooms], ...((fresh || this.#wasRejected) && { fresh: true }) });
+    if (period && period === this.#period && !this.#owner.identity.checkToken(token)) throw userChanged();
+    return token;
+  }
+
+  async #getToken(request: TokenRequest): Promise<string> {
     try {
-      const token = (await this.#owner.getToken({ rooms: [...rooms] })).trim();
+      const token = (await this.#owner.getToken(request)).trim();
       // The browser would reject any other value, with an error message that exposes it.
       if (/^[\w.-]+$/.test(token)) return token;
     } catch (error) {
@@ -73,13 +96,23 @@ export class Tokens {
   }
 
   /** Resolves once the server has accepted a token that was fetched after this call. Waits for a connection. */
-  refresh(): Promise<void> {
-    this.#waiting ??= new Refresh();
+  refresh(fresh = false): Promise<void> {
     queueMicrotask(() => void this.#run());
+    return this.#enqueue(fresh);
+  }
+
+  #enqueue(fresh: boolean): Promise<void> {
+    this.#waiting ??= new Refresh();
+    this.#waiting.fresh ||= fresh;
     return this.#waiting.done;
   }
 
+  onOpened(): void {
+    this.#period = {};
+  }
+
   onConnected(): void {
+    this.#wasRejected = false;
     this.#connected = true;
     this.#scheduleRenewal();
     queueMicrotask(() => void this.#run());
@@ -89,14 +122,16 @@ export class Tokens {
   onLost(): void {
     this.#connected = false;
     clearTimeout(this.#timer);
-    this.#running?.resolve((this.#waiting ??= new Refresh()).done);
+    this.#running?.resolve(this.#enqueue(this.#running.fresh));
     this.#running = undefined;
   }
 
   /** Forgets the token, because the next connection may be another user's. */
-  onClosed(): void {
+  onClosed(error: RollcallError): void {
+    this.#period = undefined;
+    this.#wasRejected = false;
     this.current = '';
-    this.#waiting?.reject(closed());
+    this.#waiting?.reject(error);
     this.#waiting = undefined;
   }
 
@@ -109,7 +144,7 @@ export class Tokens {
     try {
       for (let fetches = 1; ; fetches++) {
         const rooms = this.#owner.rooms();
-        const token = await this.fetch(rooms);
+        const token = await this.fetch(rooms, refresh.fresh);
         if (refresh !== this.#running) return;
         // The server would remove the client from a room that was joined meanwhile, if this token lacks it.
         const isComplete = this.#owner.rooms().every((room) => rooms.includes(room));
@@ -127,9 +162,12 @@ export class Tokens {
     this.#owner.request({ type: 'token', token }, (response) => {
       if (response.type !== 'error') {
         this.current = token;
+        this.#wasRejected = false;
         this.#owner.accepted();
         this.#finish(refresh);
       } else if (response.after_ms === null) {
+        this.#wasRejected = true;
+        if (response.code === 'forbidden') this.#owner.identity.checkForbidden(token);
         this.#finish(refresh, new RollcallError(response.code, response.detail));
       } else {
         this.#setTimer(response.after_ms, () => this.#send(refresh, token));
@@ -169,10 +207,5 @@ export const fetchTimeout = () => new RollcallError('token_unavailable', 'getTok
 
 /** The remaining time of a token by the local clock, or NaN if the token does not contain it. */
 function msLeft(token: string): number {
-  try {
-    const claims = atob((token.split('.')[1] ?? '').replace(/-/g, '+').replace(/_/g, '/'));
-    return (JSON.parse(claims) as { exp: number }).exp * 1_000 - Date.now();
-  } catch {
-    return NaN;
-  }
+  return Number(claimsOf(token).exp) * 1_000 - Date.now();
 }

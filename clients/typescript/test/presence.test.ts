@@ -256,3 +256,25 @@ test('an invalid id keeps nobody else from being watched', async () => {
   await soon();
   expect(server.session.sent('watch').slice(requested)).toMatchObject([{ users: ['eve'] }]);
 });
+
+test('a user who becomes a friend while the watch is ending keeps getting updates', async () => {
+  const { rollcall } = await connected(server);
+  const end = rollcall.watch('dan');
+  await soon();
+  server.latency = 10;
+  end();
+  await soon();
+  server.session.push({ type: 'contacts', added: ['dan'], removed: [] });
+  await pass(20);
+  server.change('dan', { status: 'dnd', version: 2 });
+  expect(rollcall.friends()[2]).toMatchObject({ user: 'dan', status: 'dnd' });
+  server.session.push({ type: 'contacts', added: [], removed: ['dan'] });
+  await pass(20);
+  expect([rollcall.friends().length, server.session.users.size]).toEqual([2, 0]);
+});
+
+test('a server without track_contacts causes no error', async () => {
+  server.rejects.track_contacts = [{ code: 'invalid_request', detail: 'unknown frame type' }];
+  const { rollcall, events } = await connected(server);
+  expect([rollcall.connectionState, events.error]).toEqual(['connected', []]);
+});

@@ -15,6 +15,7 @@ import {
 } from '../src/react.js';
 import { connected, pass, tokenFor } from './support/client.js';
 import { Mock, presence } from './support/mock.js';
+import { mint } from './support/server.js';
 
 let server: Mock;
 let root: Root | undefined;
@@ -98,7 +99,7 @@ test('strict mode makes one connection and one watch, and the end signs off', as
   expect(page.textContent).toBe('offline');
   expect(getToken).toHaveBeenCalledTimes(1);
   expect(server.sessions.length).toBe(1);
-  expect(server.session.frames.map(({ type }) => type)).toEqual(['watch', 'watch']);
+  expect(server.session.frames.map(({ type }) => type)).toEqual(['track_contacts', 'watch', 'watch']);
   await show(null);
   expect(server.session.closed).toBe(1000);
 });
@@ -383,4 +384,27 @@ test('useGroup with a selector re-renders only when the selected value changes',
   const presences = [presence('bob', { status: 'dnd', version: 6 })];
   act(() => server.session.push({ type: 'group', group: 'acme', presences, gone: [], online: 1 }));
   expect(counts).toEqual([0, 1]);
+});
+
+test('after a change of the user, the hooks show nothing of the earlier one and rejoin no room', async () => {
+  function All() {
+    const [friends, dan, [mine]] = [useFriends(), usePresence('dan'), useMyStatus()];
+    return [friends.length, dan?.status, mine?.status, useGroup('acme').status, useRoom('doc', {}).status].join();
+  }
+  server.groups.set('acme', []);
+  const getToken = () => mint('key', { sub: server.user, rooms: ['*'] });
+  const { rollcall } = await connected(server, { getToken });
+  await show(
+    <RollcallProvider client={rollcall}>
+      <All />
+    </RollcallProvider>,
+  );
+  expect(page.textContent).toBe('2,offline,online,following,joined');
+  server.user = 'carol';
+  await act(() => rollcall.refreshToken().catch(() => {}));
+  expect(page.textContent).toBe('0,,,loading,left');
+  act(() => rollcall.connect());
+  await settle();
+  expect(page.textContent).toBe('2,offline,online,following,left');
+  act(() => rollcall.close());
 });

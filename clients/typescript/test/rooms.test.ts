@@ -52,7 +52,7 @@ test('forbidden joins share one new token, and succeed without an error', async 
   expect(rooms[0]).toMatchObject({ status: 'joining', error: null });
   await soon();
   expect(rooms.map(({ status }) => status)).toEqual(['joined', 'joined', 'joined']);
-  expect(getToken.mock.calls).toEqual([[{ rooms: [] }], [{ rooms: ['a', 'b', 'c'] }]]);
+  expect(getToken.mock.calls).toEqual([[{ rooms: [] }], [{ rooms: ['a', 'b', 'c'], fresh: true }]]);
   expect(events.error).toEqual([]);
 });
 

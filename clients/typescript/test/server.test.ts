@@ -52,6 +52,25 @@ test('contacts come and go with the list of the app', async () => {
   await until(() => rollcall.friends().map(({ user }) => user)).toEqual([carol]);
 });
 
+test.each(['before', 'after'])(
+  'a watched user becomes a friend, and the watch ends %s the client knows',
+  async (when) => {
+    const [alice, bob] = [someone('alice'), someone('bob')];
+    await server.call('POST', `/v1/users/${bob}/contacts`, { add: [alice] });
+    const { rollcall, events } = client(alice);
+    const stop = rollcall.watch(bob);
+    await until(() => rollcall.presence(bob)).toBeDefined();
+    const added = server.befriend(alice, bob);
+    if (when === 'after') await until(() => events.friends.at(-1)).toMatchObject([{ user: bob }]);
+    stop();
+    await added;
+    client(bob);
+    await until(() => events.friends.at(-1)).toMatchObject([{ user: bob, status: 'online' }]);
+    await server.call('DELETE', `/v1/users/${alice}/contacts/${bob}`);
+    await until(() => events.friends.at(-1)).toEqual([]);
+  },
+);
+
 test('no friend flickers when the server is killed and comes back', async () => {
   const [alice, bob] = [someone('alice'), someone('bob')];
   await server.befriend(alice, bob);

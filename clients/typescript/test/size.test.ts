@@ -2,8 +2,8 @@ import { build } from 'esbuild';
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 
-/** The current sizes, rounded up, so that growth is a decision. Groups and their paging take about 1,200 bytes. */
-const MAX_BYTES = { index: 8_700, react: 9_800 };
+/** The current sizes, rounded up, so that growth is a decision. */
+const MAX_BYTES = { index: 10_000, react: 11_000 };
 
 test.each(['index', 'react'] as const)('%s is small in an app that is built for production', async (entry) => {
   const { outputFiles } = await build({

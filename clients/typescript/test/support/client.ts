@@ -7,7 +7,7 @@ import type { Mock } from './mock.js';
 export type RecordedEvents = { [E in keyof Events]: Events[E][] };
 
 export function record(rollcall: Rollcall): RecordedEvents {
-  const events: RecordedEvents = { presence: [], friends: [], status: [], connection: [], error: [] };
+  const events: RecordedEvents = { presence: [], friends: [], status: [], connection: [], reset: [], error: [] };
   for (const event of Object.keys(events) as (keyof Events)[]) {
     rollcall.on(event, (value) => (events[event] as unknown[]).push(value));
   }

@@ -130,7 +130,7 @@ export class Session implements WebSocketLike {
     server.resume = `resume-${String(server.sessions.length)}`;
     this.push({
       type: 'welcome',
-      user: 'me',
+      user: server.user,
       session: 's',
       resumed,
       node: 'n1',
@@ -233,6 +233,8 @@ export class Mock {
   rosterLimit = 2_000;
   setting: WireSetting = { status: 'online', text: null, meta: {}, expires_at: null };
   resume = '';
+  /** The user in each `welcome`. */
+  user = 'me';
   /** The number of presences in a frame. */
   partSize = 500;
   /** The hosts that do not respond. */
