@@ -8,9 +8,9 @@ use super::{
     atomic_file::AtomicFile,
     client::{self, Credentials, WithHint as _},
     command_line::BackupOptions,
-    connect::note,
     failure::Failure,
     stop,
+    terminal::note,
 };
 use rollcall_client::{Client, ClientError};
 use rollcall_cluster::backup::{BackupError, BackupValidator, Item, ValidatedBackup};

@@ -8,7 +8,8 @@ use super::{
     client::{self, Credentials, WithHint as _},
     command_line::ConnectOptions,
     failure::Failure,
-    stop, terminal,
+    stop,
+    terminal::{self, note},
 };
 use rollcall_client::{
     Choice, Client, ClientError, Ending, Event, Follower, Following, Presence, RosterChange, Server, Setting, command,
@@ -268,11 +269,6 @@ fn print_line(line: &str) -> Result<(), Failure> {
     let mut out = anstream::stdout();
     writeln!(out, "{line}").map_err(Failure::output)?;
     out.flush().map_err(Failure::output)
-}
-
-pub(crate) fn note(text: &str) {
-    // If standard error cannot be written, there is nowhere to report it.
-    let _ = writeln!(anstream::stderr(), "{text}");
 }
 
 #[cfg(test)]

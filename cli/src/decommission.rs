@@ -5,10 +5,10 @@
 use super::{
     client::{self, Credentials, WithHint as _},
     command_line::{NodeOptions, RemoveOptions},
-    connect::note,
     failure::Failure,
     health::ClusterHealth,
     stop,
+    terminal::note,
 };
 use rollcall_client::{Client, ClientError};
 use serde_json::json;

@@ -4,7 +4,7 @@
 //! The nodes stop with this process: by SIGTERM, and by SIGKILL if that takes too long. A node that exits on its own is not
 //! restarted, since the user may have killed it to test failover. The command that restarts it is printed.
 
-use super::{command_line::DevOptions, connect::note, failure::Failure, stop};
+use super::{command_line::DevOptions, failure::Failure, stop, terminal::note};
 use anstyle::{AnsiColor, Style};
 use futures::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use rollcall_node::lifecycle::{data_dir, key_file, welcome::started_as};

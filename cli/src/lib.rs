@@ -33,7 +33,6 @@ mod watch;
 use clap::Parser as _;
 use client::WithHint as _;
 use command_line::{Command, CommandLine};
-use connect::note;
 use failure::{FAILED, Failure};
 use rollcall_client::{ClientError, SocketError};
 use rollcall_node::commands::{
@@ -43,6 +42,7 @@ use rollcall_node::commands::{
     serve::{self, ServeCommandError},
 };
 use std::process::ExitCode;
+use terminal::note;
 
 /// The commit that `build.rs` has found; empty if there is none.
 const COMMIT: &str = env!("BUILD_COMMIT");

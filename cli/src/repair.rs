@@ -6,10 +6,10 @@
 use super::{
     client::{self, Credentials, WithHint as _},
     command_line::RepairOptions,
-    connect::note,
     decommission::is_transient_error,
     failure::Failure,
     stop,
+    terminal::note,
 };
 use rollcall_client::{Client, ClientError};
 use serde::Deserialize;

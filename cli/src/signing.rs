@@ -4,7 +4,7 @@
 //! trailing newline. Anything that an editor or a spreadsheet has added around it is stripped too: servers accept both forms, and
 //! may have a clean copy. A key is used with the `kid` and within the scopes that the server's settings give it.
 
-use super::{command_line::SigningOptions, connect::note};
+use super::{command_line::SigningOptions, terminal::note};
 use rollcall_api::keys::{HMAC_MIN_BYTES, LOCAL_KID, bare_secret_of, secret_of};
 use rollcall_config::{Algorithm, Auth, AuthKey, Limits, LoadError, Scope};
 use std::path::{Path, PathBuf};

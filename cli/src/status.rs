@@ -5,11 +5,11 @@
 use super::{
     client::{self, Credentials, WithHint as _},
     command_line::StatusOptions,
-    connect::note,
     decommission::is_transient_error,
     failure::{FAILED, Failure},
     health::{ClusterHealth, CommitIndexes, Health, NodeHealth, PartitionHealth, Warning},
     stop,
+    terminal::note,
 };
 use anstyle::{AnsiColor, Style};
 use rollcall_client::{Client, ClientError};

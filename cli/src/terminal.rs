@@ -1,13 +1,19 @@
-//! Terminal output: a presence as one colored line, and progress bars.
+//! Terminal output: messages, a presence as one colored line, and progress bars.
 //!
 //! Owns the wording, colors and bars. `anstream` removes the colors in a pipe. `indicatif` draws bars only on standard
 //! error, and only if it is a terminal.
 
-use super::connect::note;
 use anstyle::{AnsiColor, Style};
 use indicatif::{ProgressBar, ProgressStyle};
 use rollcall_client::{Member, Presence, RoomChange, RosterChange, Status};
 use serde_json::Value;
+use std::io::Write as _;
+
+/// Prints a message to standard error.
+pub(crate) fn note(text: &str) {
+    // If standard error cannot be written, there is nowhere to report it.
+    let _ = writeln!(anstream::stderr(), "{text}");
+}
 
 fn style(status: Status) -> Style {
     match status {

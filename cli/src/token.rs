@@ -4,9 +4,9 @@
 
 use super::{
     command_line::{SigningOptions, TokenOptions},
-    connect::note,
     failure::Failure,
     signing::{Signing, SigningError, rooms_limit},
+    terminal::note,
 };
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use rollcall_api::{RoomsClaimError, check_rooms_claim};

@@ -5,9 +5,10 @@
 use super::{
     client::{self, Credentials},
     command_line::WatchOptions,
-    connect::{note, print, print_presence, print_roster, reason},
+    connect::{print, print_presence, print_roster, reason},
     failure::Failure,
     stop,
+    terminal::note,
 };
 use rollcall_client::{Client, Event, Everybody, EverybodyEvent, Follower, Following, RosterChange, Server, Update};
 use rollcall_presence::{GroupId, InvalidId, RoomId, UserId, limits::WATCHES_MAX};

@@ -20,9 +20,9 @@ mod websocket;
 use super::{
     client::{self, Credentials, WithHint as _},
     command_line::{BenchLoad, BenchOptions},
-    connect::note,
     failure::{FAILED, Failure},
     open_files, stop,
+    terminal::note,
 };
 use friends::FriendGraph;
 use futures::{StreamExt as _, stream};

@@ -8,7 +8,7 @@ use super::{
     population::{Population, Sequence},
     report::{OperationStats, RequestsReport},
 };
-use crate::{command_line::BenchLoad, connect::note, latency::Latency};
+use crate::{command_line::BenchLoad, latency::Latency, terminal::note};
 use futures::{StreamExt as _, TryStreamExt as _, future::ready, stream};
 use parking_lot::Mutex;
 use rollcall_client::{Choice, HttpConnection, Server, Setting, SocketError};

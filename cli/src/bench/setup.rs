@@ -9,7 +9,7 @@ use super::{
     report::{OperationStats, PopulationReport, StepReport},
     requests::RequestStats,
 };
-use crate::{command_line::BenchLoad, connect::note};
+use crate::{command_line::BenchLoad, terminal::note};
 use rollcall_client::{HttpConnection, Server, SocketError};
 use serde::Deserialize;
 use serde_json::json;

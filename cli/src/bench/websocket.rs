@@ -10,7 +10,7 @@ use super::{
     stats::BenchStats,
     user::{ScheduledChange, SimulatedUser, UserCommand},
 };
-use crate::{client, command_line::BenchLoad, connect::note};
+use crate::{client, command_line::BenchLoad, terminal::note};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rollcall_client::{ClientError, Frame, Server, Socket, SocketError, SocketEvent};
 use std::{

@@ -5,7 +5,8 @@
 
 use super::{
     script::{Friends, UserIx},
-    transition_log::{Shown, TransitionLog},
+    shown::Shown,
+    transition_log::TransitionLog,
     verdict::{Verdict, Violation},
 };
 use crate::latency::Latency;

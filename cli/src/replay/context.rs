@@ -7,17 +7,15 @@ use super::{
     api_client::ApiClient,
     checker::{Checker, Strictness},
     disruptions::Disruptions,
-    frames::DELIVERY_TIMEOUT,
     ledger::{Entry, History},
     retry::{Retry, is_transient},
     script::{Script, UserIx},
-    transition_log::Shown,
+    shown::Shown,
 };
 use crate::{
     client::{self, Credentials, WithHint as _},
-    connect::note,
     stop,
-    terminal::progress_bar,
+    terminal::{note, progress_bar},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::{Mutex, MutexGuard};
@@ -33,6 +31,8 @@ use std::{
 };
 use tokio::sync::Notify;
 
+/// How long a notification may take before it is missing, and a snapshot before the connection has failed.
+pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Control requests in flight. Enough to fill the server's commits, and few enough to be admitted.
 const CONTROL_IN_FLIGHT: usize = 32;
 /// How long the tokens of a run are valid.

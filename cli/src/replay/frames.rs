@@ -2,14 +2,17 @@
 //!
 //! Owns the reading of snapshots, changes and goodbyes. Every frame is reported in the order of arrival.
 
-use super::{checker::ConnectionId, context::ReplayContext, script::UserIx, verdict::Violation};
+use super::{
+    checker::ConnectionId,
+    context::{DELIVERY_TIMEOUT, ReplayContext},
+    script::UserIx,
+    verdict::Violation,
+};
 use rollcall_client::{ClientError, Frame, Socket, SocketError, SocketEvent};
 use serde::Serialize;
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 use tokio::time::timeout;
 
-/// How long a notification may take before it is missing, and a snapshot before the connection has failed.
-pub(crate) const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Goodbyes that no injected fault explains: no session is revoked here, and every client reads at once.
 const UNEXPECTED_GOODBYES: [&str; 2] = ["revoked", "slow"];
 

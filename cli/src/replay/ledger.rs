@@ -4,7 +4,7 @@
 //! a history that lacks an acknowledged transition, or that has more entries than the faults explain. Pure: the caller
 //! provides the time.
 
-use super::transition_log::Shown;
+use super::shown::Shown;
 use rollcall_client::Status;
 use serde::Deserialize;
 

@@ -19,6 +19,7 @@ mod report;
 mod resumable_session;
 mod retry;
 mod script;
+mod shown;
 mod synthetic;
 mod trace;
 mod transition_log;
@@ -27,10 +28,9 @@ mod verdict;
 use super::{
     client::{self, Credentials, WithHint as _},
     command_line::ReplayOptions,
-    connect::note,
     failure::{FAILED, Failure},
     open_files, stop,
-    terminal::progress_bar,
+    terminal::{note, progress_bar},
 };
 use checker::{Checker, Strictness};
 use context::ReplayContext;

@@ -5,12 +5,11 @@
 
 use super::{
     connected_user::{ConnectedUser, Leave},
-    context::ReplayContext,
-    frames::DELIVERY_TIMEOUT,
+    context::{DELIVERY_TIMEOUT, ReplayContext},
     resumable_session::ResumableSession,
     retry::RETRY_TIMEOUT,
     script::{Action, Step, UserIx},
-    transition_log::Shown,
+    shown::Shown,
     verdict::Violation,
 };
 use crate::client::WithHint;

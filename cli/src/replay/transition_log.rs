@@ -3,18 +3,11 @@
 //! Owns the transitions with the versions that the server gave them, and the first presence shown for each version. Finds
 //! versions that were shown with different bytes, and versions that no transition explains.
 
-use super::ledger::{Disturbance, History, HistoryLedger};
+use super::{
+    ledger::{Disturbance, History, HistoryLedger},
+    shown::Shown,
+};
 use rollcall_client::Status;
-
-/// A presence as a client was shown it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Shown {
-    pub(crate) version: u64,
-    pub(crate) status: Status,
-    pub(crate) stale: bool,
-    /// Digest of the presence's bytes. `None` for a stale presence, whose bytes differ for a good reason.
-    pub(crate) digest: Option<u32>,
-}
 
 /// The transitions of one user, in order. Each starts after the last one has ended.
 #[derive(Debug, Default)]
