@@ -119,6 +119,12 @@ impl Columns {
             && self.positions.iter().all(|position| (1..cells.len()).contains(position))
     }
 
+    /// Whether a row has a source and a target, and an empty cell for its time.
+    pub(super) fn has_empty_time(&self, row: Row<'_>, cells: &[&str]) -> bool {
+        let [source, target, time] = self.positions.map(|at| cells.get(at).map(|cell| cell.is_empty()));
+        source == Some(false) && target == Some(false) && time.unwrap_or(row.has_empty_end)
+    }
+
     /// The source, the target and the time among the cells of a row.
     pub(super) fn select<'a>(&self, cells: &[&'a str]) -> Result<[&'a str; 3], String> {
         if self.positions.iter().any(|position| *position >= cells.len()) {

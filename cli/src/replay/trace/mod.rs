@@ -85,6 +85,9 @@ pub(crate) fn parse(text: &str) -> Result<Trace<'_>, TraceError> {
 
 fn message<'a>(row: Row<'a>, columns: &Columns, times: &mut TimeParser) -> Result<Message<'a>, String> {
     let (cells, separator) = row.cells(columns.separator);
+    if columns.has_empty_time(row, &cells) {
+        return Err("the time is empty: fill in the seconds, or start the line with # to skip it".into());
+    }
     let [source, target, time] = columns.select(&cells)?;
     if [source, target, time].iter().any(|cell| SPREADSHEET_ERRORS.contains(cell)) {
         return Err("contains a spreadsheet error value: fix the cell or delete the line".into());
@@ -317,5 +320,21 @@ mod tests {
     fn what_is_written_is_read_back() {
         let text = "# source\ttarget\tseconds\n1\t2\t0\n2\t1\t7\n";
         assert_eq!(write(&messages(text).unwrap()), text);
+    }
+
+    #[test]
+    fn an_empty_time_is_named() {
+        for text in [
+            "alice,bob,",
+            "a,b,1\nalice,bob,\r\n",
+            "a;b;1\nalice;bob;;",
+            "alice\tbob\t",
+            "a,b,1\nalice,bob,\"\"",
+            "time,source,target\n,alice,bob",
+        ] {
+            let error = messages(text).unwrap_err().to_string();
+            assert!(error.contains("the time is empty"), "{text:?}: {error}");
+        }
+        assert!(messages("A title,,").unwrap_err().to_string().contains("to skip a title"));
     }
 }

@@ -16,6 +16,8 @@ pub(super) struct Row<'a> {
     /// The number of its first line, from 1.
     pub(super) line: usize,
     pub(super) is_comment: bool,
+    /// Whether empty cells follow the last one that [`Self::cells`] returns.
+    pub(super) has_empty_end: bool,
     text: &'a str,
 }
 
@@ -36,7 +38,8 @@ pub(super) fn rows(mut rest: &str) -> impl Iterator<Item = Row<'_>> {
         next_line += 1 + text.matches(line_end).count();
         rest = after;
         // Spreadsheets add columns without a value.
-        Some(Row { line, is_comment, text: text.trim_end().trim_end_matches([',', ';']).trim_end() })
+        let filled = text.trim_end().trim_end_matches([',', ';']).trim_end();
+        Some(Row { line, is_comment, has_empty_end: text[filled.len()..].contains(SEPARATORS), text: filled })
     });
     // Excel may declare the separator in the first line.
     all.filter(|row| !(row.text.is_empty() || row.line == 1 && row.text.to_ascii_lowercase().starts_with("sep=")))
