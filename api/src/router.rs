@@ -172,9 +172,9 @@ fn groups() -> Vec<Route> {
         get("/v1/groups/{group}", groups::size, openapi::groups::size),
         delete("/v1/groups/{group}", groups::delete, openapi::groups::delete).audited(),
         get("/v1/groups/{group}/members", groups::members, openapi::groups::members),
-        post("/v1/groups/{group}/members", groups::change_members, openapi::groups::change_members),
-        put("/v1/groups/{group}/members/{user}", groups::add_member, openapi::groups::add_member),
-        delete("/v1/groups/{group}/members/{user}", groups::remove_member, openapi::groups::remove_member),
+        post("/v1/groups/{group}/members", groups::change_members, openapi::groups::change_members).audited(),
+        put("/v1/groups/{group}/members/{user}", groups::add_member, openapi::groups::add_member).audited(),
+        delete("/v1/groups/{group}/members/{user}", groups::remove_member, openapi::groups::remove_member).audited(),
         get("/v1/users/{user}/groups", groups::of_user, openapi::groups::of_user),
     ]
 }

@@ -13,7 +13,8 @@ use tokio::{
 
 const TARGET: &str = "rollcall::audit";
 /// The administrative operations outside `/v1/cluster`.
-const DELETIONS: [&str; 3] = ["deleteUser", "deleteGroup", "removeFromRoom"];
+const SERVICE_ACTIONS: [&str; 6] =
+    ["addGroupMember", "removeGroupMember", "changeGroupMembers", "deleteUser", "deleteGroup", "removeFromRoom"];
 
 /// A node that logs JSON, with a filter that hides all other lines of the audit log's level.
 fn launch() -> Launch {
@@ -48,7 +49,7 @@ fn request_ids_at_exit(mut server: Server) -> Vec<String> {
 
 fn is_administrative(operation: &Operation) -> bool {
     let is_cluster = operation.path.starts_with("/v1/cluster/") && !operation.allows_monitor;
-    is_cluster || operation.needs_admin || DELETIONS.contains(&operation.id.as_str())
+    is_cluster || operation.needs_admin || SERVICE_ACTIONS.contains(&operation.id.as_str())
 }
 
 /// The headers of a request, for [`exchange`].
@@ -226,4 +227,13 @@ async fn a_reload_is_audited_and_replaces_the_log_filter_unless_it_is_invalid() 
     let _ = server.admin().delete("/v1/users/bob").await.must(204);
     assert_eq!(count("need a restart"), 0);
     assert_eq!(request_ids_at_exit(server), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_bulk_change_of_members_is_one_line_that_names_them() {
+    let server = launch().start();
+    let change = json!({"add": ["alice", "bob"], "remove": ["eve"]});
+    let _ = server.service().post("/v1/groups/acme/members", change).await.must(204);
+    line_with(&server, json!({"target": "acme", "parameters": "add=alice,bob remove=eve", "result": "ok"})).await;
+    assert_eq!(request_ids_at_exit(server).len(), 1);
 }
