@@ -10,6 +10,7 @@ use super::{
 };
 use futures::future::{BoxFuture, ready};
 use rollcall_client::{Authorities, Client, ClientError, Server, ServerError, SocketError, TokenError, TokenSource};
+use rollcall_config::printable::{escape, redact_url};
 use std::{collections::BTreeMap, time::Duration};
 
 /// The subject of the CLI's service tokens. It has no contacts and is never online.
@@ -127,6 +128,7 @@ pub(crate) trait WithHint {
 impl WithHint for ServerError {
     fn with_hint(&self) -> String {
         match self {
+            Self::Address(url) => Self::Address(redact_url(url)).to_string(),
             Self::CaFile { .. } => format!("--ca-file {self}"),
             Self::NoAuthorities { .. } => format!("{self} with --ca-file or ROLLCALL_CA_FILE"),
             _ => self.to_string(),
@@ -155,7 +157,7 @@ impl WithHint for ClientError {
             Self::CutOff { .. } => "; check that the URL names the client port, with https:// if it uses TLS",
             _ => "",
         };
-        format!("{self}{hint}")
+        format!("{}{hint}", escape(&self.to_string()))
     }
 }
 
@@ -163,7 +165,7 @@ impl WithHint for SocketError {
     fn with_hint(&self) -> String {
         match self {
             Self::Refused(error) | Self::Later { source: error, .. } => error.with_hint(),
-            _ => self.to_string(),
+            _ => escape(&self.to_string()).into_owned(),
         }
     }
 }

@@ -105,7 +105,7 @@ pub(crate) struct DevOptions {
 #[derive(Debug, Args)]
 pub(crate) struct ClientOptions {
     /// Base URL of the server
-    #[arg(long, env = "ROLLCALL_URL", default_value = "http://127.0.0.1:7700")]
+    #[arg(long, env = "ROLLCALL_URL", hide_env_values = true, default_value = "http://127.0.0.1:7700")]
     pub(crate) url: String,
     /// CA certificates (PEM) to trust for HTTPS, instead of the system trust store
     #[arg(long, env = "ROLLCALL_CA_FILE", value_name = "FILE")]

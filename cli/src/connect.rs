@@ -14,6 +14,7 @@ use super::{
 use rollcall_client::{
     Choice, Client, ClientError, Ending, Event, Follower, Following, Presence, RosterChange, Server, Setting, command,
 };
+use rollcall_config::printable::escape;
 use rollcall_presence::{Device, InvalidId, RoomId, UserId};
 use serde_json::{Map, json};
 use std::{
@@ -239,7 +240,7 @@ pub(crate) fn print(event: &Event, user: &str) -> Result<(), Failure> {
             note(&format!("removed from {room}: a service removed you, or your token does not permit the room"))
         }
         Event::Unwatched(users) => note(&format!("no longer in the contacts of {user}: {}", users.join(", "))),
-        Event::Refused(code, detail) => note(&format!("request rejected ({code}): {detail}")),
+        Event::Refused(code, detail) => note(&format!("request rejected ({code}): {}", escape(detail))),
         Event::Lost(wait) => {
             note(&format!("connection lost; reconnecting in {:.1} s", wait.as_secs_f64()));
         }

@@ -13,6 +13,7 @@ use super::{
 };
 use anstyle::{AnsiColor, Style};
 use rollcall_client::{Client, ClientError};
+use rollcall_config::printable::escape;
 use std::{
     fmt::Write as _,
     io::{self, IsTerminal as _, Write as _},
@@ -224,7 +225,7 @@ fn table(cluster: &ClusterHealth) -> String {
         );
     }
     for Warning { code, detail, nodes } in &cluster.warnings {
-        let _ = writeln!(text, "{IN_PROGRESS}warning{IN_PROGRESS:#} {code} ({}): {detail}", nodes.join(", "));
+        let _ = writeln!(text, "{IN_PROGRESS}warning{IN_PROGRESS:#} {code} ({}): {}", nodes.join(", "), escape(detail));
     }
     write_nodes(&mut text, cluster);
     write_unhealthy_partitions(&mut text, cluster);
@@ -352,7 +353,7 @@ fn or_unknown(value: Option<impl ToString>) -> String {
 pub(crate) fn columns<const N: usize>(text: &mut String, rows: &[(Style, [String; N])]) {
     for (style, row) in rows {
         let mut line = String::new();
-        for (at, cell) in row.iter().enumerate() {
+        for (at, cell) in row.iter().map(|cell| escape(cell)).enumerate() {
             let width = rows.iter().map(|(_, r)| r[at].chars().count()).max().unwrap_or(0);
             let width = if at + 1 == N { 0 } else { width + 2 };
             let colored = if at == 1 || *style == Style::new().dimmed() { *style } else { Style::new() };

@@ -6,13 +6,14 @@
 use anstyle::{AnsiColor, Style};
 use indicatif::{ProgressBar, ProgressStyle};
 use rollcall_client::{Member, Presence, RoomChange, RosterChange, Status};
+use rollcall_config::printable;
 use serde_json::Value;
 use std::io::Write as _;
 
-/// Prints a message to standard error.
+/// Prints a message to standard error, without control characters and the credentials in URLs.
 pub(crate) fn note(text: &str) {
     // If standard error cannot be written, there is nowhere to report it.
-    let _ = writeln!(anstream::stderr(), "{text}");
+    let _ = writeln!(anstream::stderr(), "{}", printable::message(text));
 }
 
 fn style(status: Status) -> Style {
@@ -40,7 +41,7 @@ pub(crate) fn line(presence: &Presence<'_>, now_ms: u64) -> String {
     let mut line = format!("{} is {style}{status_name}{style:#}", presence.user);
     if let Some(text) = &presence.text {
         line.push_str(": ");
-        line.extend(text.chars().filter(|c| !c.is_control())); // control characters could manipulate the terminal
+        line.extend(text.chars().filter(|c| !printable::is_control(*c))); // control characters could manipulate the terminal
     }
     if !presence.devices.is_empty() {
         line.push_str(&format!(" ({})", presence.devices.join(", ")));
@@ -90,7 +91,7 @@ fn state(member: &Member) -> String {
             value => text.push_str(&format!(", {name} {value}")),
         }
     }
-    text.retain(|c| !c.is_control()); // control characters could manipulate the terminal
+    text.retain(|c| !printable::is_control(c)); // control characters could manipulate the terminal
     text
 }
 

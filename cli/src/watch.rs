@@ -115,5 +115,5 @@ fn roster_json(change: &RosterChange) -> String {
 
 fn print_json(json: &str) -> Result<(), Failure> {
     let mut out = std::io::stdout().lock();
-    writeln!(out, "{json}").and_then(|()| out.flush()).map_err(Failure::output)
+    writeln!(out, "{}", rollcall_config::printable::escape(json)).and_then(|()| out.flush()).map_err(Failure::output)
 }

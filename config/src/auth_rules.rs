@@ -1,6 +1,7 @@
 //! Validates identity providers, and the token rules of providers and keys.
 
 use crate::{
+    printable::redact_url,
     provider_url,
     room_patterns::KeyRooms,
     settings::{Auth, AuthProvider},
@@ -65,7 +66,7 @@ fn bad_urls(AuthProvider { issuer, jwks_url, ca_file, .. }: &AuthProvider) -> Ve
         rules.extend(provider_url::parse(issuer).err().map(|rule| format!("issuer ({issuer:?}) {rule}")));
     }
     if let Some(url) = jwks_url {
-        rules.extend(provider_url::parse(url).err().map(|rule| format!("jwks_url ({url:?}) {rule}")));
+        rules.extend(provider_url::parse(url).err().map(|rule| format!("jwks_url ({:?}) {rule}", redact_url(url))));
     }
     rules
 }

@@ -9,6 +9,7 @@ mod injected;
 mod lenient_values;
 pub mod load;
 mod nearest;
+pub mod printable;
 pub mod provider_url;
 pub mod reference;
 pub mod room_patterns;

@@ -7,6 +7,7 @@ use crate::{
     injected::is_injected,
     lenient_values::{example, normalize},
     nearest::nearest,
+    printable::redact_urls,
     settings::{Auth, Limits, LogFormat, Settings},
     table::{Constraint, SettingRow, as_toml, row, table},
     text_file,
@@ -108,7 +109,7 @@ pub enum LoadError {
         source: io::Error,
     },
     /// The file is not valid TOML.
-    #[error("{} is not valid TOML: {why}", path.display())]
+    #[error("{} is not valid TOML: {}", path.display(), redact_urls(why))]
     Syntax {
         /// The file.
         path: PathBuf,
@@ -126,7 +127,7 @@ pub enum LoadError {
         known: String,
     },
     /// A value of the wrong type.
-    #[error("{key} ({origin}): {why}")]
+    #[error("{key} ({origin}): {}", redact_urls(why))]
     InvalidType {
         /// The setting.
         key: String,
@@ -156,7 +157,7 @@ impl LoadError {
 }
 
 fn with_origins(invalid: &InvalidSettings, origins: &[(&'static str, Origin)]) -> String {
-    let mut lines = vec![invalid.to_string()];
+    let mut lines = vec![redact_urls(&invalid.to_string())];
     lines.extend(origins.iter().map(|(key, origin)| format!("  {key} comes from {origin}")));
     lines.join("\n")
 }

@@ -4,6 +4,7 @@
 
 use crate::{
     auth_rules,
+    printable::redact_url,
     room_patterns::{PATTERNS_MAX, RoomPattern},
     settings::{Settings, Webhook, WebhookEvents},
     table::{as_toml, table},
@@ -149,6 +150,7 @@ impl Settings {
             let is_host =
                 |host: &str| host.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '[') && has_valid_port(host);
             if !host.is_some_and(is_host) {
+                let url = redact_url(url);
                 reject(format!("webhooks[{i}].url ({url:?}) must be a URL, such as https://crm.example.net/presence"));
             }
             if let Some(users) = webhook.users.as_ref().filter(|users| UserId::new(users).is_err()) {

@@ -1,10 +1,10 @@
-//! No log may contain a token, a resume token or a key, even at the level `trace`.
+//! No log may contain a token, a resume token or a key, even at the level `trace`. No command prints the credentials in a URL.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_tests::{Claims, Client, Server, Socket, exchange, now_s};
+use rollcall_tests::{Claims, Client, Piped, Server, Socket, exchange, now_s};
 use serde_json::json;
-use std::fs;
+use std::{fs, net::TcpListener, thread};
 
 /// The secrets that must not be in the log, each with a description.
 #[derive(Default)]
@@ -98,4 +98,48 @@ async fn no_token_and_no_key_is_in_a_log_for_people() {
 #[tokio::test]
 async fn no_token_and_no_key_is_in_a_log_for_machines() {
     logs_no_secret("json").await;
+}
+
+#[track_caller]
+fn assert_redacted(mut command: Piped, code: i32, shown: &str) {
+    let (status, printed) = (command.finish(), command.output.to_string());
+    assert!(status.code() == Some(code) && printed.contains(shown) && !printed.contains("hunter2"), "{printed}");
+}
+
+#[test]
+fn settings_and_their_errors_hide_credentials() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let webhook = |url| format!("[[webhooks]]\nname = 'crm'\nsecret_file = 's'\nurl = {url}\n");
+    let provider = |url| format!("[[auth.providers]]\nissuer = 'idp'\naudience = ['app']\njwks_url = '{url}'\n");
+    for (settings, code) in [
+        (webhook("'https://name:hunter2@a.example/in?key=hunter2'"), 0),
+        (webhook("'name:hunter2@a.example/in'"), 2),
+        (webhook("https://name:hunter2@a.example/in"), 2),
+        ("webhooks = ['https://name:hunter2@a.example/in']".into(), 2),
+        (provider("https://a.example/in?key=hunter2"), 0),
+        (provider("https://name:hunter2@a.example/in"), 2),
+    ] {
+        fs::write(folder.path().join("rollcall.toml"), settings).expect("a configuration");
+        assert_redacted(
+            Piped::start(folder.path(), &["config", "--config", "rollcall.toml"], &[]),
+            code,
+            "a.example/in",
+        );
+    }
+}
+
+#[test]
+fn client_commands_hide_the_credentials_in_the_servers_url() {
+    let (folder, listener) =
+        (tempfile::tempdir().expect("a directory"), TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let address = listener.local_addr().expect("an address").to_string();
+    let closing = thread::spawn(move || drop(listener.accept()));
+    let run = |scheme: &str, args: &[&str]| {
+        let url = format!("{scheme}name:hunter2@{address}");
+        Piped::start(folder.path(), args, &[("ROLLCALL_URL", &url), ("ROLLCALL_TOKEN", "token")])
+    };
+    assert_redacted(run("http://", &["events"]), 1, &address);
+    assert_redacted(run("", &["events"]), 2, &address);
+    assert_redacted(run("http://", &["events", "--help"]), 0, "ROLLCALL_URL");
+    closing.join().expect("no panic");
 }

@@ -109,7 +109,9 @@ pub(crate) async fn run(options: &BenchOptions) -> Result<bool, Failure> {
     }
     let (text, complete) = measured?;
     let mut out = std::io::stdout().lock();
-    out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(Failure::output)?;
+    out.write_all(rollcall_config::printable::message(&text).as_bytes())
+        .and_then(|()| out.flush())
+        .map_err(Failure::output)?;
     Ok(complete)
 }
 

@@ -212,7 +212,8 @@ async fn play(context: &Arc<ReplayContext>, pace: Pace, title: String) -> Result
     let (script, played, verdict, memory) = (&context.script, &played, &checker.verdict(), &memory);
     let report =
         Report { title, script, played, verdict, disruptions, history, latency: checker.latency(), wall, memory };
-    write!(std::io::stdout(), "{report}").map_err(Failure::output)?;
+    write!(std::io::stdout(), "{}", rollcall_config::printable::message(&report.to_string()))
+        .map_err(Failure::output)?;
     Ok(verdict.violations() == 0)
 }
 

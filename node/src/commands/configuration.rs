@@ -6,7 +6,7 @@ use crate::lifecycle::{
     serve::{ServeError, check_files},
 };
 use clap::Args;
-use rollcall_config::LoadError;
+use rollcall_config::{LoadError, printable};
 use std::io::{self, Write as _};
 use tracing_subscriber::filter::ParseError;
 
@@ -43,13 +43,16 @@ pub enum ConfigError {
 /// # Errors
 /// [`ConfigError`].
 pub fn print(options: &ConfigOptions) -> Result<(), ConfigError> {
-    let loaded = load(&options.serve)?;
+    let mut loaded = load(&options.serve)?;
     if options.check {
         logging::filter(&loaded.settings.log)?;
         for warning in check_files(&loaded.settings).map_err(ConfigError::Files)? {
-            writeln!(anstream::stderr(), "{warning}")?;
+            writeln!(anstream::stderr(), "{}", printable::message(&warning))?;
         }
         return Ok(writeln!(anstream::stdout(), "the settings are valid")?);
+    }
+    for setting in &mut loaded.effective {
+        setting.value = printable::escape(&printable::redact_urls(&setting.value)).into_owned();
     }
     let width = |of: fn(&rollcall_config::Effective) -> usize| loaded.effective.iter().map(of).max().unwrap_or(0);
     let (key_width, value_width) = (width(|e| e.key.len()), width(|e| e.value.chars().count()));

@@ -6,7 +6,7 @@ use reqwest::{
     header::{ACCEPT, CACHE_CONTROL},
 };
 use rollcall_api::keys::{Jwks, RemoteKeySet};
-use rollcall_config::provider_url;
+use rollcall_config::{printable::redact_url, provider_url};
 use serde_json::Value;
 use std::time::Duration;
 use tokio::{task::spawn_blocking, time::Instant};
@@ -29,10 +29,9 @@ pub(super) struct FetchError {
 }
 
 impl FetchError {
-    /// The error becomes a warning in the cluster status, so it omits the query of `url`, which may contain an API key.
+    /// The error becomes a warning in the cluster status, so it hides the query of `url`, which may contain an API key.
     fn new(url: &str, why: impl Into<String>) -> Self {
-        let url = url.split_once('?').map_or(url, |(start, _)| start);
-        Self { url: url.to_owned(), why: why.into() }
+        Self { url: redact_url(url), why: why.into() }
     }
 }
 
@@ -78,7 +77,7 @@ async fn discover(issuer: &str) -> Result<Url, FetchError> {
 
 /// The URL of the key set in the discovery document of `issuer`. Only a provider on loopback may name a URL on loopback.
 fn jwks_url(document: &[u8], issuer: &str, is_local: bool) -> Result<Url, String> {
-    let shown = |text: &str| text.chars().take(SHOWN_MAX_CHARS).collect::<String>();
+    let shown = |text: &str| redact_url(text).chars().take(SHOWN_MAX_CHARS).collect::<String>();
     let document: Value = serde_json::from_slice(document).unwrap_or_default();
     let (Some(named), Some(url)) = (document["issuer"].as_str(), document["jwks_uri"].as_str()) else {
         return Err("the response is not a discovery document with issuer and jwks_uri; set jwks_url".into());
@@ -134,7 +133,7 @@ mod tests {
     #[test]
     fn an_error_omits_the_query_of_the_url() {
         let error = FetchError::new("https://keys.example/jwks?apikey=secret", "timed out");
-        assert_eq!(error.to_string(), "https://keys.example/jwks: timed out");
+        assert_eq!(error.to_string(), "https://keys.example/jwks?***: timed out");
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Sets up the log of a node: to standard error, as text or as JSON, with a filter that can be replaced while the node serves.
 
+use super::log_escaping::{EscapedFields, EscapedJson};
 use rollcall_api::AUDIT_TARGET;
-use rollcall_config::{Log, LogFormat};
+use rollcall_config::{Log, LogFormat, printable};
 use std::sync::OnceLock;
 use tracing_subscriber::{EnvFilter, Registry, filter::ParseError, prelude::*, reload};
 
@@ -29,8 +30,8 @@ pub fn begin(log: &Log) -> Result<(), ParseError> {
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let is_terminal = std::io::IsTerminal::is_terminal(&std::io::stderr());
     let installed = match log.format {
-        LogFormat::Text => filtered.with(lines.with_ansi(is_terminal)).try_init(),
-        LogFormat::Json => filtered.with(lines.json()).try_init(),
+        LogFormat::Text => filtered.with(lines.with_ansi(is_terminal).fmt_fields(EscapedFields)).try_init(),
+        LogFormat::Json => filtered.with(lines.json().with_writer(|| EscapedJson(std::io::stderr()))).try_init(),
     };
     // In a test, a process may call this twice. The first call counts.
     if installed.is_ok() {
@@ -64,6 +65,6 @@ pub(crate) fn audited_change(change_filter: impl FnOnce(), audit: impl FnOnce())
 pub(crate) fn json_line(level: &str, message: &str) -> String {
     let now = chrono::DateTime::<chrono::Utc>::from(std::time::SystemTime::now());
     let timestamp = now.to_rfc3339_opts(chrono::SecondsFormat::Micros, true);
-    let fields = serde_json::json!({ "message": message });
+    let fields = serde_json::json!({ "message": printable::message(message) });
     serde_json::json!({"timestamp": timestamp, "level": level, "fields": fields, "target": "rollcall"}).to_string()
 }

@@ -9,6 +9,7 @@ pub mod data_dir;
 pub mod draining;
 pub mod key_file;
 pub mod last_seen_file;
+mod log_escaping;
 pub mod logging;
 pub mod open_files;
 pub mod reload;

@@ -1,14 +1,20 @@
 //! Key rotation, unknown keys, and providers that deliver no key set.
 
 use super::{
-    ME, NODES, holder, key,
+    ME, NODES, holder, inline, key,
     mock::{self, Signer, claims},
     rejection, stage, user_of,
 };
 use futures::future::join_all;
-use rollcall_tests::{Client, Socket, eventually};
-use serde_json::json;
+use rollcall_tests::{Client, Server, Socket, eventually};
+use serde_json::{Value, json};
 use std::time::Instant;
+
+/// A node of its own for one tenant.
+fn node_for(tenant: &str, log_format: &str) -> Server {
+    let providers = inline(&json!([mock::provider(tenant, &json!({}))]));
+    Server::launch().set("auth.providers", providers).set("log.format", log_format).start()
+}
 
 #[tokio::test]
 async fn a_new_key_works_at_once_and_one_that_left_ends_its_connections() {
@@ -68,5 +74,20 @@ async fn keys_from_a_doubtful_response_are_not_used_and_a_warning_says_why() {
             warnings.any(|warning| warning["detail"].as_str().is_some_and(says)).then_some(())
         })
         .await;
+    }
+}
+
+#[tokio::test]
+async fn a_kid_cannot_add_a_line_to_the_log() {
+    let signer = key().named("first\nforged\r\u{1b}[2J\u{85}\u{2028}last");
+    mock::publish("multiline", &[&signer]);
+    for format in ["text", "json"] {
+        let node = node_for("multiline", format);
+        let token = signer.sign(claims("multiline", "alice").with("scope", "admin"));
+        let _ = Client::new(&node.address, "", token).get(ME).await.must(200);
+        let logged = async || node.output().err().lines().find(|line| line.contains("forged")).map(str::to_owned);
+        let line = eventually("a line about the dropped scope", logged).await;
+        assert!(line.contains(r"first\nforged\r\u001b[2J\u0085\u2028last"), "{line:?}");
+        assert!(format == "text" || serde_json::from_str::<Value>(&line).expect("JSON")["fields"]["kid"] == signer.kid);
     }
 }
