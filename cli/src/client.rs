@@ -146,6 +146,10 @@ impl WithHint for ClientError {
             Self::Unbelieved { why, .. } if why.contains("corrupt message") => {
                 "; the server does not seem to use TLS, so try an http:// URL"
             }
+            Self::Unbelieved { why, .. } if why.contains("CaUsedAsEndEntity") => {
+                "; the server presents a CA certificate as its own: issue it again with basicConstraints=CA:FALSE, and \
+                 pass it or its CA with --ca-file FILE"
+            }
             Self::Unbelieved { .. } => {
                 "; if it was issued by a private CA, pass the CA certificate with --ca-file FILE"
             }

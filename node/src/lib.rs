@@ -29,4 +29,5 @@ mod stats_sources;
 pub mod status;
 mod subscriptions;
 mod token;
+pub mod trust_store;
 pub mod webhooks;

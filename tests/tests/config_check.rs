@@ -18,7 +18,8 @@ cluster.key_file = "cluster.key_file"
 cluster.old_key_file = "cluster.old_key_file"
 auth.key_file = "auth.key_file"
 auth.keys = [{ kid = "backend", algorithm = "HS256", file = "auth.keys" }]
-webhooks = [{ name = "crm", url = "http://127.0.0.1:1/", secret_file = "webhooks" }]
+webhooks = [{ name = "crm", url = "http://127.0.0.1:1/", secret_file = "webhooks", ca_file = "crm.authorities" }]
+auth.providers = [{ issuer = "https://login.example/", audience = ["app"], ca_file = "login.authorities" }]
 "#;
 
 #[test]
@@ -27,7 +28,11 @@ fn a_mistyped_path_fails_the_check_in_every_setting() {
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).expect("a certificate");
     let names_a_file =
         |constraint| matches!(constraint, Constraint::OptionalPath { .. } | Constraint::Keys | Constraint::Webhooks);
-    let names: Vec<&str> = table().filter(|row| names_a_file(row.constraint)).map(|row| row.key).collect();
+    let names: Vec<&str> = table()
+        .filter(|row| names_a_file(row.constraint))
+        .map(|row| row.key)
+        .chain(["crm.authorities", "login.authorities"])
+        .collect();
     for name in &names {
         let content = match name.rsplit('.').next() {
             Some("certificate" | "authorities") => made.cert.pem(),
@@ -45,7 +50,11 @@ fn a_mistyped_path_fails_the_check_in_every_setting() {
     };
     assert_eq!(check("data", "not/created/yet"), (Some(0), String::new()));
     let files = names.iter().flat_map(|name| [(*name, "mistyped"), (*name, "a-directory")]);
-    for (path, instead) in files.chain([("data", "rollcall.toml"), ("data", "rollcall.toml/data")]) {
+    for (path, instead) in files.chain([
+        ("login.authorities", "http.private_key"),
+        ("data", "rollcall.toml"),
+        ("data", "rollcall.toml/data"),
+    ]) {
         let (code, error) = check(path, instead);
         assert!(code == Some(2) && error.contains(instead), "{instead} for {path}: {code:?} {error}");
         assert!(!folder.path().join("mistyped").exists(), "the check creates nothing");

@@ -1,8 +1,8 @@
-//! TLS: the program's own client commands, and a certificate that is replaced while a node runs.
+//! TLS: the program's own client commands, outgoing requests, and a certificate that is replaced while a node runs.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
-use rollcall_tests::{Piped, eventually};
+use rollcall_tests::{Piped, Server, eventually};
 use std::{fs, path::Path, time::Duration};
 use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
 
@@ -117,4 +117,46 @@ async fn client_commands_speak_tls_to_a_server_whose_authority_they_are_given() 
     let mut unbelieved = Piped::start(folder.path(), &["watch", "alice", "--url", &url, "--ca-file", &stranger], &[]);
     assert_eq!(unbelieved.end().code(), Some(1), "{}", unbelieved.output);
     assert!(unbelieved.output.err().contains("is not trusted"), "{}", unbelieved.output);
+}
+
+/// Starts a node without a system trust store whose provider and webhook are at `url`, and waits until both have logged `wanted`.
+async fn assert_outgoing(folder: &Path, url: &str, ca_file: &str, wanted: &str) {
+    let (secret, empty) = (folder.join("secret"), folder.join("empty.pem"));
+    fs::write(&secret, format!("whsec_{}", "A".repeat(32))).expect("a file");
+    fs::write(&empty, "").expect("a file");
+    let node = Server::launch()
+        .env("SSL_CERT_FILE", empty.display())
+        .env("SSL_CERT_DIR", folder.join("none").display())
+        .set("auth.providers", format!("[{{issuer = '{url}', audience = ['app']{ca_file}}}]"))
+        .set("webhooks", format!("[{{name = 'crm', url = '{url}/in', secret_file = '{}'{ca_file}}}]", secret.display()))
+        .start();
+    node.client("alice", "user").open("web", "active").await;
+    for source in ["key set", "webhook"] {
+        let is_wanted = |line: &str| line.contains(source) && line.contains(wanted);
+        eventually(&format!("{source}: {wanted}"), async || node.output().err().lines().any(is_wanted).then_some(()))
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn outgoing_requests_trust_their_ca_file_and_explain_an_untrusted_certificate() {
+    let (folder, other) = (tempfile::tempdir().expect("a directory"), tempfile::tempdir().expect("a directory"));
+    let ca_file = |folder: &Path| format!(", ca_file = '{}'", folder.join(CERTIFICATE).display());
+    certify(folder.path());
+    let (_server, url) = sealed(folder.path());
+    assert_outgoing(folder.path(), &url, "", "trust store is empty. Install").await;
+    // The server is no provider or receiver, but any status shows that the handshake has succeeded.
+    assert_outgoing(folder.path(), &url, &ca_file(folder.path()), " 404").await;
+
+    let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    params.distinguished_name.push(rcgen::DnType::CommonName, "another");
+    let key = rcgen::KeyPair::generate().expect("a key");
+    fs::write(other.path().join(PRIVATE_KEY), key.serialize_pem()).expect("a file");
+    fs::write(other.path().join(CERTIFICATE), params.self_signed(&key).expect("a certificate").pem()).expect("a file");
+    assert_outgoing(folder.path(), &url, &ca_file(other.path()), "private CA, set ca_file").await;
+    let (_server, url) = sealed(other.path());
+    assert_outgoing(folder.path(), &url, &ca_file(other.path()), "CA:FALSE").await;
+    let mut status = Piped::start(other.path(), &["status", "--url", &url, "--ca-file", CERTIFICATE], &[]);
+    assert!(!status.finish().success() && status.output.err().contains("CA:FALSE"), "{}", status.output);
 }

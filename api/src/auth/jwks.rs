@@ -15,6 +15,12 @@ const KEYS_MAX: usize = 100;
 const MODULUS_BYTES: RangeInclusive<usize> = 256..=512;
 const RSA: &[Algorithm] = &[Algorithm::RS256, Algorithm::RS384, Algorithm::RS512, Algorithm::PS256];
 
+/// What a provider may sign with, for messages.
+pub const SUPPORTED_ALGORITHMS: &str =
+    "RS256, RS384, RS512 or PS256 (2048 to 4096 bits), ES256, ES384 or EdDSA (Ed25519)";
+/// The other registered signature algorithms. Messages name only these, and so never repeat a client's text.
+const UNSUPPORTED: [&str; 9] = ["HS256", "HS384", "HS512", "PS384", "PS512", "ES512", "ES256K", "Ed25519", "Ed448"];
+
 /// Why a document is not accepted as a key set.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JwksError {
@@ -71,6 +77,11 @@ pub(super) fn is_supported(algorithm: Algorithm) -> bool {
     RSA.contains(&algorithm) || matches!(algorithm, Algorithm::ES256 | Algorithm::ES384 | Algorithm::EdDSA)
 }
 
+/// The name of a signature algorithm that no key of a set can have.
+pub(super) fn unsupported(name: &str) -> Option<&'static str> {
+    UNSUPPORTED.into_iter().find(|known| *known == name)
+}
+
 impl PublicKey {
     fn parse(entry: &Value) -> Option<Self> {
         let jwk = Jwk::deserialize(entry).ok()?;
@@ -98,16 +109,14 @@ impl PublicKey {
 
 /// The key and the algorithms of its type. Lengths are checked here, because the verifier panics on a short Ed25519 key.
 fn decode(parameters: &AlgorithmParameters) -> Option<(DecodingKey, &'static [Algorithm])> {
-    // Some providers pad their base64, although RFC 7515 forbids that.
-    fn unpadded(text: &str) -> &str {
-        text.trim_end_matches('=')
-    }
+    // Some providers use standard base64 or padding, although RFC 7515 forbids both.
+    let url_safe = |text: &str| text.trim_end_matches('=').replace('+', "-").replace('/', "_");
     let (key, algorithms, bytes): (_, &'static [Algorithm], _) = match parameters {
         AlgorithmParameters::RSA(key) => {
-            (DecodingKey::from_rsa_components(unpadded(&key.n), unpadded(&key.e)), RSA, MODULUS_BYTES)
+            (DecodingKey::from_rsa_components(&url_safe(&key.n), &url_safe(&key.e)), RSA, MODULUS_BYTES)
         }
         AlgorithmParameters::EllipticCurve(key) => {
-            let point = DecodingKey::from_ec_components(unpadded(&key.x), unpadded(&key.y));
+            let point = DecodingKey::from_ec_components(&url_safe(&key.x), &url_safe(&key.y));
             match key.curve {
                 EllipticCurve::P256 => (point, &[Algorithm::ES256], 65..=65),
                 EllipticCurve::P384 => (point, &[Algorithm::ES384], 97..=97),
@@ -115,7 +124,7 @@ fn decode(parameters: &AlgorithmParameters) -> Option<(DecodingKey, &'static [Al
             }
         }
         AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => {
-            (DecodingKey::from_ed_components(unpadded(&key.x)), &[Algorithm::EdDSA], 32..=32)
+            (DecodingKey::from_ed_components(&url_safe(&key.x)), &[Algorithm::EdDSA], 32..=32)
         }
         _ => return None,
     };
@@ -132,7 +141,7 @@ mod tests {
     use super::*;
     use base64::{
         Engine,
-        engine::general_purpose::{URL_SAFE, URL_SAFE_NO_PAD},
+        engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD},
     };
     use serde_json::json;
 
@@ -186,5 +195,19 @@ mod tests {
         }
         let large = json!({"keys": vec![rsa(json!({})); KEYS_MAX + 1]}).to_string();
         assert_eq!(Jwks::parse(large.as_bytes()).unwrap_err(), JwksError::TooManyKeys(KEYS_MAX + 1));
+    }
+
+    #[test]
+    fn standard_base64_is_the_same_key() {
+        let [standard, url_safe] = [STANDARD, URL_SAFE_NO_PAD].map(|engine| {
+            let (n, x) = (engine.encode([0xfb; 256]), engine.encode([0xfb; 32]));
+            [
+                rsa(json!({"n": n})),
+                json!({"kty": "EC", "crv": "P-256", "x": x, "y": x}),
+                json!({"kty": "OKP", "crv": "Ed25519", "x": x}),
+            ]
+            .map(|entry| PublicKey::parse(&entry).unwrap().fingerprint)
+        });
+        assert_eq!(standard, url_safe);
     }
 }

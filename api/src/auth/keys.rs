@@ -4,7 +4,7 @@
 //! check whether the key that signed their token is still valid. The same happens when a key leaves the set of an identity provider.
 
 pub use super::{
-    jwks::{Jwks, JwksError},
+    jwks::{Jwks, JwksError, SUPPORTED_ALGORITHMS},
     key_set::{HMAC_MIN_BYTES, KeysError, LOCAL_KID, bare_secret_of, secret_of},
     remote_key_set::RemoteKeySet,
 };

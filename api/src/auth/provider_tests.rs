@@ -62,8 +62,8 @@ fn start(published: Option<Vec<u8>>, cache_control: &'static str) -> (Arc<Keys>,
             let delay = provider.lock().delay;
             sleep(delay).await;
             let published = provider.lock().published.clone();
-            if let Some(numbers) = published {
-                keys.replace_key_set(&set, key_set(&numbers));
+            if let Some(fetched) = published.as_deref().map(key_set).filter(|fetched| set.accepts(fetched)) {
+                keys.replace_key_set(&set, fetched);
                 set.fetch_succeeded(cache_control);
             } else {
                 set.fetch_failed();
@@ -150,10 +150,21 @@ async fn a_key_that_leaves_the_set_outlives_no_cache() {
     assert!(futures::poll!(poll_fn(|cx| listener.poll(cx))).is_ready());
     assert!(keys.verify(&leaving).is_err() && !keys.trusts(&identities.0));
     assert!(keys.verify(&staying).is_ok() && keys.trusts(&identities.1));
+}
 
-    provider.lock().published = Some(Vec::new());
-    sleep(SECOND * 60).await;
-    assert!(keys.verify(&staying).is_err(), "a provider can withdraw its only key");
+#[tokio::test(start_paused = true)]
+async fn an_empty_set_takes_effect_only_when_a_fetch_ten_seconds_later_confirms_it() {
+    let (keys, provider) = start(Some(vec![1]), "");
+    let identity = keys.verify_or_fetch(&token(1)).await.unwrap();
+    for (published, seconds) in [(vec![], 61), (vec![1], 10), (vec![], 60)] {
+        provider.lock().published = Some(published);
+        sleep(SECOND * seconds).await;
+        assert!(keys.trusts(&identity));
+    }
+    assert!(keys.verify_or_fetch(&token(2)).await.is_err());
+    assert!(provider.lock().fetches == 5 && keys.trusts(&identity), "an earlier fetch confirms nothing");
+    sleep(SECOND * 11).await;
+    assert!(!keys.trusts(&identity) && keys.verify(&token(1)).is_err(), "a provider can withdraw its only key");
 }
 
 #[test]

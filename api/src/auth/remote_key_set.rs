@@ -27,6 +27,10 @@ struct Schedule {
     due_at: Instant,
     /// When an unknown key last caused a fetch. Scheduled fetches do not count, so a key that is published right after one works at once.
     requested_at: Option<Instant>,
+    /// When the last fetch began.
+    began_at: Instant,
+    /// When the provider first sent an empty set that is not confirmed yet.
+    empty_since: Option<Instant>,
     failing_since: Option<Instant>,
     succeeded: u64,
     failed: u64,
@@ -48,8 +52,16 @@ impl RemoteKeySet {
     /// A set without keys, whose first fetch is due.
     pub(super) fn new(provider: &AuthProvider) -> Self {
         let due_at = Instant::now();
-        let schedule =
-            Schedule { is_fetching: true, due_at, requested_at: None, failing_since: None, succeeded: 0, failed: 0 };
+        let schedule = Schedule {
+            is_fetching: true,
+            due_at,
+            requested_at: None,
+            began_at: due_at,
+            empty_since: None,
+            failing_since: None,
+            succeeded: 0,
+            failed: 0,
+        };
         let (issuer, jwks_url) = (provider.issuer.clone(), provider.jwks_url.clone());
         Self { issuer, jwks_url, keys: RwLock::default(), schedule: watch::Sender::new(schedule) }
     }
@@ -76,14 +88,28 @@ impl RemoteKeySet {
     pub async fn fetch_due(&self) {
         let due_at = self.schedule.borrow().due_at;
         let _ = timeout_at(due_at, self.schedule.subscribe().wait_for(|schedule| schedule.is_fetching)).await;
-        self.schedule.send_modify(|schedule| schedule.is_fetching = true);
+        self.schedule.send_modify(|schedule| (schedule.is_fetching, schedule.began_at) = (true, Instant::now()));
+    }
+
+    /// Whether the running fetch may replace the keys with `fetched`. If not, it counts as failed. An empty set closes every connection
+    /// of the provider, so a fetch at least 10 s later must confirm it.
+    #[must_use]
+    pub fn accepts(&self, fetched: &Jwks) -> bool {
+        let mut is_accepted = !fetched.is_empty() || self.keys().is_none_or(|keys| keys.is_empty());
+        if !is_accepted {
+            self.schedule.send_modify(|schedule| {
+                is_accepted =
+                    schedule.began_at >= *schedule.empty_since.get_or_insert_with(Instant::now) + FETCH_INTERVAL;
+            });
+        }
+        is_accepted
     }
 
     /// Ends a fetch whose keys are in use now. `cache_control` is that header of the response, or empty.
     pub fn fetch_succeeded(&self, cache_control: &str) {
         self.schedule.send_modify(|schedule| {
             (schedule.is_fetching, schedule.due_at) = (false, Instant::now() + cache_time(cache_control));
-            schedule.failing_since = None;
+            (schedule.failing_since, schedule.empty_since) = (None, None);
             schedule.succeeded += 1;
         });
     }

@@ -40,6 +40,8 @@ pub(crate) enum TokenError {
     UnknownIssuer,
     #[error("the token is not signed with a key in its identity provider's key set")]
     UnknownKey { issuer: String },
+    #[error("the algorithm {0} is not supported for identity providers; make the provider sign with {all}", all = jwks::SUPPORTED_ALGORITHMS)]
+    UnsupportedAlgorithm(&'static str),
     /// The token may well be valid.
     #[error("the keys of the token's identity provider could not be fetched yet; try again later")]
     NoKeySet { issuer: String },
@@ -146,7 +148,7 @@ struct GrantedScopes {
 /// one (`jku`, `jwk`, `x5u`, `x5c`).
 #[derive(Deserialize)]
 struct TokenHeader {
-    alg: jsonwebtoken::Algorithm,
+    alg: String,
     kid: Option<String>,
     /// Extensions that the verifier must understand. None is supported.
     crit: Option<IgnoredAny>,
@@ -190,7 +192,8 @@ impl Unverified<'_> {
         digest: Option<TokenDigest>,
     ) -> Option<Signer<'k>> {
         let (message, signature) = self.token.rsplit_once('.')?;
-        let verifies = |form| crypto::verify(signature, message.as_bytes(), form, self.header.alg).unwrap_or(false);
+        let algorithm = self.header.alg.parse().ok()?;
+        let verifies = |form| crypto::verify(signature, message.as_bytes(), form, algorithm).unwrap_or(false);
         let is_cached = digest.is_some_and(|digest| self.signatures.contains(digest));
         let is_valid = is_cached || forms.into_iter().flatten().any(verifies);
         is_valid.then(|| Signer { key: key.clone(), policy, uncached: digest.filter(|_| !is_cached) })
@@ -200,7 +203,7 @@ impl Unverified<'_> {
     fn configured_signer<'k>(&self, keys: &'k KeySet) -> Result<Signer<'k>, TokenError> {
         let unknown = if self.header.kid.is_none() { TokenError::NoKid } else { TokenError::Untrusted };
         let key = keys.find(self.header.kid.as_deref()).ok_or(unknown)?;
-        if self.header.alg != jwt_algorithm(key.algorithm) {
+        if self.header.alg.parse().ok() != Some(jwt_algorithm(key.algorithm)) {
             return Err(TokenError::Untrusted);
         }
         let (forms, digest) = ([Some(&key.decoding), key.trimmed.as_ref()], self.signatures.digest(key, self.token));
@@ -210,12 +213,12 @@ impl Unverified<'_> {
     /// Finds the signer among the keys of a provider.
     fn provider_signer<'k>(&self, provider: &'k Provider) -> Result<Signer<'k>, TokenError> {
         let (TokenHeader { alg, kid, .. }, issuer) = (&self.header, || provider.keys.issuer.clone());
-        if !jwks::is_supported(*alg) {
-            return Err(TokenError::Untrusted);
-        }
+        let Some(alg) = alg.parse().ok().filter(|alg| jwks::is_supported(*alg)) else {
+            return Err(jwks::unsupported(alg).map_or(TokenError::Untrusted, TokenError::UnsupportedAlgorithm));
+        };
         let set = provider.keys.keys().ok_or_else(|| TokenError::NoKeySet { issuer: issuer() })?;
-        let named = || set.0.iter().filter(|key| kid.as_ref().is_none_or(|kid| *kid == key.fingerprint.kid));
-        for key in named().filter(|key| key.algorithms.contains(alg)).take(CANDIDATES_MAX) {
+        let named = set.0.iter().filter(|key| kid.as_ref().is_none_or(|kid| *kid == key.fingerprint.kid));
+        for key in named.filter(|key| key.algorithms.contains(&alg)).take(CANDIDATES_MAX) {
             let digest = self.signatures.public_key_digest(&key.fingerprint, self.token);
             if let Some(signer) =
                 self.signed_by((&key.fingerprint, &provider.policy), [Some(&key.decoding), None], digest)
@@ -223,8 +226,8 @@ impl Unverified<'_> {
                 return Ok(signer);
             }
         }
-        let is_known = kid.is_some() && named().next().is_some();
-        Err(if is_known { TokenError::Untrusted } else { TokenError::UnknownKey { issuer: issuer() } })
+        // Also for a known `kid`: some providers keep it when they replace the key.
+        Err(TokenError::UnknownKey { issuer: issuer() })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Fetches a provider's key set, after finding its URL by OpenID Connect Discovery unless the settings name it.
 
-use crate::http_client::{self, with_causes};
+use crate::http_client::HttpClient;
 use reqwest::{
     StatusCode, Url,
     header::{ACCEPT, CACHE_CONTROL},
@@ -8,7 +8,7 @@ use reqwest::{
 use rollcall_api::keys::{Jwks, RemoteKeySet};
 use rollcall_config::{printable::redact_url, provider_url};
 use serde_json::Value;
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 use tokio::{task::spawn_blocking, time::Instant};
 
 /// How long a provider may take to send a whole response.
@@ -50,15 +50,15 @@ pub(super) struct Fetcher {
 }
 
 impl Fetcher {
-    pub(super) async fn fetch(&mut self, set: &RemoteKeySet) -> Result<Fetched, FetchError> {
+    pub(super) async fn fetch(&mut self, set: &RemoteKeySet, ca_file: Option<&Path>) -> Result<Fetched, FetchError> {
         // After a failure the URL is discovered again, because the provider may have moved its keys.
         let known = self.known.take().filter(|(_, since)| since.elapsed() < DISCOVERY_VALID_FOR);
         let (url, since) = match (known, &set.jwks_url) {
             (Some(known), _) => known,
             (None, Some(url)) => (parse(url)?, Instant::now()),
-            (None, None) => (discover(&set.issuer).await?, Instant::now()),
+            (None, None) => (discover(&set.issuer, ca_file).await?, Instant::now()),
         };
-        let (document, cache_control) = get(&url).await.map_err(|why| FetchError::new(url.as_str(), why))?;
+        let (document, cache_control) = get(&url, ca_file).await.map_err(|why| FetchError::new(url.as_str(), why))?;
         let keys = Jwks::parse(&document).map_err(|error| FetchError::new(url.as_str(), error.to_string()))?;
         self.known = Some((url, since));
         Ok(Fetched { keys, document, cache_control })
@@ -69,9 +69,10 @@ fn parse(url: &str) -> Result<Url, FetchError> {
     provider_url::parse(url).map_err(|rule| FetchError::new(url, rule))
 }
 
-async fn discover(issuer: &str) -> Result<Url, FetchError> {
+async fn discover(issuer: &str, ca_file: Option<&Path>) -> Result<Url, FetchError> {
     let url = parse(&format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/')))?;
-    let found = get(&url).await.and_then(|(document, _)| jwks_url(&document, issuer, provider_url::is_loopback(&url)));
+    let found =
+        get(&url, ca_file).await.and_then(|(document, _)| jwks_url(&document, issuer, provider_url::is_loopback(&url)));
     found.map_err(|why| FetchError::new(url.as_str(), why))
 }
 
@@ -96,13 +97,13 @@ fn jwks_url(document: &[u8], issuer: &str, is_local: bool) -> Result<Url, String
 }
 
 /// The body and the `Cache-Control` header of the response.
-async fn get(url: &Url) -> Result<(Vec<u8>, String), String> {
-    let failed = |error: reqwest::Error| with_causes(&error.without_url());
+async fn get(url: &Url, ca_file: Option<&Path>) -> Result<(Vec<u8>, String), String> {
     // Creating a client reads the trust store from disk.
-    let target = url.to_string();
-    let client = spawn_blocking(move || http_client::new(&target, RESPONSE_TIMEOUT)).await;
-    let client = client.map_err(|panic| panic.to_string())?.map_err(failed)?;
-    let request = client.get(url.clone()).header(ACCEPT, "application/json, application/jwk-set+json");
+    let (target, ca_file) = (url.to_string(), ca_file.map(Path::to_owned));
+    let client = spawn_blocking(move || HttpClient::new(&target, ca_file.as_deref(), RESPONSE_TIMEOUT)).await;
+    let client = client.map_err(|panic| panic.to_string())??;
+    let failed = |error| client.explain(error);
+    let request = client.inner.get(url.clone()).header(ACCEPT, "application/json, application/jwk-set+json");
     let mut response = request.send().await.map_err(failed)?;
     match response.status() {
         StatusCode::OK => {}

@@ -9,7 +9,7 @@ mod files;
 use fetch::{Fetched, Fetcher};
 use rollcall_api::{
     Keys,
-    keys::RemoteKeySet,
+    keys::{RemoteKeySet, SUPPORTED_ALGORITHMS},
     warnings::{WarningCode, Warnings},
 };
 use rollcall_cluster::spawn_supervised;
@@ -84,13 +84,18 @@ impl Refresher {
         let (mut fetcher, issuer) = (Fetcher::default(), &set.issuer);
         loop {
             set.fetch_due().await;
-            match fetcher.fetch(&set).await {
+            // A reload may have changed the file's name.
+            let provider = self.keys.loaded().0.providers.into_iter().find(|provider| provider.issuer == *issuer);
+            let ca_file = provider.and_then(|provider| provider.ca_file);
+            match fetcher.fetch(&set, ca_file.as_deref()).await {
+                Ok(Fetched { keys, .. }) if !set.accepts(&keys) => {
+                    self.warn_empty(issuer, "the last good set stays in use until another fetch confirms that");
+                    set.fetch_failed();
+                }
                 Ok(Fetched { keys, document, cache_control }) => {
                     self.store(&set, document).await;
                     if keys.is_empty() {
-                        let problem = "has no usable key, so its tokens get 401. Make the provider sign with an RSA, EC or \
-                                       Ed25519 key";
-                        self.warn(issuer, problem);
+                        self.warn_empty(issuer, "its tokens get 401");
                     } else {
                         self.warnings.clear(WarningCode::KeySetUnavailable, issuer);
                     }
@@ -104,6 +109,10 @@ impl Refresher {
                 }
             }
         }
+    }
+
+    fn warn_empty(&self, issuer: &str, effect: &str) {
+        self.warn(issuer, &format!("has no usable key; {effect}. Make the provider sign with {SUPPORTED_ALGORITHMS}"));
     }
 
     fn warn(&self, issuer: &str, problem: &str) {

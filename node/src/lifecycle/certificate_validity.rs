@@ -142,9 +142,13 @@ impl Validity {
         ca_certificates: &[CertificateDer<'_>],
     ) -> Self {
         let untrusted = verify(chain, ca_certificates).err().map(|error| {
+            let advice = if error.to_string().contains("CaUsedAsEndEntity") {
+                "it is a CA certificate; issue it again with basicConstraints=CA:FALSE"
+            } else {
+                "add its CA there on every node first, and put any intermediate certificates after the node's own"
+            };
             format!(
-                "{}: {} is not trusted by peer.authorities in {} ({error}): add its CA there on every node first, and put any \
-                 intermediate certificates after the node's own",
+                "{}: {} is not trusted by peer.authorities in {} ({error}): {advice}",
                 self.kind.setting(),
                 self.file.display(),
                 file.display()

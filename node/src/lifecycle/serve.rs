@@ -20,6 +20,7 @@ use crate::{
     disk_space, key_sets,
     node::Node,
     service::NodeService,
+    trust_store,
     webhooks::{self, Webhooks},
 };
 use rollcall_api::{Api, ApiOptions, Certificates, Connections, Keys};
@@ -96,6 +97,7 @@ pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> 
     let mut warnings = warnings.ok().flatten().unwrap_or_default();
     warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
     note(cluster_keys.map(drop).map_err(ServeError::from));
+    note(trust_store::check(settings).map_err(ServeError::from));
     note(webhooks::check(&settings.webhooks).map_err(ServeError::from));
     let http = certificates::load_http(settings).map(|loaded| loaded.map(|http| http.validity));
     let peer = certificates::load_peer(settings).map(|loaded| loaded.map(|peer| peer.validity));
@@ -149,6 +151,7 @@ impl Secrets {
         let in_use = CertificatesInUse::default();
         let certificates = certificates::load_http(settings)?.map(|http| Arc::new(in_use.start_with(http)));
         let peer_tls = certificates::load_peer(settings)?.map(|peer| in_use.start_with(peer));
+        trust_store::check(settings)?;
         let webhooks = Arc::new(Webhooks::new(&settings.webhooks)?);
         Ok(Self { keys, cluster_keys, certificates, peer_tls, in_use, webhooks, seen })
     }

@@ -13,7 +13,7 @@ pub enum WebhookError {
         /// The cause.
         source: SecretError,
     },
-    /// The system has no CA certificates, or TLS cannot be initialized.
+    /// TLS cannot be initialized.
     #[error("cannot start webhook delivery: {0}")]
     Client(String),
 }

@@ -1,7 +1,7 @@
 //! The HTTP client of a webhook, and how it reads `Retry-After`.
 
-use crate::http_client;
-use reqwest::Client;
+use crate::http_client::HttpClient;
+use rollcall_config::Webhook;
 use std::time::{Duration, SystemTime};
 
 /// How long a receiver may take to respond. See docs/reference/webhooks.md.
@@ -9,9 +9,9 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest wait that a receiver can request, so that a wrong header cannot stop a webhook for good.
 pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 
-/// A client for the receiver at `url`.
-pub(super) fn client(url: &str) -> reqwest::Result<Client> {
-    http_client::new(url, RESPONSE_TIMEOUT)
+/// A client for the receiver of `webhook`.
+pub(super) fn client(webhook: &Webhook) -> Result<HttpClient, String> {
+    HttpClient::new(&webhook.url, webhook.ca_file.as_deref(), RESPONSE_TIMEOUT)
 }
 
 /// The wait that a `Retry-After` header requests, in seconds or as an HTTP date. `None` if the header is malformed or in the past.

@@ -7,7 +7,7 @@ use super::{
     http::{self, RETRY_AFTER_MAX},
     signature::Secrets,
 };
-use crate::{clock::Clock, http_client::with_causes, token::jitter};
+use crate::{clock::Clock, http_client::HttpClient, token::jitter};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use reqwest::{StatusCode, header::RETRY_AFTER};
@@ -53,7 +53,7 @@ pub(super) struct ReceiverStatus {
 pub type InProcessReceiver = Arc<dyn Fn(String) -> BoxFuture<'static, Option<u16>> + Send + Sync>;
 
 enum Transport {
-    Http(reqwest::Client),
+    Http(HttpClient),
     InProcess(InProcessReceiver),
 }
 
@@ -93,7 +93,7 @@ pub(super) fn random() -> u64 {
 
 impl Receiver {
     pub(super) fn new(settings: &Webhook) -> Result<Self, WebhookError> {
-        let client = http::client(&settings.url).map_err(|error| WebhookError::Client(with_causes(&error)))?;
+        let client = http::client(settings).map_err(WebhookError::Client)?;
         Ok(Self::with_transport(settings, Transport::Http(client)))
     }
 
@@ -157,13 +157,14 @@ impl Receiver {
     async fn send(
         &self,
         clock: &dyn Clock,
-        client: &reqwest::Client,
+        client: &HttpClient,
         secrets: &Secrets,
         id: String,
         body: String,
     ) -> (Response, String) {
         let timestamp = clock.unix_ms() / 1_000;
         let request = client
+            .inner
             .post(&self.settings.url)
             .header("content-type", "application/json")
             .header("webhook-id", &id)
@@ -171,8 +172,7 @@ impl Receiver {
             .header("webhook-signature", secrets.sign(&id, timestamp, &body));
         match request.body(body).send().await {
             Ok(response) => (self.read(clock, &response), format!("status {}", response.status().as_u16())),
-            // The URL may contain a secret.
-            Err(error) => (classify_error(&error), with_causes(&error.without_url())),
+            Err(error) => (classify_error(&error), client.explain(error)),
         }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::{
     lifecycle::{certificate_validity::InvalidCertificate, cluster_key::ClusterKeyError, key_file::KeyFileError},
+    trust_store::CaFileError,
     webhooks::WebhookError,
 };
 use rollcall_api::{CertificatesError, keys::KeysError};
@@ -18,6 +19,9 @@ pub enum ServeError {
     /// Webhooks cannot be sent.
     #[error(transparent)]
     Webhook(#[from] WebhookError),
+    /// The `ca_file` of a provider or a webhook cannot be used.
+    #[error(transparent)]
+    CaFile(#[from] CaFileError),
     /// The data directory cannot be created.
     #[error("data directory {path}: {source}")]
     DataDir {
@@ -65,7 +69,7 @@ impl ServeError {
     #[must_use]
     pub fn is_configuration(&self) -> bool {
         match self {
-            Self::Name(_) | Self::Keys(_) | Self::ClusterKey(ClusterKeyError::Empty(_)) => true,
+            Self::Name(_) | Self::CaFile(_) | Self::Keys(_) | Self::ClusterKey(ClusterKeyError::Empty(_)) => true,
             Self::Certificates(error) => !error.is_transient(),
             Self::Webhook(error) => error.is_configuration(),
             Self::KeyFile(error) | Self::ClusterKey(ClusterKeyError::File(error)) => error.is_missing(),

@@ -5,6 +5,7 @@ use super::{
     mock::{self, Signer, claims},
     rejection, stage, user_of,
 };
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use futures::future::join_all;
 use rollcall_tests::{Client, Server, Socket, eventually};
 use serde_json::{Value, json};
@@ -89,5 +90,45 @@ async fn a_kid_cannot_add_a_line_to_the_log() {
         let line = eventually("a line about the dropped scope", logged).await;
         assert!(line.contains(r"first\nforged\r\u001b[2J\u0085\u2028last"), "{line:?}");
         assert!(format == "text" || serde_json::from_str::<Value>(&line).expect("JSON")["fields"]["kid"] == signer.kid);
+    }
+}
+
+#[tokio::test]
+async fn a_new_key_in_standard_base64_works_under_the_same_kid() {
+    mock::publish("replacing", &[&key()]);
+    let (node, new) = (node_for("replacing", "text"), Signer::rsa(jsonwebtoken::Algorithm::RS256).named(&key().kid));
+    let client = |signer: &Signer| Client::new(&node.address, "", signer.sign(claims("replacing", "alice")));
+    user_of(&client(&key())).await;
+    let mut jwk = new.jwk();
+    jwk["n"] = jwk["n"].as_str().expect("a modulus").replace('-', "+").replace('_', "/").into();
+    mock::set("replacing", mock::Behavior::Keys(vec![jwk]));
+    user_of(&client(&new)).await;
+    rejection(&client(&key())).await;
+}
+
+#[tokio::test]
+async fn one_empty_set_is_neither_used_nor_stored() {
+    mock::publish("emptied", &[&key()]);
+    let mut node = node_for("emptied", "text");
+    let client =
+        |node: &Server, signer: Signer| Client::new(&node.address, "", signer.sign(claims("emptied", "alice")));
+    user_of(&client(&node, key())).await;
+    mock::publish("emptied", &[]);
+    rejection(&client(&node, Signer::ed(9))).await;
+    mock::set("emptied", mock::Behavior::Down);
+    user_of(&client(&node, key())).await;
+    node.kill9();
+    node.restart();
+    user_of(&client(&node, key())).await;
+}
+
+#[tokio::test]
+async fn an_unsupported_algorithm_is_named_with_the_supported_ones() {
+    let token = key().sign(claims("main", "alice"));
+    let (_, rest) = token.split_once('.').expect("a header");
+    for algorithm in ["ES512", "PS512", "HS256"] {
+        let header = URL_SAFE_NO_PAD.encode(json!({"alg": algorithm, "kid": "any"}).to_string());
+        let detail = rejection(&holder(format!("{header}.{rest}"))).await;
+        assert!(detail.contains(algorithm) && detail.contains("sign with RS256"), "{detail}");
     }
 }
