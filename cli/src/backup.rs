@@ -25,17 +25,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// Read timeout during a backup. Long enough for the server to restart a partition's transfer several times.
-const READ_TIMEOUT: Duration = Duration::from_secs(120);
-
 /// Why a backup is incomplete.
 #[derive(Debug, thiserror::Error)]
 enum TransferError {
     #[error(transparent)]
     Invalid(#[from] BackupError),
-    #[error(transparent)]
-    Connection(#[from] reqwest::Error),
-    #[error("timed out waiting for data from the server")]
+    #[error(
+        "the connection closed after {bytes} bytes ({cause}), and the output had blocked for {blocked_s} s in total: \
+         check whether the node has stopped, or a proxy has a timeout for slow clients"
+    )]
+    Connection { bytes: usize, blocked_s: u64, cause: String },
+    #[error("timed out: the server has stopped sending data, or the backup took more than a day")]
     TimedOut,
     #[error("interrupted")]
     Interrupted,
@@ -167,10 +167,24 @@ async fn receive(
     mut write: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> Result<ValidatedBackup, TransferError> {
     let (mut validator, mut pending) = (BackupValidator::default(), Vec::new());
+    let (mut received, mut blocked) = (0, Duration::ZERO);
     loop {
-        let next = tokio::time::timeout(READ_TIMEOUT, response.chunk()).await;
-        let Some(bytes) = next.map_err(|_| TransferError::TimedOut)?? else { break };
+        let bytes = match response.chunk().await {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => break,
+            Err(error) if error.is_timeout() => return Err(TransferError::TimedOut),
+            Err(error) => {
+                return Err(TransferError::Connection {
+                    bytes: received,
+                    blocked_s: blocked.as_secs(),
+                    cause: root_cause(&error),
+                });
+            }
+        };
+        let began = Instant::now();
         write(&bytes)?;
+        blocked += began.elapsed();
+        received += bytes.len();
         pending.extend_from_slice(&bytes);
         let mut at = 0;
         while let Some((len, item)) = Item::split_off(&pending[at..])? {
@@ -183,4 +197,8 @@ async fn receive(
         return Err(BackupError::Truncated.into());
     }
     Ok(validator.finish()?)
+}
+
+fn root_cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), root_cause)
 }

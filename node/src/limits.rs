@@ -150,14 +150,17 @@ pub const DRAIN_WAIT_MS: u64 = 10_000;
 pub const HOME_ATTEMPT_MS: u64 = 1_500;
 /// How long a home may take to confirm its lease, ms. A valid lease is confirmed at once, and a read index takes one round trip.
 pub const CONFIRM_MS: u64 = 500;
-/// Backups that a node creates concurrently: each reads all disks of the cluster. Further ones are rejected, with a retry delay.
-pub const BACKUP_CONCURRENCY: usize = 1;
+/// How long the client of a backup may accept no data before a new backup can replace it, ms. Buffers hide about 0.5 MiB of progress, so
+/// this spares a reader of 1 KiB/s.
+pub const BACKUP_STALLED_MS: u64 = 600_000;
 /// Pages of a backup kept in memory for the client: one is sent while the next is read, each up to 0.3 MiB.
 pub const BACKUP_PAGES_AHEAD: usize = 2;
 /// Sections that a node reads at once for the backups of all nodes. Each may keep up to 64 MiB of changed rows in memory.
 pub const BACKUP_READERS_MAX: usize = 4;
-/// How long a section stays open when nothing is read from it, ms: longer than a client may stall before its connection is closed.
+/// How long a section must be unread before it gives way to a new one at that limit, ms. Its backup has probably been aborted.
 pub const BACKUP_IDLE_MS: u64 = 60_000;
+/// How long an unread section stays open otherwise, ms. A client that reads 200 bytes/s requests a page more often than this.
+pub const BACKUP_ABANDONED_MS: u64 = 3_600_000;
 /// How long one page may take, ms. It is read at once, so a link that does not respond by then is lost.
 pub const BACKUP_PAGE_MS: u64 = 5_000;
 /// How often a section is started again before the backup fails. Together with [`BACKUP_RETRY_MS`] this is longer than a failover.

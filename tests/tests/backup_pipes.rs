@@ -172,3 +172,19 @@ fn a_terminal_is_neither_written_to_nor_read_from() {
     let restore = shell(directory.path(), None, "rollcall restore --check - < /dev/ptmx");
     assert_result(restore, 1, "standard input is a terminal");
 }
+
+#[test]
+fn a_lost_connection_is_named_as_the_cause() {
+    use std::io::{BufRead as _, BufReader, Write as _};
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("an address");
+    let server = std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().expect("a connection");
+        BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty).expect("a request");
+        stream.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n").expect("a response");
+    });
+    let folder = tempfile::tempdir().expect("a directory");
+    let result = shell(folder.path(), None, &format!("rollcall backup - --token any --url http://{address}"));
+    assert_result(result, 1, "the connection closed after 0 bytes");
+    server.join().expect("no panic");
+}

@@ -9,7 +9,7 @@ use super::{
     gate::{Gate, HEAD_MAX_BYTES, VerdictSlot},
     request_head::HeadVerdict,
     silent_connections::{SilenceGuard, SilentConnections},
-    stall::WriteTimeoutStream,
+    stall::{CurrentStallLimit, WriteTimeoutStream},
 };
 use crate::{
     api::Api,
@@ -122,7 +122,16 @@ async fn run(listener: TcpListener, api: Api, router: Router, use_tls: bool, mut
                 let silence = silent.begin();
                 let (slots, connected) = (slots.clone(), SilenceGuard(silence.clone()));
                 let (api, router, peer) = (api.clone(), router.clone(), peer.ip());
-                let served = ConnectionContext { api, router, use_tls, slots, slot, peer, connected };
+                let served = ConnectionContext {
+                    stall_limit: CurrentStallLimit::default(),
+                    api,
+                    router,
+                    use_tls,
+                    slots,
+                    slot,
+                    peer,
+                    connected,
+                };
                 let task = tokio::spawn(served.connection(stream, stopped.clone()));
                 silent.track(silence, task.abort_handle());
                 // Yield to the connections that are already served. Otherwise a burst of new connections is set up without a break and
@@ -159,6 +168,7 @@ struct ConnectionContext {
     peer: IpAddr,
     /// Records whether a complete head has arrived.
     connected: SilenceGuard,
+    stall_limit: CurrentStallLimit,
 }
 
 impl ConnectionContext {
@@ -174,7 +184,7 @@ impl ConnectionContext {
             _ = stopped.changed() => return,
         };
         let stream = match stream {
-            Ok(stream) => stream,
+            Ok(stream) => WriteTimeoutStream::new(stream, self.stall_limit.clone()),
             Err(error) => return tracing::debug!(%error, "TLS handshake failed"),
         };
         let verdicts = VerdictSlot::default();
@@ -185,10 +195,7 @@ impl ConnectionContext {
             // hyper measures from the last response. The gate measures from the first byte of a head.
             .header_read_timeout(idle_timeout + IDLE_SLACK)
             .max_buf_size(BUFFER_MAX_BYTES)
-            .serve_connection(
-                TokioIo::new(Gate::new(WriteTimeoutStream::new(stream), header_timeout, verdicts.clone())),
-                service,
-            )
+            .serve_connection(TokioIo::new(Gate::new(stream, header_timeout, verdicts.clone())), service)
             .with_upgrades();
         let mut served = pin!(served);
         let mut is_evicted = false;
@@ -239,6 +246,7 @@ impl ConnectionContext {
         async move {
             let rejected = rejection(verdict, self.api.options().http.header_timeout_ms);
             let mut response = envelope::respond(&self.api, self.router.clone(), request, arrival, rejected).await;
+            self.stall_limit.set(response.extensions().get());
             let last =
                 verdict != HeadVerdict::Valid || self.slots.is_nearly_full() || self.api.shutdown().is_announced();
             if last && response.status() != StatusCode::SWITCHING_PROTOCOLS {

@@ -1,5 +1,5 @@
 //! A stream that detects clients that have stopped reading: a write fails with `TimedOut` if no data got through for
-//! [`STALL_MAX`].
+//! [`STALL_MAX`], or for the [`StallLimit`] of the current response.
 //!
 //! No data is lost, so the caller may try the write again. A pause of this process is not the client's fault and counts as
 //! one step only.
@@ -7,6 +7,10 @@
 use std::{
     io,
     pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     task::{Context, Poll, ready},
     time::Duration,
 };
@@ -20,10 +24,32 @@ pub(crate) const STALL_MAX: Duration = Duration::from_secs(30);
 /// The timeout advances in steps of this length. A pause of this process counts as at most one step.
 const STEP: Duration = Duration::from_secs(1);
 
+/// A response extension that replaces [`STALL_MAX`] until the next response.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StallLimit(pub(crate) Duration);
+
+/// The limit of one connection, in seconds. Clones share it.
+#[derive(Debug, Clone)]
+pub(crate) struct CurrentStallLimit(Arc<AtomicU64>);
+
+impl Default for CurrentStallLimit {
+    fn default() -> Self {
+        Self(Arc::new(STALL_MAX.as_secs().into()))
+    }
+}
+
+impl CurrentStallLimit {
+    /// Applies the limit of the response that is sent next.
+    pub(crate) fn set(&self, limit: Option<&StallLimit>) {
+        self.0.store(limit.map_or(STALL_MAX, |limit| limit.0).as_secs(), Ordering::Relaxed);
+    }
+}
+
 /// A stream whose writes time out.
 #[derive(Debug)]
 pub(crate) struct WriteTimeoutStream<S> {
     inner: S,
+    limit: CurrentStallLimit,
     /// Set while a write is blocked. It is boxed because this is rare.
     waiting: Option<Box<WriteTimeout>>,
 }
@@ -32,12 +58,12 @@ pub(crate) struct WriteTimeoutStream<S> {
 #[derive(Debug)]
 struct WriteTimeout {
     step: Pin<Box<Sleep>>,
-    steps_left: u32,
+    steps_left: u64,
 }
 
 impl<S> WriteTimeoutStream<S> {
-    pub(crate) fn new(inner: S) -> Self {
-        Self { inner, waiting: None }
+    pub(crate) fn new(inner: S, limit: CurrentStallLimit) -> Self {
+        Self { inner, limit, waiting: None }
     }
 
     fn check_stall<T>(&mut self, written: Poll<io::Result<T>>, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
@@ -45,7 +71,7 @@ impl<S> WriteTimeoutStream<S> {
             self.waiting = None;
             return written;
         }
-        let steps_left = STALL_MAX.as_secs() as u32;
+        let steps_left = self.limit.0.load(Ordering::Relaxed);
         let waiting =
             self.waiting.get_or_insert_with(|| Box::new(WriteTimeout { step: Box::pin(sleep(STEP)), steps_left }));
         while waiting.steps_left > 0 {
@@ -103,7 +129,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_write_that_nobody_reads_fails_and_may_go_on_later() {
         let (near, mut far) = duplex(4);
-        let mut patient = WriteTimeoutStream::new(near);
+        let mut patient = WriteTimeoutStream::new(near, CurrentStallLimit::default());
         let started = tokio::time::Instant::now();
         let error = patient.write_all(b"12345678").await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
@@ -118,7 +144,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_pause_of_this_process_is_no_fault_of_the_client() {
         let (near, mut far) = duplex(4);
-        let mut patient = WriteTimeoutStream::new(near);
+        let mut patient = WriteTimeoutStream::new(near, CurrentStallLimit::default());
         let writing = tokio::spawn(async move { patient.write_all(b"12345678").await });
         tokio::task::yield_now().await;
         tokio::time::advance(2 * STALL_MAX).await;

@@ -3,10 +3,12 @@
 use crate::{
     api::Api,
     audit,
+    backup::STALL_LIMIT,
     http::request::{BYTES, Call, HandlerResult, Permission, json, no_content},
     problem::Problem,
 };
 use axum::{
+    Extension,
     body::Body,
     extract::{Request, State},
     response::IntoResponse,
@@ -129,7 +131,7 @@ pub(crate) async fn backup(State(api): State<Api>, request: Request) -> HandlerR
         let chunks = call.service().backup().await?;
         Body::from_stream(audit::track_backup(call.audit().cloned(), chunks).map(Ok::<_, Infallible>))
     };
-    Ok(([(header::CONTENT_TYPE, BYTES)], body).into_response())
+    Ok(([(header::CONTENT_TYPE, BYTES)], Extension(STALL_LIMIT), body).into_response())
 }
 
 /// `POST /v1/cluster/backup/confirm`

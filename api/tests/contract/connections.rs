@@ -200,3 +200,13 @@ async fn one_that_reads_nothing_for_30_s_is_closed_with_slow() {
     assert_eq!((&last["reason"], &last["reconnect"]), (&json!("slow"), &json!(true)));
     assert_eq!(socket.closed().await, 4_004);
 }
+
+#[tokio::test]
+async fn a_backup_waits_for_a_reader_that_pauses() {
+    let stage = Stage::new().await;
+    let response = stage.by("ops@admin", Method::GET, "/v1/cluster/backup").send().await.unwrap();
+    tokio::time::pause();
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    tokio::time::resume();
+    assert_eq!(timeout(DEADLINE, response.bytes()).await.unwrap().unwrap().len(), 16 << 20);
+}

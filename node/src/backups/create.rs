@@ -1,8 +1,9 @@
 //! Creates a backup of the whole cluster, one partition at a time, as fast as the client reads it.
 
+use super::slot::BackupSlot;
 use crate::{
-    limits::{BACKUP_CONCURRENCY, BACKUP_PAGE_MS, BACKUP_PAGES_AHEAD, BACKUP_RETRY_MS, BACKUP_TRIES, RETRY_AFTER_MS},
-    messages::peer::{PeerReply, PeerRequest, SectionPage},
+    limits::{BACKUP_IDLE_MS, BACKUP_PAGE_MS, BACKUP_RETRY_MS, BACKUP_TRIES, RETRY_AFTER_MS},
+    messages::peer::{PeerReply, PeerRequest, SectionError, SectionPage},
     node::Node,
     routing::homes::Homes,
 };
@@ -14,10 +15,7 @@ use rollcall_cluster::{
 };
 use rollcall_presence::{NodeName, PartitionId};
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::{Semaphore, mpsc},
-    time::Instant,
-};
+use tokio::{sync::mpsc, time::Instant};
 
 /// How many nodes are tried in a row to find a home: the known leader, and the one that it redirects to.
 const HOPS_MAX: u32 = 2;
@@ -26,12 +24,40 @@ const HOPS_MAX: u32 = 2;
 /// longest pause: any more of that time was spent on the network.
 const PAGE_PAUSE_MAX: Duration = Duration::from_millis(20);
 
-/// Limits the backups that a node creates concurrently.
-pub(crate) struct BackupCreator(Arc<Semaphore>);
+/// Creates the backups of one node.
+#[derive(Default)]
+pub(crate) struct BackupCreator(BackupSlot);
 
-impl Default for BackupCreator {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(BACKUP_CONCURRENCY)))
+/// Why an attempt to read a section failed.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum Cause {
+    #[error("it has no reachable leader; check `rollcall status`")]
+    NoLeader,
+    #[error("its leader is serving too many other backups; retry in a minute")]
+    Busy,
+    #[error("its snapshot expired or overflowed while the client accepted no data for {0} s; back up to a file first")]
+    Paused(u64),
+    #[error(
+        "its users change faster than the client downloads them, or its rows are damaged; the log of its leader says \
+         which. If the reader is slow, back up to a file first"
+    )]
+    Broken,
+}
+
+impl Cause {
+    /// The cause of a reply without a page. The client had taken `waited` to accept the previous page.
+    fn of(reply: Option<PeerReply>, waited: Duration) -> Self {
+        match reply {
+            Some(PeerReply::Section(Err(SectionError::Busy))) => Self::Busy,
+            Some(PeerReply::Section(Err(SectionError::Broken))) => {
+                if waited < Duration::from_millis(BACKUP_IDLE_MS) {
+                    Self::Broken
+                } else {
+                    Self::Paused(waited.as_secs())
+                }
+            }
+            _ => Self::NoLeader,
+        }
     }
 }
 
@@ -40,7 +66,7 @@ enum BackupStop {
     /// The client no longer reads it.
     ClientGone,
     /// The section could not be read. `begun` says whether the client got a part of it.
-    Unreadable { begun: bool },
+    Unreadable { begun: bool, cause: Cause },
 }
 
 impl From<mpsc::error::SendError<BackupChunk>> for BackupStop {
@@ -53,31 +79,26 @@ impl BackupCreator {
     /// Begins a backup. Returns its bytes, which are produced as they are read.
     ///
     /// # Errors
-    /// `Unavailable` when this node is at its limit of concurrent backups.
+    /// `Unavailable` when this node is already creating one.
     pub(crate) fn begin(
         &self,
         node: &Arc<Node>,
         cluster_id: &str,
     ) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {
-        let permit = Arc::clone(&self.0).try_acquire_owned().map_err(|_| ServiceError::Unavailable {
-            why: "this node is already creating a backup; retry when it has finished",
-            after_ms: RETRY_AFTER_MS,
-        })?;
         let mut random_bytes = [0; 8];
         getrandom::fill(&mut random_bytes).map_err(|_| ServiceError::Internal)?;
         let backup = u64::from_le_bytes(random_bytes);
         let begin = Item::Begin { backup, cluster_id: cluster_id.to_owned(), taken_at: node.clock.unix_ms() };
-        let (out, receiver) = mpsc::channel(BACKUP_PAGES_AHEAD);
         let homes = node.homes.clone();
-        tokio::spawn(async move {
-            let _permit = permit;
+        let pages = self.0.start(|out| async move {
             if write_backup(&homes, backup, begin, &out).await.is_err() {
-                tracing::info!("backup aborted: the client stopped reading");
+                tracing::info!("backup aborted: the connection to the client has closed");
             }
         });
-        let pages =
-            futures::stream::unfold(receiver, |mut receiver| async move { Some((receiver.recv().await?, receiver)) });
-        Ok(Box::pin(pages))
+        pages.ok_or(ServiceError::Unavailable {
+            why: "this node is already creating a backup; retry when it has finished, or use another node",
+            after_ms: RETRY_AFTER_MS,
+        })
     }
 }
 
@@ -92,12 +113,8 @@ async fn write_backup(
     for home in homes.partitions() {
         match section(homes, home.id(), backup, out).await {
             Ok(of_section) => totals = totals.plus(of_section),
-            Err(BackupStop::Unreadable { .. }) => {
-                let why = format!(
-                    "partition {} could not be read in {BACKUP_TRIES} attempts: it has no leader, or its users \
-                     change faster than the client downloads them",
-                    home.id()
-                );
+            Err(BackupStop::Unreadable { cause, .. }) => {
+                let why = format!("partition {} could not be read in {BACKUP_TRIES} attempts: {cause}", home.id());
                 tracing::warn!(why, "backup failed");
                 out.send(Item::Failed(why).sealed().into()).await?;
                 return Ok(());
@@ -116,9 +133,10 @@ async fn section(
     backup: u64,
     out: &mpsc::Sender<BackupChunk>,
 ) -> Result<BackupTotals, BackupStop> {
-    for _ in 0..BACKUP_TRIES {
+    for _ in 1..BACKUP_TRIES {
         match try_section(homes, partition, backup, out).await {
-            Err(BackupStop::Unreadable { begun }) => {
+            Err(BackupStop::Unreadable { begun, cause }) => {
+                tracing::info!(%partition, %cause, "reading a partition again for a backup");
                 if begun {
                     out.send(Item::CancelSection.sealed().into()).await?;
                 }
@@ -127,7 +145,7 @@ async fn section(
             done => return done,
         }
     }
-    Err(BackupStop::Unreadable { begun: false })
+    try_section(homes, partition, backup, out).await
 }
 
 async fn try_section(
@@ -137,11 +155,12 @@ async fn try_section(
     out: &mpsc::Sender<BackupChunk>,
 ) -> Result<BackupTotals, BackupStop> {
     let FirstPage { at, page: mut next } =
-        begin(homes, partition, backup).await.ok_or(BackupStop::Unreadable { begun: false })?;
+        begin(homes, partition, backup).await.map_err(|cause| BackupStop::Unreadable { begun: false, cause })?;
     let mut totals = BackupTotals::default();
     loop {
         let SectionPage { ticket, page } = next;
         totals = totals.plus(page.totals);
+        let received = Instant::now();
         if !page.items.is_empty() {
             out.send(page.items.into()).await?;
         }
@@ -152,7 +171,7 @@ async fn try_section(
         let started = Instant::now();
         next = match send_request(homes, at.as_ref(), request).await {
             Some(PeerReply::Section(Ok(page))) => page,
-            _ => return Err(BackupStop::Unreadable { begun: true }),
+            reply => return Err(BackupStop::Unreadable { begun: true, cause: Cause::of(reply, started - received) }),
         };
         tokio::time::sleep(started.elapsed().min(PAGE_PAUSE_MAX)).await;
     }
@@ -167,22 +186,22 @@ struct FirstPage {
 }
 
 /// Begins a section at its home.
-async fn begin(homes: &Homes, partition: PartitionId, backup: u64) -> Option<FirstPage> {
-    let home = homes.partition(partition)?;
+async fn begin(homes: &Homes, partition: PartitionId, backup: u64) -> Result<FirstPage, Cause> {
+    let home = homes.partition(partition).ok_or(Cause::NoLeader)?;
     let this = &homes.peers().this().node;
     let mut at = match home.role() {
         Role::Leader { .. } => None,
-        Role::Follower { leader } => Some(leader?),
+        Role::Follower { leader } => Some(leader.ok_or(Cause::NoLeader)?),
     };
     for _ in 0..HOPS_MAX {
         let here = at.as_ref().filter(|node| *node != this).cloned();
-        match send_request(homes, here.as_ref(), PeerRequest::Section { partition, backup, ticket: None }).await? {
-            PeerReply::Section(Ok(page)) => return Some(FirstPage { at: here, page }),
-            PeerReply::NotLeader { leader } => at = Some(leader?),
-            _ => return None,
+        match send_request(homes, here.as_ref(), PeerRequest::Section { partition, backup, ticket: None }).await {
+            Some(PeerReply::Section(Ok(page))) => return Ok(FirstPage { at: here, page }),
+            Some(PeerReply::NotLeader { leader: Some(leader) }) => at = Some(leader),
+            reply => return Err(Cause::of(reply, Duration::ZERO)),
         }
     }
-    None
+    Err(Cause::NoLeader)
 }
 
 async fn send_request(homes: &Homes, at: Option<&NodeName>, request: PeerRequest) -> Option<PeerReply> {

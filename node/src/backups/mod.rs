@@ -7,3 +7,4 @@
 pub(crate) mod confirm;
 pub(crate) mod create;
 pub(crate) mod restore;
+mod slot;

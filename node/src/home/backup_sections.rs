@@ -3,7 +3,7 @@
 
 use super::partition::HomePartition;
 use crate::{
-    limits::{BACKUP_IDLE_MS, BACKUP_READERS_MAX},
+    limits::{BACKUP_ABANDONED_MS, BACKUP_IDLE_MS, BACKUP_READERS_MAX},
     messages::peer::{PeerReply, SectionError, SectionPage},
 };
 use parking_lot::Mutex;
@@ -38,7 +38,7 @@ pub struct BackupSections(Mutex<SectionTable>);
 impl BackupSections {
     /// Drops sections that were not read for a while, because changed rows are kept in memory for them.
     pub fn drop_idle(&self) {
-        let idle = Duration::from_millis(BACKUP_IDLE_MS);
+        let idle = Duration::from_millis(BACKUP_ABANDONED_MS);
         self.0.lock().held.retain(|_, held| held.used.elapsed() < idle);
     }
 
@@ -46,7 +46,9 @@ impl BackupSections {
         let ticket = {
             let mut table = self.0.lock();
             if table.held.len() + table.reading >= BACKUP_READERS_MAX {
-                return Err(SectionError::Busy);
+                let oldest = table.held.iter().map(|(ticket, held)| (held.used, *ticket)).min();
+                let idle = oldest.filter(|(used, _)| used.elapsed() >= Duration::from_millis(BACKUP_IDLE_MS));
+                table.held.remove(&idle.ok_or(SectionError::Busy)?.1);
             }
             table.reading += 1;
             table.last += 1;

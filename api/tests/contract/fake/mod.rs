@@ -348,7 +348,8 @@ impl PresenceService for Fake {
     }
 
     async fn backup(&self) -> Result<BoxStream<'static, BackupChunk>, ServiceError> {
-        unreachable!("{NOT_REQUESTED}")
+        // More than the buffers of a connection hold.
+        Ok(Box::pin(futures::stream::iter(vec![BackupChunk::from(vec![0; 1 << 20]); 16])))
     }
 
     async fn confirm_backup(&self) -> Result<(), ServiceError> {
