@@ -31,6 +31,9 @@ pub(crate) enum Code {
     #[serde(rename = "invalid_request")]
     HeadersTooLarge,
     UnknownSession,
+    /// The session is unknown because its user was deleted.
+    #[serde(rename = "unknown_session")]
+    UserDeleted,
     Conflict,
     LimitExceeded,
     RateLimited,
@@ -59,7 +62,7 @@ impl Code {
     /// The HTTP status of the code.
     pub(crate) fn status(self) -> StatusCode {
         match self {
-            Self::NotFound | Self::UnknownSession => StatusCode::NOT_FOUND,
+            Self::NotFound | Self::UnknownSession | Self::UserDeleted => StatusCode::NOT_FOUND,
             Self::MethodNotAllowed => StatusCode::METHOD_NOT_ALLOWED,
             Self::Unauthenticated | Self::ClaimRejected => StatusCode::UNAUTHORIZED,
             Self::Forbidden => StatusCode::FORBIDDEN,
@@ -88,7 +91,7 @@ impl Code {
             Self::InvalidRequest => "Invalid request",
             Self::RequestTimeout => "Request too slow",
             Self::HeadersTooLarge => "Header too large",
-            Self::UnknownSession => "Unknown session",
+            Self::UnknownSession | Self::UserDeleted => "Unknown session",
             Self::Conflict => "Conflict",
             Self::LimitExceeded => "Limit exceeded",
             Self::RateLimited => "Too many requests",
@@ -107,7 +110,7 @@ impl Code {
             Self::UnsupportedMediaType => "unsupported_media_type",
             Self::PayloadTooLarge => "payload_too_large",
             Self::InvalidRequest | Self::RequestTimeout | Self::HeadersTooLarge => "invalid_request",
-            Self::UnknownSession => "unknown_session",
+            Self::UnknownSession | Self::UserDeleted => "unknown_session",
             Self::Conflict => "conflict",
             Self::LimitExceeded => "limit_exceeded",
             Self::RateLimited => "rate_limited",
@@ -137,6 +140,9 @@ struct ProblemBody<'a> {
     detail: &'a str,
     code: Code,
     request_id: &'a str,
+    /// Present with `unknown_session` if the user was deleted in the last day and has not returned.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    user_deleted: bool,
 }
 
 impl Problem {
@@ -164,6 +170,7 @@ impl Problem {
             detail: &self.detail,
             code: self.code,
             request_id,
+            user_deleted: self.code == Code::UserDeleted,
         };
         // A struct of strings and numbers always serializes.
         let json = serde_json::to_vec(&body).unwrap_or_default();
@@ -194,6 +201,7 @@ impl From<ServiceError> for Problem {
         let detail = error.to_string();
         match error {
             ServiceError::UnknownSession => Self::new(Code::UnknownSession, detail),
+            ServiceError::UserDeleted => Self::new(Code::UserDeleted, detail),
             ServiceError::KeyReused | ServiceError::Conflict(_) => Self::new(Code::Conflict, detail),
             ServiceError::NotInRoom => Self::new(Code::InvalidRequest, detail),
             ServiceError::NotAMember => Self::new(Code::Forbidden, detail),

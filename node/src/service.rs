@@ -17,6 +17,7 @@ use crate::{
     messages::{
         announcement::HeldSession,
         call::{self, Call},
+        group_members::PROTOCOL_WITH_IS_DELETED,
         request::{HomeError, HomeRequest, ListedSession, RequestedSession},
     },
     node::Node,
@@ -91,6 +92,15 @@ impl NodeService {
         self.node.admission.admit_request()?;
         Ok(self.node.homes.request(user, call).await?)
     }
+
+    /// Whether the user was deleted recently, and has not returned. An older home cannot tell, so the local replica stands in for it.
+    async fn is_deleted(&self, user: &UserId) -> Result<bool, HomeError> {
+        let homes = &self.node.homes;
+        if homes.peers().protocol_version() < PROTOCOL_WITH_IS_DELETED {
+            return Ok(homes.partition(homes.partition_of(user)).is_some_and(|local| local.remembers_deletion(user)));
+        }
+        homes.request(user, call::is_deleted(user.clone())).await
+    }
 }
 
 #[async_trait]
@@ -119,7 +129,13 @@ impl PresenceService for NodeService {
         session_status: Option<SessionStatus>,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
-        self.request(user, call::heartbeat(user.clone(), session.clone(), activity, session_status, key)).await
+        let heartbeat = call::heartbeat(user.clone(), session.clone(), activity, session_status, key);
+        match self.request(user, heartbeat).await {
+            Err(ServiceError::UnknownSession) if Box::pin(self.is_deleted(user)).await? => {
+                Err(ServiceError::UserDeleted)
+            }
+            result => result,
+        }
     }
 
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError> {

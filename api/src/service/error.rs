@@ -8,6 +8,9 @@ pub enum ServiceError {
     /// No live session has this id; nothing changed.
     #[error("the session does not exist or has ended; open a new one")]
     UnknownSession,
+    /// The same, and the user was deleted recently and has not returned.
+    #[error("the session has ended because its user was deleted; opening a new one would create the user again")]
+    UserDeleted,
     /// The idempotency key was used for another request; nothing changed.
     #[error("the idempotency key was already used for a different request")]
     KeyReused,

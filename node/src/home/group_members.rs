@@ -17,6 +17,20 @@ impl HomePartition {
         let now = self.clock.unix_ms();
         Ok(HomeReply::Members(Box::new(self.group.read(|view| read(view, request, now))??)))
     }
+
+    /// Whether the local replica, if there is one, remembers the user's deletion.
+    pub(crate) fn remembers_deletion(&self, user: &UserId) -> bool {
+        matches!(self.group.read(|view| is_deleted(view, user, self.clock.unix_ms())), Ok(Ok(true)))
+    }
+}
+
+/// Any mark counts, because removing a deleted user from a group replaces the mark of the deletion.
+fn is_deleted(view: &View<'_>, user: &UserId, now: UnixMs) -> Result<bool, ReadError> {
+    if view.cached_record(user)?.is_some() {
+        return Ok(false);
+    }
+    let groups = view.user_groups(user)?;
+    Ok(groups.mark.is_some() && !groups.has_expired(now))
 }
 
 fn read(view: &View<'_>, request: &MembersRequest, now: UnixMs) -> Result<MembersReply, ReadError> {
@@ -33,6 +47,7 @@ fn read(view: &View<'_>, request: &MembersRequest, now: UnixMs) -> Result<Member
                 differs && view.user_groups(user)?.after_claim(groups, *issued_at_s, now).is_some(),
             )
         }
+        MembersRequest::IsDeleted(user) => MembersReply::IsDeleted(is_deleted(view, user, now)?),
         MembersRequest::Scan { group, after, limit, statuses } => {
             let limit = (*limit as usize).clamp(1, MEMBER_SCAN_STEP);
             MembersReply::Scanned(scan(view, group, after.as_ref(), limit, statuses.as_deref())?)

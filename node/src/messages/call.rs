@@ -240,6 +240,12 @@ pub(crate) fn would_change_groups(user: UserId, groups: Vec<GroupId>, issued_at_
     boxed_call!(request, HomeReply::Members, MembersReply::WouldChange(would_change) => would_change)
 }
 
+/// Whether the user was deleted recently, and has not returned.
+pub(crate) fn is_deleted(user: UserId) -> Call<bool> {
+    let request = HomeRequest::Members(Box::new(MembersRequest::IsDeleted(user)));
+    boxed_call!(request, HomeReply::Members, MembersReply::IsDeleted(is_deleted) => is_deleted)
+}
+
 /// One step through a partition's members of a group.
 pub(crate) fn scan_members(
     group: GroupId,

@@ -3,6 +3,9 @@
 use bincode::{Decode, Encode};
 use rollcall_presence::{GroupId, Status, UnixMs, UserId};
 
+/// The first protocol version whose nodes know [`MembersRequest::IsDeleted`].
+pub const PROTOCOL_WITH_IS_DELETED: u16 = 6;
+
 /// A read of group membership.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum MembersRequest {
@@ -42,6 +45,8 @@ pub enum MembersRequest {
         /// If given, only members with one of these public statuses are returned. Offline members never are.
         statuses: Option<Vec<Status>>,
     },
+    /// Whether only the group mark that a deletion leaves is stored of the user.
+    IsDeleted(UserId),
 }
 
 /// The response to a [`MembersRequest`].
@@ -55,6 +60,8 @@ pub enum MembersReply {
     WouldChange(bool),
     /// To `Scan`.
     Scanned(ScannedMembers),
+    /// To `IsDeleted`.
+    IsDeleted(bool),
 }
 
 /// The result of one step through a partition's members of a group.
@@ -87,6 +94,8 @@ mod tests {
             (MembersRequest::Scan { group: group(), after: None, limit: 7, statuses }, b"\x03\x01g\0\x07\x01\x01\0"),
         ];
         requests.iter().for_each(|(request, bytes)| assert_eq!(codec::encode(request), *bytes));
+        assert_eq!(codec::encode(&MembersRequest::IsDeleted(user())), b"\x04\x01u");
+        assert_eq!(codec::encode(&MembersReply::IsDeleted(true)), b"\x04\x01");
         let scanned = ScannedMembers { matching: vec![user()], scanned: 7, last: None };
         let replies: [(_, &[u8]); 4] = [
             (MembersReply::Groups(vec![(group(), 7)]), b"\0\x01\x01g\x07"),

@@ -139,3 +139,23 @@ async fn only_a_service_deletes_users() {
     let _ = server().admin().delete(&format!("/v1/users/{}", alice.id)).await.must(204);
     assert_eq!(alice.sees("me").await["version"], 0, "admin includes service");
 }
+
+#[tokio::test]
+async fn a_heartbeat_reports_the_deletion_until_the_user_returns() {
+    let [alice, never_seen] = server().people(["alice", "bob"]);
+    let path = format!("/v1/users/me/sessions/{}", alice.open("web", "active").await);
+    let is_deleted = async |user: &Client| {
+        let response = user.put_bare(&path).await;
+        response.problem(404, "unknown_session");
+        response.json()["user_deleted"] == true
+    };
+    delete(&alice).await;
+    for _ in 0..super::NODES {
+        assert!(is_deleted(&alice).await && !is_deleted(&never_seen).await);
+    }
+    let _ = server().service().delete(&format!("/v1/groups/former/members/{}", alice.id)).await.must(204);
+    let _ = alice.delete(&path).await.must(204);
+    assert!(is_deleted(&alice).await, "cleaning up after the user changes nothing");
+    alice.open("web", "active").await;
+    assert!(!is_deleted(&alice).await);
+}
