@@ -239,7 +239,7 @@ const WEBHOOKS_MAX: usize = 16;
 /// Whether an address without its scheme has no port, or one that exists.
 fn has_valid_port(address: &str) -> bool {
     let host = address.split(['/', '?', '#']).next().unwrap_or_default();
-    let port = host.rsplit_once(':').map(|(_, port)| port).filter(|port| !port.contains(']'));
+    let port = host.rsplit_once(':').map(|(_, port)| port).filter(|port| !port.contains([']', '@']));
     port.is_none_or(|port| port.parse::<u16>().is_ok())
 }
 
