@@ -33,7 +33,7 @@ afterAll(() => rm(project, { recursive: true, force: true }));
 test('it can be imported, and brings its licences', async () => {
   const script = "import('rollcall-client').then((all) => console.log(Object.keys(all).join()))";
   const { stdout } = await run('node', ['--eval', script], { cwd: project });
-  expect(stdout.trim()).toBe('Rollcall,RollcallError,connect');
+  expect(stdout.trim()).toBe('Rollcall,RollcallError,connect,escapeGroup');
   const files = await readdir(join(project, 'node_modules/rollcall-client'));
   expect(files).toEqual(expect.arrayContaining(['LICENSE-APACHE', 'LICENSE-MIT', 'README.md']));
 });
