@@ -106,6 +106,15 @@ def test_a_held_session_is_extended_reopened_and_ended(rollcall: Rollcall) -> No
     assert rollcall.sessions.list(user) == []
 
 
+def test_a_held_session_does_not_recreate_a_deleted_user(rollcall: Rollcall, caplog: pytest.LogCaptureFixture) -> None:
+    user = someone("alice")
+    with rollcall.sessions.hold(user):
+        rollcall.users.delete(user)
+        until(lambda: "its user was deleted" in caplog.text or rollcall.sessions.list(user))
+        assert rollcall.sessions.list(user) == []
+    assert rollcall.presences.get(user)["last_seen"] is None
+
+
 def test_failed_heartbeats_do_not_reach_the_block(
     connect: Connect, script: Script, caplog: pytest.LogCaptureFixture
 ) -> None:

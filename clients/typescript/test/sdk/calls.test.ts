@@ -191,6 +191,19 @@ test('a held session is extended, reopened and ended', async () => {
   expect(await rollcall.sessions.list(user)).toEqual([]);
 });
 
+test('a held session does not recreate a deleted user', async () => {
+  const user = someone('alice');
+  const errors: unknown[] = [];
+  const { sessions } = new Rollcall({ url: server.url, key, onError: (error) => void errors.push(error) });
+  const remaining = await sessions.hold(user, {}, async () => {
+    await rollcall.users.delete(user);
+    await until(async () => errors.length + (await sessions.list(user)).length).toBeGreaterThan(0);
+    return sessions.list(user);
+  });
+  expect(remaining).toEqual([]);
+  expect(errors).toMatchObject([{ code: 'unknown_session', userDeleted: true }]);
+});
+
 /** Returns the types of the events up to the first that names the user. */
 async function typesUntil(feed: AsyncIterable<FeedEvent>, user: string): Promise<string[]> {
   const types = new Set<string>();
