@@ -28,6 +28,9 @@ use alloc::vec::Vec;
 
 /// Reads a user's lists, history and restore, as they are before the command.
 pub trait Relations {
+    /// The protocol version of the entry that is applied.
+    fn protocol_version(&self) -> u16;
+
     /// When `other` was added to the user's `list`; `None` if not on it.
     fn added_at(&self, list: ListKind, other: &UserId) -> Option<UnixMs>;
 
@@ -281,6 +284,7 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::ChangeList(changes) => self.change_list(changes),
             Intent::ChangeGroups { add, remove, max } => self.change_groups(add, remove, *max),
             Intent::SetGroups { groups, issued_at_s, max } => self.set_groups(groups, *issued_at_s, *max),
+            Intent::UseGroups { claim, max } => self.use_groups(claim, *max),
             Intent::DeleteUser => Ok(self.delete_groups()),
             Intent::PutPrivacy(privacy) => {
                 self.record.privacy = *privacy;

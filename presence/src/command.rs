@@ -6,6 +6,7 @@
 use crate::{
     PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_HISTORY_AGE,
     PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_SESSION_STATUS, UnixMs,
+    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
     id::{Device, GroupId, SessionId, UserId},
     limits,
     occupancy::OccupancyUpdate,
@@ -317,6 +318,13 @@ pub enum Intent {
     },
     /// Changes what the partition stores for room webhooks. It concerns no user.
     UpdateOccupancy(Box<OccupancyUpdate>),
+    /// Joins or renews the groups that a token names, and drops those that have expired.
+    UseGroups {
+        /// The token's claim.
+        claim: ActiveGroups,
+        /// Maximum groups per user.
+        max: u32,
+    },
 }
 
 impl Intent {
@@ -340,6 +348,8 @@ impl Intent {
     pub fn min_protocol_version(&self) -> u16 {
         match self {
             Self::DropExpired => PROTOCOL_WITH_HISTORY_AGE,
+            Self::UseGroups { .. } => PROTOCOL_WITH_GROUP_TIMES,
+            Self::Restore(part) if part.groups.has_times() => PROTOCOL_WITH_GROUP_TIMES,
             Self::Restore(part) if part.has_groups() => PROTOCOL_WITH_GROUPS,
             Self::Restore(_) => PROTOCOL_WITH_RESTORE,
             Self::OpenSessionWithStatus { .. } | Self::SetSessionStatus { .. } => PROTOCOL_WITH_SESSION_STATUS,

@@ -47,6 +47,10 @@ pub const ROSTER_MAX: u32 = 2_000;
 pub const GROUP_MARK_RETENTION_S: u64 = 86_400;
 /// How far ahead of the partition's time a token's `iat` may be for it to add groups, seconds: the usual allowance for clock skew.
 pub const ISSUED_AHEAD_MAX_S: u64 = 300;
+/// How far after a service's removal a token's `iat` may be and still not restore the group, seconds: the leeway for an issuer's clock.
+pub const GROUP_REMOVAL_SKEW_S: u64 = 10;
+/// Maximum recent removals that are stored per user. Each change of the user's groups rewrites them all.
+pub const GROUP_REMOVALS_MAX: usize = 256;
 /// Default maximum of sessions per user.
 pub const SESSIONS_MAX: u32 = 32;
 /// How far a partition's time may be ahead of the present before it is corrected, ms. A home's clock may be wrong by as much.

@@ -144,7 +144,7 @@ impl RestorePart {
     #[must_use]
     pub fn latest(&self) -> UnixMs {
         let listed = self.contacts.iter().chain(&self.blocks).map(|(_, added)| *added);
-        let listed = listed.chain(self.groups.list.iter().map(|(_, added)| *added));
+        let listed = listed.chain(self.groups.times());
         let shown = self.last.iter().flat_map(|kept| [kept.shown.since, kept.shown.last_seen, kept.last_contact]);
         listed.chain(self.history.iter().map(|entry| entry.at)).chain(shown.flatten()).max().unwrap_or(0)
     }

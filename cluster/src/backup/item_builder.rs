@@ -110,9 +110,15 @@ impl ItemBuilder {
         Ok(())
     }
 
-    fn add_groups(&mut self, UserGroups { list, mark }: UserGroups) {
+    fn add_groups(&mut self, UserGroups { list, mark, expiring, removed }: UserGroups) {
         for listed in list {
             self.fill(LISTED_BYTES + listed.0.len(), |part| part.groups.list.push(listed));
+        }
+        for named in expiring {
+            self.fill(LISTED_BYTES + named.0.len(), |part| part.groups.expiring.extend([named]));
+        }
+        for removal in removed {
+            self.fill(LISTED_BYTES + removal.0.len(), |part| part.groups.removed.extend([removal]));
         }
         self.fill(0, |part| part.groups.mark = mark.filter(|mark| !mark.is_deletion));
     }
@@ -217,7 +223,7 @@ fn parse_user_id(bytes: &[u8]) -> io::Result<UserId> {
 mod tests {
     use super::*;
     use crate::state::tests::{Replica, change_list, id, ids, open, put_status};
-    use rollcall_presence::{GroupId, Intent, ListKind};
+    use rollcall_presence::{GroupId, Intent, ListKind, groups::ActiveGroups};
 
     fn parts_of(replica: &Replica) -> Vec<RestorePart> {
         let mut builder = ItemBuilder::new(1, 0);
@@ -245,6 +251,25 @@ mod tests {
         parts.into_iter().for_each(|part| restored.run(5, &alice, Intent::Restore(Box::new(part))));
         let [before, after] = [replica, restored].map(|of| of.state.read(|view| view.user_groups(&alice)).unwrap());
         assert!(before.mark.is_some() && before == after);
+    }
+
+    #[test]
+    fn expiring_groups_and_removals_are_stored_and_backed_up_from_version_6() {
+        let (mut replica, mut restored, alice) = (Replica::new(0), Replica::new(0), id("alice"));
+        let groups: Vec<_> = ids(0..1_000, 128).iter().map(|id| GroupId::new(id).unwrap()).collect();
+        let removal = Intent::ChangeGroups { add: Vec::new(), remove: groups[..1].to_vec(), max: 1_000 };
+        let stored = |of: &Replica| of.state.read(|view| view.user_groups(&alice)).unwrap();
+        replica.run(5, &alice, removal.clone());
+        assert!(!stored(&replica).has_times(), "the previous release can read the row");
+        let claim = ActiveGroups { groups, issued_at_s: stored(&replica).mark.unwrap().at_s + 1, keep_s: 60 };
+        replica.run(6, &alice, Intent::UseGroups { claim, max: 1_000 });
+        replica.run(6, &alice, removal);
+        let parts = parts_of(&replica);
+        assert_eq!(parts.len(), 4);
+        parts.into_iter().for_each(|part| restored.run(6, &alice, Intent::Restore(Box::new(part))));
+        let after = stored(&restored);
+        assert_eq!((after.expiring.len(), after.removed.len()), (999, 1));
+        assert!(after == stored(&replica));
     }
 
     #[test]

@@ -76,6 +76,7 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
 /// Reads a user's lists and history for `presence::apply`. That function cannot handle read errors, so the first one is stored here and
 /// checked afterwards.
 struct Lists<'a, 'u> {
+    protocol_version: u16,
     state: &'a State,
     user: &'u UserId,
     before: &'a StoredRecord,
@@ -95,6 +96,10 @@ impl Lists<'_, '_> {
 }
 
 impl Relations for Lists<'_, '_> {
+    fn protocol_version(&self) -> u16 {
+        self.protocol_version
+    }
+
     fn added_at(&self, list: ListKind, other: &UserId) -> Option<UnixMs> {
         self.unless_failed(match &self.packed {
             Some(packed) => packed.borrow_mut().list(list).added_at(&self.state.rows, other),
@@ -155,7 +160,14 @@ fn apply_command(state: &mut State, term: u64, entry: &Entry, command: &Command)
     let mut keys = keys.unwrap_or_default();
     let mut ledger = state.ledger;
     let mut record = before.record.as_deref().cloned();
-    let lists = Lists { state, user, before: &before, packed, failure: RefCell::new(None) };
+    let lists = Lists {
+        protocol_version: entry.protocol_version,
+        state,
+        user,
+        before: &before,
+        packed,
+        failure: RefCell::new(None),
+    };
     let policy = entry.policy.for_protocol_version(entry.protocol_version);
     let outcome = apply(&mut ledger, term, &policy, &mut record, &mut keys, &lists, command);
     let Lists { packed, failure, .. } = lists;

@@ -3,7 +3,7 @@
 use super::{Relations, Transaction};
 use crate::{
     UnixMs,
-    groups::UserGroups,
+    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES, UserGroups},
     id::GroupId,
     outcome::{Capacity, ChangedRow, CommandReply, Rejection},
     restored::RestorePart,
@@ -20,7 +20,14 @@ impl<R: Relations> Transaction<'_, R> {
     ) -> Result<CommandReply, Rejection> {
         let stored = self.relations.groups();
         let groups = stored.ids().filter(|group| !remove.contains(group)).chain(add);
-        let changed = stored.with_list(groups, self.now).marked(self.now / 1_000, false);
+        let mut changed = stored.with_list(groups, self.now).marked(self.now / 1_000, false);
+        if self.relations.protocol_version() >= PROTOCOL_WITH_GROUP_TIMES {
+            changed.removed.extend(remove.iter().map(|group| (group.clone(), self.now)));
+        }
+        for group in add {
+            changed.expiring.remove(group);
+            changed.removed.remove(group);
+        }
         self.store_groups_within(&stored, changed, max)
     }
 
@@ -38,6 +45,15 @@ impl<R: Relations> Transaction<'_, R> {
         }
     }
 
+    /// Executes the claim of a token that names only the groups in use.
+    pub(super) fn use_groups(&mut self, claim: &ActiveGroups, max: u32) -> Result<CommandReply, Rejection> {
+        let stored = self.relations.groups();
+        match stored.after_active_claim(claim, self.now) {
+            Some(changed) => self.store_groups_within(&stored, changed, max),
+            None => Ok(CommandReply::Done),
+        }
+    }
+
     /// Drops the expired mark of a user who has no record, and corrects times that are ahead.
     pub(super) fn drop_expired_groups(&mut self) {
         let stored = self.relations.groups();
@@ -45,23 +61,28 @@ impl<R: Relations> Transaction<'_, R> {
         self.store_groups(&stored, if is_expired { UserGroups::default() } else { stored.clone() });
     }
 
-    /// Replaces the groups with those of a backup. The higher of the two marks stays.
+    /// Replaces the groups with those of a backup. The higher of the two marks stays, and so do the removals of both.
     pub(super) fn restore_groups(&mut self, parts: &[&RestorePart]) {
         let stored = self.relations.groups();
         let list: BTreeMap<GroupId, UnixMs> = parts.iter().flat_map(|part| &part.groups.list).cloned().collect();
-        let mut restored = UserGroups { list: list.into_iter().collect(), mark: stored.mark };
+        let expiring = parts.iter().flat_map(|part| part.groups.expiring.clone()).collect();
+        let mut restored = UserGroups { list: list.into_iter().collect(), expiring, ..stored.clone() };
+        for (group, at) in parts.iter().flat_map(|part| &part.groups.removed) {
+            let latest = restored.removed.entry(group.clone()).or_default();
+            *latest = (*latest).max(*at);
+        }
         if let Some(mark) = parts.iter().find_map(|part| part.groups.mark) {
             restored = restored.marked(mark.at_s, false);
         }
         self.store_groups(&stored, restored);
     }
 
-    /// Ends all memberships of a user who is deleted, and leaves only a mark.
+    /// Ends all memberships of a user who is deleted, and leaves only a mark and the removals of the last seconds.
     pub(super) fn delete_groups(&mut self) -> CommandReply {
         let stored = self.relations.groups();
         self.rows.extend(stored.ids().map(|group| ChangedRow::Member { group: group.clone(), added: None }));
         let left = UserGroups { list: Vec::new(), ..stored }.marked(self.now / 1_000, true);
-        self.rows.push(ChangedRow::Groups(left.clamped(self.now)));
+        self.rows.push(ChangedRow::Groups(left.clamped(self.now).pruned()));
         CommandReply::Done
     }
 
@@ -80,7 +101,7 @@ impl<R: Relations> Transaction<'_, R> {
     }
 
     fn store_groups(&mut self, stored: &UserGroups, changed: UserGroups) {
-        let changed = changed.clamped(self.now);
+        let changed = changed.clamped(self.now).pruned();
         if changed == *stored {
             return;
         }

@@ -10,7 +10,8 @@ use proptest::{collection::vec, prelude::*};
 use rollcall_presence::{
     ChangedRow, GroupId, GroupMark, Intent, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_RESTORE, Rejection, UserGroups,
     UserRecord,
-    limits::{GROUP_MARK_RETENTION_S, ISSUED_AHEAD_MAX_S},
+    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
+    limits::{GROUP_MARK_RETENTION_S, GROUP_REMOVALS_MAX, ISSUED_AHEAD_MAX_S},
     outcome::Capacity,
 };
 
@@ -27,6 +28,11 @@ fn change(add: &[u8], remove: &[u8]) -> Intent {
 
 fn claim(claimed: &[u8], issued_at_s: u64) -> Intent {
     Intent::SetGroups { groups: groups(claimed), issued_at_s, max: 9 }
+}
+
+/// The claim of a token whose groups are kept for 100 s.
+fn active(named: &[u8], issued_at_s: u64) -> Intent {
+    Intent::UseGroups { claim: ActiveGroups { groups: groups(named), issued_at_s, keep_s: 100 }, max: 3 }
 }
 
 /// Applies `intent` to the first user, and checks that exactly these groups result.
@@ -52,8 +58,8 @@ fn a_service_call_outranks_tokens_up_to_its_own_second_even_if_it_changes_nothin
     world.clock += 999;
     expect(world, change(&[], &[0]), &[]);
     assert_eq!((world.ledger.users, &world.users[0].record), (0, &None), "a mark is not a user");
-    expect(world, claim(&[0], START_S), &[]);
-    expect(world, claim(&[0], START_S + 1), &[0]);
+    expect(world, claim(&[1], START_S), &[]);
+    expect(world, claim(&[1], START_S + 1), &[1]);
     assert_eq!(world.ledger.users, 1);
 }
 
@@ -92,8 +98,9 @@ fn a_time_correction_lowers_the_mark_to_the_present() {
     world.clock = START_S * 1_000;
     world.correct(world.clock);
     assert!(!world.put(0, Intent::DropExpired).after.groups.is_ahead(world.clock));
-    expect(world, claim(&[0, 1], START_S), &[0]);
-    expect(world, claim(&[0, 1], START_S + 1), &[0, 1]);
+    expect(world, claim(&[0, 2], START_S), &[0]);
+    expect(world, claim(&[0, 1, 2], START_S + 1), &[0, 2]);
+    expect(world, claim(&[0, 1], START_S + 11), &[0, 1]);
 }
 
 #[test]
@@ -111,7 +118,7 @@ fn the_limit_rejects_only_additions() {
 }
 
 #[test]
-fn a_restore_replaces_the_groups_and_keeps_the_higher_mark() {
+fn a_restore_replaces_the_groups_and_keeps_the_higher_mark_and_the_removals() {
     let mut old = World::new();
     old.put(0, change(&[0, 1], &[2]));
     for (mark_s, new_clock) in [(START_S, 5_000), (START_S + 9, (START_S + 9) * 1_000)] {
@@ -121,8 +128,8 @@ fn a_restore_replaces_the_groups_and_keeps_the_higher_mark() {
             new.put(0, Intent::Restore(Box::new(part)));
         }
         assert_eq!(new.users[0].groups.list, old.users[0].groups.list);
-        expect(&mut new, claim(&[0, 1, 2], mark_s), &[0, 1]);
-        expect(&mut new, claim(&[2], mark_s + 1), &[2]);
+        expect(&mut new, claim(&[0, 1, 3], mark_s), &[0, 1]);
+        expect(&mut new, claim(&[2, 3], mark_s + 1), &[3]);
     }
 }
 
@@ -131,7 +138,11 @@ fn the_bytes_of_groups_are_pinned() {
     golden(&change(&[0], &[1]), "14 01026730 01026731 09");
     golden(&claim(&[0], 7), "15 01026730 07 09");
     golden(&Rejection::LimitExceeded { what: Capacity::Groups, max: 1 }, "030301");
-    let stored = UserGroups { list: vec![(group(0), 5)], mark: Some(GroupMark { at_s: 6, is_deletion: false }) };
+    let stored = UserGroups {
+        list: vec![(group(0), 5)],
+        mark: Some(GroupMark { at_s: 6, is_deletion: false }),
+        ..UserGroups::default()
+    };
     golden(&stored, "0102673005 010600");
     for (has_profile, flag) in [(false, "02"), (true, "03")] {
         let record = UserRecord { has_profile, groups: 7, ..UserRecord::unknown() };
@@ -146,6 +157,74 @@ fn the_bytes_of_groups_are_pinned() {
     for intent in [Intent::Restore(Box::new(part)), change(&[], &[]), claim(&[], 0)] {
         assert_eq!(intent.min_protocol_version(), PROTOCOL_WITH_GROUPS);
     }
+}
+
+#[test]
+fn the_bytes_of_expiring_groups_and_removals_are_pinned() {
+    golden(&active(&[0], 7), "17 01026730 07 64 03");
+    let mut stored =
+        UserGroups { list: vec![(group(0), 5)], expiring: [(group(0), 7)].into(), ..UserGroups::default() };
+    golden(&stored, "0102673005 02 0102673007 00");
+    (stored.mark, stored.removed) = (Some(GroupMark { at_s: 6, is_deletion: false }), [(group(1), 8)].into());
+    golden(&stored, "0102673005 03 0102673007 0102673108 0600");
+    let user = Stored { record: Some(UserRecord::unknown()), groups: stored, ..Stored::default() };
+    for intent in [Intent::Restore(Box::new(parts(&user, 1, false).remove(0))), active(&[], 0)] {
+        assert_eq!(intent.min_protocol_version(), PROTOCOL_WITH_GROUP_TIMES);
+    }
+}
+
+#[test]
+fn a_token_up_to_ten_seconds_after_a_removal_adds_only_its_other_groups() {
+    for token in [claim, active] {
+        let world = &mut World::new();
+        expect(world, change(&[], &[0]), &[]);
+        expect(world, Intent::DeleteUser, &[]);
+        world.clock += 3_600_000;
+        expect(world, token(&[0, 1], START_S + 3), &[1]);
+        expect(world, token(&[0, 1, 2], START_S + 10), &[1, 2]);
+        expect(world, token(&[0, 1, 2], START_S + 11), &[0, 1, 2]);
+        assert!(world.put(0, change(&[1], &[])).after.groups.removed.is_empty(), "the mark has passed the removal");
+    }
+}
+
+#[test]
+fn too_many_recent_removals_are_replaced_by_a_higher_mark() {
+    let world = &mut World::new();
+    let remove = (0..=GROUP_REMOVALS_MAX).map(|n| GroupId::new(&format!("g{n}")).unwrap()).collect();
+    assert!(world.put(0, Intent::ChangeGroups { add: Vec::new(), remove, max: 9 }).after.groups.removed.is_empty());
+    expect(world, claim(&[0], START_S + 10), &[]);
+    expect(world, claim(&[0], START_S + 11), &[0]);
+}
+
+#[test]
+fn active_tokens_add_groups_in_any_order_if_they_are_later_than_the_mark() {
+    let world = &mut World::new();
+    expect(world, claim(&[0], 900), &[0]);
+    expect(world, active(&[1], 900), &[0]);
+    expect(world, active(&[1], START_S + ISSUED_AHEAD_MAX_S + 1), &[0]);
+    expect(world, active(&[1], 950), &[0, 1]);
+    expect(world, active(&[2], 901), &[0, 1, 2]);
+    expect(world, active(&[], 999), &[0, 1, 2]);
+    assert!(matches!(world.put(0, active(&[3], 999)).outcome.reply, Err(Rejection::LimitExceeded { .. })));
+}
+
+#[test]
+fn only_a_group_that_an_active_token_added_expires_and_naming_it_renews_it() {
+    let world = &mut World::new();
+    expect(world, active(&[0, 1, 2], 900), &[0, 1, 2]);
+    expect(world, change(&[2], &[]), &[0, 1, 2]);
+    world.clock += 9_999;
+    assert!(world.put(0, active(&[0, 2], 900)).outcome.rows.is_empty(), "no renewal within a tenth of the time");
+    world.clock += 1;
+    expect(world, active(&[0, 2], 900), &[0, 1, 2]);
+    world.clock += 89_999;
+    expect(world, active(&[], 900), &[0, 1, 2]);
+    world.clock += 1;
+    expect(world, active(&[], 900), &[0, 2]);
+    world.clock += 500_000;
+    expect(world, active(&[0], 900), &[0, 2]);
+    world.clock += 100_000;
+    expect(world, active(&[], 900), &[2]);
 }
 
 proptest! {
@@ -173,13 +252,14 @@ proptest! {
             let revision = world.ledger.revision;
             let done = world.act(step);
             let (before, after) = (&done.before, &done.after);
+            prop_assert!(after.groups.expiring.keys().all(|group| after.members.contains(group)));
             prop_assert!(after.members.iter().eq(after.groups.ids()));
             prop_assert_eq!(after.known().groups as usize, after.members.len());
             prop_assert!(after.groups.mark.map(|mark| mark.at_s) >= before.groups.mark.map(|mark| mark.at_s));
             if done.outcome.rows.iter().any(|row| matches!(row, ChangedRow::Member { .. })) {
                 prop_assert!(done.outcome.revision > revision);
             }
-            if matches!(done.command.intent, Intent::ChangeGroups { .. } | Intent::SetGroups { .. }) {
+            if matches!(done.command.intent, Intent::ChangeGroups { .. } | Intent::SetGroups { .. } | Intent::UseGroups { .. }) {
                 prop_assert_eq!((done.shown_after(), &after.history), (done.shown_before(), &before.history));
             }
         }

@@ -44,11 +44,16 @@ pub(crate) fn parts(stored: &Stored, per_part: usize, overwrite: bool) -> Vec<Re
         all.push(RestorePart { history: some.to_vec(), ..empty(all.len()) });
     }
     for some in stored.groups.list.chunks(per_part) {
-        all.push(RestorePart { groups: UserGroups { list: some.to_vec(), mark: None }, ..empty(all.len()) });
+        all.push(RestorePart {
+            groups: UserGroups { list: some.to_vec(), ..UserGroups::default() },
+            ..empty(all.len())
+        });
     }
     if all.is_empty() {
         all.push(empty(0));
     }
+    all[0].groups.expiring = stored.groups.expiring.clone();
+    all[0].groups.removed = stored.groups.removed.clone();
     all.last_mut().unwrap().groups.mark = stored.groups.mark.filter(|mark| !mark.is_deletion);
     all.last_mut().unwrap().last = Some(Box::new(BackupRecord::of(&record, stored.profile.clone())));
     all
@@ -207,6 +212,7 @@ proptest! {
         let (was, is) = (&old.users[who], &new.users[who]);
         prop_assert_eq!(&is.lists, &was.lists);
         prop_assert_eq!((&is.members, is.known().groups), (&was.members, was.known().groups));
+        prop_assert_eq!(&is.groups.expiring, &was.groups.expiring);
         prop_assert_eq!(&is.profile, &was.profile);
         prop_assert_eq!(is.known().privacy, was.known().privacy);
         prop_assert_eq!(is.known().contacts as usize, is.count(ListKind::Contacts));

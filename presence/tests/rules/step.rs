@@ -4,7 +4,7 @@ use proptest::{collection::vec, option, prelude::*};
 use rollcall_presence::{
     Activity, Audience, ConnectionRef, Device, EndCause, GroupId, Intent, ListChanges, ListKind, ManualStatus, Meta,
     NodeInstance, NodeName, Privacy, Profile, RequestKey, SessionId, SessionKind, SessionStatus, SessionStatusKind,
-    UserId,
+    UserId, groups::ActiveGroups,
 };
 
 /// One step of a history. Its times are relative to the moment when it happens.
@@ -175,6 +175,9 @@ fn change_groups() -> impl Strategy<Value = Intent> {
     prop_oneof![
         (groups(), groups()).prop_map(|(add, remove)| Intent::ChangeGroups { add, remove, max: 3 }),
         (groups(), 900..1_900u64).prop_map(|(groups, issued_at_s)| Intent::SetGroups { groups, issued_at_s, max: 3 }),
+        (groups(), 900..1_900u64, 1..60u64).prop_map(|(groups, issued_at_s, keep_s)| {
+            Intent::UseGroups { claim: ActiveGroups { groups, issued_at_s, keep_s }, max: 3 }
+        }),
     ]
 }
 

@@ -36,9 +36,9 @@ impl Stored {
         self.lists.keys().filter(|(l, _)| *l == list).count()
     }
 
-    /// Everything but the group mark.
+    /// Everything but the group mark and the recent removals.
     pub(crate) fn without_mark(&self) -> Self {
-        Self { groups: UserGroups { mark: None, ..self.groups.clone() }, ..self.clone() }
+        Self { groups: UserGroups { mark: None, removed: BTreeMap::new(), ..self.groups.clone() }, ..self.clone() }
     }
 
     /// The record, or an empty one if the user is unknown.
@@ -51,6 +51,10 @@ impl Stored {
 struct Lists<'a>(&'a Stored, UnixMs);
 
 impl Relations for Lists<'_> {
+    fn protocol_version(&self) -> u16 {
+        rollcall_presence::PROTOCOL_VERSION
+    }
+
     fn added_at(&self, list: ListKind, other: &UserId) -> Option<UnixMs> {
         self.0.lists.get(&(list, other.clone())).copied()
     }

@@ -11,6 +11,10 @@ use std::collections::BTreeMap;
 struct Nothing;
 
 impl Relations for Nothing {
+    fn protocol_version(&self) -> u16 {
+        rollcall_presence::PROTOCOL_VERSION
+    }
+
     fn added_at(&self, _: ListKind, _: &UserId) -> Option<UnixMs> {
         None
     }

@@ -30,6 +30,10 @@ struct User {
 }
 
 impl Relations for User {
+    fn protocol_version(&self) -> u16 {
+        rollcall_presence::PROTOCOL_VERSION
+    }
+
     fn added_at(&self, list: ListKind, other: &UserId) -> Option<UnixMs> {
         self.lists[list as usize].get(other).copied()
     }
