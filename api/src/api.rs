@@ -19,6 +19,7 @@ use crate::{
 use bytes::Bytes;
 use ipnet::IpNet;
 use rollcall_config::{Http, Limits, Presence, table::network};
+use rollcall_presence::groups::ActiveGroups;
 use std::{
     fmt,
     sync::OnceLock,
@@ -195,7 +196,7 @@ impl Api {
         self.0.document.get_or_init(make).clone()
     }
 
-    /// Sets the user's groups to those that the token claims, if it claims any and this node has not just done so.
+    /// Stores the groups that the token claims, if it claims any and this node has not just done so.
     ///
     /// # Errors
     /// 429, and 503 if a needed change cannot be committed.
@@ -208,8 +209,12 @@ impl Api {
         self.rates().user(identity, Cost::default())?;
         self.metrics().group_syncs.inc();
         synced.remove(user);
-        self.service().sync_groups(user, claimed.groups.clone(), claimed.issued_at_s).await?;
-        synced.insert(user, claimed.digest);
+        let (groups, issued_at_s) = (claimed.groups.to_vec(), claimed.issued_at_s);
+        match claimed.keep_s {
+            None => self.service().sync_groups(user, groups, issued_at_s).await?,
+            Some(keep_s) => self.service().use_groups(user, ActiveGroups { groups, issued_at_s, keep_s }).await?,
+        }
+        synced.insert(user, claimed.digest, claimed.keep_s);
         Ok(())
     }
 

@@ -5,6 +5,7 @@
 
 mod error;
 
+pub use crate::auth::group_scope::GroupScope;
 pub use error::ServiceError;
 
 use crate::{
@@ -22,7 +23,7 @@ use futures::{future::BoxFuture, stream::BoxStream};
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, MemberId, Meta, NodeName, PartitionId,
     Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind, SessionStatus, Status, StatusSetting,
-    UnixMs, UserId, Viewer,
+    UnixMs, UserId, Viewer, groups::ActiveGroups,
 };
 use serde::Serialize;
 use std::{
@@ -125,6 +126,8 @@ pub struct RestoreCounts {
 pub struct ConnectRequest {
     /// The user that connects.
     pub viewer: Viewer,
+    /// The groups that its token may use.
+    pub group_scope: GroupScope,
     /// The session of the connection; `None` for an observer.
     pub session: Option<NewSession>,
     /// Whether the connection watches the user's contacts, including later changes of that list.
@@ -336,7 +339,10 @@ pub trait Connection: Send + 'static {
     /// Stops following a group. No delivery about it follows.
     fn unfollow_group(&mut self, group: &GroupId);
 
-    /// The user's current groups. Later changes are delivered.
+    /// Replaces the groups that the connection may use, for a new token. No later delivery shows anything through other groups.
+    async fn set_group_scope(&mut self, scope: GroupScope);
+
+    /// The user's current groups, as far as the connection may use them. Later changes are delivered.
     ///
     /// # Errors
     /// `Unavailable`.
@@ -398,10 +404,15 @@ pub trait PresenceService: Send + Sync + 'static {
     async fn privacy(&self, user: &UserId) -> Result<Privacy, ServiceError>;
 
     /// The profile of a user as `viewer` may see it.
-    async fn profile(&self, viewer: &Viewer, user: &UserId) -> Result<Profile, ServiceError>;
+    async fn profile(&self, viewer: &Viewer, scope: &GroupScope, user: &UserId) -> Result<Profile, ServiceError>;
 
     /// The presences of `users` as `viewer` may see them, in the given order, duplicates included.
-    async fn presences(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError>;
+    async fn presences(
+        &self,
+        viewer: &Viewer,
+        scope: &GroupScope,
+        users: &[UserId],
+    ) -> Result<Vec<VisiblePresence>, ServiceError>;
 
     /// One page of the users that are shown with one of the wanted statuses. A page before the last may be short, or empty. A user
     /// that keeps such a status while the pages are read is on exactly one of them.
@@ -424,14 +435,16 @@ pub trait PresenceService: Send + Sync + 'static {
     async fn group_members(
         &self,
         viewer: &Viewer,
+        scope: &GroupScope,
         group: &GroupId,
         wanted: StatusQuery,
     ) -> Result<GroupPage, ServiceError>;
 
-    /// One page of a user's groups, in byte order, starting after `after`.
+    /// One page of a user's groups within `scope`, in byte order, starting after `after`.
     async fn user_groups(
         &self,
         user: &UserId,
+        scope: &GroupScope,
         after: Option<GroupId>,
         limit: usize,
     ) -> Result<Page<(GroupId, UnixMs), GroupId>, ServiceError>;
@@ -442,6 +455,12 @@ pub trait PresenceService: Send + Sync + 'static {
     /// # Errors
     /// `LimitExceeded`; `Unavailable` without a quorum for a needed change, and while a node runs a version without groups.
     async fn sync_groups(&self, user: &UserId, groups: Vec<GroupId>, issued_at_s: u64) -> Result<(), ServiceError>;
+
+    /// Joins or renews the groups that a token names, and drops those that have expired. Most calls write nothing.
+    ///
+    /// # Errors
+    /// `LimitExceeded`; `Unavailable` if a group has to be joined without a quorum, or before protocol version 6.
+    async fn use_groups(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError>;
 
     /// Returns the change feed after a position. The first item has no changes, only the position. If the stream is read slowly, it
     /// keeps only the latest state of each user.

@@ -41,6 +41,10 @@ pub enum WarningCode {
     ReplicaLagging,
     /// The key set of an identity provider cannot be fetched, or has no usable key.
     KeySetUnavailable,
+    /// Tokens have group names that are not valid ids, or a pointer instead of their groups.
+    TokenGroupsIgnored,
+    /// A provider has a `prefix`, but its tokens can grant every room.
+    RoomsClaimUnset,
 }
 
 impl WarningCode {
@@ -60,6 +64,8 @@ impl WarningCode {
         Self::CompactionRecommended,
         Self::ReplicaLagging,
         Self::KeySetUnavailable,
+        Self::TokenGroupsIgnored,
+        Self::RoomsClaimUnset,
     ];
 
     /// The code as the API and the metrics spell it.
@@ -80,6 +86,8 @@ impl WarningCode {
             Self::CompactionRecommended => "compaction_recommended",
             Self::ReplicaLagging => "replica_lagging",
             Self::KeySetUnavailable => "key_set_unavailable",
+            Self::TokenGroupsIgnored => "token_groups_ignored",
+            Self::RoomsClaimUnset => "rooms_claim_unset",
         }
     }
 }

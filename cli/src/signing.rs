@@ -68,6 +68,8 @@ pub(crate) struct Signer {
     scopes: Vec<Scope>,
     /// The claim from which the server reads a user's groups in tokens of this key.
     pub(crate) groups_claim: Option<String>,
+    /// The claim that grants rooms in tokens of this key, if any does.
+    pub(crate) rooms_claim: Option<String>,
 }
 
 /// The keys to sign with, and what else the server requires of tokens, as far as its settings are known here.
@@ -125,13 +127,14 @@ fn packaged(options: &SigningOptions) -> Option<&'static Path> {
 /// The key for local commands, which a node generates or `auth.key_file` names. It may grant every scope.
 fn local(file: &Path, auth: &Auth) -> Result<Signer, SigningError> {
     let (scopes, groups_claim) = (Scope::ALL.to_vec(), auth.groups_claim.clone());
-    Ok(Signer { kid: LOCAL_KID.into(), secret: read(file)?, scopes, groups_claim })
+    Ok(Signer { kid: LOCAL_KID.into(), secret: read(file)?, scopes, groups_claim, rooms_claim: Some("rooms".into()) })
 }
 
 /// A key of `auth.keys`.
 fn listed(key: &AuthKey, secret: Vec<u8>) -> Signer {
     let (scopes, groups_claim) = (key.scopes.clone(), key.groups_claim.clone());
-    Signer { kid: key.kid.clone(), secret, scopes, groups_claim }
+    let rooms_claim = key.token_rules().effective_rooms_claim().map(str::to_owned);
+    Signer { kid: key.kid.clone(), secret, scopes, groups_claim, rooms_claim }
 }
 
 /// The key that a node generated: in the configured data directory, or else in the default one below the current directory.

@@ -55,8 +55,9 @@ struct Claims<'a> {
     scope: &'a str,
     iat: u64,
     exp: u64,
-    #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    rooms: &'a [String],
+    /// The rooms claim under its configured name, or nothing.
+    #[serde(flatten)]
+    rooms: BTreeMap<&'a str, &'a [String]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     iss: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -100,6 +101,8 @@ impl Minter {
         let signer = self.0.signer(scope)?;
         let claim = signer.groups_claim.as_deref().unwrap_or(GROUPS_CLAIM);
         let groups = groups.map(|groups| (claim, groups)).into_iter().collect();
+        let rooms =
+            signer.rooms_claim.iter().filter(|_| !rooms.is_empty()).map(|claim| (claim.as_str(), rooms)).collect();
         let claims =
             Claims { sub: user, scope, iat: now.as_secs(), exp: (now + ttl).as_secs(), rooms, iss, aud, groups };
         let header = Header { kid: Some(signer.kid.clone()), ..Header::new(Algorithm::HS256) };
@@ -126,6 +129,9 @@ pub(crate) fn print(options: &TokenOptions) -> Result<(), Failure> {
             "--groups takes effect only if the node has groups_claim = \"{GROUPS_CLAIM}\" for the signing key; to use \
              another claim, pass the node's configuration with --config"
         ));
+    }
+    if !options.rooms.is_empty() && minter.0.signer(&options.scope).is_ok_and(|signer| signer.rooms_claim.is_none()) {
+        note("--rooms has no effect, because the signing key has an empty rooms_claim");
     }
     writeln!(std::io::stdout(), "{token}").map_err(Failure::output)
 }

@@ -37,7 +37,7 @@ use rollcall_api::{
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, Connection, Disconnect, GroupPage, HistoryQuery, LiveSession, NewSession, Page,
+        ConnectRequest, Connection, Disconnect, GroupPage, GroupScope, HistoryQuery, LiveSession, NewSession, Page,
         PresenceService, RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
     },
     spawn_detached,
@@ -48,7 +48,7 @@ use rollcall_cluster::Role;
 use rollcall_presence::{
     Activity, CommandReply, ConnectionRef, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName,
     Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionStatus, StatusSetting, UnixMs, UserId,
-    Viewer,
+    Viewer, groups::ActiveGroups,
 };
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
@@ -176,12 +176,17 @@ impl PresenceService for NodeService {
         self.request(user, call::privacy(user.clone())).await
     }
 
-    async fn profile(&self, viewer: &Viewer, user: &UserId) -> Result<Profile, ServiceError> {
-        self.read_profile(viewer, user).await
+    async fn profile(&self, viewer: &Viewer, scope: &GroupScope, user: &UserId) -> Result<Profile, ServiceError> {
+        self.read_profile(viewer, scope, user).await
     }
 
-    async fn presences(&self, viewer: &Viewer, users: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError> {
-        self.read_presences(viewer, users).await
+    async fn presences(
+        &self,
+        viewer: &Viewer,
+        scope: &GroupScope,
+        users: &[UserId],
+    ) -> Result<Vec<VisiblePresence>, ServiceError> {
+        self.read_presences(viewer, scope, users).await
     }
 
     async fn users_by_status(&self, wanted: StatusQuery) -> Result<Page<PublicPresence, UserPosition>, ServiceError> {
@@ -207,22 +212,26 @@ impl PresenceService for NodeService {
     async fn group_members(
         &self,
         viewer: &Viewer,
+        scope: &GroupScope,
         group: &GroupId,
         wanted: StatusQuery,
     ) -> Result<GroupPage, ServiceError> {
         self.node.admission.admit_request()?;
-        self.member_page(viewer, group, wanted).await
+        self.member_page(viewer, scope, group, wanted).await
     }
 
     async fn user_groups(
         &self,
         user: &UserId,
+        scope: &GroupScope,
         after: Option<GroupId>,
         limit: usize,
     ) -> Result<Page<(GroupId, UnixMs), GroupId>, ServiceError> {
         self.node.admission.admit_request()?;
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
-        let mut items = self.request(user, call::user_groups(user.clone(), after, one_more)).await?;
+        let wanted = if *scope == GroupScope::All { one_more } else { u32::MAX };
+        let mut items = self.request(user, call::user_groups(user.clone(), after, wanted)).await?;
+        items.retain(|(group, _)| scope.includes(group));
         let more = items.len() > limit;
         items.truncate(limit);
         let next = if more { items.last().map(|(group, _)| group.clone()) } else { None };
@@ -232,6 +241,10 @@ impl PresenceService for NodeService {
     async fn sync_groups(&self, user: &UserId, groups: Vec<GroupId>, issued_at_s: u64) -> Result<(), ServiceError> {
         self.node.admission.admit_request()?;
         self.apply_claim(user, groups, issued_at_s).await
+    }
+
+    async fn use_groups(&self, user: &UserId, claim: ActiveGroups) -> Result<(), ServiceError> {
+        self.apply_active_claim(user, claim).await
     }
 
     async fn change_feed(&self, from: FeedStart) -> Result<BoxStream<'static, FeedUpdate>, ServiceError> {
@@ -253,6 +266,7 @@ impl PresenceService for NodeService {
         self.node.admission.admit_connection()?;
         let opening = self.node.connect_queue.begin()?;
         let outbox = Outbox::new(request.viewer);
+        outbox.set_group_scope(request.group_scope);
         if request.setting {
             outbox.follow_manual_status();
         }

@@ -4,7 +4,7 @@
 
 use crate::alone::{NoLinks, OnlyNode};
 use rollcall_api::service::{
-    ConnectRequest, Connection, HistoryQuery, NewSession, PresenceService, ServiceError, Welcome,
+    ConnectRequest, Connection, GroupScope, HistoryQuery, NewSession, PresenceService, ServiceError, Welcome,
 };
 use rollcall_cluster::{Cluster, Environment, NoPresence, Observer, Options, Role};
 use rollcall_config::Settings;
@@ -102,7 +102,15 @@ impl Stage {
     async fn connect(&self, resume: Option<String>) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
         let viewer = Viewer { user: self.alice.clone(), service: false };
         let session = Some(NewSession { device: Device::new("web").unwrap(), resume });
-        self.service.connect(ConnectRequest { viewer, session, watch_contacts: false, setting: false }).await
+        self.service
+            .connect(ConnectRequest {
+                viewer,
+                session,
+                group_scope: GroupScope::All,
+                watch_contacts: false,
+                setting: false,
+            })
+            .await
     }
 
     /// Connects while the disk is blocked, so that the outcome is unknown.

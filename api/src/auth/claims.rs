@@ -141,9 +141,9 @@ impl<'a> ClaimMap<'a> {
         Ok(ValidClaims { user, scope, until, has_unchecked_audience: false })
     }
 
-    /// The rooms that the user may join. `rooms_limit` is `limits.rooms`.
-    pub(crate) fn rooms(&self, rooms_limit: u32) -> PermittedRooms {
-        match self.non_null("rooms") {
+    /// The rooms that `claim` lets the user join. `rooms_limit` is `limits.rooms`.
+    pub(crate) fn rooms(&self, claim: &str, rooms_limit: u32) -> PermittedRooms {
+        match self.non_null(claim) {
             Ok(None) => PermittedRooms::Absent,
             Ok(Some(claim)) => PermittedRooms::parse(&claim, rooms_limit).unwrap_or_else(PermittedRooms::Invalid),
             Err(_) => PermittedRooms::Invalid(RoomsClaimError::NotAnArray),

@@ -3,7 +3,7 @@
 
 use super::{claims::ClaimRules, fingerprint::KeyFingerprint, key_policy::KeyPolicy, remote_key_set::RemoteKeySet};
 use jsonwebtoken::{DecodingKey, crypto};
-use rollcall_config::{Algorithm, Auth, AuthProvider, Scope, text_file};
+use rollcall_config::{Algorithm, Auth, AuthProvider, Scope, text_file, token_rules::TokenRules};
 use std::{
     collections::HashMap,
     path::{Path, PathBuf},
@@ -177,7 +177,7 @@ impl KeySet {
             let decoding = decoding(&key.kid, key.algorithm, &key.file, &content)?;
             let fingerprint = fingerprint_of(&key.kid, key.algorithm, secret_of(&content), auth);
             let trimmed = if key.algorithm == Algorithm::HS256 { trimmed(&key.kid, &content) } else { None };
-            let policy = KeyPolicy::of_key(&key.scopes, key.groups_claim.as_deref(), &key.rooms);
+            let policy = KeyPolicy::of_key(&key.scopes, &key.token_rules());
             let loaded = keys.add(fingerprint, (decoding, trimmed), key.algorithm, policy)?;
             if key.default {
                 if let Some(other) = &default {
@@ -188,7 +188,12 @@ impl KeySet {
         }
         let file = auth.key_file.as_ref().map(|file| read(LOCAL_KID, file)).transpose()?;
         if let Some(secret) = file.as_deref().or(local) {
-            let policy = KeyPolicy::of_key(&Scope::ALL, auth.groups_claim.as_deref(), &auth.rooms);
+            let rules = TokenRules {
+                groups_claim: auth.groups_claim.clone(),
+                rooms: auth.rooms.clone(),
+                ..TokenRules::default()
+            };
+            let policy = KeyPolicy::of_key(&Scope::ALL, &rules);
             let fingerprint = fingerprint_of(LOCAL_KID, Algorithm::HS256, secret_of(secret), auth);
             let secrets = (hmac(LOCAL_KID, auth.key_file.as_deref(), secret)?, trimmed(LOCAL_KID, secret));
             let loaded = keys.add(fingerprint, secrets, Algorithm::HS256, policy)?;

@@ -10,6 +10,7 @@ pub use super::{
 };
 
 use super::{
+    claim_warnings::ClaimWarnings,
     key_changes::{KeyChangeListener, KeyChanges},
     key_set::KeySet,
     permitted_rooms::PermittedRooms,
@@ -18,7 +19,7 @@ use super::{
     token::{self, ClaimLimits, Identity, TokenError, VerifiedToken},
     token_cache::TokenCache,
 };
-use crate::{clock::TokenClock, stats::KeySetStats};
+use crate::{clock::TokenClock, stats::KeySetStats, warnings::Warnings};
 use parking_lot::RwLock;
 use rollcall_config::{Auth, Limits};
 use std::{fmt, sync::Arc, time::Duration};
@@ -52,7 +53,7 @@ pub struct Keys {
     rejections: RejectionLog,
     dropped_scopes: RejectionLog,
     invalid_rooms: RejectionLog,
-    invalid_groups: RejectionLog,
+    claim_warnings: ClaimWarnings,
 }
 
 impl Keys {
@@ -72,7 +73,7 @@ impl Keys {
             rejections: RejectionLog::default(),
             dropped_scopes: RejectionLog::default(),
             invalid_rooms: RejectionLog::default(),
-            invalid_groups: RejectionLog::default(),
+            claim_warnings: ClaimWarnings::default(),
         })
     }
 
@@ -88,6 +89,17 @@ impl Keys {
         Self { clock, ..self }
     }
 
+    /// Raises the warnings about tokens in `warnings`.
+    #[must_use]
+    pub fn with_warnings(self, warnings: Warnings) -> Self {
+        Self { claim_warnings: ClaimWarnings::new(warnings), ..self }
+    }
+
+    /// Clears the warnings that no token has raised for a while. The node calls this periodically.
+    pub fn expire_warnings(&self) {
+        self.claim_warnings.expire();
+    }
+
     /// Loads the keys again and replaces the current set. Tokens of removed keys are rejected from then on. Open connections that
     /// depend on a removed key end within two seconds.
     ///
@@ -96,6 +108,7 @@ impl Keys {
     pub fn reload(&self, auth: &Auth, local: Option<&[u8]>) -> Result<(), KeysError> {
         let previous = self.active.read().set.clone();
         let keys = ActiveKeys::new(Arc::new(KeySet::load(auth, local, &previous.providers)?));
+        self.claim_warnings.clear();
         *self.active.write() = keys;
         self.changes.notify();
         self.reloaded.notify_one();
@@ -167,17 +180,10 @@ impl Keys {
     }
 
     /// Logs what a valid token claims but does not get. The `kid` is that of the trusted key, so no text of the token is logged.
-    fn log_ignored_claims(&self, VerifiedToken { identity, dropped_scopes }: &VerifiedToken) {
+    fn log_ignored_claims(&self, VerifiedToken { identity, dropped_scopes, ignored_groups }: &VerifiedToken) {
         let kid = &identity.key.kid;
-        if let Some(skipped) = identity.groups.as_ref().map(|claimed| claimed.skipped).filter(|skipped| *skipped > 0) {
-            self.invalid_groups.log(|left_out| {
-                tracing::warn!(
-                    %kid,
-                    skipped,
-                    left_out,
-                    "skipping invalid group ids in a token's groups claim; an id is 1 to 128 bytes of A-Z a-z 0-9 . _ ~ @ + - | ="
-                );
-            });
+        if let Some(ignored) = ignored_groups {
+            self.claim_warnings.raise(identity, *ignored);
         }
         if !dropped_scopes.is_empty() {
             self.dropped_scopes.log(|left_out| {
@@ -203,7 +209,7 @@ impl Keys {
     }
 
     /// Whether the key that signed the token of `identity` is still configured and unchanged, and may still grant the same
-    /// scopes and rooms.
+    /// scopes, rooms and groups.
     pub(crate) fn trusts(&self, identity: &Identity) -> bool {
         let keys = self.active.read();
         let policy = match &identity.policy.provider {
@@ -216,7 +222,7 @@ impl Keys {
                 (has_key && provider.policy.provider.as_ref() == Some(rules)).then_some(&provider.policy)
             }),
         };
-        policy.is_some_and(|policy| identity.within(&policy.grants) && policy.rooms.includes(&identity.policy.rooms))
+        policy.is_some_and(|policy| identity.within(&policy.grants) && policy.covers(&identity.policy))
     }
 
     /// Creates a listener for reloads.

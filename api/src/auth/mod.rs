@@ -1,8 +1,11 @@
 //! Authentication: finds the token of a request in its `Authorization` header or in a browser's WebSocket subprotocol,
 //! and verifies it.
 
+mod claim_warnings;
 pub(crate) mod claims;
+mod conditions;
 mod fingerprint;
+pub(crate) mod group_scope;
 mod groups_claim;
 mod jwks;
 pub(crate) mod key_changes;

@@ -57,6 +57,8 @@ pub(crate) enum PermittedRooms {
     /// The token has no `rooms` claim.
     #[default]
     Absent,
+    /// The settings let no claim grant rooms.
+    Disabled,
     Patterns(Arc<[RoomPattern]>),
     /// The claim is invalid. It counts as absent, so it is never a reason to reject the token.
     Invalid(RoomsClaimError),
@@ -85,6 +87,9 @@ impl PermittedRooms {
             Self::Invalid(error) => {
                 format!("the token does not permit the room {room}, because its rooms claim is ignored: {error}")
             }
+            Self::Disabled => format!(
+                "the token does not permit the room {room}: its key or provider has an empty rooms_claim, so add the room to `rooms` there"
+            ),
             Self::Absent | Self::Patterns(_) => format!(
                 "the token does not permit the room {room}: add it to the token's rooms claim, such as \
                  [\"chat-42\"] or [\"chat-*\"]"

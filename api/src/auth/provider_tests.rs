@@ -1,12 +1,12 @@
 //! Tests, in paused time, of when key sets are fetched and of what a changed set does to tokens.
 
 use super::{keys::Keys, token::TokenError};
-use crate::{clock::now_ms, keys::Jwks};
+use crate::{clock::now_ms, keys::Jwks, warnings::Warnings};
 use futures::future::{join, join_all};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, jwk::Jwk};
 use parking_lot::Mutex;
 use rollcall_config::{Auth, AuthProvider, Scope};
-use rollcall_presence::RoomId;
+use rollcall_presence::{NodeName, RoomId};
 use serde_json::json;
 use std::{future::poll_fn, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep};
@@ -218,4 +218,41 @@ fn a_providers_monitor_token_is_a_users_only_if_the_provider_does_not_grant_moni
     assert_eq!(got("openid monitor", &[Scope::User]), (true, false));
     assert_eq!(got("openid monitor", &[Scope::User, Scope::Monitor]), (false, true));
     assert_eq!(got("openid", &[Scope::Monitor]), (false, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reload_that_restricts_tokens_applies_to_open_connections() {
+    let (keys, _provider) = start(Some(vec![1]), "");
+    let identity = keys.verify_or_fetch(&token(1)).await.unwrap();
+    for (field, value, is_trusted) in [
+        ("require", json!({"scp": true}), false),
+        ("reject", json!({"sub": true}), false),
+        ("rooms_claim", json!(""), false),
+        ("groups_allow", json!(["ws-*"]), false),
+        ("groups_mode", json!("active"), false),
+        ("rooms_claim", json!("rooms"), true),
+    ] {
+        let changed = serde_json::from_value(json!({"issuer": ISSUER, "audience": ["app"], field: value})).unwrap();
+        keys.reload(&settings(|provider| *provider = changed), SECRET).unwrap();
+        assert_eq!(keys.trusts(&identity), is_trusted, "{field}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_warning_about_ignored_groups_ends_after_a_reload_or_two_hours() {
+    let (auth, warnings) = (Auth { groups_claim: Some("groups".into()), ..Auth::default() }, Warnings::default());
+    let keys = Keys::load(&auth, SECRET).unwrap().with_warnings(warnings.clone());
+    let claims = json!({"sub": "alice", "exp": now_ms() / 1_000 + 600, "hasgroups": true});
+    let token = jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(&[b'k'; 32])).unwrap();
+    let raised = || {
+        keys.expire_warnings();
+        warnings.list(&NodeName::new("n1").unwrap()).len()
+    };
+    keys.verify(&token).unwrap();
+    keys.reload(&auth, SECRET).unwrap();
+    assert_eq!(raised(), 0);
+    keys.verify(&token).unwrap();
+    assert_eq!(raised(), 1);
+    sleep(7_200 * SECOND).await;
+    assert_eq!(raised(), 0);
 }

@@ -5,7 +5,7 @@
 //! this one has to set it again. Entries therefore expire.
 
 use parking_lot::Mutex;
-use rollcall_presence::UserId;
+use rollcall_presence::{UserId, groups::renewal_interval_ms};
 use std::{collections::HashMap, time::Duration};
 use tokio::time::Instant;
 
@@ -14,21 +14,23 @@ const VALID_FOR: Duration = Duration::from_secs(10);
 /// The number of users at which all are forgotten. This covers the busiest clients of a node in a few MiB.
 const USERS_MAX: usize = 28_672;
 
-/// For each user, the digest of the last claim that was synchronized, and when.
+/// For each user, the digest of the last claim that was synchronized, and until when that counts.
 #[derive(Debug, Default)]
 pub(crate) struct SyncedGroups(Mutex<HashMap<UserId, (u64, Instant)>>);
 
 impl SyncedGroups {
     pub(crate) fn contains(&self, user: &UserId, digest: u64) -> bool {
-        self.0.lock().get(user).is_some_and(|(synced, at)| *synced == digest && at.elapsed() < VALID_FOR)
+        self.0.lock().get(user).is_some_and(|(synced, until)| *synced == digest && Instant::now() < *until)
     }
 
-    pub(crate) fn insert(&self, user: &UserId, digest: u64) {
+    /// Adds a claim. If its groups are kept for only `keep_s`, the entry expires in time for their renewal.
+    pub(crate) fn insert(&self, user: &UserId, digest: u64, keep_s: Option<u64>) {
+        let renewal = keep_s.map_or(VALID_FOR, |keep_s| Duration::from_millis(renewal_interval_ms(keep_s)));
         let mut users = self.0.lock();
         if users.len() >= USERS_MAX {
             users.clear();
         }
-        users.insert(user.clone(), (digest, Instant::now()));
+        users.insert(user.clone(), (digest, Instant::now() + VALID_FOR.min(renewal)));
     }
 
     /// Forgets a user before a write, which may take effect even if it fails.
@@ -44,11 +46,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_entry_lasts_until_it_expires_or_another_token_replaces_it() {
         let (synced, alice) = (SyncedGroups::default(), UserId::new("alice").unwrap());
-        synced.insert(&alice, 1);
+        synced.insert(&alice, 1, None);
         assert!(synced.contains(&alice, 1) && !synced.contains(&alice, 2));
-        synced.insert(&alice, 2);
+        synced.insert(&alice, 2, Some(86_400));
         assert!(!synced.contains(&alice, 1) && synced.contains(&alice, 2));
         tokio::time::advance(VALID_FOR).await;
         assert!(!synced.contains(&alice, 2));
+        synced.insert(&alice, 3, Some(10));
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert!(!synced.contains(&alice, 3), "a renewal is due");
     }
 }

@@ -6,7 +6,8 @@
 use super::{
     claims::{ClaimError, ClaimMap},
     fingerprint::KeyFingerprint,
-    groups_claim::ClaimedGroups,
+    group_scope::GroupScope,
+    groups_claim::{ClaimedGroups, IgnoredGroups, TokenGroups},
     jwks,
     key_policy::KeyPolicy,
     key_set::{HMAC_MIN_BYTES, KeySet, LOCAL_KID, Provider, jwt_algorithm, secret_of},
@@ -95,6 +96,8 @@ pub(crate) struct Identity {
     pub(crate) policy: Arc<KeyPolicy>,
     /// The groups that the user must have before the token is served. `None` if it leaves them alone.
     pub(crate) groups: Option<Arc<ClaimedGroups>>,
+    /// Which of the user's stored groups the token may use.
+    pub(crate) group_scope: GroupScope,
 }
 
 impl Identity {
@@ -108,14 +111,18 @@ impl Identity {
         self.service || self.rooms.has(room) || self.policy.rooms.permits(room)
     }
 
-    /// The group whose members the key's `{group}` patterns permit in `room`. The caller checks the membership.
+    /// The group whose members the key's `{group}` patterns permit in `room`, if the token may use it. The caller
+    /// checks the membership.
     pub(crate) fn group_for_room(&self, room: &RoomId) -> Option<GroupId> {
-        self.policy.rooms.group_for(room)
+        self.policy.rooms.group_for(room).filter(|group| self.group_scope.includes(group))
     }
 
     /// The detail of the `forbidden` error for a room that the user may not join.
     pub(crate) fn forbidden_detail(&self, room: &RoomId) -> String {
-        match self.group_for_room(room) {
+        match self.policy.rooms.group_for(room) {
+            Some(group) if !self.group_scope.includes(&group) => {
+                format!("the token does not permit the room {room}: use a token that names the group {group}")
+            }
             Some(group) => {
                 format!("the token does not permit the room {room}, which is for members of the group {group}")
             }
@@ -166,6 +173,7 @@ pub(crate) struct VerifiedToken {
     pub(crate) identity: Identity,
     /// The scopes that the token requests and its key does not grant.
     pub(crate) dropped_scopes: Vec<&'static str>,
+    pub(super) ignored_groups: Option<IgnoredGroups>,
 }
 
 /// The key that signed a token.
@@ -262,6 +270,7 @@ pub(super) fn verify(
     if let Some(digest) = uncached {
         signatures.insert(digest, claimed.until, now);
     }
+    policy.conditions.check(&claims).map_err(TokenError::Claim)?;
     if claimed.has_unchecked_audience {
         keys.warn_unchecked_audience();
     }
@@ -270,12 +279,17 @@ pub(super) fn verify(
     // A provider's scope words are often meant for other services, so they never lock a user out.
     scopes.user |= policy.provider.is_some() && !scopes.monitor && Scope::User.is_granted_by(&policy.grants);
     let GrantedScopes { user: own, service, admin, monitor } = scopes;
-    let groups = if own && !service { ClaimedGroups::read(&claims, policy, limits.groups) } else { Ok(None) };
-    let groups = groups.map_err(TokenError::Claim)?.map(Arc::new);
+    let prefix = policy.provider.as_ref().map(|provider| provider.prefix.as_str());
+    let groups =
+        if own && !service { policy.groups.read(&claims, prefix, limits.groups) } else { Ok(TokenGroups::default()) };
+    let TokenGroups { claimed: groups, scope: group_scope, ignored: ignored_groups } =
+        groups.map_err(TokenError::Claim)?;
     let dropped_scopes = dropped(&requested, scopes, policy.provider.is_some());
-    let (rooms, until, policy) = (claims.rooms(limits.rooms), claimed.until, policy.clone());
-    let identity = Identity { user: claimed.user, own, service, admin, monitor, rooms, until, key, policy, groups };
-    Ok(VerifiedToken { identity, dropped_scopes })
+    let rooms = policy.rooms_claim.as_ref().map_or(PermittedRooms::Disabled, |claim| claims.rooms(claim, limits.rooms));
+    let (until, policy) = (claimed.until, policy.clone());
+    let identity =
+        Identity { user: claimed.user, own, service, admin, monitor, rooms, until, key, policy, groups, group_scope };
+    Ok(VerifiedToken { identity, dropped_scopes, ignored_groups })
 }
 
 /// The payload of `token`. A token with more than three parts has none, because `.` is not valid in base64.

@@ -8,7 +8,7 @@ use crate::{
     audit::AuditEntry,
     auth::{self, token::Identity},
     problem::{Code, Problem},
-    service::PresenceService,
+    service::{GroupScope, PresenceService},
 };
 use axum::{
     body::Body,
@@ -160,6 +160,11 @@ impl Call {
     /// The caller as a viewer, for the permission checks at the homes.
     pub(crate) fn viewer(&self) -> Viewer {
         self.identity.viewer()
+    }
+
+    /// The groups that the token may use.
+    pub(crate) fn group_scope(&self) -> &GroupScope {
+        &self.identity.group_scope
     }
 
     /// The identity of the caller.

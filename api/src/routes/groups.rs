@@ -109,7 +109,8 @@ pub(crate) async fn members(State(api): State<Api>, request: Request) -> Handler
     let after = query.get("cursor").map(cursor::to_group_member).transpose()?;
     let wanted = StatusQuery { statuses: statuses(&query)?, limit: query.limit()?, after };
     call.charge(1)?;
-    let GroupPage { presences, next, scanned } = call.service().group_members(&call.viewer(), &group, wanted).await?;
+    let GroupPage { presences, next, scanned } =
+        call.service().group_members(&call.viewer(), call.group_scope(), &group, wanted).await?;
     call.charge_results(scanned);
     let presences = presences.iter().map(|seen| PresenceJson::new(&seen.presence, seen.stale)).collect();
     json(StatusCode::OK, &Members { presences, next: next.as_ref().map(cursor::after_group_member) })
@@ -122,7 +123,7 @@ pub(crate) async fn of_user(State(api): State<Api>, request: Request) -> Handler
     let query = call.query(&["limit", "cursor"])?;
     let (after, limit) = (query.get("cursor").map(cursor::to_group).transpose()?, query.limit()?);
     call.charge(1)?;
-    let Page { items, next } = call.service().user_groups(&user, after, limit).await?;
+    let Page { items, next } = call.service().user_groups(&user, call.group_scope(), after, limit).await?;
     call.charge_results(items.len());
     let groups = items.into_iter().map(|(group, added)| Membership { group, added }).collect();
     json(StatusCode::OK, &Groups { groups, next: next.as_ref().map(cursor::after_group) })

@@ -48,7 +48,7 @@ pub(crate) async fn presence(State(api): State<Api>, request: Request) -> Handle
     let user = call.user()?;
     call.query(&[])?;
     call.charge(1)?;
-    let seen = call.service().presences(&call.viewer(), std::slice::from_ref(&user)).await?;
+    let seen = call.service().presences(&call.viewer(), call.group_scope(), std::slice::from_ref(&user)).await?;
     match seen.first() {
         Some(VisiblePresence { presence, stale }) => json(StatusCode::OK, &PresenceJson::new(presence, *stale)),
         None => Err(Problem::new(Code::Internal, "internal error")),
@@ -63,7 +63,7 @@ pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerRe
     body.finish()?;
     check_id_count("users", users.len(), limits::QUERY_MAX_IDS)?;
     call.charge(users.len())?;
-    let seen = call.service().presences(&call.viewer(), &users).await?;
+    let seen = call.service().presences(&call.viewer(), call.group_scope(), &users).await?;
     let presences = seen.iter().map(|s| PresenceJson::new(&s.presence, s.stale)).collect();
     json(StatusCode::OK, &Presences { presences })
 }

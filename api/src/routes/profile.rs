@@ -27,7 +27,7 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     let user = call.user()?;
     call.query(&[])?;
     call.charge(1)?;
-    respond(&call.service().profile(&call.viewer(), &user).await?)
+    respond(&call.service().profile(&call.viewer(), call.group_scope(), &user).await?)
 }
 
 /// `PUT /v1/users/{user}/profile`

@@ -45,7 +45,13 @@ pub(super) struct ChangeFeedEvents {
 pub(super) async fn open(api: Api, call: &Call, from: FeedStart) -> Result<ChangeFeedEvents, Problem> {
     call.charge_all(Cost::write(0))?;
     let identity = call.identity().clone();
-    let observer = ConnectRequest { viewer: call.viewer(), session: None, watch_contacts: false, setting: false };
+    let observer = ConnectRequest {
+        viewer: call.viewer(),
+        group_scope: call.group_scope().clone(),
+        session: None,
+        watch_contacts: false,
+        setting: false,
+    };
     let (_, connection) = call.service().connect(observer).await?;
     let updates = call.service().change_feed(from).await?;
     let flush = Duration::from_millis(api.options().presence.flush_ms);

@@ -69,7 +69,13 @@ pub(crate) async fn events(State(api): State<Api>, request: Request) -> HandlerR
     call.charge_all(Cost { contacts: users.is_none(), ..Cost::write(users.as_ref().map_or(0, Vec::len)) })?;
     let viewer = call.viewer();
     let known = last.map(|id| api.streams().known(&viewer, id)).unwrap_or_default();
-    let wanted = ConnectRequest { viewer, session: None, watch_contacts: users.is_none(), setting: false };
+    let wanted = ConnectRequest {
+        viewer,
+        group_scope: call.group_scope().clone(),
+        session: None,
+        watch_contacts: users.is_none(),
+        setting: false,
+    };
     let service = api.options().service.clone();
     // This runs in a separate task, because a client that disconnects now must not stop the opening halfway.
     let opened = spawn_detached(async move {

@@ -460,6 +460,14 @@ impl ConnectionHandler {
             Completed::Token(Err(problem)) => self.error(id, &problem).await,
             Completed::Token(Ok(identity)) => {
                 self.timers.expires(identity.until);
+                if identity.group_scope != self.identity.group_scope {
+                    self.connection
+                        .as_mut()
+                        .ok_or(CloseCause::Gone)?
+                        .set_group_scope(identity.group_scope.clone())
+                        .await;
+                    self.groups = None;
+                }
                 self.identity = identity;
                 self.respond(id, Ok(())).await?;
                 Box::pin(self.leave_forbidden_rooms()).await

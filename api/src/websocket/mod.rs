@@ -175,7 +175,13 @@ fn connect_request(identity: &Identity, query: Option<&str>) -> Result<ConnectRe
         None
     };
     let setting = query.get("setting").is_some() && one_of("setting", "true", "false")?;
-    Ok(ConnectRequest { viewer: identity.viewer(), session, watch_contacts, setting })
+    Ok(ConnectRequest {
+        viewer: identity.viewer(),
+        group_scope: identity.group_scope.clone(),
+        session,
+        watch_contacts,
+        setting,
+    })
 }
 
 /// Serves an upgraded connection until it ends. If the upgrade fails, the connection is dropped and counts as lost.

@@ -4,7 +4,7 @@ use super::partition::HomePartition;
 use crate::{
     limits::MEMBER_SCAN_STEP,
     messages::{
-        group_members::{MembersReply, MembersRequest, ScannedMembers},
+        group_members::{ClaimEffect, MembersReply, MembersRequest, ScannedMembers},
         request::{HomeError, HomeReply},
     },
 };
@@ -48,6 +48,14 @@ fn read(view: &View<'_>, request: &MembersRequest, now: UnixMs) -> Result<Member
             )
         }
         MembersRequest::IsDeleted(user) => MembersReply::IsDeleted(is_deleted(view, user, now)?),
+        MembersRequest::ClaimEffect { user, claim } => {
+            let stored = view.user_groups(user)?;
+            MembersReply::ClaimEffect(match stored.after_active_claim(claim, now.max(view.ledger().now)) {
+                None => ClaimEffect::None,
+                Some(after) if after.ids().all(|group| stored.added_at(group).is_some()) => ClaimEffect::Upkeep,
+                Some(_) => ClaimEffect::Join,
+            })
+        }
         MembersRequest::Scan { group, after, limit, statuses } => {
             let limit = (*limit as usize).clamp(1, MEMBER_SCAN_STEP);
             MembersReply::Scanned(scan(view, group, after.as_ref(), limit, statuses.as_deref())?)

@@ -233,7 +233,7 @@ fn is_read(request: &HomeRequest) -> bool {
 #[must_use]
 pub fn may_be_stale(request: &HomeRequest) -> bool {
     if let HomeRequest::Members(request) = request {
-        return matches!(**request, MembersRequest::WouldChange { .. });
+        return matches!(**request, MembersRequest::WouldChange { .. } | MembersRequest::ClaimEffect { .. });
     }
     matches!(
         request,

@@ -2,6 +2,7 @@
 
 pub mod alive;
 pub mod assembly;
+mod auth_warnings;
 pub(crate) mod certificate_validity;
 pub(crate) mod certificates;
 pub mod cluster_key;

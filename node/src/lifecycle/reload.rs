@@ -4,6 +4,7 @@
 //! log says what to do. A file that may still be written is left alone until it has stopped changing.
 
 use super::{
+    auth_warnings::rooms_claim_unset,
     certificates::{self, CertificatesInUse, Loaded},
     cluster_key::{self, ClusterSecrets},
     key_file, logging, restart_required,
@@ -134,10 +135,11 @@ struct FileStamp {
 impl Reloader {
     /// Checks the files at intervals. Never returns.
     pub(crate) async fn run(mut self) {
-        self.update_key_warning();
+        self.update_auth_warnings();
         let mut changing = false;
         loop {
             self.in_use.update_warnings(&self.warnings);
+            self.keys.expire_warnings();
             let requested = tokio::select! {
                 () = self.source.requested.notified() => true,
                 () = aligned_sleep(POLL_INTERVAL) => false,
@@ -189,7 +191,7 @@ impl Reloader {
         match self.reload_keys() {
             Ok(()) => {
                 tracing::info!(kids = ?self.keys, "reloaded the token keys");
-                self.update_key_warning();
+                self.update_auth_warnings();
             }
             Err(error) => failures.log("keys", &error),
         }
@@ -284,7 +286,11 @@ impl Reloader {
     }
 
     /// Call this only when the keys in use are those of `self.settings`.
-    fn update_key_warning(&self) {
+    fn update_auth_warnings(&self) {
+        match rooms_claim_unset(&self.settings.auth) {
+            Some(detail) => self.warnings.raise(WarningCode::RoomsClaimUnset, "auth.providers", detail),
+            None => self.warnings.clear(WarningCode::RoomsClaimUnset, "auth.providers"),
+        }
         match no_privileged_key(&self.settings.auth) {
             Some(detail) => self.warnings.raise(WarningCode::NoPrivilegedKey, "auth.keys", detail),
             None => self.warnings.clear(WarningCode::NoPrivilegedKey, "auth.keys"),

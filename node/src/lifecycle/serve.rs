@@ -8,6 +8,7 @@ pub use error::ServeError;
 pub use node_core::{Instruments, NodeCore};
 
 use super::{
+    auth_warnings,
     certificates::{self, CertificatesInUse},
     cluster_key::{self, ClusterSecrets},
     data_dir, key_file, open_files,
@@ -96,6 +97,7 @@ pub fn check_files(settings: &Settings) -> Result<Vec<String>, Vec<ServeError>> 
         cluster_keys.as_ref().map(|keys| keys.as_ref().map(|keys| cluster_key::key_weaknesses(settings, keys)));
     let mut warnings = warnings.ok().flatten().unwrap_or_default();
     warnings.extend(secret_files::no_privileged_key(&settings.auth).map(str::to_owned));
+    warnings.extend(auth_warnings::rooms_claim_unset(&settings.auth));
     note(cluster_keys.map(drop).map_err(ServeError::from));
     note(trust_store::check(settings).map_err(ServeError::from));
     note(webhooks::check(&settings.webhooks).map_err(ServeError::from));

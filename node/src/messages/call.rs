@@ -5,7 +5,7 @@
 use super::{
     change_feed::{ChangesReply, ChangesRequest},
     grace::{GraceReply, GraceRequest, UserSnapshot},
-    group_members::{MembersReply, MembersRequest, ScannedMembers},
+    group_members::{ClaimEffect, MembersReply, MembersRequest, ScannedMembers},
     member_feed::{FeedReply, FeedRequest},
     request::{
         CheckedUser, ConnectedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, ListedSession,
@@ -16,7 +16,7 @@ use super::{
 use rollcall_presence::{
     Activity, CommandReply, ConnectionRef, GroupId, HistoryEntry, Intent, ListKind, MemberId, NodeInstance, Privacy,
     Profile, PublicPresence, RequestKey, RestoreOutcome, RoomId, Session, SessionId, SessionStatus, Status,
-    StatusSetting, UnixMs, UserId, Viewer,
+    StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups,
 };
 
 /// A request whose reply is an `R`.
@@ -244,6 +244,12 @@ pub(crate) fn would_change_groups(user: UserId, groups: Vec<GroupId>, issued_at_
 pub(crate) fn is_deleted(user: UserId) -> Call<bool> {
     let request = HomeRequest::Members(Box::new(MembersRequest::IsDeleted(user)));
     boxed_call!(request, HomeReply::Members, MembersReply::IsDeleted(is_deleted) => is_deleted)
+}
+
+/// What the claim of a token that names only the groups in use would do.
+pub(crate) fn claim_effect(user: UserId, claim: ActiveGroups) -> Call<ClaimEffect> {
+    let request = HomeRequest::Members(Box::new(MembersRequest::ClaimEffect { user, claim }));
+    boxed_call!(request, HomeReply::Members, MembersReply::ClaimEffect(effect) => effect)
 }
 
 /// One step through a partition's members of a group.

@@ -1,7 +1,7 @@
 //! The reads of group membership that nodes send to homes.
 
 use bincode::{Decode, Encode};
-use rollcall_presence::{GroupId, Status, UnixMs, UserId};
+use rollcall_presence::{GroupId, Status, UnixMs, UserId, groups::ActiveGroups};
 
 /// The first protocol version whose nodes know [`MembersRequest::IsDeleted`].
 pub const PROTOCOL_WITH_IS_DELETED: u16 = 6;
@@ -47,6 +47,14 @@ pub enum MembersRequest {
     },
     /// Whether only the group mark that a deletion leaves is stored of the user.
     IsDeleted(UserId),
+    /// What the claim of a token that names only the groups in use would do. A replica may respond if the home cannot. Since
+    /// [`PROTOCOL_WITH_GROUP_TIMES`](rollcall_presence::groups::PROTOCOL_WITH_GROUP_TIMES).
+    ClaimEffect {
+        /// The user.
+        user: UserId,
+        /// The claim.
+        claim: ActiveGroups,
+    },
 }
 
 /// The response to a [`MembersRequest`].
@@ -62,6 +70,19 @@ pub enum MembersReply {
     Scanned(ScannedMembers),
     /// To `IsDeleted`.
     IsDeleted(bool),
+    /// To `ClaimEffect`.
+    ClaimEffect(ClaimEffect),
+}
+
+/// What writing a claim would do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum ClaimEffect {
+    /// Nothing.
+    None,
+    /// It would only renew memberships, or drop expired ones.
+    Upkeep,
+    /// The user would join a group.
+    Join,
 }
 
 /// The result of one step through a partition's members of a group.
@@ -84,7 +105,8 @@ mod tests {
     fn the_encoding_is_pinned() {
         let (user, group) = (|| UserId::new("u").unwrap(), || GroupId::new("g").unwrap());
         let statuses = Some(vec![Status::Online]);
-        let requests: [(_, &[u8]); 4] = [
+        let claim = ActiveGroups { groups: vec![group()], issued_at_s: 7, keep_s: 8 };
+        let requests: [(_, &[u8]); 5] = [
             (MembersRequest::Groups { user: user(), after: Some(group()), limit: 7 }, b"\0\x01u\x01\x01g\x07"),
             (MembersRequest::IsMember { user: user(), group: group() }, b"\x01\x01u\x01g"),
             (
@@ -92,16 +114,18 @@ mod tests {
                 b"\x02\x01u\x01\x01g\x07",
             ),
             (MembersRequest::Scan { group: group(), after: None, limit: 7, statuses }, b"\x03\x01g\0\x07\x01\x01\0"),
+            (MembersRequest::ClaimEffect { user: user(), claim }, b"\x05\x01u\x01\x01g\x07\x08"),
         ];
         requests.iter().for_each(|(request, bytes)| assert_eq!(codec::encode(request), *bytes));
         assert_eq!(codec::encode(&MembersRequest::IsDeleted(user())), b"\x04\x01u");
         assert_eq!(codec::encode(&MembersReply::IsDeleted(true)), b"\x04\x01");
         let scanned = ScannedMembers { matching: vec![user()], scanned: 7, last: None };
-        let replies: [(_, &[u8]); 4] = [
+        let replies: [(_, &[u8]); 5] = [
             (MembersReply::Groups(vec![(group(), 7)]), b"\0\x01\x01g\x07"),
             (MembersReply::IsMember(true), b"\x01\x01"),
             (MembersReply::WouldChange(false), b"\x02\0"),
             (MembersReply::Scanned(scanned), b"\x03\x01\x01u\x07\0"),
+            (MembersReply::ClaimEffect(ClaimEffect::Join), b"\x05\x02"),
         ];
         replies.iter().for_each(|(reply, bytes)| assert_eq!(codec::encode(reply), *bytes));
     }

@@ -5,7 +5,7 @@
 
 use super::{
     rooms::JoiningConnection,
-    rosters::{ConnectionGroups, load_group_watches},
+    rosters::{ConnectionGroups, change_group_scope, load_group_watches},
 };
 use crate::{
     injected_bugs::{self, InjectedBug},
@@ -29,7 +29,7 @@ use futures::future::BoxFuture;
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
-    service::{Connection, Delivery, Disconnect, ServiceError, WatchedContacts},
+    service::{Connection, Delivery, Disconnect, GroupScope, ServiceError, WatchedContacts},
     wire::EncodedPresence,
 };
 use rollcall_presence::{
@@ -355,6 +355,10 @@ impl Connection for LiveConnection {
 
     fn unfollow_group(&mut self, group: &GroupId) {
         self.groups.unfollow(&self.node, &self.outbox, group);
+    }
+
+    async fn set_group_scope(&mut self, scope: GroupScope) {
+        change_group_scope(&self.node, &self.outbox, scope).await;
     }
 
     async fn groups(&mut self) -> Result<Arc<[GroupId]>, ServiceError> {

@@ -13,7 +13,7 @@ use crate::{
     subscriptions::groups::member::Times,
 };
 use futures::future::{try_join, try_join_all};
-use rollcall_api::service::{ServiceError, VisiblePresence};
+use rollcall_api::service::{GroupScope, ServiceError, VisiblePresence};
 use rollcall_presence::{PartitionId, Profile, PublicPresence, UserId, Viewer, visibility::viewer_allows};
 use std::collections::BTreeMap;
 
@@ -38,9 +38,15 @@ impl NodeService {
         Ok(of.groups.iter().all(|group| current.iter().any(|(other, _)| other == group)))
     }
 
-    pub(super) async fn read_profile(&self, viewer: &Viewer, user: &UserId) -> Result<Profile, ServiceError> {
+    pub(super) async fn read_profile(
+        &self,
+        viewer: &Viewer,
+        scope: &GroupScope,
+        user: &UserId,
+    ) -> Result<Profile, ServiceError> {
         let began = Times::now(&*self.node.clock);
-        let checked = self.node.check_blocks(viewer, vec![user.clone()]).await?;
+        let mut checked = self.node.check_blocks(viewer, vec![user.clone()]).await?;
+        checked.groups.retain(|group| scope.includes(group));
         if checked.stale {
             return Err(HomeError::NoHome.into());
         }
@@ -60,6 +66,7 @@ impl NodeService {
     pub(super) async fn read_presences(
         &self,
         viewer: &Viewer,
+        scope: &GroupScope,
         users: &[UserId],
     ) -> Result<Vec<VisiblePresence>, ServiceError> {
         #[cfg(feature = "planted-faults")]
@@ -72,7 +79,8 @@ impl NodeService {
             return reading.await;
         }
         let began = Times::now(&*self.node.clock);
-        let (checked, mut all) = try_join(self.node.check_blocks(viewer, users.to_vec()), reading).await?;
+        let (mut checked, mut all) = try_join(self.node.check_blocks(viewer, users.to_vec()), reading).await?;
+        checked.groups.retain(|group| scope.includes(group));
         for (seen, subject) in all.iter_mut().zip(&checked.subjects) {
             seen.stale |= checked.stale;
             mask(viewer, subject.blocked, seen);

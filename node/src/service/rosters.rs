@@ -14,7 +14,7 @@ use crate::{
 };
 use rollcall_api::{
     roster::RosterList,
-    service::{Delivery, ServiceError},
+    service::{Delivery, GroupScope, ServiceError},
 };
 use rollcall_presence::GroupId;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -40,6 +40,15 @@ async fn bounded<T>(request: impl Future<Output = Result<T, ServiceError>>) -> R
 async fn load_groups(node: &Node, outbox: &Arc<Outbox>) -> Result<Arc<[GroupId]>, ServiceError> {
     node.groups.wait(node.groups.load_viewer(outbox)).await?;
     Ok(outbox.own_member().ok_or(ServiceError::Internal)?.member.groups.clone())
+}
+
+/// Limits a connection to the groups of its new token.
+pub(super) async fn change_group_scope(node: &Node, outbox: &Arc<Outbox>, scope: GroupScope) {
+    if outbox.own_member().is_some() {
+        // The token may just have added a group. Until this node knows, a user who is in both the old and the new one would be hidden.
+        let _corrected_later = bounded(load_groups(node, outbox)).await;
+    }
+    outbox.set_group_scope(scope);
 }
 
 /// Finds out which of the newly watched `users` a shared group makes visible, so that the snapshot shows them. If a home does not respond,

@@ -2,8 +2,8 @@
 
 use super::stage::{DEADLINE, Stage};
 use rollcall_api::service::{
-    ConnectRequest, Connection, Delivery, GoodbyeReason, HistoryQuery, NewSession, PresenceService, ServiceError,
-    Welcome,
+    ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, HistoryQuery, NewSession, PresenceService,
+    ServiceError, Welcome,
 };
 use rollcall_node::service::NodeService;
 use rollcall_presence::{Device, Intent, ListChanges, ListKind, ManualStatus, Meta, Reason, UserId, Viewer};
@@ -41,7 +41,7 @@ impl Client {
         setting: bool,
     ) -> Result<Self, ServiceError> {
         let viewer = Viewer { user: user.clone(), service: false };
-        let request = ConnectRequest { viewer, session, watch_contacts: false, setting };
+        let request = ConnectRequest { viewer, session, group_scope: GroupScope::All, watch_contacts: false, setting };
         let (welcome, connection) = stage.service(at).connect(request).await?;
         let (held, reported) = (HashMap::new(), Vec::new());
         Ok(Self { welcome, connection, held, settings: Vec::new(), reported, goodbye: None })

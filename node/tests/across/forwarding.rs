@@ -5,7 +5,7 @@ use super::{
     client::{Services, status},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{PresenceService, ServiceError};
+use rollcall_api::service::{GroupScope, PresenceService, ServiceError};
 use rollcall_cluster::Role;
 use rollcall_node::home::group::RaftGroup;
 use rollcall_presence::{Activity, Device, Intent, SessionId, SessionKind, UserId, Viewer, partition_of};
@@ -110,7 +110,8 @@ async fn without_a_home_presences_are_stale_and_everything_else_is_refused() {
     for held in [true, false] {
         // With `held` set to `false`, node 2 has no replica, and another node's replica responds.
         stage.group(2, &user).held.store(held, Ordering::Relaxed);
-        let seen = stage.nodes[2].service.presences(&viewer, std::slice::from_ref(&user)).await.unwrap();
+        let seen =
+            stage.nodes[2].service.presences(&viewer, &GroupScope::All, std::slice::from_ref(&user)).await.unwrap();
         assert!(seen[0].stale, "{seen:?}");
         assert!(stage.nodes[2].service.status(&user).await.unwrap().1.stale);
         let rejected = stage.write(2, &user, status("now")).await;

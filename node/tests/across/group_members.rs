@@ -4,9 +4,13 @@ use super::{
     client::{Client, Services},
     stage::{PARTITIONS, Stage},
 };
-use rollcall_api::service::{PresenceService, ServiceError, StatusQuery};
+use rollcall_api::service::{GroupScope, PresenceService, ServiceError, StatusQuery};
 use rollcall_node::limits::{MEMBER_PAGE_SCAN_MAX, MEMBER_SCAN_STEP};
-use rollcall_presence::{GroupId, Status, UserId, Viewer, partition_of};
+use rollcall_presence::{
+    GroupId, Status, UserId, Viewer,
+    groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
+    partition_of,
+};
 use std::sync::atomic::Ordering;
 
 fn group(name: &str) -> GroupId {
@@ -32,8 +36,8 @@ async fn no_call_about_groups_is_served_without_a_home() {
             service.delete_group(&acme),
             service.sync_groups(&alice, vec![acme.clone()], 1),
             async { service.group_size(&acme).await.map(drop) },
-            async { service.group_members(&viewer, &acme, wanted(Status::Offline)).await.map(drop) },
-            async { service.user_groups(&alice, None, 1).await.map(drop) },
+            async { service.group_members(&viewer, &GroupScope::All, &acme, wanted(Status::Offline)).await.map(drop) },
+            async { service.user_groups(&alice, &GroupScope::All, None, 1).await.map(drop) },
         );
         <[_; 6]>::from(results).map(|result| is_unavailable(&result))
     };
@@ -69,7 +73,7 @@ async fn a_claim_is_written_only_if_it_changes_the_list() {
         service.sync_groups(&alice, names.iter().map(|name| group(name)).collect(), issued_at_s).await.unwrap();
         assert_eq!(stage.group(0, &alice).proposed.load(Ordering::Relaxed), writes, "{names:?}");
     }
-    let groups = service.user_groups(&alice, None, 9).await.unwrap().items;
+    let groups = service.user_groups(&alice, &GroupScope::All, None, 9).await.unwrap().items;
     assert_eq!(Vec::from_iter(groups.into_iter().map(|(group, _)| group)), [group("a")]);
     stage.end().await;
 }
@@ -88,9 +92,14 @@ async fn a_group_that_takes_many_steps_is_counted_listed_and_deleted_completely(
     let counted = service.group_size(&acme).await.unwrap();
     assert_eq!((counted.members, counted.online), (size as u64, 20));
     let viewer = Viewer { user: users[0].clone(), service: true };
-    let first = service.group_members(&viewer, &acme, wanted(Status::Online)).await.unwrap();
+    let first = service.group_members(&viewer, &GroupScope::All, &acme, wanted(Status::Online)).await.unwrap();
     assert!(first.next.is_some(), "the work for one page is limited");
-    let second = service.group_members(&viewer, &acme, StatusQuery { after: first.next, ..wanted(Status::Online) });
+    let second = service.group_members(
+        &viewer,
+        &GroupScope::All,
+        &acme,
+        StatusQuery { after: first.next, ..wanted(Status::Online) },
+    );
     let second = second.await.unwrap();
     let mut listed: Vec<_> =
         first.presences.into_iter().chain(second.presences).map(|seen| seen.presence.user).collect();
@@ -103,5 +112,28 @@ async fn a_group_that_takes_many_steps_is_counted_listed_and_deleted_completely(
     let (acme, small) = (service.group_size(&acme).await.unwrap(), service.group_size(&small).await.unwrap());
     assert_eq!((acme.members, small.members, small.online), (0, 2, 1));
     drop(clients);
+    stage.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_active_claim_needs_version_6_and_a_write_only_to_join_a_group() {
+    let stage = Stage::new().await;
+    let run = |version| stage.placement.send_modify(|placement| Arc::make_mut(placement).protocol_version = version);
+    let (service, alice) = (stage.service(1), Stage::user_at(0, 0));
+    let claim = |name, issued_at_s| {
+        service.use_groups(&alice, ActiveGroups { groups: vec![group(name)], issued_at_s, keep_s: 86_400 })
+    };
+    run(PROTOCOL_WITH_GROUP_TIMES - 1);
+    service.sync_groups(&alice, vec![group("a"), group("b")], 10).await.unwrap();
+    claim("a", 11).await.unwrap();
+    claim("c", 10).await.unwrap();
+    assert!(is_unavailable(&claim("c", 11).await));
+    run(PROTOCOL_WITH_GROUP_TIMES);
+    for (name, issued_at_s) in [("c", 11), ("a", 12), ("c", 13)] {
+        claim(name, issued_at_s).await.unwrap();
+        assert_eq!(stage.group(0, &alice).proposed.load(Ordering::Relaxed), 2);
+    }
+    stage.no_home(partition_of(&alice, PARTITIONS));
+    claim("c", 14).await.unwrap(); // a replica shows that nothing changes
     stage.end().await;
 }

@@ -2,7 +2,7 @@
 
 use super::stage::{DEADLINE, node_name};
 use crate::alone::OnlyNode;
-use rollcall_api::service::{ConnectRequest, Connection, Delivery, GoodbyeReason, PresenceService};
+use rollcall_api::service::{ConnectRequest, Connection, Delivery, GoodbyeReason, GroupScope, PresenceService};
 use rollcall_config::Settings;
 use rollcall_node::{
     lifecycle::serve::{self, RunningNode},
@@ -48,7 +48,16 @@ async fn open_connections(node: &RunningNode) -> Vec<Box<dyn Connection>> {
     let mut connections = Vec::new();
     while connections.len() < CONNECTIONS {
         let viewer = Viewer { user: UserId::new(&format!("user{}", connections.len())).unwrap(), service: false };
-        match service.connect(ConnectRequest { viewer, session: None, watch_contacts: false, setting: false }).await {
+        match service
+            .connect(ConnectRequest {
+                viewer,
+                session: None,
+                group_scope: GroupScope::All,
+                watch_contacts: false,
+                setting: false,
+            })
+            .await
+        {
             Ok((_, connection)) => connections.push(connection),
             Err(_) => tokio::time::sleep(Duration::from_millis(10)).await, // the partition has no home yet
         }

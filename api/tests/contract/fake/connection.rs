@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
-    service::{Connection, Delivery, Disconnect, GoodbyeReason, ServiceError, WatchedContacts},
+    service::{Connection, Delivery, Disconnect, GoodbyeReason, GroupScope, ServiceError, WatchedContacts},
     wire::EncodedPresence,
 };
 use rollcall_presence::{Activity, GroupId, Intent, Meta, RoomId, SessionId, SessionStatus, UnixMs, UserId};
@@ -176,6 +176,10 @@ impl Connection for FakeConnection {
     }
 
     fn unfollow_group(&mut self, _: &GroupId) {}
+
+    async fn set_group_scope(&mut self, _: GroupScope) {
+        unreachable!("{NOT_REQUESTED}")
+    }
 
     async fn groups(&mut self) -> Result<Arc<[GroupId]>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")

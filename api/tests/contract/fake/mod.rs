@@ -13,7 +13,7 @@ use rollcall_api::{
     change_feed::{FeedStart, FeedUpdate},
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, Connection, Disconnect, GoodbyeReason, GroupPage, HistoryQuery, LiveSession, Page,
+        ConnectRequest, Connection, Disconnect, GoodbyeReason, GroupPage, GroupScope, HistoryQuery, LiveSession, Page,
         PresenceService, RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
     },
     stats::NodeStats,
@@ -22,7 +22,7 @@ use rollcall_api::{
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, ManualStatus, MemberId, Meta, NodeName,
     PROTOCOL_VERSION, PartitionId, Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind,
-    SessionStatus, StatusSetting, UnixMs, UserId, Viewer,
+    SessionStatus, StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups,
 };
 use std::{
     collections::BTreeMap,
@@ -218,11 +218,16 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn profile(&self, _: &Viewer, _: &UserId) -> Result<Profile, ServiceError> {
+    async fn profile(&self, _: &Viewer, _: &GroupScope, _: &UserId) -> Result<Profile, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn presences(&self, _: &Viewer, requested: &[UserId]) -> Result<Vec<VisiblePresence>, ServiceError> {
+    async fn presences(
+        &self,
+        _: &Viewer,
+        _: &GroupScope,
+        requested: &[UserId],
+    ) -> Result<Vec<VisiblePresence>, ServiceError> {
         self.allowed()?;
         Ok(requested.iter().map(|user| self.seen(user)).collect())
     }
@@ -243,13 +248,20 @@ impl PresenceService for Fake {
         self.allowed().map(|()| GroupSize { group: group.clone(), members: 0, online: 0 })
     }
 
-    async fn group_members(&self, _: &Viewer, _: &GroupId, _: StatusQuery) -> Result<GroupPage, ServiceError> {
+    async fn group_members(
+        &self,
+        _: &Viewer,
+        _: &GroupScope,
+        _: &GroupId,
+        _: StatusQuery,
+    ) -> Result<GroupPage, ServiceError> {
         self.allowed().map(|()| GroupPage { presences: Vec::new(), next: None, scanned: 0 })
     }
 
     async fn user_groups(
         &self,
         _: &UserId,
+        _: &GroupScope,
         _: Option<GroupId>,
         _: usize,
     ) -> Result<Page<(GroupId, UnixMs), GroupId>, ServiceError> {
@@ -257,6 +269,10 @@ impl PresenceService for Fake {
     }
 
     async fn sync_groups(&self, _: &UserId, _: Vec<GroupId>, _: u64) -> Result<(), ServiceError> {
+        self.allowed()
+    }
+
+    async fn use_groups(&self, _: &UserId, _: ActiveGroups) -> Result<(), ServiceError> {
         self.allowed()
     }
 

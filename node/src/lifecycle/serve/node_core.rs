@@ -239,6 +239,7 @@ async fn assemble(
     };
     let assembled = AssembledNode::new(parts).await?;
     let present = cluster.clone();
+    let keys = keys.with_warnings(assembled.node.warnings.clone());
     let keys = Arc::new(keys.with_clock(TokenClock::new(move || present.steady_unix_ms())));
     let local = LocalSettings::new(settings.clone(), identity.clone(), keys.clone(), cluster_keys);
     let (node, home_sync) = (assembled.node.clone(), assembled.home_sync.clone());

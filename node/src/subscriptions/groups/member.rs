@@ -7,7 +7,7 @@ use crate::{
     messages::member_feed::MemberState,
 };
 use parking_lot::Mutex;
-use rollcall_api::wire::EncodedPresence;
+use rollcall_api::{service::GroupScope, wire::EncodedPresence};
 use rollcall_presence::{
     GroupId, Status, UnixMs, UserId, Viewer, Visibility,
     ring::fingerprint,
@@ -140,4 +140,15 @@ impl fmt::Debug for Lease {
 pub(crate) struct OwnMember {
     pub(crate) member: Arc<Member>,
     pub(super) lease: Arc<Lease>,
+}
+
+impl OwnMember {
+    /// The user with only the groups in `scope`.
+    pub(super) fn within(&self, scope: &GroupScope) -> Self {
+        if self.member.groups.iter().all(|group| scope.includes(group)) {
+            return self.clone();
+        }
+        let groups = self.member.groups.iter().filter(|group| scope.includes(group)).cloned().collect();
+        Self { member: Arc::new(Member { groups, ..Member::clone(&self.member) }), lease: self.lease.clone() }
+    }
 }

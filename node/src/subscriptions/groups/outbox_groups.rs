@@ -8,6 +8,7 @@ use crate::subscriptions::{
     outbox::{Outbox, OutboxState},
     slot::WatchSlot,
 };
+use rollcall_api::service::GroupScope;
 use rollcall_presence::UserId;
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -19,6 +20,14 @@ pub(super) struct TrackedChanges {
 }
 
 impl OutboxState {
+    fn set_own_member(&mut self, stored: OwnMember) {
+        let groups = self.groups.get_or_insert_default();
+        groups.own = Some(stored.within(&groups.scope));
+        groups.stored = Some(stored);
+        self.mark_group_watches();
+        self.request_review();
+    }
+
     /// Has all watches that depend on groups evaluated again.
     fn mark_group_watches(&mut self) {
         let denied = (0..).zip(&self.slots).filter(|(_, slot)| slot.as_ref().is_some_and(WatchSlot::needs_group));
@@ -49,17 +58,27 @@ impl Outbox {
         *self.inner.lock().groups.get_or_insert_default().id.get_or_insert_with(new)
     }
 
-    /// The viewer's own state, once its home has responded.
+    /// The viewer's own state with the groups that its token may use, once its home has responded.
     pub(crate) fn own_member(&self) -> Option<OwnMember> {
         self.inner.lock().groups.as_ref()?.own.clone()
     }
 
     /// Applies the viewer's own state, or the renewal of its lease.
     pub(super) fn set_own_member(&self, own: OwnMember) {
+        self.inner.lock().set_own_member(own);
+    }
+
+    /// Limits the connection to the groups that its token may use.
+    pub(crate) fn set_group_scope(&self, scope: GroupScope) {
         let mut inner = self.inner.lock();
-        inner.groups.get_or_insert_default().own = Some(own);
-        inner.mark_group_watches();
-        inner.request_review();
+        if inner.groups.is_none() && scope == GroupScope::All {
+            return;
+        }
+        let groups = inner.groups.get_or_insert_default();
+        groups.scope = scope;
+        if let Some(stored) = groups.stored.take() {
+            inner.set_own_member(stored);
+        }
     }
 
     /// Keeps watches that are denied from now on as they are, until the viewer's groups are known.

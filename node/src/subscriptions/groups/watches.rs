@@ -1,7 +1,7 @@
 //! The watches of one connection that the subjects' contacts do not permit, and whether a shared group does.
 
 use super::member::{Member, OwnMember};
-use rollcall_api::wire::EncodedPresence;
+use rollcall_api::{service::GroupScope, wire::EncodedPresence};
 use rollcall_presence::{PublicPresence, UserId, Viewer};
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -43,7 +43,11 @@ pub(super) enum UntilKnown {
 pub(in crate::subscriptions) struct GroupWatches {
     /// The connection's key in the directory and in rosters.
     pub(super) id: Option<u64>,
-    /// `None` until the viewer's home has responded.
+    /// The groups that the connection's token may use.
+    pub(super) scope: GroupScope,
+    /// The viewer with all stored groups, of which a new token may use others. `None` until the viewer's home has responded.
+    pub(super) stored: Option<OwnMember>,
+    /// The same within `scope`. Watches, rosters and rooms are all decided by this.
     pub(super) own: Option<OwnMember>,
     pub(super) until_known: UntilKnown,
     pub(super) subjects: BTreeMap<UserId, GroupWatch>,

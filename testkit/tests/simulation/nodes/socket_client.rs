@@ -7,7 +7,7 @@ use super::{
 };
 use crate::lock;
 use rollcall_api::{
-    service::{ConnectRequest, Connection, Disconnect, GoodbyeReason, NewSession, Welcome},
+    service::{ConnectRequest, Connection, Disconnect, GoodbyeReason, GroupScope, NewSession, Welcome},
     wire::EncodedPresence,
 };
 use rollcall_presence::{Device, Meta, RoomId, SessionId, UserId, Viewer};
@@ -81,6 +81,7 @@ impl SocketClient {
         let request = ConnectRequest {
             viewer: Viewer { user: self.user.clone(), service: false },
             session: Some(NewSession { device: Device::new("web").ok()?, resume: self.resume.clone() }),
+            group_scope: GroupScope::All,
             watch_contacts: self.follows_contacts,
             setting: false,
         };

@@ -13,7 +13,10 @@ use crate::{
     lock,
     world::{World, name},
 };
-use rollcall_api::{service::PresenceService, wire::EncodedPresence};
+use rollcall_api::{
+    service::{GroupScope, PresenceService},
+    wire::EncodedPresence,
+};
 use rollcall_cluster::Role;
 use rollcall_presence::{
     CommandReply, GroupId, Intent, ListChanges, ListKind, ManualStatus, Meta, PartitionId, Placement, RoomId,
@@ -224,7 +227,7 @@ impl Workload {
     pub(super) async fn read(&self, server: &Server, viewer: &UserId, subject: &UserId) -> bool {
         let (began, at_least) = (self.world.now(), lock(&self.acknowledged).get(subject).copied().unwrap_or(0));
         let (reader, subjects) = (Viewer { user: viewer.clone(), service: false }, [subject.clone()]);
-        let response = server.call(server.service().presences(&reader, &subjects)).await;
+        let response = server.call(server.service().presences(&reader, &GroupScope::All, &subjects)).await;
         let Some(seen) = response.and_then(Result::ok).and_then(|mut all| all.pop()) else { return false };
         let presence = EncodedPresence::new(&seen.presence, seen.stale);
         self.world.note(format_args!("{viewer} reads at n{}: {}", server.incarnation.number, presence.json));

@@ -7,7 +7,7 @@ use super::{
 };
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{Algorithm, crypto};
-use rollcall_tests::{Claims, now_s};
+use rollcall_tests::{Claims, Piped, now_s};
 use serde_json::{Value, json};
 
 /// The claims of a token of the tenant `mapped`.
@@ -126,4 +126,30 @@ async fn the_rooms_of_a_key_are_added_to_the_tokens_claim() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn a_key_can_require_a_claim_and_take_rooms_from_another_one() {
+    let strict = |claims| holder(Signer::p256().named("strict").sign(claims));
+    let claims = Claims::of("will").with("rooms", json!(["a"])).with("chat", json!({"rooms": ["b"]}));
+    assert!(rejection(&strict(claims.clone())).await.starts_with("mfa: "));
+    let mut socket = strict(claims.with("mfa", true)).connect("watch=none").await;
+    assert_eq!(socket.ask(json!({"type": "join", "room": "a"})).await["code"], "forbidden");
+    socket.join("b", json!({})).await;
+}
+
+#[tokio::test]
+async fn a_provider_with_a_prefix_raises_a_warning_unless_it_sets_rooms_claim() {
+    let detail = super::warnings_with("rooms_claim_unset", &mock::issuer("main")).await;
+    assert!(!detail.contains("auth0.com"), "{detail}");
+}
+
+#[tokio::test]
+async fn rollcall_token_sets_the_configured_rooms_claim() {
+    let keys =
+        [("ROLLCALL_AUTH__KEYS", r#"[{kid = "k", algorithm = "HS256", file = "auth.key", rooms_claim = "chats"}]"#)];
+    let mut command = Piped::start(&stage().cluster().keys, &["token", "sam", "--rooms", "a"], &keys);
+    assert!(command.end().success());
+    let payload = URL_SAFE_NO_PAD.decode(command.output.out().concat().split('.').nth(1).unwrap()).unwrap();
+    assert_eq!(serde_json::from_slice::<Value>(&payload).unwrap()["chats"], json!(["a"]));
 }

@@ -5,7 +5,7 @@ use super::{
     claims::mapped,
     groups_of, holder, key,
     mock::{Signer, claims},
-    rejection, stage, user_of,
+    rejection, stage, user_of, warnings_with,
 };
 use rollcall_tests::{Claims, Client, Piped, eventually, now_s};
 use serde_json::{Value, json};
@@ -132,6 +132,24 @@ async fn a_bad_claim_is_401_and_invalid_ids_are_skipped_and_logged() {
     assert_eq!(groups_after(&member("rita", json!(["a b", "a:b", "", "acme"]), now_s())).await, ["main-acme"]);
     let log = stage().cluster().node(0).output();
     eventually("a log line", async || log.err().contains("skipping invalid group ids").then_some(())).await;
+    warnings_with("token_groups_ignored", "groups_escape").await;
+}
+
+#[tokio::test]
+async fn a_token_from_a_clock_that_is_ahead_restores_no_group_but_adds_others() {
+    let ahead = member("tess", json!(["acme", "other"]), now_s() + 10);
+    let _ = stage().service().delete("/v1/groups/main-acme/members/main-tess").await.must(204);
+    assert_eq!(groups_after(&ahead).await, ["main-other"]);
+    assert_eq!(groups_after(&member("tess", json!(["acme"]), now_s() + 60)).await, ["main-acme"]);
+}
+
+#[tokio::test]
+async fn a_token_whose_groups_are_listed_elsewhere_changes_nothing_and_raises_a_warning() {
+    assert_eq!(groups_after(&member("vera", json!(["acme"]), now_s() - 100)).await, ["main-acme"]);
+    for (claim, pointer) in [("_claim_names", json!({"org": "src1"})), ("hasgroups", json!(true))] {
+        assert_eq!(groups_after(&holder(key().sign(claims("main", "vera").with(claim, pointer)))).await, ["main-acme"]);
+    }
+    warnings_with("token_groups_ignored", "listed elsewhere").await;
 }
 
 #[tokio::test]

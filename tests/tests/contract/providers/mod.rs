@@ -2,6 +2,7 @@
 //!
 //! When key sets expire and are retried is tested in paused time, in `api/src/auth/provider_tests.rs`.
 
+mod active_groups;
 mod claims;
 mod groups;
 mod guide;
@@ -12,7 +13,7 @@ mod operation;
 use super::NODES;
 use jsonwebtoken::Algorithm;
 use mock::{Behavior, Signer, provider};
-use rollcall_tests::{Client, Stage};
+use rollcall_tests::{Client, Stage, eventually};
 use serde_json::{Value, json};
 use std::sync::OnceLock;
 
@@ -53,8 +54,12 @@ fn stage() -> &'static Stage {
         providers.extend(plain.map(|tenant| provider(tenant, &json!({}))));
         providers.extend(guide::providers());
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/keys/p256.pub.pem");
-        let keys =
-            json!([{"kid": "app", "algorithm": "ES256", "file": file, "groups_claim": "teams", "rooms": ["help-*"]}]);
+        let keys = json!([
+            {"kid": "app", "algorithm": "ES256", "file": file, "groups_claim": "teams", "rooms": ["help-*"]},
+            {"kid": "active", "algorithm": "ES256", "file": file, "groups_claim": "org", "groups_mode": "active", "rooms": ["{group}:*"]},
+            {"kid": "brief", "algorithm": "ES256", "file": file, "groups_claim": "org", "groups_mode": "active", "groups_keep_s": "1s"},
+            {"kid": "strict", "algorithm": "ES256", "file": file, "require": {"mfa": true}, "rooms_claim": "chat.rooms"},
+        ]);
         let plan = Stage::of(NODES).set("auth.providers", inline(&json!(providers))).set("auth.keys", inline(&keys));
         plan.set("auth.groups_claim", "groups").set("auth.rooms", "news").set("limits.groups", GROUPS_MAX).start()
     })
@@ -89,4 +94,15 @@ async fn groups_of(user: &str) -> Vec<String> {
     let page = stage().service().get(&format!("/v1/users/{user}/groups")).await.must(200);
     let groups = page["groups"].as_array().expect("a list").iter();
     groups.map(|entry| entry["group"].as_str().expect("a group").to_owned()).collect()
+}
+
+/// The details of the stage's warnings with this code, once one of them contains `text`.
+async fn warnings_with(code: &str, text: &str) -> String {
+    eventually(text, async || {
+        let status = stage().admin().get("/v1/cluster/status").await.must(200);
+        let warnings = status["warnings"].as_array()?.iter().filter(|warning| warning["code"] == code);
+        Some(warnings.filter_map(|warning| warning["detail"].as_str()).collect::<String>())
+            .filter(|all| all.contains(text))
+    })
+    .await
 }
