@@ -1,5 +1,6 @@
 # Prometheus alerting rules. Load this file with `rule_files`, and scrape /metrics of every node in a job named "rollcall".
 # docs/operations/monitor.md explains each alert. `promtool test rules alerts_test.yml` tests them.
+# The rules work with scrape intervals of up to 60 s.
 groups:
   - name: rollcall
     rules:
@@ -51,9 +52,15 @@ groups:
           action: "`rollcall status` shows their progress. If there is none, check the node's disk and network. Do not stop another node."
 
       # Fires only if a load balancer or Kubernetes probes /readyz.
+      # With scrapes 60 s apart, one minute has no rate, so `irate` takes the last two samples. A rate over a longer range would make the
+      # few seconds of a restart outlast `for`. The condition on `up` discards the last samples of a node that has stopped.
       - alert: RollcallNodeNotReady
         expr: >-
-          sum by (job, instance) (increase(rollcall_http_requests_total{job="rollcall", route="/readyz", class="5xx"}[1m])) > 0
+          sum by (job, instance) (
+            rate(rollcall_http_requests_total{job="rollcall", route="/readyz", class="5xx"}[1m])
+            or irate(rollcall_http_requests_total{job="rollcall", route="/readyz", class="5xx"}[5m])
+          ) > 0
+          and on (job, instance) up{job="rollcall"} == 1
         for: 2m
         labels:
           severity: warning
@@ -73,11 +80,18 @@ groups:
           summary: "{{ $value }} partitions have no leader; their users cannot write"
           action: "Run `rollcall status` and start the nodes that are down. If all are up, read the logs of the affected replicas."
 
-      # Counts requests and frames, excluding readiness probes.
+      # Counts requests and frames, minus readiness probes if there are any. The rates are computed as in RollcallNodeNotReady.
       - alert: RollcallUnavailable
         expr: >-
-          sum by (job) (rate(rollcall_refusals_total{job="rollcall", code="unavailable"}[1m]))
-          - sum by (job) (rate(rollcall_http_requests_total{job="rollcall", route="/readyz", class="5xx"}[1m])) > 0.1
+          sum by (job) (
+            (
+              rate(rollcall_refusals_total{job="rollcall", code="unavailable"}[1m])
+              or irate(rollcall_refusals_total{job="rollcall", code="unavailable"}[5m])
+              or -rate(rollcall_http_requests_total{job="rollcall", route="/readyz", class="5xx"}[1m])
+              or -irate(rollcall_http_requests_total{job="rollcall", route="/readyz", class="5xx"}[5m])
+            )
+            and on (job, instance) up{job="rollcall"} == 1
+          ) > 0.1
         for: 2m
         labels:
           severity: critical
@@ -232,11 +246,12 @@ groups:
           summary: '{{ $value | printf "%.1f" }} requests/s are rejected with {{ $labels.code }}'
           action: "Look for a client that retries without backoff. For legitimate traffic, raise the limit (docs/reference/settings.md)."
 
+      # Nodes of 0.1.0 have no `build` or `protocol` label, and count as one build.
       - alert: RollcallMixedVersions
-        expr: count by (job) (count by (job, version) (rollcall_build_info{job="rollcall"})) > 1
+        expr: count by (job) (count by (job, version, build, protocol) (rollcall_build_info{job="rollcall"})) > 1
         for: 1h
         labels:
           severity: info
         annotations:
-          summary: "Nodes run {{ $value }} versions"
+          summary: "Nodes run {{ $value }} different builds"
           action: "Finish the upgrade. New features are unavailable until every node runs the new version."

@@ -1,68 +1,70 @@
 # promtool test rules alerts_test.yml
 # Each alert fires in its scenario, and none fires in a healthy cluster or during a restart.
+# Scrapes and evaluations are 60 s apart, as by default. The extra millisecond keeps them from coinciding, as in a real Prometheus.
+# Without it, promtool 2 would find two samples in a range of [1m], where a server finds one.
 rule_files:
   - alerts.yml
-evaluation_interval: 15s
+evaluation_interval: 1m
 
 tests:
   - name: a healthy cluster in which one node restarts
-    interval: 15s
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
-        values: "1x400"
+        values: "1x100"
       - series: 'up{job="rollcall", instance="n2"}'
-        values: "1x200 0 0 1x198"
+        values: "1x50 0 1x48"
       - series: 'up{job="rollcall", instance="n3"}'
-        values: "1x400"
+        values: "1x100"
       - series: 'rollcall_uptime_seconds{job="rollcall", instance="n2"}'
-        values: "0+15x200 _ _ 5+15x198"
-      - series: 'rollcall_build_info{job="rollcall", instance="n1", version="0.1.0"}'
-        values: "1x400"
-      - series: 'rollcall_build_info{job="rollcall", instance="n2", version="0.1.0"}'
-        values: "1x200 _ _ 1x198"
+        values: "0+60x50 stale 5+60x48"
+      - series: 'rollcall_build_info{job="rollcall", instance="n1", version="0.2.0", build="1111111", protocol="6"}'
+        values: "1x100"
+      - series: 'rollcall_build_info{job="rollcall", instance="n2", version="0.2.0", build="1111111", protocol="6"}'
+        values: "1x50 stale 1x48"
       - series: 'rollcall_peers{job="rollcall", instance="n1"}'
-        values: "2x400"
+        values: "2x100"
       - series: 'rollcall_partitions_leaderless{job="rollcall", instance="n1"}'
-        values: "0x199 11 0x199"
+        values: "0x49 11 0x49"
       - series: 'rollcall_partitions_leaderless{job="rollcall", instance="n2"}'
-        values: "0x199 32 _ _ 32 0x196"
+        values: "0x49 32 stale 32 0x47"
       - series: 'rollcall_warnings{job="rollcall", instance="n1", code="settings_differ"}'
-        values: "0x199 1x20 0x179"
+        values: "0x49 1x5 0x44"
       - series: 'rollcall_replica_lag_seconds{job="rollcall", instance="n1", node="n2"}'
-        values: "0x200 _ _ 45 20 0x196"
+        values: "0x50 stale 45 0x47"
       - series: 'rollcall_certificate_expiry_timestamp_seconds{job="rollcall", instance="n1", certificate="http"}'
-        values: "2592000x400"
+        values: "2592000x100"
       # The load balancer gets 503 while the node stops and starts.
       - series: 'rollcall_http_requests_total{job="rollcall", instance="n2", route="/readyz", class="5xx"}'
-        values: "0x199 4 _ _ 3x198"
+        values: "0x49 4 stale 3x48"
       - series: 'rollcall_http_requests_total{job="rollcall", instance="n1", route="/v1/connect", class="2xx"}'
-        values: "0+100x400"
+        values: "0+400x100"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unavailable"}'
-        values: "0x199 3x201"
+        values: "0x49 3x50"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unauthenticated"}'
-        values: "0+5x400"
+        values: "0+20x100"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="rate_limited"}'
-        values: "0+1x400"
+        values: "0+4x100"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="internal"}'
-        values: "0x400"
+        values: "0x100"
       - series: 'rollcall_http_request_duration_seconds_bucket{job="rollcall", instance="n1", route="/v1/users/{user}/status", method="PUT", le="0.25"}'
-        values: "0+100x400"
+        values: "0+400x100"
       - series: 'rollcall_http_request_duration_seconds_bucket{job="rollcall", instance="n1", route="/v1/users/{user}/status", method="PUT", le="+Inf"}'
-        values: "0+100x400"
+        values: "0+400x100"
     promql_expr_test:
       - expr: count_over_time(ALERTS{alertstate="firing"}[100m])
         eval_time: 99m
         exp_samples: []
 
   - name: one of three nodes is down
-    interval: 15s
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
-        values: "1x40"
+        values: "1x10"
       - series: 'up{job="rollcall", instance="n2"}'
-        values: "1x40"
+        values: "1x10"
       - series: 'up{job="rollcall", instance="n3"}'
-        values: "1x19 0x20"
+        values: "1x4 0x5"
     alert_rule_test:
       - alertname: RollcallNodeDown
         eval_time: 7m
@@ -76,20 +78,20 @@ tests:
         exp_alerts: []
 
   - name: two of three nodes are down
-    interval: 15s
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
-        values: "1x60"
+        values: "1x15"
       - series: 'up{job="rollcall", instance="n2"}'
-        values: "1x39 0x20"
+        values: "1x9 0x5"
       - series: 'up{job="rollcall", instance="n3"}'
-        values: "1x39 0x20"
+        values: "1x9 0x5"
       - series: 'rollcall_partitions_leaderless{job="rollcall", instance="n1"}'
-        values: "0x39 32x20"
+        values: "0x9 32x5"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unavailable"}'
-        values: "0x39 0+60x20"
+        values: "0x9 0+240x5"
       - series: 'rollcall_http_requests_total{job="rollcall", instance="n1", route="/readyz", class="5xx"}'
-        values: "0x39 0+15x20"
+        values: "0x9 0+60x5"
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 14m
@@ -115,10 +117,10 @@ tests:
                 Start the nodes. No data is lost, and writes resume automatically. Use `rollcall repair` only if they are permanently lost.
 
   - name: a cluster that is not scraped
-    interval: 15s
+    interval: 60s1ms
     input_series:
       - series: 'up{job="another", instance="x"}'
-        values: "1x40"
+        values: "1x10"
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 9m
@@ -126,31 +128,27 @@ tests:
           - labels: '{alertname="RollcallNotScraped"}'
             value: 1
 
-  - name: internal errors, slow disks, restarts, rejected tokens, rate-limited clients, mixed versions
-    interval: 15s
+  - name: internal errors, slow disks, restarts, rejected tokens, rate-limited clients
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
-        values: "1x300"
+        values: "1x75"
       - series: 'rollcall_uptime_seconds{job="rollcall", instance="n1"}'
-        values: "0+15x270 0+15x9 0+15x9 0+15x9"
+        values: "0+60x65 0+60x2 0+60x2 0+60x2"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="internal"}'
-        values: "0x270 1x30"
+        values: "0x67 1x7"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unauthenticated"}'
-        values: "0+50x300"
+        values: "0+200x75"
       - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="rate_limited"}'
-        values: "0+30x300"
+        values: "0+120x75"
       - series: 'rollcall_http_requests_total{job="rollcall", instance="n1", route="/v1/users/{user}/status", class="4xx"}'
-        values: "0+150x300"
+        values: "0+600x75"
       - series: 'rollcall_http_request_duration_seconds_bucket{job="rollcall", instance="n1", route="/v1/users/{user}/status", method="PUT", le="1"}'
-        values: "0+90x300"
+        values: "0+360x75"
       - series: 'rollcall_http_request_duration_seconds_bucket{job="rollcall", instance="n1", route="/v1/users/{user}/status", method="PUT", le="2.5"}'
-        values: "0+100x300"
+        values: "0+400x75"
       - series: 'rollcall_http_request_duration_seconds_bucket{job="rollcall", instance="n1", route="/v1/users/{user}/status", method="PUT", le="+Inf"}'
-        values: "0+100x300"
-      - series: 'rollcall_build_info{job="rollcall", instance="n1", version="0.1.0"}'
-        values: "1x300"
-      - series: 'rollcall_build_info{job="rollcall", instance="n2", version="0.2.0"}'
-        values: "1x300"
+        values: "0+400x75"
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 74m
@@ -158,8 +156,6 @@ tests:
           - labels: '{alertname="RollcallClientsLimited"}'
             value: 1
           - labels: '{alertname="RollcallInternalErrors"}'
-            value: 1
-          - labels: '{alertname="RollcallMixedVersions"}'
             value: 1
           - labels: '{alertname="RollcallRestarting"}'
             value: 1
@@ -169,7 +165,7 @@ tests:
             value: 1
 
   - name: missing replicas, and a node near its file descriptor limit
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x35"
@@ -200,7 +196,7 @@ tests:
             value: 1
 
   - name: pods vanish from service discovery, one after the other
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x480"
@@ -230,7 +226,7 @@ tests:
             value: 1
 
   - name: a node is isolated, and later 11 partitions are down for seven hours
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x480"
@@ -256,7 +252,7 @@ tests:
             value: 1
 
   - name: a nearly full disk, a certificate that expires in 13 days, and settings that differ
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x20"
@@ -280,7 +276,7 @@ tests:
             value: 1
 
   - name: a replica that does not catch up
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x20"
@@ -298,7 +294,7 @@ tests:
             value: 1
 
   - name: one identity provider is down, one was never reached, and one is healthy
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x20"
@@ -332,7 +328,7 @@ tests:
 
   # The clock of a test starts at 0, so an earlier backup has a negative timestamp. This one is 26 hours old after 10 minutes.
   - name: the last backup gets too old, and then one succeeds
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x25"
@@ -354,7 +350,7 @@ tests:
         exp_samples: []
 
   - name: a cluster without a backup has been up for 26 hours after 10 minutes
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x20"
@@ -373,7 +369,7 @@ tests:
             value: 1
 
   - name: during a rolling upgrade, only an old node without the backup metric has been up for 26 hours
-    interval: 1m
+    interval: 60s1ms
     input_series:
       - series: 'up{job="rollcall", instance="n1"}'
         values: "1x20"
@@ -389,3 +385,144 @@ tests:
       - expr: ALERTS{alertname="RollcallBackupMissing"}
         eval_time: 19m
         exp_samples: []
+
+  - name: requests fail for ten minutes in a cluster without readiness probes
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unavailable"}'
+        values: "0+60x10 600x9"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - labels: '{alertname="RollcallUnavailable"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: []
+
+  - name: only the probes of a drained node fail
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unavailable"}'
+        values: "0+60x20"
+      - series: 'rollcall_http_requests_total{job="rollcall", instance="n1", route="/readyz", class="5xx"}'
+        values: "0+60x20"
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="RollcallNodeNotReady"}'
+            value: 1
+
+  - name: a short burst of 503 responses spans a scrape
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unavailable"}'
+        values: "0x5 500 1000x13"
+      - series: 'rollcall_http_requests_total{job="rollcall", instance="n1", route="/readyz", class="5xx"}'
+        values: "0x5 2 4x13"
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 15m
+        exp_samples: []
+
+  - name: a node rejects requests as it stops, and stays down
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x5 0x14"
+      - series: 'rollcall_refusals_total{job="rollcall", instance="n1", code="unavailable"}'
+        values: "0x4 500 stale"
+      - series: 'rollcall_http_requests_total{job="rollcall", instance="n1", route="/readyz", class="5xx"}'
+        values: "0x4 4 stale"
+    promql_expr_test:
+      - expr: count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="RollcallNodeDown"}'
+            value: 1
+
+  - name: a webhook falls behind
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x20"
+      - series: 'rollcall_webhook_behind_seconds{job="rollcall", instance="n1", webhook="backend"}'
+        values: "0+60x20"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples:
+          - labels: '{alertname="RollcallWebhookBehind"}'
+            value: 1
+
+  - name: a slow upgrade from 0.1.0, which has no build or protocol label
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x150"
+      - series: 'rollcall_build_info{job="rollcall", instance="n1", version="0.1.0"}'
+        values: "1x69 stale"
+      - series: 'rollcall_build_info{job="rollcall", instance="n1", version="0.2.0", build="1111111", protocol="6"}'
+        values: "_x70 1x80"
+      - series: 'rollcall_build_info{job="rollcall", instance="n2", version="0.1.0"}'
+        values: "1x139 stale"
+      - series: 'rollcall_build_info{job="rollcall", instance="n2", version="0.2.0", build="1111111", protocol="6"}'
+        values: "_x140 1x10"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 69m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 125m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 135m
+        exp_samples:
+          - labels: '{alertname="RollcallMixedVersions"}'
+            value: 1
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 145m
+        exp_samples: []
+
+  - name: two builds of one version
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x70"
+      - series: 'rollcall_build_info{job="rollcall", instance="n1", version="0.2.0", build="1111111", protocol="6"}'
+        values: "1x70"
+      - series: 'rollcall_build_info{job="rollcall", instance="n2", version="0.2.0", build="2222222", protocol="6"}'
+        values: "1x70"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - labels: '{alertname="RollcallMixedVersions"}'
+            value: 1
+
+  - name: two builds without a commit support different protocol versions
+    interval: 60s1ms
+    input_series:
+      - series: 'up{job="rollcall", instance="n1"}'
+        values: "1x70"
+      - series: 'rollcall_build_info{job="rollcall", instance="n1", version="0.2.0", build="unknown", protocol="6"}'
+        values: "1x70"
+      - series: 'rollcall_build_info{job="rollcall", instance="n2", version="0.2.0", build="unknown", protocol="7"}'
+        values: "1x70"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - labels: '{alertname="RollcallMixedVersions"}'
+            value: 1
