@@ -130,7 +130,8 @@ async function file(path, response) {
   response.writeHead(200, { 'content-type': types[extname(name[2])] }).end(content);
 }
 
-const server = createServer((request, response) => {
+// Accepts headers as large as Rollcall does, because a token with many groups can exceed the default of 16 KiB.
+const server = createServer({ maxHeaderSize: 80 * 1024 }, (request, response) => {
   const { pathname } = new URL(request.url, 'http://chat');
   const route = routes[`${request.method} ${pathname}`] ?? (() => file(pathname, response));
   Promise.resolve(route(request, response)).catch((error) =>
