@@ -2,7 +2,7 @@
 //!
 //! `just compare [SCENARIO…]` builds it and the server in release mode, so that the load generator is not the bottleneck.
 //!
-//! docs/performance.md says what each row means. This needs Linux, since it reads `/proc`, and the Debian packages redis-server and
+//! `--help` describes the method of each scenario. This needs Linux, since it reads `/proc`, and the Debian packages redis-server and
 //! etcd-server. Without them, their results are missing.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a measuring program prints, and fails by panicking")]
 
@@ -16,6 +16,7 @@ use std::{fs, path::PathBuf, time::Duration};
 
 /// Measure Rollcall beside Redis and etcd, and print a table of what each costs
 #[derive(Parser)]
+#[command(after_long_help = include_str!("methods.txt"))]
 struct Options {
     /// What to measure; by default, all that do not have to be named
     #[arg(value_enum)]
