@@ -8,12 +8,15 @@
 use crate::{
     bench::{self, DEADLINE, TestNode, add_contacts, open_session, user},
     compaction::{USERS, eager, mostly_deleted, size},
-    volume::{Volume, not_run},
+    volume::{Volume, volume_or_skip},
 };
 use futures::future::join_all;
 use rollcall_cluster::{Cluster, CompactionStep, Environment, StartError, disk::Disk};
 use rollcall_presence::{Intent, ListKind, ManualStatus, Meta};
-use rollcall_testkit::disk::{self, DiskFaults};
+use rollcall_testkit::{
+    disk::{self, DiskFaults},
+    skip::not_run,
+};
 use std::{
     collections::BTreeMap,
     io::{self, BufRead, BufReader, Write},
@@ -51,8 +54,9 @@ fn status(n: u64) -> Intent {
 
 /// Not a test by itself: the child process runs it, with the directory in its environment.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn the_child_writes_until_the_power_goes() {
-    let Some(directory) = std::env::var_os(DIRECTORY) else { return };
+    let Some(directory) = std::env::var_os(DIRECTORY) else { return not_run("only its parent test can start it") };
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     runtime.block_on(write_for_ever(PathBuf::from(directory), std::env::var_os(SYNCED).is_some()));
 }
@@ -102,8 +106,11 @@ async fn write_for_ever(directory: PathBuf, synced: bool) {
 
 /// Not a test by itself: the child process starts a node that copies its database, and is suspended after one step.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn the_child_compacts_until_the_power_goes() {
-    let (Some(directory), Ok(last)) = (std::env::var_os(DIRECTORY), std::env::var(LAST_STEP)) else { return };
+    let (Some(directory), Ok(last)) = (std::env::var_os(DIRECTORY), std::env::var(LAST_STEP)) else {
+        return not_run("only its parent test can start it");
+    };
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
     let environment = eager(move |step| {
         if format!("{step:?}") == last {
@@ -135,7 +142,7 @@ fn note(acknowledged: &mut Acknowledged, line: &str) -> bool {
 /// A command that runs one of the tests above in a process of its own.
 fn command(test: &str, directory: &Path) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", test, "--nocapture"]);
+    command.args(["--exact", test, "--ignored", "--nocapture"]);
     command.env(DIRECTORY, directory).stdout(Stdio::piped()).stderr(Stdio::null());
     command
 }
@@ -198,10 +205,7 @@ fn files_under(path: &Path) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_acknowledged_survives_a_power_cut() {
-    let volume = match Volume::new() {
-        Ok(volume) => volume,
-        Err(reason) => return not_run("everything_acknowledged_survives_a_power_cut", &reason),
-    };
+    let Some(volume) = volume_or_skip() else { return };
     let mut acknowledged = Acknowledged::new();
     for writes in [400, 1_000, 2_500] {
         // Each child starts its status numbers again. Those of the last child were checked after its power cut.
@@ -214,12 +218,7 @@ async fn everything_acknowledged_survives_a_power_cut() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_so() {
-    let volume = match Volume::new() {
-        Ok(volume) => volume,
-        Err(reason) => {
-            return not_run("without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_so", &reason);
-        }
-    };
+    let Some(volume) = volume_or_skip() else { return };
     let mut acknowledged = Acknowledged::new();
     write_and_cut(&volume, false, 400, &mut acknowledged);
     match missing(&volume, &acknowledged).await {
@@ -231,10 +230,7 @@ async fn without_the_last_sync_a_power_cut_loses_writes_and_the_next_start_says_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
-    let volume = match Volume::new() {
-        Ok(volume) => volume,
-        Err(reason) => return not_run("a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store", &reason),
-    };
+    let Some(volume) = volume_or_skip() else { return };
     let bench = TestNode::new(2);
     let mut options = bench.options();
     let everything = mostly_deleted(&bench, options.clone()).await;
@@ -293,12 +289,7 @@ async fn what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_st
     // If the write made a file longer, some kernels fail to read that file. Nothing may be lost then either, but only a node that starts
     // could trust the cache.
     for _ in 0..100 {
-        let volume = match Volume::new() {
-            Ok(volume) => volume,
-            Err(reason) => {
-                return not_run("what_the_disk_failed_to_take_is_not_believed_to_be_on_it_at_the_next_start", &reason);
-            }
-        };
+        let Some(volume) = volume_or_skip() else { return };
         if starts_after_a_failed_write(&volume).await {
             return;
         }

@@ -3,8 +3,9 @@
 //! sled writes again over parts of its file whose pages it has moved elsewhere. A power cut must not find them overwritten while the pages'
 //! new places are not on the disk yet.
 
-use crate::volume::{Volume, not_run};
+use crate::volume::volume_or_skip;
 use rollcall_cluster::disk::{Batch, Disk, SledDisk};
+use rollcall_testkit::skip::not_run;
 use std::{
     collections::BTreeMap,
     io::{BufRead, BufReader, Write},
@@ -42,8 +43,9 @@ fn open(directory: &Path) -> (SledDisk, u64) {
 
 /// Not a test by itself: the child process runs it, with the directory in its environment.
 #[test]
+#[ignore = "runs as the child process of another test"]
 fn the_child_writes_large_rounds_until_the_power_goes() {
-    let Some(directory) = std::env::var_os(DIRECTORY) else { return };
+    let Some(directory) = std::env::var_os(DIRECTORY) else { return not_run("only its parent test can start it") };
     let (disk, last) = open(Path::new(&directory));
     for round in last + 1.. {
         let mut batch = Batch::default();
@@ -60,7 +62,12 @@ fn the_child_writes_large_rounds_until_the_power_goes() {
 
 fn child(directory: &Path) -> Child {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "torn_rounds::the_child_writes_large_rounds_until_the_power_goes", "--nocapture"]);
+    command.args([
+        "--exact",
+        "torn_rounds::the_child_writes_large_rounds_until_the_power_goes",
+        "--ignored",
+        "--nocapture",
+    ]);
     command.env(DIRECTORY, directory).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap()
 }
 
@@ -83,10 +90,7 @@ fn checked(directory: PathBuf) -> u64 {
 
 #[test]
 fn a_power_cut_in_a_large_round_leaves_the_earlier_ones() {
-    let volume = match Volume::new() {
-        Ok(volume) => volume,
-        Err(reason) => return not_run("a_power_cut_in_a_large_round_leaves_the_earlier_ones", &reason),
-    };
+    let Some(volume) = volume_or_skip() else { return };
     let directory = volume.point.join("store");
     for cut in 0..CUTS {
         let mut child = child(&directory);

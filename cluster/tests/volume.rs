@@ -1,8 +1,9 @@
 //! A file system that is stored in a file. Its power can be cut, and its disk can fail.
 
+use rollcall_testkit::skip::not_run;
 use std::{
     fs::File,
-    io::{self, Write},
+    io,
     os::fd::AsRawFd,
     path::PathBuf,
     process::Command,
@@ -134,18 +135,14 @@ impl Drop for Volume {
     }
 }
 
-/// Prints directly to standard error, because the test harness hides the output of tests that pass.
-pub(crate) fn not_run(test: &str, reason: &dyn std::fmt::Display) {
-    let mut terminal = io::stderr().lock();
-    writeln!(terminal, "NOT RUN: {test}: no loop mount: {reason}").unwrap();
+/// Creates a volume, or reports that the test cannot run on this machine.
+pub(crate) fn volume_or_skip() -> Option<Volume> {
+    Volume::new().inspect_err(|reason| not_run(format_args!("needs root and a loop device: {reason}"))).ok()
 }
 
 #[test]
 fn a_remount_waits_until_the_volume_and_its_loop_device_are_released() {
-    let volume = match Volume::new() {
-        Ok(volume) => volume,
-        Err(reason) => return not_run("a remount of a busy volume", &reason),
-    };
+    let Some(volume) = volume_or_skip() else { return };
     let open = [File::open(&volume.point).unwrap(), File::open(volume.device().unwrap()).unwrap()];
     let (done, remounted) = mpsc::channel();
     thread::scope(|scope| {

@@ -1,4 +1,4 @@
-//! Support for the tests of several crates: an in-memory network, a disk with injected faults, and seeded random numbers.
+//! Support for the tests of several crates: an in-memory network, a disk with injected faults, seeded random numbers, and skip reports.
 //!
 //! The deterministic simulation in `tests/simulation/` is built on these.
 
@@ -6,3 +6,4 @@ pub mod disk;
 pub mod network;
 pub mod reach;
 pub mod rng;
+pub mod skip;

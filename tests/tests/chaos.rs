@@ -5,16 +5,12 @@
 
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints what it measured")]
 
+use rollcall_testkit::skip::not_run;
 use rollcall_tests::{
     chaos::{ChaosPlan, FaultKind, run},
     invariants::Finding,
 };
-use std::{
-    env,
-    io::{self, Write},
-    process,
-    time::Duration,
-};
+use std::{env, process, time::Duration};
 
 /// The last three kinds need root and are not run without it. The others need only processes.
 const KINDS: &str = "kill,kill-all,pause-lease,rolling-restart,wiped,slow-readers,cut-minority,full-disk,power-cut-all";
@@ -28,9 +24,7 @@ async fn must_hold(plan: ChaosPlan, faults: usize, beyond: usize, untried: &[&st
     let report = run(&plan).await;
     println!("{report}");
     for (kind, why) in &report.not_run {
-        // Writes to the terminal directly, since the test harness hides the output of tests that pass.
-        let mut terminal = io::stderr().lock();
-        writeln!(terminal, "NOT RUN: {kind}: {why}").expect("a terminal, or a log");
+        not_run(format_args!("the fault {kind}: {why}"));
     }
     let cannot = report.not_run.len();
     assert!(cannot <= beyond, "only what needs root may be missing\n{report}");

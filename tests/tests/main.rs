@@ -28,6 +28,8 @@ mod limits;
 mod liveness;
 mod monitor_scope;
 mod paused_connections;
+mod planted;
+mod planted_rooms;
 mod private_files;
 mod program;
 mod races;

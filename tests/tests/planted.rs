@@ -2,7 +2,7 @@
 //! keep every promise.
 //!
 //! A run creates the situations in which the faults matter, in an order that depends on its seed: all users resume at another node, a
-//! decision about a permission arrives late, and homes are taken over. It needs the feature `planted-faults`.
+//! decision about a permission arrives late, and homes are taken over. It needs a debug build.
 //!
 //! Two things are not covered. The permission always ends because the viewer blocks the user, never because the user withdraws it. And a
 //! watch that is lost in a takeover is found only at the end, by `all_is_equal_after_quiescence`, since there is no time limit for updates
@@ -238,6 +238,7 @@ async fn is_caught(fault: &str, promise: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn the_same_run_without_a_fault_holds() {
     for seed in 1..=TRIES_MAX {
         let judgement = run(seed, None).await;
@@ -250,21 +251,25 @@ async fn the_same_run_without_a_fault_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn sessions_whose_time_is_not_counted_anew_at_a_takeover_are_caught() {
     is_caught("ttl-not-restarted-at-takeover", ALIVE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn watches_that_a_new_home_is_not_told_of_are_caught() {
     is_caught("re-announce-dropped", EQUAL).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn a_late_decision_that_is_taken_is_caught() {
     is_caught("late-frame-after-revoke", REVOKED).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn an_end_in_the_name_of_an_older_attachment_that_is_taken_is_caught() {
     is_caught("attachment-number-ignored", ALIVE).await;
 }

@@ -2,7 +2,7 @@
 //! fault must keep every promise.
 //!
 //! In a run, the home of a room is cut off together with some of the members. Part of them are lost for good at that moment; the others go
-//! on at another node. It needs the feature `planted-faults`.
+//! on at another node. It needs a debug build.
 #![allow(clippy::expect_used, clippy::print_stdout, reason = "a test fails by panicking, and prints its table")]
 
 use rollcall_node::injected_bugs;
@@ -87,6 +87,7 @@ async fn is_caught(fault: &str, promise: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn the_same_run_of_rooms_without_a_fault_holds() {
     let judgement = run(None).await;
     println!("without a fault:\n{judgement}");
@@ -97,16 +98,19 @@ async fn the_same_run_of_rooms_without_a_fault_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn members_of_whose_leaving_clients_are_not_told_are_caught() {
     is_caught("leaving-untold", FRAMES).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn members_whom_a_new_home_is_not_told_of_are_caught() {
     is_caught("rooms-not-announced", ALIVE).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "injected bugs affect the whole process: run with --test-threads=1"]
 async fn members_of_a_dead_node_who_stay_are_caught() {
     is_caught("dead-stay-in-rooms", DEAD).await;
 }

@@ -255,8 +255,7 @@ mod tests {
     fn what_belongs_to_another_account_is_left_alone() {
         let (_around, path) = open_one(0o755);
         if chown(&path, Some(12_345), None).is_err() {
-            eprintln!("NOT RUN: only root can give a directory away");
-            return;
+            return rollcall_testkit::skip::not_run("needs root to change the owner of a directory");
         }
         let warning_text = prepare_cluster(&path).unwrap().unwrap();
         assert!(warning_text.contains("chmod o-rwx"), "anything else would lock this account out: {warning_text}");

@@ -112,8 +112,7 @@ mod tests {
         assert_eq!(warning(0o600), None);
         assert!(warning(0o640).unwrap().contains("chmod go-rwx"));
         if chown(&file, Some(12_345), None).is_err() {
-            eprintln!("NOT RUN: only root can give a file away");
-            return;
+            return rollcall_testkit::skip::not_run("needs root to change the owner of a file");
         }
         assert_eq!(warning(0o440), None, "its group is how this account reads it");
         assert!(

@@ -173,14 +173,18 @@ pub(crate) fn main() -> ExitCode {
     }
     let filters: Vec<&String> = words.iter().filter(|word| !word.starts_with('-')).collect();
     let wanted = |name: &str| filters.is_empty() || filters.iter().any(|filter| name.contains(filter.as_str()));
-    let can_run = |needs_bugs: bool| !needs_bugs || rollcall_cluster::injected::IS_BUILT_IN;
-    let named = TESTS.into_iter().filter(|(name, needs_bugs, _)| wanted(name) && can_run(*needs_bugs));
+    let named = TESTS.into_iter().filter(|(name, ..)| wanted(name));
     if words.iter().any(|word| word == "--list") {
         named.for_each(|(name, ..)| println!("{name}: test"));
         return ExitCode::SUCCESS;
     }
-    let (mut passed, mut failed) = (0, 0);
-    for (name, _, test) in named {
+    let (mut passed, mut failed, mut ignored) = (0, 0, 0);
+    for (name, needs_bugs, test) in named {
+        if needs_bugs && !rollcall_cluster::injected::IS_BUILT_IN {
+            println!("test {name} ... ignored, needs a debug build");
+            ignored += 1;
+            continue;
+        }
         let succeeded = test().unwrap_or_else(|reason| {
             println!("{reason}");
             false
@@ -189,7 +193,7 @@ pub(crate) fn main() -> ExitCode {
         if succeeded { passed += 1 } else { failed += 1 }
     }
     let verdict = if failed == 0 { "ok" } else { "FAILED" };
-    println!("test result: {verdict}. {passed} passed; {failed} failed; 0 ignored");
+    println!("test result: {verdict}. {passed} passed; {failed} failed; {ignored} ignored");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 

@@ -1,12 +1,9 @@
 //! What monitoring sees of an outage and of a nearly full disk.
 
+use rollcall_testkit::skip::not_run;
 use rollcall_tests::{ProcessCluster, Server, eventually};
 use serde_json::json;
-use std::{
-    fs,
-    io::{self, Write as _},
-    process::Command,
-};
+use std::{fs, process::Command};
 
 /// The value of a series in the metrics of a node.
 async fn metric(node: &Server, series: &str) -> u64 {
@@ -57,7 +54,7 @@ impl Drop for SmallDisk {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_nearly_full_disk_is_a_warning_until_space_is_freed() {
     let Some(disk) = SmallDisk::mount() else {
-        return writeln!(io::stderr().lock(), "NOT RUN: a nearly full disk: no tmpfs can be mounted").unwrap();
+        return not_run("needs root to mount a tmpfs");
     };
     let server = Server::launch().start_on(&disk.0.path().join("data")).unwrap();
     let gauge = r#"rollcall_warnings{code="disk_nearly_full"}"#;
