@@ -465,7 +465,7 @@ section! {
             "Prevents one user's tabs from exhausting the node";
         /// Maximum WebSockets and event streams per node, capped by the open file limit. Further connections get 503.
         connections: u32 = 1_000_000, Constraint::Integer { min: 1, max: 10_000_000, unit: "" },
-            "Each connection uses up to 20 KiB of memory when it watches 44 users";
+            "Each connection uses up to 30 KiB of memory when it watches 44 users";
         /// Maximum explicit watches per connection.
         watches: u32 = limits::WATCHES_MAX, Constraint::Integer { min: 1, max: 100_000, unit: "" },
             "A connection holds one pending update per watch";
