@@ -1,6 +1,7 @@
 //! The bytes of the messages between nodes, as this version sends them. They may be added to, but never changed.
 
 use super::*;
+use crate::messages::stats::RecentPoint;
 use crate::messages::{
     announcement::{
         ConnectionCorrection, ConnectionEntry, ConnectionFix, ContactsDigest, HeldSession, SubjectCorrection,
