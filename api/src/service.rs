@@ -221,8 +221,6 @@ pub enum Delivery {
     RosterChanges(Box<RosterChanges>),
     /// The user is no longer a member of a followed group. The connection gets nothing more about the group.
     Unfollowed(GroupId),
-    /// The user's groups have changed. Delivered only after [`Connection::groups`].
-    Groups(Arc<[GroupId]>),
     /// The server closes the connection.
     Goodbye {
         /// Why the server closes it.
@@ -330,6 +328,10 @@ pub trait Connection: Send + 'static {
     /// The rooms that the connection is in.
     fn rooms(&self) -> Vec<RoomId>;
 
+    /// Names the rooms that only a group permits, each with that group, in place of those named before. Once the user is not in the
+    /// group, the service removes the connection from the room, even if it is not polled or is in its grace period.
+    fn require_groups(&mut self, rooms: Vec<(RoomId, GroupId)>);
+
     /// Follows a group, or returns its roster again. The changes after the returned roster are delivered.
     ///
     /// # Errors
@@ -342,7 +344,7 @@ pub trait Connection: Send + 'static {
     /// Replaces the groups that the connection may use, for a new token. No later delivery shows anything through other groups.
     async fn set_group_scope(&mut self, scope: GroupScope);
 
-    /// The user's current groups, as far as the connection may use them. Later changes are delivered.
+    /// The user's current groups, as far as the connection may use them.
     ///
     /// # Errors
     /// `Unavailable`.
@@ -375,7 +377,7 @@ pub trait PresenceService: Send + Sync + 'static {
     /// unchanged.
     ///
     /// # Errors
-    /// `UnknownSession` when it has ended.
+    /// `UnknownSession` or `UserDeleted` when it has ended.
     async fn heartbeat(
         &self,
         user: &UserId,

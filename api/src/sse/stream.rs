@@ -163,8 +163,7 @@ impl ClientEvents {
             | Delivery::RoomRemoved(_)
             | Delivery::Roster(_)
             | Delivery::RosterChanges(_)
-            | Delivery::Unfollowed(_)
-            | Delivery::Groups(_) => {}
+            | Delivery::Unfollowed(_) => {}
             Delivery::Goodbye { reason, after_ms } => self.goodbye(reason, after_ms),
         }
         self.timers.sent();

@@ -36,7 +36,7 @@ use crate::{
 };
 use backlog::Backlog;
 use futures::future::BoxFuture;
-use rollcall_presence::{GroupId, Intent, UnixMs, UserId};
+use rollcall_presence::{Intent, UnixMs, UserId};
 use std::{
     collections::BTreeMap,
     pin::Pin,
@@ -92,8 +92,8 @@ pub(crate) struct ConnectionHandler {
     backpressure: Arc<Backpressure>,
     unsent: Option<Unsent>,
     identity: Arc<Identity>,
-    /// The user's groups, once a room has depended on them.
-    groups: Option<Arc<[GroupId]>>,
+    /// Whether the user's groups have been read. The service follows them from then on.
+    has_read_groups: bool,
     has_session: bool,
     /// Whether the connection was opened with `watch=contacts`.
     watches_contacts: bool,
@@ -135,7 +135,7 @@ impl ConnectionHandler {
             writer_waker,
             backpressure,
             unsent: None,
-            groups: None,
+            has_read_groups: false,
             has_session: request.session.is_some(),
             watches_contacts: request.watch_contacts,
             known_contacts: BTreeMap::new(),
@@ -289,10 +289,6 @@ impl ConnectionHandler {
             Delivery::Roster(list) => Box::pin(self.send_roster(None, &list)).await?,
             Delivery::RosterChanges(changes) => Box::pin(self.send_roster_changes(*changes)).await?,
             Delivery::Unfollowed(group) => self.send(group_frames::unfollowed(&group)).await?,
-            Delivery::Groups(groups) => {
-                self.groups = Some(groups);
-                Box::pin(self.leave_forbidden_rooms()).await?;
-            }
             Delivery::Goodbye { reason, after_ms } => return Err(CloseCause::Goodbye(reason, after_ms)),
         }
         self.timers.sent_under(&self.backpressure);
@@ -466,7 +462,6 @@ impl ConnectionHandler {
                         .ok_or(CloseCause::Gone)?
                         .set_group_scope(identity.group_scope.clone())
                         .await;
-                    self.groups = None;
                 }
                 self.identity = identity;
                 self.respond(id, Ok(())).await?;

@@ -4,7 +4,7 @@
 //! that is dropped without `close` counts as lost at that moment.
 
 use super::{
-    rooms::JoiningConnection,
+    rooms::{GroupGuard, JoiningConnection},
     rosters::{ConnectionGroups, change_group_scope, load_group_watches},
 };
 use crate::{
@@ -60,6 +60,8 @@ pub struct LiveConnection {
     last_contact: UnixMs,
     following: Option<BoxFuture<'static, ()>>,
     groups: ConnectionGroups,
+    /// Set once a room has depended on a group.
+    group_guard: Option<GroupGuard>,
     /// Held until the contacts are watched, if the connection was opened to watch them.
     pub(super) opening: Option<ConnectPermit>,
     cleaned_up: bool,
@@ -85,6 +87,7 @@ impl LiveConnection {
             last_contact: reported_at,
             following: None,
             groups: ConnectionGroups::default(),
+            group_guard: None,
             opening: None,
             cleaned_up: false,
         }
@@ -262,7 +265,10 @@ impl Connection for LiveConnection {
                 }
                 OutboxItem::Turn(Turn::Room(room)) => room.delivery(self.at.number),
                 OutboxItem::Turn(Turn::Roster(group)) => self.groups.delivery(&self.node, &self.outbox, &group),
-                OutboxItem::Review => self.groups.review(&self.node, &self.outbox),
+                OutboxItem::Review => {
+                    self.groups.review(&self.node, &self.outbox);
+                    None
+                }
             };
             if let Some(delivery) = delivery {
                 return Poll::Ready(delivery);
@@ -349,6 +355,14 @@ impl Connection for LiveConnection {
         self.node.registry.rooms().of_connection(self.at.number).iter().map(|room| room.id.clone()).collect()
     }
 
+    fn require_groups(&mut self, rooms: Vec<(RoomId, GroupId)>) {
+        match &self.group_guard {
+            Some(guard) => guard.require(rooms),
+            None if rooms.is_empty() => {}
+            None => self.group_guard = Some(GroupGuard::start(&self.node, self.at.number, self.user(), rooms)),
+        }
+    }
+
     async fn follow_group(&mut self, group: GroupId) -> Result<RosterList, ServiceError> {
         self.groups.follow(&self.node, &self.outbox, group).await
     }
@@ -362,7 +376,7 @@ impl Connection for LiveConnection {
     }
 
     async fn groups(&mut self) -> Result<Arc<[GroupId]>, ServiceError> {
-        self.groups.of_user(&self.node, &self.outbox).await
+        ConnectionGroups::of_user(&self.node, &self.outbox).await
     }
 
     fn record_contact(&mut self, _: UnixMs) {

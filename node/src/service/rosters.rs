@@ -72,8 +72,6 @@ pub(super) async fn load_group_watches(node: &Node, outbox: &Arc<Outbox>, users:
 #[derive(Default)]
 pub(super) struct ConnectionGroups {
     rosters: BTreeMap<GroupId, Arc<Roster>>,
-    /// The user's groups as the API last got them, if it has asked.
-    reported: Option<Arc<[GroupId]>>,
 }
 
 impl ConnectionGroups {
@@ -116,20 +114,16 @@ impl ConnectionGroups {
         }
     }
 
-    /// The user's groups. Later changes are delivered.
-    pub(super) async fn of_user(&mut self, node: &Node, outbox: &Arc<Outbox>) -> Result<Arc<[GroupId]>, ServiceError> {
-        let groups = bounded(load_groups(node, outbox)).await?;
-        self.reported = Some(groups.clone());
-        Ok(groups)
+    /// The user's groups.
+    pub(super) async fn of_user(node: &Node, outbox: &Arc<Outbox>) -> Result<Arc<[GroupId]>, ServiceError> {
+        bounded(load_groups(node, outbox)).await
     }
 
     /// Follows up on a change of the user's groups, or of the watches that depend on them.
-    pub(super) fn review(&mut self, node: &Node, outbox: &Arc<Outbox>) -> Option<Delivery> {
+    pub(super) fn review(&self, node: &Node, outbox: &Arc<Outbox>) {
         node.groups.review(outbox, std::iter::empty());
-        let id = outbox.group_id()?;
+        let Some(id) = outbox.group_id() else { return };
         self.rosters.values().for_each(|roster| roster.review(id));
-        let (reported, groups) = (self.reported.as_mut()?, outbox.own_member()?.member.groups.clone());
-        (std::mem::replace(reported, groups.clone()) != groups).then_some(Delivery::Groups(groups))
     }
 
     /// What the connection has to be sent about a group.

@@ -420,6 +420,11 @@ impl ConnectionRegistry {
         if let Some(outbox) = self.outbox(number) {
             outbox.goodbye(reason, 0);
         }
+        if reason == GoodbyeReason::Revoked {
+            // A client that does not read delays the goodbye. Its members must not wait for that.
+            let now = std::time::Instant::now();
+            self.rooms().of_connection(number).iter().for_each(|room| room.mark_lost(number, now));
+        }
     }
 }
 

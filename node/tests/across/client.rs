@@ -99,8 +99,7 @@ impl Client {
                     | Delivery::Roster(_)
                     | Delivery::RosterChanges(_)
                     | Delivery::Unfollowed(_)
-                    | Delivery::Contacts(_)
-                    | Delivery::Groups(_) => {}
+                    | Delivery::Contacts(_) => {}
                     Delivery::Goodbye { reason, .. } => {
                         self.goodbye = Some(reason);
                         // Nothing else will come, and the poll is always ready. Sleep, so that the timeout can fire.

@@ -11,7 +11,7 @@ use crate::{
         room_states::CompletedState,
     },
 };
-use rollcall_presence::{Meta, RoomId};
+use rollcall_presence::{GroupId, Meta, RoomId};
 use std::{
     future::poll_fn,
     task::{Context, Poll},
@@ -25,19 +25,24 @@ impl ConnectionHandler {
         options: JoinOptions,
     ) -> Result<(), CloseCause> {
         self.flush_states(&room).await?;
-        if self.depends_on_groups(&room) {
-            let Some(connection) = &mut self.connection else { return Err(CloseCause::Gone) };
-            match connection.groups().await {
-                Ok(groups) => self.groups = Some(groups),
+        let group = self.required_group(&room);
+        let Some(connection) = &mut self.connection else { return Err(CloseCause::Gone) };
+        let was_in_room = group.is_some() && connection.rooms().contains(&room);
+        let is_permitted = match &group {
+            None => self.identity.may_join(&room),
+            Some(group) => match connection.groups().await {
+                Ok(groups) => groups.contains(group),
                 Err(error) => return self.respond(id, Err(error)).await,
-            }
-            // The response may be the first news of a group that the user has left.
-            self.leave_forbidden_rooms().await?;
-        }
-        if !self.may_join(&room) {
+            },
+        };
+        self.has_read_groups |= group.is_some();
+        if !is_permitted {
             // The session may still be there from an earlier connection, whose token had the room.
-            if let Some(connection) = self.connection.as_mut().filter(|_| self.has_session) {
+            if self.has_session || was_in_room {
                 connection.leave_room(&room).await;
+            }
+            if was_in_room {
+                self.send(room_frames::removed(&room)).await?;
             }
             let detail = self.identity.forbidden_detail(&room);
             return self.error(id, &Problem::new(Code::Forbidden, detail)).await;
@@ -53,6 +58,9 @@ impl ConnectionHandler {
         });
         match connection.join_room(room, entry).await {
             Ok(list) => {
+                if group.is_some() {
+                    self.require_groups();
+                }
                 self.api.rates().charge_results(&self.identity, list.members.len());
                 self.send_room_list(id, &list).await
             }
@@ -60,26 +68,34 @@ impl ConnectionHandler {
         }
     }
 
-    /// Whether only the membership in a group could permit `room`.
-    fn depends_on_groups(&self, room: &RoomId) -> bool {
-        !self.identity.may_join(room) && self.identity.group_for_room(room).is_some()
+    /// The group that could permit `room`, unless the token does.
+    fn required_group(&self, room: &RoomId) -> Option<GroupId> {
+        self.identity
+            .group_for_room(room)
+            .filter(|group| self.identity.group_scope.includes(group) && !self.identity.may_join(room))
     }
 
-    fn may_join(&self, room: &RoomId) -> bool {
-        let is_member = |group| self.groups.as_ref().is_some_and(|groups| groups.contains(&group));
-        self.identity.may_join(room) || self.identity.group_for_room(room).is_some_and(is_member)
+    /// Tells the service which rooms depend on a group. This task cannot enforce that, because a client that does not read blocks it.
+    fn require_groups(&mut self) {
+        let rooms = self.connection.iter().flat_map(|connection| connection.rooms());
+        let required = rooms.filter_map(|room| self.required_group(&room).map(|group| (room, group))).collect();
+        if let Some(connection) = &mut self.connection {
+            connection.require_groups(required);
+        }
     }
 
-    /// Leaves the rooms that neither the token nor a group permits any more.
+    /// Leaves the rooms that a new token does not permit, unless a group may.
     pub(super) async fn leave_forbidden_rooms(&mut self) -> Result<(), CloseCause> {
+        self.require_groups();
         let mut forbidden = self.connection.as_ref().ok_or(CloseCause::Gone)?.rooms();
-        if self.groups.is_none()
-            && forbidden.iter().any(|room| self.depends_on_groups(room))
+        forbidden.retain(|room| !self.identity.may_join(room));
+        if !self.has_read_groups
+            && forbidden.iter().any(|room| self.required_group(room).is_some())
             && let Some(connection) = &mut self.connection
         {
-            self.groups = connection.groups().await.ok();
+            self.has_read_groups = connection.groups().await.is_ok();
         }
-        forbidden.retain(|room| !self.may_join(room));
+        forbidden.retain(|room| !self.has_read_groups || self.required_group(room).is_none());
         for room in forbidden {
             self.leave_room(&room).await?;
             self.send(room_frames::removed(&room)).await?;

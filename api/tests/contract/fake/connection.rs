@@ -171,6 +171,8 @@ impl Connection for FakeConnection {
         Vec::new()
     }
 
+    fn require_groups(&mut self, _: Vec<(RoomId, GroupId)>) {}
+
     async fn follow_group(&mut self, _: GroupId) -> Result<RosterList, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }

@@ -1,12 +1,15 @@
 //! Adds connections to rooms and removes them.
 
 mod grace;
+mod group_guard;
 mod handover;
 mod invisible;
 mod maintenance;
 mod occupancy;
 mod queries;
 mod staleness;
+
+pub(super) use group_guard::GroupGuard;
 
 use crate::{
     home_sync::manual_status::follow_manual_statuses,
@@ -307,18 +310,24 @@ impl Node {
         let Some(room) = self.registry.rooms().get(id) else { return };
         for number in room.numbers_of(user) {
             let _changing = room.lock_member(number).await;
-            let outbox = room.local(number).and_then(|local| local.outbox);
-            self.registry.rooms().leave(number, id);
-            let departure = room.remove(number);
-            // Only now, so that the client gets no update of the room afterwards.
-            if let (Some(outbox), false) = (&outbox, matches!(departure, Departure::Absent)) {
-                outbox.notify_removed(id.clone());
-            }
-            match departure {
-                Departure::Listed(session) => self.report_left(&room, session).await,
-                Departure::Counted => self.report_count(id).await,
-                Departure::Watcher | Departure::Absent => {}
-            }
+            self.expel(&room, number).await;
+        }
+    }
+
+    /// Removes a member against its will, and notifies its client. The caller holds the member's lock.
+    async fn expel(self: &Arc<Self>, room: &Arc<LocalRoom>, number: u64) {
+        let id = &room.id;
+        let outbox = room.local(number).and_then(|local| local.outbox);
+        self.registry.rooms().leave(number, id);
+        let departure = room.remove(number);
+        // Only now, so that the client gets no update of the room afterwards.
+        if let (Some(outbox), false) = (&outbox, matches!(departure, Departure::Absent)) {
+            outbox.notify_removed(id.clone());
+        }
+        match departure {
+            Departure::Listed(session) => self.report_left(room, session).await,
+            Departure::Counted => self.report_count(id).await,
+            Departure::Watcher | Departure::Absent => {}
         }
     }
 

@@ -138,7 +138,7 @@ impl<'a> OpenConnection<'a> {
             Delivery::Roster(list) => self.take_roster(&list),
             Delivery::RosterChanges(changes) => self.take_roster_changes(&changes),
             Delivery::Unfollowed(group) => self.take_unfollowed(&group),
-            Delivery::ManualStatus(_) | Delivery::Contacts(_) | Delivery::Groups(_) => {}
+            Delivery::ManualStatus(_) | Delivery::Contacts(_) => {}
             Delivery::Goodbye { reason, .. } => return Some(Ending::Goodbye(reason)),
         }
         None

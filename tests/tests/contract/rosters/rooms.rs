@@ -3,6 +3,8 @@
 use super::{OBSERVER, change, members, server};
 use rollcall_tests::{Claims, Client, Socket};
 use serde_json::{Value, json};
+use std::time::Duration;
+use tokio::{net::TcpSocket, time::timeout};
 
 /// The same user, with a token whose claim has these rooms.
 fn with_claim(user: &Client, rooms: &[&str]) -> Client {
@@ -110,4 +112,40 @@ async fn a_room_that_a_new_token_lacks_is_kept_for_as_long_as_the_group_permits_
     socket.must(json!({"type": "state", "room": rooms[0], "state": {"typing": true}})).await;
     change(&group, "remove", &[&alice.id]).await;
     assert_eq!(removed(&mut socket, 1).await, rooms[..1]);
+}
+
+/// A member of `room` with more unread responses than the buffers of its connection hold.
+async fn blocked_member(user: &Client, room: &str) -> Socket {
+    let tcp = TcpSocket::new_v4().expect("a socket");
+    tcp.set_recv_buffer_size(4_096).expect("a small buffer");
+    let stream = tcp.connect(user.address.parse().expect("an address")).await.expect("a connection");
+    let bearer = format!("Bearer {}", user.token);
+    let mut socket = Socket::open_on(stream, "watch=none", &[("authorization", &bearer)]).await.expect("an upgrade");
+    socket.take_welcome().await;
+    socket.join(room, json!({})).await;
+    let users: Vec<String> = (0..500).map(|n| format!("{n:0>120}")).collect();
+    for id in 100..104 {
+        socket.send(&json!({"type": "watch", "id": id, "users": users})).await;
+    }
+    socket
+}
+
+#[tokio::test]
+async fn a_removal_does_not_wait_for_a_client_that_does_not_read_or_is_gone() {
+    /// Shorter than the write timeout and the grace period, which would remove these members too.
+    const DEADLINE: Duration = Duration::from_secs(20);
+    let ([blocked, deleted, gone, colleague], group) = members(["alice", "bob", "carol", "dave"]).await;
+    let room = format!("team:{group}:general");
+    let (mut socket, _open) = (blocked_member(&blocked, &room).await, blocked_member(&deleted, &room).await);
+    gone.connect("watch=none").await.join(&room, json!({})).await;
+    // The same work on a connection that is read, so that the others have filled their buffers when it is done.
+    let mut observer = blocked_member(&colleague, &room).await;
+    observer.fence().await;
+    observer.until_room(&room, |held| held.total == 4).await;
+
+    change(&group, "remove", &[&blocked.id, &gone.id]).await;
+    let _ = server().service().delete(&format!("/v1/users/{}", deleted.id)).await.must(204);
+    let left = timeout(DEADLINE, observer.until_room(&room, |held| held.total == 1)).await;
+    assert!(left.is_ok(), "still listed: {:?}", observer.room(&room).users());
+    assert_eq!(removed(&mut socket, 1).await, [room]);
 }
