@@ -294,6 +294,7 @@ mod tests {
             key: fingerprint,
             policy: Arc::default(),
             groups: None,
+            group_scope: crate::service::GroupScope::All,
         };
         let trusts = |auth: Auth| keys.reload(&auth, None).map(|()| keys.trusts(&identity)).unwrap();
         assert!(trusts(with(&file, &[Scope::User, Scope::Service])));

@@ -266,6 +266,7 @@ mod tests {
             key: std::sync::Arc::default(),
             policy: std::sync::Arc::default(),
             groups: None,
+            group_scope: crate::service::GroupScope::All,
         }
     }
 
