@@ -2,7 +2,7 @@
 //!
 //! None of them describes a single user.
 
-use crate::warnings::Warning;
+use crate::{metrics::latency::LatencyCounts, warnings::Warning};
 use rollcall_presence::NodeName;
 use std::{collections::BTreeMap, time::Duration};
 
@@ -41,17 +41,6 @@ pub struct KeySetStats {
     pub failed: u64,
     /// How long every fetch has failed, seconds.
     pub failing_s: u64,
-}
-
-/// A histogram of durations.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct DurationHistogram {
-    /// The upper bound of each bucket, µs, and its number of samples.
-    pub buckets: Vec<(u64, u64)>,
-    /// The number of samples above the last bucket.
-    pub overflow: u64,
-    /// The sum of all times, µs.
-    pub sum_us: u64,
 }
 
 /// The space on a file system.
@@ -151,7 +140,7 @@ pub struct NodeStats {
     /// Proposed commands that were committed and applied.
     pub commits: u64,
     /// How long these commands took.
-    pub commit_durations: DurationHistogram,
+    pub commit_durations: LatencyCounts,
     /// Frames that the homes on this node sent, by watching node: one for each change and watching node.
     pub frames_sent: BTreeMap<NodeName, u64>,
     /// The webhooks, by name.

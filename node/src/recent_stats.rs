@@ -3,7 +3,6 @@
 //! All nodes take their points at multiples of five seconds on the cluster's clock, so that points with the same time can be summed.
 
 use crate::{
-    home::{commit_latency::CommitPercentiles, group},
     limits::REPORT_DEADLINE_MS,
     messages::{
         peer::{PeerReply, PeerRequest},
@@ -14,7 +13,10 @@ use crate::{
     stats_history::{SAMPLE_INTERVAL_MS, WINDOW_MS},
 };
 use futures::future::join_all;
-use rollcall_api::wire::{ClusterFigures, FigurePoint, NodeFigures};
+use rollcall_api::{
+    LatencyCounts,
+    wire::{ClusterFigures, FigurePoint, NodeFigures},
+};
 use rollcall_cluster::aligned_sleep;
 use rollcall_presence::{NodeName, UnixMs};
 use std::{
@@ -34,13 +36,15 @@ const SETTLED_MS: u64 = LATE_MAX_MS + REPORT_DEADLINE_MS;
 struct CounterValues {
     changes: u64,
     deliveries: u64,
+    commits: LatencyCounts,
     cpu_ms: Option<u64>,
     taken_at: Instant,
 }
 
 /// Takes and collects points, for as long as the node runs.
 pub(crate) async fn run(node: Arc<Node>) {
-    let mut before = CounterValues { changes: 0, deliveries: 0, cpu_ms: cpu_ms(), taken_at: Instant::now() };
+    let commits = LatencyCounts::default();
+    let mut before = CounterValues { changes: 0, deliveries: 0, commits, cpu_ms: cpu_ms(), taken_at: Instant::now() };
     loop {
         aligned_sleep(Duration::from_millis(LATE_MAX_MS)).await;
         collect(&node, |_| true).await;
@@ -59,9 +63,15 @@ fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<His
     // The home of a partition handles data that breaks a read. It must not stop the node here.
     let stats = std::panic::catch_unwind(AssertUnwindSafe(|| report::stats(node, before.taken_at))).ok()?;
     let (changes, deliveries) = (stats.commits, node.registry.delivered());
-    let now = CounterValues { changes, deliveries, cpu_ms: cpu_ms(), taken_at: Instant::now() };
+    let now = CounterValues {
+        changes,
+        deliveries,
+        commits: stats.commit_durations,
+        cpu_ms: cpu_ms(),
+        taken_at: Instant::now(),
+    };
     let took_ms = u64::try_from(before.taken_at.elapsed().as_millis()).unwrap_or(u64::MAX).max(1);
-    let CommitPercentiles { p50_us, p99_us } = group::COMMIT_LATENCY.take();
+    let commits = now.commits.since(&before.commits);
     let busy_ms = now.cpu_ms.zip(before.cpu_ms).map(|(now, before)| now.saturating_sub(before));
     let base = RecentPoint {
         at,
@@ -69,8 +79,8 @@ fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<His
         deliveries: now.deliveries.saturating_sub(before.deliveries),
         connections: node.registry.count() as u64,
         sessions: stats.sessions,
-        commit_p50_us: p50_us,
-        commit_p99_us: p99_us,
+        commit_p50_us: commits.percentile_us(50),
+        commit_p99_us: commits.percentile_us(99),
         cpu_permille: busy_ms.map(|busy_ms| busy_ms * 1_000 / took_ms),
         rss_bytes: stats.rss_bytes,
     };

@@ -85,7 +85,7 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
         peers: others().count() as u64,
         peers_up: others().filter(|name| peers.links().reaches(name)).count() as u64,
         open_files_max: Some(open_files::current_limit()),
-        commit_durations: group::COMMIT_LATENCY.all(),
+        commit_durations: group::COMMIT_LATENCY.counts(),
         watches: node.registry.subjects().watcher_count(),
         rooms: rooms.iter().map(|counts| counts.rooms).sum(),
         room_members: rooms.iter().map(|counts| counts.members).sum(),

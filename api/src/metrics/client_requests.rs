@@ -35,9 +35,10 @@ impl ClientRequests {
         let mut tracked = self.0.lock();
         // Errors are read first and counted last, so an error is never reported before its request.
         let errors: u64 = tracked.meters.values().map(Meter::server_errors).sum();
-        let latencies = tracked.meters.values().fold(LatencyCounts::default(), |sum, of| sum.plus(&of.latencies()));
+        let latencies = tracked.meters.values().fold(LatencyCounts::default(), |sum, of| of.latencies().plus(&sum));
         let new = latencies.since(&tracked.latencies);
-        let stats = RequestStats { requests: new.total(), errors: errors - tracked.errors, p99_us: new.p99_us() };
+        let stats =
+            RequestStats { requests: new.total(), errors: errors - tracked.errors, p99_us: new.percentile_us(99) };
         (tracked.latencies, tracked.errors) = (latencies, errors);
         stats
     }

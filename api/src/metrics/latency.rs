@@ -1,11 +1,11 @@
-//! The histogram of a route's response times. Unlike the library's histogram, its buckets can be read, and recording takes no lock.
+//! A histogram of latencies. Unlike the library's histogram, it yields percentiles, and recording takes no lock.
 
 use prometheus_client::{
     encoding::{EncodeMetric, MetricEncoder, NoLabelSet},
     metrics::{MetricType, TypedMetric},
 };
 use std::{
-    array, fmt,
+    fmt,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -13,50 +13,62 @@ use std::{
     time::Duration,
 };
 
-/// Upper bounds of the exported buckets, µs: from a read in memory to the longest wait for a quorum.
-const EXPORTED_BOUNDS_US: [u64; 12] =
-    [500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 2_500_000, 10_000_000];
 /// Each exported bucket is counted in this many equal parts, so that a percentile is close to the true value.
 const PARTS: usize = 10;
-/// The number of parts. One more counter holds the times above the last bound.
-const BOUNDED: usize = EXPORTED_BOUNDS_US.len() * PARTS;
 
-/// The upper bound of each part, µs.
-static BOUNDS_US: [u64; BOUNDED] = {
-    let (mut bounds, mut at) = ([0; BOUNDED], 0);
-    while at < BOUNDED {
-        let lower = if at < PARTS { 0 } else { EXPORTED_BOUNDS_US[at / PARTS - 1] };
-        bounds[at] = lower + (EXPORTED_BOUNDS_US[at / PARTS] - lower) * (at % PARTS + 1) as u64 / PARTS as u64;
-        at += 1;
-    }
-    bounds
-};
-
-/// A histogram of response times. Clones share it.
+/// A histogram of latencies. Clones share it.
 #[derive(Debug, Clone)]
-pub(crate) struct LatencyHistogram(Arc<Counters>);
+pub struct LatencyHistogram(Arc<Counters>);
 
 #[derive(Debug)]
 struct Counters {
-    parts: [AtomicU64; BOUNDED + 1],
+    /// The upper bound of each part, µs.
+    bounds_us: Arc<[u64]>,
+    /// One counter for each bound, and one for the times above the last.
+    parts: Box<[AtomicU64]>,
     sum_us: AtomicU64,
 }
 
-impl Default for LatencyHistogram {
-    fn default() -> Self {
-        Self(Arc::new(Counters { parts: array::from_fn(|_| AtomicU64::new(0)), sum_us: AtomicU64::new(0) }))
-    }
-}
-
 impl LatencyHistogram {
-    pub(super) fn record(&self, elapsed: Duration) {
+    /// For HTTP responses: from a read in memory to the longest wait for a quorum.
+    pub(super) fn for_requests() -> Self {
+        Self::new([
+            500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 2_500_000, 10_000_000,
+        ])
+    }
+
+    /// For commits: the buckets double from half a millisecond to eight seconds.
+    #[must_use]
+    pub fn for_commits() -> Self {
+        Self::new((9..=23).map(|exponent| 1 << exponent))
+    }
+
+    /// Takes the upper bounds of the exported buckets, in ascending order.
+    fn new(exported_us: impl IntoIterator<Item = u64>) -> Self {
+        let mut bounds_us: Vec<u64> = Vec::new();
+        for upper in exported_us {
+            let lower = bounds_us.last().copied().unwrap_or(0);
+            bounds_us.extend((1..=PARTS as u64).map(|part| lower + (upper - lower) * part / PARTS as u64));
+        }
+        let parts = (0..=bounds_us.len()).map(|_| AtomicU64::new(0)).collect();
+        Self(Arc::new(Counters { bounds_us: bounds_us.into(), parts, sum_us: AtomicU64::new(0) }))
+    }
+
+    /// Counts one latency.
+    pub fn record(&self, elapsed: Duration) {
         let us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
-        self.0.parts[BOUNDS_US.partition_point(|bound| *bound < us)].fetch_add(1, Ordering::Relaxed);
+        self.0.parts[self.0.bounds_us.partition_point(|bound| *bound < us)].fetch_add(1, Ordering::Relaxed);
         self.0.sum_us.fetch_add(us, Ordering::Relaxed);
     }
 
-    pub(super) fn counts(&self) -> LatencyCounts {
-        LatencyCounts(array::from_fn(|at| self.0.parts[at].load(Ordering::Relaxed)))
+    /// Everything that was recorded so far.
+    #[must_use]
+    pub fn counts(&self) -> LatencyCounts {
+        LatencyCounts {
+            bounds_us: self.0.bounds_us.clone(),
+            parts: self.0.parts.iter().map(|part| part.load(Ordering::Relaxed)).collect(),
+            sum_us: self.0.sum_us.load(Ordering::Relaxed),
+        }
     }
 }
 
@@ -65,12 +77,8 @@ impl TypedMetric for LatencyHistogram {
 }
 
 impl EncodeMetric for LatencyHistogram {
-    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        let (counts, seconds) = (self.counts(), |us: u64| us as f64 / 1e6);
-        let bounds = EXPORTED_BOUNDS_US.into_iter().map(seconds).chain([f64::INFINITY]);
-        let buckets: Vec<(f64, u64)> = bounds.zip(counts.0.chunks(PARTS).map(|parts| parts.iter().sum())).collect();
-        let sum = seconds(self.0.sum_us.load(Ordering::Relaxed));
-        encoder.encode_histogram::<NoLabelSet>(sum, counts.total(), &buckets, None)
+    fn encode(&self, encoder: MetricEncoder<'_>) -> fmt::Result {
+        self.counts().encode(encoder)
     }
 
     fn metric_type(&self) -> MetricType {
@@ -78,61 +86,99 @@ impl EncodeMetric for LatencyHistogram {
     }
 }
 
-/// The counts of one or more histograms at one moment.
-#[derive(Debug, Clone)]
-pub(super) struct LatencyCounts([u64; BOUNDED + 1]);
-
-impl Default for LatencyCounts {
-    fn default() -> Self {
-        Self([0; BOUNDED + 1])
-    }
+/// The counts of one or more histograms at one moment. The default has no buckets.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LatencyCounts {
+    bounds_us: Arc<[u64]>,
+    parts: Vec<u64>,
+    sum_us: u64,
 }
 
 impl LatencyCounts {
+    /// Adds `other`, which has the same buckets or none.
     pub(super) fn plus(&self, other: &Self) -> Self {
-        Self(array::from_fn(|at| self.0[at] + other.0[at]))
+        self.combine(other, u64::saturating_add)
     }
 
-    pub(super) fn since(&self, earlier: &Self) -> Self {
-        Self(array::from_fn(|at| self.0[at].saturating_sub(earlier.0[at])))
+    /// What was counted after `earlier`, which has the same buckets or none.
+    #[must_use]
+    pub fn since(&self, earlier: &Self) -> Self {
+        self.combine(earlier, u64::saturating_sub)
+    }
+
+    fn combine(&self, other: &Self, operation: fn(u64, u64) -> u64) -> Self {
+        let mut result = Self { sum_us: operation(self.sum_us, other.sum_us), ..self.clone() };
+        for (count, other) in result.parts.iter_mut().zip(&other.parts) {
+            *count = operation(*count, *other);
+        }
+        result
     }
 
     pub(super) fn total(&self) -> u64 {
-        self.0.iter().sum()
+        self.parts.iter().sum()
     }
 
-    /// The upper bound of the part that holds the 99th percentile, µs, and at most the last bound. `None` if nothing was counted.
-    pub(super) fn p99_us(&self) -> Option<u64> {
-        let (rank, mut seen) = ((self.total() * 99).div_ceil(100).max(1), 0);
-        let part = self.0.iter().position(|count| {
+    /// The upper bound of the part that holds the percentile, µs, and at most the last bound. `None` if nothing was counted.
+    #[must_use]
+    pub fn percentile_us(&self, percent: u64) -> Option<u64> {
+        let (rank, mut seen) = ((self.total() * percent).div_ceil(100).max(1), 0);
+        let part = self.parts.iter().position(|count| {
             seen += count;
             seen >= rank
         })?;
-        Some(BOUNDS_US[part.min(BOUNDED - 1)])
+        self.bounds_us.get(part).or(self.bounds_us.last()).copied()
+    }
+
+    /// Writes the exported buckets, in seconds.
+    pub(super) fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        let seconds = |us: u64| us as f64 / 1e6;
+        let bounds = self.bounds_us.chunks(PARTS).map(|parts| seconds(parts[PARTS - 1])).chain([f64::INFINITY]);
+        let buckets: Vec<(f64, u64)> = bounds.zip(self.parts.chunks(PARTS).map(|parts| parts.iter().sum())).collect();
+        encoder.encode_histogram::<NoLabelSet>(seconds(self.sum_us), self.total(), &buckets, None)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use prometheus_client::{encoding::prometheus_text, metrics::histogram::Histogram, registry::Registry};
+    use prometheus_client::{
+        encoding::prometheus_text,
+        metrics::histogram::{Histogram, exponential_buckets},
+        registry::Registry,
+    };
 
     #[test]
     fn the_p99_ignores_the_slowest_percent_and_earlier_times() {
-        let histogram = LatencyHistogram::default();
-        assert_eq!(histogram.counts().p99_us(), None);
+        let histogram = LatencyHistogram::for_requests();
+        assert_eq!(histogram.counts().percentile_us(99), None);
         (0..99).for_each(|_| histogram.record(Duration::from_micros(2_900)));
         histogram.record(Duration::from_secs(2));
         let earlier = histogram.counts();
-        assert_eq!(earlier.p99_us(), Some(3_000));
+        assert_eq!(earlier.percentile_us(99), Some(3_000));
         histogram.record(Duration::from_secs(60));
-        assert_eq!(histogram.counts().since(&earlier).p99_us(), Some(10_000_000));
+        assert_eq!(histogram.counts().since(&earlier).percentile_us(99), Some(10_000_000));
+    }
+
+    #[test]
+    fn commit_percentiles_are_right_to_a_tenth() {
+        let histogram = LatencyHistogram::for_commits();
+        (1..=1_000).for_each(|ms| histogram.record(Duration::from_millis(ms)));
+        let counts = histogram.counts().since(&LatencyCounts::default());
+        assert!((500_000..=550_000).contains(&counts.percentile_us(50).unwrap()));
+        assert!((990_000..=1_089_000).contains(&counts.percentile_us(99).unwrap()));
+        assert_eq!(histogram.counts().since(&counts).percentile_us(50), None);
+        histogram.record(Duration::MAX);
+        assert_eq!(histogram.counts().since(&counts).percentile_us(50), Some(1 << 23));
     }
 
     #[test]
     fn it_is_exported_like_the_histogram_of_the_library() {
-        let own = LatencyHistogram::default();
-        let library = Histogram::new([0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0]);
+        let requests = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0];
+        assert_same_export(LatencyHistogram::for_requests(), Histogram::new(requests));
+        assert_same_export(LatencyHistogram::for_commits(), Histogram::new(exponential_buckets(0.000_512, 2.0, 15)));
+    }
+
+    fn assert_same_export(own: LatencyHistogram, library: Histogram) {
         // These times add up without rounding errors.
         for elapsed in [0, 15_625, 250_000, 265_625, 10_000_000, 11_000_000].map(Duration::from_micros) {
             own.record(elapsed);

@@ -4,7 +4,7 @@
 
 pub(crate) mod client_requests;
 mod key_sets;
-mod latency;
+pub(crate) mod latency;
 pub(crate) mod meter;
 mod replication;
 
@@ -16,7 +16,7 @@ use meter::{CLASSES, Meter};
 use parking_lot::Mutex;
 use prometheus_client::{
     collector::Collector,
-    encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet, prometheus_text},
+    encoding::{DescriptorEncoder, EncodeMetric, prometheus_text},
     metrics::{
         counter::{ConstCounter, Counter},
         family::Family,
@@ -60,7 +60,7 @@ impl Default for Metrics {
         registry.register_collector(Box::new(StatsCollector(stats.clone())));
         let (requests, rejections, goodbyes) =
             (Family::<Labels, Counter>::default(), Family::<Labels, Counter>::default(), Family::default());
-        let duration_s = Durations::default();
+        let duration_s = Durations::new_with_constructor(LatencyHistogram::for_requests);
         registry.register(
             "rollcall_http_requests",
             "HTTP requests by route, method and status class",
@@ -266,14 +266,8 @@ fn warnings(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Resu
 
 fn commit_durations(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
     let help = "Latency from proposing a command until it is committed and applied, in seconds";
-    let seconds = |us: u64| us as f64 / 1e6;
-    let elapsed = &stats.commit_durations;
-    let within = elapsed.buckets.iter().map(|(bound_us, count)| (seconds(*bound_us), *count));
-    let buckets: Vec<(f64, u64)> = within.chain([(f64::INFINITY, elapsed.overflow)]).collect();
-    let count = buckets.iter().map(|(_, count)| count).sum();
     let kind = prometheus_client::metrics::MetricType::Histogram;
-    let mut histogram = encoder.encode_descriptor("rollcall_commit_duration_seconds", help, None, kind)?;
-    histogram.encode_histogram::<NoLabelSet>(seconds(elapsed.sum_us), count, &buckets, None)
+    stats.commit_durations.encode(encoder.encode_descriptor("rollcall_commit_duration_seconds", help, None, kind)?)
 }
 
 fn certificates(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {

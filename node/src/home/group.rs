@@ -1,17 +1,20 @@
 //! What a home needs from its partition's Raft group. It is a trait, so that a test can run many nodes over one store.
 
-use super::commit_latency::CommitLatency;
 use futures::future::BoxFuture;
+use rollcall_api::LatencyHistogram;
 use rollcall_cluster::{
     NotHosted, NotLeader, Partition, PartitionReport, ProposeError, Role, View,
     backup::{BackupPage, BackupReader, ReadBackupError},
 };
 use rollcall_presence::{Command, NodeName, Outcome, PartitionId, UnixMs};
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::{Arc, LazyLock},
+    time::Instant,
+};
 use tokio::sync::watch;
 
 /// How long the commands of this process took.
-pub(crate) static COMMIT_LATENCY: CommitLatency = CommitLatency::new();
+pub(crate) static COMMIT_LATENCY: LazyLock<LatencyHistogram> = LazyLock::new(LatencyHistogram::for_commits);
 
 /// Commands that this node has proposed to a group.
 #[derive(Debug, Clone, Copy, Default)]

@@ -9,7 +9,6 @@ pub(crate) mod announcements;
 mod background;
 pub mod backup_sections;
 mod change_feed;
-pub(crate) mod commit_latency;
 pub(crate) mod conversion;
 pub mod effective_settings;
 pub mod expiry;
