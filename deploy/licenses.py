@@ -3,6 +3,7 @@
 import json
 import subprocess
 from pathlib import Path
+from zipfile import ZipFile
 
 # Prefixes of license file names.
 NAMES = ("licen", "copying", "copyright", "notice", "unlicense")
@@ -30,6 +31,16 @@ def texts(package):
     return [file.read_text(errors="replace").strip() for file in files]
 
 
+def swagger_ui(metadata):
+    """The name, license and license texts of Swagger UI, which api/build.rs embeds from a build dependency."""
+    (package,) = (package for package in metadata["packages"] if package["name"] == "utoipa-swagger-ui-vendored")
+    (path,) = Path(package["manifest_path"]).parent.glob("res/*.zip")
+    version = path.stem.removeprefix("v")
+    with ZipFile(path) as archive:
+        notices = [archive.read(f"swagger-ui-{version}/{name}").decode().strip() for name in ("LICENSE", "NOTICE")]
+    return f"swagger-ui {version}", "Apache-2.0", notices
+
+
 def main():
     host = subprocess.run(["rustc", "-vV"], check=True, capture_output=True, text=True).stdout
     host = next(line.split()[1] for line in host.splitlines() if line.startswith("host:"))
@@ -37,10 +48,10 @@ def main():
     metadata = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
     users = {}
     print("The rollcall binary contains these packages, each under its own license. The license texts follow.\n")
-    for package in compiled_in(metadata):
-        name = f"{package['name']} {package['version']}"
-        print(f"{name}: {package['license'] or 'see the license text'}")
-        for text in texts(package):
+    crates = [(f"{crate['name']} {crate['version']}", crate["license"], texts(crate)) for crate in compiled_in(metadata)]
+    for name, expression, notices in [*crates, swagger_ui(metadata)]:
+        print(f"{name}: {expression or 'see the license text'}")
+        for text in notices:
             users.setdefault(text, []).append(name)
     for text, names in users.items():
         print(f"\n{'=' * 80}\n{', '.join(names)}\n{'-' * 80}\n{text}")

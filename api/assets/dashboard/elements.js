@@ -24,6 +24,14 @@ export function element(name, content = [], classes = '', attributes = {}) {
   return node;
 }
 
+/** @param {string} name @param {Record<string, string | number>} attributes @param {Content} [content] */
+export function svg(name, attributes, content = []) {
+  const node = document.createElementNS('http://www.w3.org/2000/svg', name);
+  node.append(...[content].flat());
+  for (const [key, value] of Object.entries(attributes)) node.setAttribute(key, String(value));
+  return node;
+}
+
 /** @param {string} text @param {Tone} tone */
 export const badge = (text, tone) => element('span', text, `badge icon ${tone}`);
 

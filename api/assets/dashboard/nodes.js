@@ -75,7 +75,9 @@ function diskCell({ name, store_bytes: store, disk_available_bytes: free, disk_s
   if (!size || typeof free !== 'number') return cell('Disk', format.UNKNOWN, data.join(''), 'metric disk');
   const used = format.percent(Math.round(100 * (1 - free / size)));
   const isFull = warnings.some(({ code, nodes }) => code === 'disk_nearly_full' && nodes.includes(name));
-  const bar = element('span', [], 'bar', { style: `--used: ${used}` });
+  // The content security policy forbids setting the `style` attribute, so the key makes `render` replace a changed bar.
+  const bar = element('span', [], 'bar', { 'data-key': used });
+  bar.style.setProperty('--used', used);
   const value = element('span', [`${used} used`, bar], isFull ? 'usage icon warn' : 'usage');
   return cell('Disk', value, [...data, `${format.bytes(free)} free`].join(' · '), 'metric disk');
 }

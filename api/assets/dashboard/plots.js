@@ -1,6 +1,7 @@
 // Draws the charts. A legend shows the values under the pointer, or else the latest ones.
 import { byId, element, render } from './elements.js';
 import * as format from './format.js';
+import { cursorAt, lineChart } from './lines.js';
 
 /** @import { Sample } from './history.js' */
 /**
@@ -11,10 +12,6 @@ import * as format from './format.js';
  * @property {(value: format.Value) => string} tick Formats a value on the axis.
  * @property {[keyof Sample, string][]} series Fields and their labels.
  */
-
-const HEIGHT = 168;
-/** The time axis of a new cluster starts at this length, and grows with its history. */
-const SPAN_MIN_S = 60;
 
 const COUNT = { value: format.count, tick: format.compact };
 const RATE = { value: format.rate, tick: (/** @type {format.Value} */ value) => `${format.compact(value)}/s` };
@@ -32,39 +29,38 @@ const CHARTS = [
     series: [['cpuMax', 'Busiest node'], ['cpuMean', 'Average']] },
 ];
 
-/** Series differ in their line style as well as their color. The legend's styles match these. */
-const DASHES = [[], [6, 4], [2, 3]];
-
 /** @type {Sample[]} */
 let samples = [];
-/** @type {{chart: Chart, plot: Plot, area: HTMLElement, legend: HTMLElement}[]} */
+/** @type {{chart: Chart, area: HTMLElement, legend: HTMLElement}[]} */
 let views = [];
+/** The pointer's position on the time axis, which all charts share. @type {number | null} */
+let cursor = null;
 
 /** @param {Sample[]} history */
 export function draw(history) {
   samples = history;
   if (!views.length) views = CHARTS.map(create);
-  for (const { chart, plot, area, legend } of views) {
-    plot.setData(columns(chart));
-    const hasData = samples.some((sample) => chart.series.some(([field]) => sample[field] !== null));
+  redraw();
+}
+
+function redraw() {
+  const times = samples.map(({ at }) => at);
+  for (const { chart, area, legend } of views) {
+    const series = chart.series.map(([field]) => samples.map((sample) => sample[field]));
+    const { image, hovered } = lineChart(area.clientWidth, times, series, chart.tick, cursor);
+    render(area, image);
+    const hasData = series.flat().some((value) => value !== null);
     area.classList.toggle('no-data', !hasData);
     area.setAttribute('aria-label', hasData ? summarize(chart) : `${chart.title}: no data`);
-    renderLegend(chart, legend, plot.cursor.idx);
+    renderLegend(chart, legend, hovered);
   }
 }
 
 export function clear() {
   resizes.disconnect();
-  for (const { plot } of views) plot.destroy();
-  [views, samples] = [[], []];
+  [views, samples, cursor] = [[], [], null];
   render('plots', []);
 }
-
-/** @param {Chart} chart */
-const columns = ({ series }) => [
-  samples.map(({ at }) => at / 1000),
-  ...series.map(([field]) => samples.map((sample) => sample[field])),
-];
 
 /** The text alternative of a chart. @param {Chart} chart */
 function summarize({ title, series, value }) {
@@ -87,71 +83,22 @@ function renderLegend({ series, value, unit }, legend, hovered) {
   render(legend, [element('span', note, 'soft'), element('ul', items)]);
 }
 
-/** Reads a color at each draw, so that it follows the color scheme. @param {string} name */
-const color = (name) => () => getComputedStyle(document.body).getPropertyValue(name).trim();
-
 /** @param {Chart} chart */
 function create(chart) {
   const legend = element('div', [], 'chart-legend');
   const area = element('div', [], 'chart-area', { role: 'img' });
   byId('plots').append(element('div', [element('h3', chart.title), legend, area], 'card chart'));
-  const axis = { stroke: color('--soft'), font: '11px system-ui, sans-serif', ticks: { show: false } };
-  const ticks = (/** @type {unknown} */ _, /** @type {number[]} */ values) => values.map(chart.tick);
-  const options = {
-    width: area.clientWidth,
-    height: HEIGHT,
-    padding: [8, 24, 0, 0],
-    legend: { show: false },
-    cursor: { y: false, drag: { x: false, y: false }, sync: { key: 'metrics' } },
-    hooks: { setCursor: [(/** @type {Plot} */ plot) => renderLegend(chart, legend, plot.cursor.idx)] },
-    scales: { x: { range: timeRange }, y: { range: valueRange } },
-    axes: [
-      { ...axis, size: 26, space: 70, incrs: [15, 30, 60, 120, 300, 600], grid: { show: false }, values: timeTicks },
-      { ...axis, size: 56, space: 30, grid: { stroke: color('--line'), width: 1 }, values: ticks },
-    ],
-    series: [
-      {},
-      ...chart.series.map((_, index) => ({
-        stroke: color(`--series${String(index)}`),
-        fill: index ? undefined : color('--series-fill'),
-        width: 1.75,
-        dash: DASHES[index].map((length) => length * devicePixelRatio),
-        points: { show: false, size: 4, fill: color(`--series${String(index)}`), filter: isolatedPoints },
-      })),
-    ],
-  };
+  // Unlike pointer events, these keep the values of a tap on the screen until the next tap.
+  area.onmousemove = (event) => moveCursor(cursorAt(event, area.getBoundingClientRect()));
+  area.onmouseleave = () => moveCursor(null);
   resizes.observe(area);
-  return { chart, plot: new window.uPlot(options, columns(chart), area), area, legend };
+  return { chart, area, legend };
 }
 
-/** A value between two gaps has no line, so it is drawn as a dot. @param {Plot} plot @param {number} series */
-function isolatedPoints({ data }, series) {
-  const has = (/** @type {number} */ index) => typeof data[series][index] === 'number';
-  return data[series].flatMap((_, index) => (has(index) && !has(index - 1) && !has(index + 1) ? index : []));
+/** @param {number | null} position */
+function moveCursor(position) {
+  cursor = position;
+  redraw();
 }
 
-function timeRange() {
-  const end = (samples.at(-1)?.at ?? Date.now()) / 1000;
-  return [Math.min((samples.at(0)?.at ?? Infinity) / 1000, end - SPAN_MIN_S), end];
-}
-
-/** From zero to a round number above the data. @param {unknown} _ @param {unknown} __ @param {number | null} max */
-function valueRange(_, __, max) {
-  const top = Math.max((max ?? 0) * 1.05, 1);
-  const magnitude = 10 ** Math.floor(Math.log10(top));
-  return [0, magnitude * ([1, 1.5, 2, 3, 4, 6, 8].find((factor) => factor * magnitude >= top) ?? 10)];
-}
-
-/** @param {unknown} _ @param {number[]} times */
-function timeTicks(_, times) {
-  const length = times.every((seconds) => seconds % 60 === 0) ? 'hh:mm'.length : undefined;
-  return times.map((seconds) => format.clock(seconds * 1000).slice(0, length));
-}
-
-const resizes = new ResizeObserver(() => {
-  for (const { plot, area } of views) plot.setSize({ width: area.clientWidth, height: HEIGHT });
-});
-
-matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => {
-  for (const { plot } of views) plot.redraw();
-});
+const resizes = new ResizeObserver(redraw);

@@ -1,52 +1,71 @@
-// Shows the OpenAPI document in the system color scheme. The viewer does not support WebSocket frames, so they are passed to it as
-// webhooks: messages with a schema and no path.
+// Shows the OpenAPI document in Swagger UI, in the system color scheme.
 
-const viewer = document.querySelector('rapi-doc');
-const isDark = matchMedia('(prefers-color-scheme: dark)');
+/**
+ * @typedef {object} Schema
+ * @property {string} description
+ * @property {unknown[]} [examples]
+ * @property {number} [maximum]
+ * @property {string} [pattern]
+ * @property {Record<string, Schema>} [properties]
+ * @property {{mapping: Record<string, string>}} [discriminator]
+ */
+/**
+ * @typedef {object} Spec
+ * @property {{license: {identifier?: string}}} info
+ * @property {object[]} tags
+ * @property {Record<string, object>} paths
+ * @property {{schemas: Record<string, Schema>}} components
+ */
 
-const LIGHT = { theme: 'light', 'primary-color': '#1e5aa8', 'nav-bg-color': '#f4f6f9', 'bg-color': '#ffffff' };
-const DARK = { theme: 'dark', 'primary-color': '#8fbdf5', 'nav-bg-color': '#1b212a', 'bg-color': '#12161c' };
+const FRAMES = { ServerFrame: 'WebSocket frames from the server', ClientFrame: 'WebSocket frames from the client' };
 
-const FRAMES = { ServerFrame: 'frames from the server', ClientFrame: 'frames from the client' };
-
-// Frames have no response and no method.
-const STYLE = `
-    api-request[webhook='true'] ~ api-response { display: none; }
-    .nav-bar-path[data-content-id$='-frame'] span span { display: none; }
-    #api-info { margin-left: 0 !important; }
-    @container (max-width: 767px) { .section-gap--read-mode { padding: 12px; } }
-`;
-
-function applyTheme() {
-    for (const [name, value] of Object.entries(isDark.matches ? DARK : LIGHT)) {
-        viewer.setAttribute(name, value);
+/**
+ * OpenAPI cannot describe WebSocket frames, so each is listed as an operation with the method TRACE, which the API does
+ * not use. The style sheet hides the parts that apply only to HTTP.
+ * @param {Spec} spec
+ */
+function addFrames({ tags, paths, components: { schemas } }) {
+  for (const [union, tag] of Object.entries(FRAMES)) {
+    tags.push({ name: tag, description: schemas[union].description });
+    for (const [type, $ref] of Object.entries(schemas[union].discriminator?.mapping ?? {})) {
+      const name = $ref.replace(/.*\//, '');
+      const { description } = schemas[name];
+      const summary = description.split('. ')[0].replace(/`|\.$/g, '');
+      const requestBody = { content: { 'application/json': { schema: { $ref } } } };
+      paths[type] = { trace: { tags: [tag], operationId: name, summary, description, requestBody } };
     }
+  }
 }
 
-function withFrames(spec) {
-    const { schemas } = spec.components;
-    // Otherwise, the viewer generates ids from the pattern.
-    schemas.UserId.examples = ['bob'];
-    spec.webhooks = {};
-    const tags = Object.entries(FRAMES).map(([union, name]) => ({ name, description: schemas[union].description }));
-    spec.tags.splice(spec.tags.findIndex(({ name }) => name === 'presence') + 1, 0, ...tags);
-    for (const [union, tag] of Object.entries(FRAMES)) {
-        for (const schema of schemas[union].oneOf) {
-            const frame = schemas[schema.$ref.split('/').pop()];
-            const type = frame.properties.type.const;
-            const requestBody = { content: { 'application/json': { schema } } };
-            const shown = { tags: [tag], summary: type, description: frame.description, requestBody, responses: {} };
-            spec.webhooks[`${type} frame`] = { post: shown };
-        }
-    }
-    return spec;
+/** Without an example, the viewer shows the largest integer, or random text that matches a pattern. @param {Spec} spec */
+function addExamples({ components: { schemas } }) {
+  schemas.UserId.examples = ['bob'];
+  for (const schema of Object.values(schemas).flatMap((named) => [named, ...Object.values(named.properties ?? {})])) {
+    if (schema.maximum === Number.MAX_SAFE_INTEGER) schema.examples ??= [1];
+    if (schema.pattern) schema.examples ??= ['string'];
+  }
 }
 
+const dark = matchMedia('(prefers-color-scheme: dark)');
+const applyTheme = () => document.documentElement.classList.toggle('dark-mode', dark.matches);
 applyTheme();
-isDark.addEventListener('change', applyTheme);
-const spec = await (await fetch('/openapi.json')).json();
-await customElements.whenDefined('rapi-doc');
-const style = new CSSStyleSheet();
-style.replaceSync(STYLE);
-viewer.shadowRoot.adoptedStyleSheets.push(style);
-await viewer.loadSpec(withFrames(spec));
+dark.addEventListener('change', applyTheme);
+
+const response = await fetch('/openapi.json');
+const spec = await /** @type {Promise<Spec>} */ (response.json());
+addFrames(spec);
+addExamples(spec);
+// The viewer would link to a page that exists only for a single license.
+delete spec.info.license.identifier;
+
+const { SwaggerUIBundle } = /** @type {typeof window & {SwaggerUIBundle: (options: object) => void}} */ (window);
+SwaggerUIBundle({
+  spec,
+  dom_id: '#viewer',
+  deepLinking: true,
+  defaultModelsExpandDepth: 0,
+  defaultModelExpandDepth: 2,
+  supportedSubmitMethods: ['get', 'put', 'post', 'delete'],
+  // The default is a service on another host.
+  validatorUrl: null,
+});

@@ -6,10 +6,9 @@
 use axum::{body::Body, response::Response};
 use http::{HeaderName, HeaderValue, header};
 
-/// The content security policy. Inline styles are allowed because the viewer of the API document sets them from its script; inline
-/// scripts are not allowed. The pages call only this server, by HTTP and WebSocket.
-const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; \
-                      font-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+/// The content security policy. It allows no inline scripts or styles. The pages call only this server, by HTTP and WebSocket.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
+                      connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
 /// The headers of every page and of every file that a page loads.
 const HEADERS: [(HeaderName, HeaderValue); 5] = [
@@ -42,7 +41,7 @@ mod tests {
         let policy = of(header::CONTENT_SECURITY_POLICY);
         assert!(policy.starts_with("default-src 'none'; "), "{policy}");
         assert!(policy.contains("frame-ancestors 'none'") && policy.contains("script-src 'self';"), "{policy}");
-        assert!(!policy.contains("http") && !policy.contains('*') && !policy.contains("unsafe-eval"), "{policy}");
+        assert!(!policy.contains("http") && !policy.contains('*') && !policy.contains("unsafe-"), "{policy}");
         assert_eq!(of(header::X_FRAME_OPTIONS), "DENY");
         assert_eq!(of(header::X_CONTENT_TYPE_OPTIONS), "nosniff");
         assert_eq!(of(header::REFERRER_POLICY), "no-referrer");

@@ -20,49 +20,57 @@ struct File {
     gzip: Option<&'static [u8]>,
 }
 
-const VIEWER: File = File {
-    name: "viewer.js",
-    kind: SCRIPT,
-    bytes: include_bytes!("../../assets/rapidoc/rapidoc-min.js"),
-    gzip: Some(include_bytes!("../../assets/rapidoc/rapidoc-min.js.gz")),
-};
-const DOCS_SCRIPT: File =
-    File { name: "docs.js", kind: SCRIPT, bytes: include_bytes!("../../assets/docs/docs.js"), gzip: None };
-const DOCS_STYLE: File =
-    File { name: "docs.css", kind: STYLE, bytes: include_bytes!("../../assets/docs/docs.css"), gzip: None };
-/// One of the dashboard's own files, as opposed to a vendored library.
-macro_rules! dashboard_file {
-    ($name:literal, $kind:expr) => {
-        File { name: $name, kind: $kind, bytes: include_bytes!(concat!("../../assets/dashboard/", $name)), gzip: None }
+/// A file in a folder of `assets/`.
+macro_rules! asset {
+    ($folder:literal, $name:literal, $kind:expr) => {
+        File {
+            name: $name,
+            kind: $kind,
+            bytes: include_bytes!(concat!("../../assets/", $folder, "/", $name)),
+            gzip: None,
+        }
     };
 }
 
-const DASHBOARD: [File; 20] = [
-    dashboard_file!("actions.js", SCRIPT),
-    dashboard_file!("controls.css", STYLE),
-    dashboard_file!("dashboard.css", STYLE),
-    dashboard_file!("dashboard.js", SCRIPT),
-    dashboard_file!("elements.js", SCRIPT),
-    dashboard_file!("events.js", SCRIPT),
-    dashboard_file!("format.js", SCRIPT),
-    dashboard_file!("health.js", SCRIPT),
-    dashboard_file!("history.js", SCRIPT),
-    dashboard_file!("nodes.js", SCRIPT),
-    dashboard_file!("overview.js", SCRIPT),
-    dashboard_file!("panels.css", STYLE),
-    dashboard_file!("partitions.js", SCRIPT),
-    dashboard_file!("plots.js", SCRIPT),
-    dashboard_file!("rooms.js", SCRIPT),
-    dashboard_file!("server.js", SCRIPT),
-    dashboard_file!("theme.css", STYLE),
-    dashboard_file!("user.js", SCRIPT),
-    File { name: "uplot.css", kind: STYLE, bytes: include_bytes!("../../assets/uplot/uPlot.min.css"), gzip: None },
-    File {
-        name: "uplot.js",
-        kind: SCRIPT,
-        bytes: include_bytes!("../../assets/uplot/uPlot.iife.min.js"),
-        gzip: Some(include_bytes!("../../assets/uplot/uPlot.iife.min.js.gz")),
-    },
+/// A file of Swagger UI, which `build.rs` extracts from a dependency.
+macro_rules! extracted {
+    ($name:literal, $kind:expr) => {
+        File {
+            name: $name,
+            kind: $kind,
+            bytes: include_bytes!(concat!(env!("OUT_DIR"), "/", $name)),
+            gzip: Some(include_bytes!(concat!(env!("OUT_DIR"), "/", $name, ".gz"))),
+        }
+    };
+}
+
+static DOCS: &[File] = &[
+    asset!("docs", "docs.css", STYLE),
+    asset!("docs", "docs.js", SCRIPT),
+    extracted!("swagger.css", STYLE),
+    extracted!("swagger.js", SCRIPT),
+];
+
+static DASHBOARD: &[File] = &[
+    asset!("dashboard", "actions.js", SCRIPT),
+    asset!("dashboard", "controls.css", STYLE),
+    asset!("dashboard", "dashboard.css", STYLE),
+    asset!("dashboard", "dashboard.js", SCRIPT),
+    asset!("dashboard", "elements.js", SCRIPT),
+    asset!("dashboard", "events.js", SCRIPT),
+    asset!("dashboard", "format.js", SCRIPT),
+    asset!("dashboard", "health.js", SCRIPT),
+    asset!("dashboard", "history.js", SCRIPT),
+    asset!("dashboard", "lines.js", SCRIPT),
+    asset!("dashboard", "nodes.js", SCRIPT),
+    asset!("dashboard", "overview.js", SCRIPT),
+    asset!("dashboard", "panels.css", STYLE),
+    asset!("dashboard", "partitions.js", SCRIPT),
+    asset!("dashboard", "plots.js", SCRIPT),
+    asset!("dashboard", "rooms.js", SCRIPT),
+    asset!("dashboard", "server.js", SCRIPT),
+    asset!("dashboard", "theme.css", STYLE),
+    asset!("dashboard", "user.js", SCRIPT),
 ];
 
 /// `GET /docs`
@@ -72,7 +80,7 @@ pub(crate) async fn docs() -> Response {
 
 /// `GET /docs/{file}`
 pub(crate) async fn docs_file(Path(name): Path<String>, headers: HeaderMap) -> HandlerResult {
-    file(&[VIEWER, DOCS_SCRIPT, DOCS_STYLE], &name, &headers)
+    file(DOCS, &name, &headers)
 }
 
 /// `GET /`
@@ -82,7 +90,7 @@ pub(crate) async fn dashboard() -> Response {
 
 /// `GET /dashboard/{file}`
 pub(crate) async fn dashboard_file(Path(name): Path<String>, headers: HeaderMap) -> HandlerResult {
-    file(&DASHBOARD, &name, &headers)
+    file(DASHBOARD, &name, &headers)
 }
 
 fn file(files: &[File], name: &str, headers: &HeaderMap) -> HandlerResult {
@@ -118,7 +126,7 @@ mod tests {
     fn gzip_is_sent_only_to_whom_takes_it() {
         let requested = |with: &str| {
             let headers = HeaderMap::from_iter([(header::ACCEPT_ENCODING, HeaderValue::from_str(with).unwrap())]);
-            file(&[VIEWER], "viewer.js", &headers).unwrap().headers().contains_key(header::CONTENT_ENCODING)
+            file(DOCS, "swagger.js", &headers).unwrap().headers().contains_key(header::CONTENT_ENCODING)
         };
         assert!(requested("gzip") && requested("br, GZIP;q=0.5"));
         assert!(!requested("br") && !requested("gzip;q=0") && !requested("xgzip"));

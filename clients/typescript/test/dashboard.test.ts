@@ -1,4 +1,4 @@
-// Tests the operators' dashboard in a real browser, with a cluster of three nodes. CHROMIUM is its path. Without it, this test is skipped.
+// Tests the dashboard and `/docs` in a real browser, with a cluster of three nodes. CHROMIUM is its path. Without it, this test is skipped.
 import { execFileSync } from 'node:child_process';
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
@@ -49,14 +49,19 @@ describe.runIf(executablePath)('the dashboard', () => {
     return (await fetch(`${cluster.nodes[0].url}/v1/${path}`, init)).status;
   }
 
-  /** Opens the dashboard of the first node. */
-  async function signIn(token = admin) {
+  /** Opens a page of the first node. */
+  async function open(path: string) {
     const page = await browser.newPage();
     page.on('pageerror', ({ message }) => errors.push(message));
     page.on('console', (message) => {
       if (message.text().includes('Content Security Policy')) errors.push(message.text());
     });
-    await page.goto(cluster.nodes[0].url);
+    await page.goto(cluster.nodes[0].url + path);
+    return page;
+  }
+
+  async function signIn(token = admin) {
+    const page = await open('/');
     await enterToken(page, token);
     return page;
   }
@@ -112,6 +117,46 @@ describe.runIf(executablePath)('the dashboard', () => {
     expect(await top('#health')).toBeLessThan(await top('#nodes'));
     expect(await top('#nodes')).toBeLessThan(await top('#key-metrics'));
     await expect.poll(() => page.evaluate(() => document.documentElement.scrollWidth), DEADLINE).toBe(390);
+  });
+
+  test('/docs sends a request and shows a frame, within the content security policy', async () => {
+    const page = await open('/docs#/presence/getPresence');
+    await page.getByRole('button', { name: 'Authorize', exact: true }).click();
+    await page.locator('.auth-container input').fill(admin);
+    await page.getByRole('button', { name: 'Apply credentials' }).click();
+    await page.locator('.auth-container').getByText('Close').click();
+    await page.getByRole('button', { name: 'Try it out' }).click();
+    await page.getByPlaceholder('user').fill('ann');
+    await page.getByRole('button', { name: 'Execute' }).click();
+    await page.locator('.live-responses-table', { hasText: '"user": "ann"' }).waitFor();
+
+    await page.locator('[data-path="welcome"]').click();
+    await page.locator('.opblock-trace', { hasText: '"type": "welcome"' }).waitFor();
+  });
+
+  test('draws gaps in a chart, and shows the values under the pointer in all charts', async () => {
+    const page = await open('/');
+    const points = [10, 20, null, 30, null, 40, 50].map((cpu, index) => ({
+      at: 1_700_000_000_000 + index * 10_000,
+      cpu_percent: cpu,
+      changes: index * 10,
+    }));
+    await page.route(METRICS, (route) =>
+      route.fulfill({ json: { every_ms: 10_000, nodes: [{ name: 'n1', points }] } }),
+    );
+    await enterToken(page, admin);
+    const cpu = page.locator('.chart', { hasText: 'CPU' });
+    await cpu.getByText('Busiest node 50%').waitFor();
+    expect(await cpu.locator('.series0 polyline').count()).toBe(2);
+    expect(await cpu.locator('.series0 circle').count()).toBe(1);
+
+    await cpu.locator('.chart-area').hover();
+    await cpu.getByText('Busiest node 30%').waitFor();
+    await page.getByText('Committed 3/s').waitFor();
+    expect(await page.locator('.cursor').count()).toBe(6);
+    await cpu.locator('h3').hover();
+    await cpu.getByText('Busiest node 50%').waitFor();
+    expect(await page.locator('.cursor').count()).toBe(0);
   });
 
   test('keeps the last data during an outage, and explains the outage', async () => {
