@@ -12,6 +12,8 @@ export interface NodeStatus {
   partitions_led: number | null;
   partitions_held: number | null;
   rss_bytes: number | null;
+  build?: string | null;
+  protocol?: number;
   down_since?: number | null;
   store_bytes?: number | null;
   disk_available_bytes?: number | null;
@@ -41,6 +43,7 @@ export interface ClusterStatus {
   nodes: NodeStatus[];
   partitions: PartitionStatus[];
   moves: { partition: number; from: string; to: string; state: string; done_percent: number }[];
+  protocol?: number;
   warnings?: { code: string; detail: string; nodes: string[] }[];
   webhooks?: { name: string; behind_s: number | null }[];
   last_backup_at?: number | null;

@@ -46,6 +46,7 @@ function cells(node, status) {
   const lag = element('span', format.millis(node.replica_lag_ms), lagging ? 'icon warn' : '');
   const entries = node.replica_lag_entries;
   const held = node.partitions_held;
+  const release = [node.build, node.protocol && `protocol ${String(node.protocol)}`].filter(Boolean).join(' · ');
   return [
     element('th', [element('div', node.name), element('small', address)], '', { scope: 'row' }),
     cell('State', state, since(node), 'state'),
@@ -55,7 +56,7 @@ function cells(node, status) {
     cell('Replica lag', lag, entries ? `${format.count(entries)} ${entries === 1 ? 'entry' : 'entries'}` : ''),
     cell('Memory', format.bytes(node.rss_bytes), ''),
     diskCell(node, status),
-    cell('Version', node.version ?? format.UNKNOWN, ''),
+    cell('Version', node.version ?? format.UNKNOWN, release),
   ];
 }
 

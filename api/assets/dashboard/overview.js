@@ -187,6 +187,7 @@ export function showDetails(status) {
     fact('Last backup', isBackupOverdue(status) ? badge(backup, 'warn') : backup),
     fact('Replication factor', format.count(ring.replication)),
     fact('Version', version),
+    fact('Protocol in effect', format.count(status.protocol)),
     fact('ID', element('code', id)),
   ]);
   const lags = (webhooks ?? []).map(({ name, behind_s: behind }) => fact(name, webhookBadge(behind, status)));

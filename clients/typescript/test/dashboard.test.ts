@@ -159,6 +159,20 @@ describe.runIf(executablePath)('the dashboard', () => {
     expect(await page.locator('.cursor').count()).toBe(0);
   });
 
+  test('shows the release of each node, and the protocol in effect', async () => {
+    const page = await signIn();
+    await nodeRow(page, 'n1')
+      .getByText(/protocol \d+$/)
+      .waitFor();
+    const previous = { version: '0.1.0', build: null, protocol: 5 };
+    const upgraded = { version: '0.2.0', build: '0123abcd', protocol: 6 };
+    await overrideStatus(page, { protocol: 5 }, (name) => (name === 'n1' ? upgraded : previous));
+    await page.locator('#details', { hasText: /Protocol in effect\s*5/ }).waitFor();
+    const release = (name: string) => nodeRow(page, name).locator('[data-label="Version"] > *').allTextContents();
+    expect(await release('n1')).toEqual(['0.2.0', '0123abcd · protocol 6']);
+    expect(await release('n2')).toEqual(['0.1.0', 'protocol 5']);
+  });
+
   test('keeps the last data during an outage, and explains the outage', async () => {
     const page = await signIn();
     await health(page, 'Healthy');
