@@ -3,11 +3,12 @@
 //! A problem travels as an extension of an empty response. The envelope writes the body, because only the envelope knows the
 //! request id.
 
-use crate::service::ServiceError;
+use crate::{openapi::refs, service::ServiceError};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 use std::borrow::Cow;
+use utoipa::ToSchema;
 
 /// The error codes of the API. See docs/reference/errors.md.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -132,13 +133,22 @@ pub(crate) struct Problem {
 /// The wait before a new attempt if no better value is known, ms.
 const AFTER_DEFAULT_MS: u64 = 1_000;
 
-#[derive(Serialize)]
-struct ProblemBody<'a> {
+/// An error response (RFC 9457).
+#[derive(Serialize, ToSchema)]
+#[schema(as = Problem)]
+pub(crate) struct ProblemBody<'a> {
+    /// urn:rollcall:problem: followed by the code.
     r#type: Cow<'static, str>,
+    /// A short summary that is the same for every error with this code.
     title: &'static str,
+    /// The HTTP status.
+    #[schema(minimum = 400, maximum = 599)]
     status: u16,
+    /// An explanation for developers. For validation errors, it names the invalid field.
     detail: &'a str,
+    #[schema(value_type = refs::ProblemCode)]
     code: Code,
+    /// The value of the X-Request-Id header.
     request_id: &'a str,
     /// Present with `unknown_session` if the user was deleted in the last day and has not returned.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

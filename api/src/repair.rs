@@ -1,23 +1,28 @@
 //! The JSON types of `POST /v1/cluster/repair`.
 
+use crate::openapi::refs;
 use rollcall_presence::{NodeName, PartitionId};
 use serde::Serialize;
+use utoipa::ToSchema;
 
-/// What a repair still has to do.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+/// The remaining steps of a repair.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RepairStatus {
     /// The progress of the repair.
     pub state: RepairState,
     /// The members that remain.
+    #[schema(value_type = Vec<refs::NodeName>)]
     pub survivors: Vec<NodeName>,
-    /// The node from whose replica the placement group restarts; `None` if that group has a quorum.
+    /// Where the placement group restarts; null if it has a quorum.
+    #[schema(value_type = Option<refs::NodeName>)]
     pub placement_source: Option<NodeName>,
     /// The partitions without a quorum.
     pub partitions: Vec<RepairPartition>,
 }
 
-/// The progress of a repair.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+/// `repairing`: steps remain. `rebuilding`: every group has a quorum, and lost replicas are being replaced. `done`: the
+/// lost nodes are no longer members.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RepairState {
     /// Nodes have to be fenced, or groups restarted.
@@ -29,11 +34,13 @@ pub enum RepairState {
 }
 
 /// A partition without a quorum.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct RepairPartition {
-    /// The partition.
+    /// The partition's number.
+    #[schema(value_type = u16)]
     pub id: PartitionId,
-    /// The node with its most advanced replica; `None` if no replica survived.
+    /// The node with the most advanced replica; null if none survived.
+    #[schema(value_type = Option<refs::NodeName>)]
     pub source: Option<NodeName>,
     /// Whether that replica had finished its initial copy.
     pub complete: bool,

@@ -1,6 +1,6 @@
 //! Rooms and their members, as the service reports them.
 
-use crate::wire::raw;
+use crate::{openapi::refs, wire::raw};
 use rollcall_presence::{
     Device, MemberId, Meta, RoomId, UnixMs, UserId,
     occupancy::{Occupant, RoomEvent},
@@ -8,6 +8,7 @@ use rollcall_presence::{
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::sync::Arc;
+use utoipa::ToSchema;
 
 /// The settings with which a session joins a room.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,14 +19,25 @@ pub struct RoomEntry {
     pub is_listed: bool,
 }
 
-#[derive(Serialize)]
-struct MemberJson<'a> {
+/// A session in a room.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Member)]
+pub(crate) struct MemberJson<'a> {
+    #[schema(value_type = refs::MemberId)]
     member: &'a MemberId,
+    #[schema(value_type = refs::UserId)]
     user: &'a UserId,
+    #[schema(value_type = refs::Device)]
     device: &'a Device,
+    /// Application data for this member, such as a typing indicator or a cursor position.
+    #[schema(value_type = refs::Meta)]
     state: &'a RawValue,
+    /// When the member joined, in Unix milliseconds.
+    #[schema(value_type = u64, examples(json!(refs::TIME)))]
     since: UnixMs,
+    /// Whether the user is invisible. Present only in a read with `invisible=true`.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
     invisible: Option<bool>,
 }
 
@@ -105,14 +117,17 @@ pub struct MemberPage {
     pub stale: bool,
 }
 
-/// A room and its size, as a backend reads it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+/// A room and its size.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[schema(as = RoomTotal)]
 pub struct RoomSummary {
     /// The room.
+    #[schema(value_type = refs::RoomId)]
     pub room: RoomId,
-    /// The number of members, including those that are not listed.
+    /// The number of sessions in the room. Group members by `user` to count users.
     pub total: u64,
-    /// Whether members may be missing.
+    /// True while members may be missing, such as during the grace period after a node was lost or restarted. If false,
+    /// no user within their grace period is missing.
     pub stale: bool,
 }
 

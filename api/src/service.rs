@@ -30,6 +30,7 @@ use std::{
     sync::Arc,
     task::{Context, Poll},
 };
+use utoipa::ToSchema;
 
 /// A presence as a viewer may see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,11 +114,11 @@ pub struct GroupPage {
 }
 
 /// The result of a restore.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, ToSchema)]
 pub struct RestoreCounts {
-    /// Users whose data now matches the backup, including those that an earlier attempt restored.
+    /// The number of users restored from the backup.
     pub restored: u64,
-    /// Users that existed before and were not changed.
+    /// The number of users skipped because they already exist.
     pub left_alone: u64,
 }
 

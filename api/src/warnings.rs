@@ -2,6 +2,7 @@
 //!
 //! Each node keeps its own warnings in memory. The cluster status merges those of all nodes, and `/metrics` counts those of one node.
 
+use crate::openapi::refs;
 use parking_lot::Mutex;
 use rollcall_presence::NodeName;
 use serde::Serialize;
@@ -9,6 +10,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use utoipa::ToSchema;
 
 /// The kind of a warning. `docs/operations/monitor.md` says what to do about each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,14 +94,17 @@ impl WarningCode {
     }
 }
 
-/// An entry of `warnings` in the cluster status.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+/// A condition that needs an operator's attention. It does not affect `healthy`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
+#[schema(as = ClusterWarning)]
 pub struct Warning {
-    /// The name of a [`WarningCode`]. It is a string because newer nodes may report codes that this one does not know.
+    /// The kind of warning, such as `settings_differ`. Later versions may add codes.
+    // The name of a `WarningCode`. It is a string because newer nodes may report codes that this one does not know.
     pub code: String,
     /// What is wrong and what to do.
     pub detail: String,
     /// The affected nodes, sorted.
+    #[schema(value_type = Vec<refs::NodeName>)]
     pub nodes: Vec<NodeName>,
 }
 

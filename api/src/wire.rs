@@ -1,23 +1,40 @@
-//! The JSON types of the API, exactly as clients receive them.
+//! The JSON types of the API, exactly as clients receive them. Their doc comments are the descriptions in the OpenAPI document.
 
-use crate::warnings::Warning;
+#![allow(missing_docs, reason = "a field without a comment is described by its type")]
+
+use crate::{openapi::refs, warnings::Warning};
 use rollcall_presence::{
     ClusterEvent, Device, GroupId, NodeName, PartitionId, PublicPresence, Status, UnixMs, UserId, ZoneName,
 };
 use serde::Serialize;
 use serde_json::value::RawValue;
+use utoipa::ToSchema;
 
-/// A presence as JSON.
-#[derive(Debug, Serialize)]
+/// A user's presence as others see it.
+#[derive(Debug, Serialize, ToSchema)]
+#[schema(as = Presence)]
 pub struct PresenceJson<'a> {
+    #[schema(value_type = refs::UserId)]
     user: &'a UserId,
+    #[schema(value_type = refs::PresenceStatus)]
     status: Status,
+    /// The status text. It is null while the user is offline.
     text: Option<&'a str>,
+    /// The metadata of the manual status. It is empty while the user is offline.
+    #[schema(value_type = refs::Meta)]
     meta: &'a RawValue,
+    /// When this status began, in Unix milliseconds.
+    #[schema(value_type = Option<u64>, examples(json!(refs::TIME)))]
     since: Option<UnixMs>,
+    /// When an offline user was last seen, in Unix milliseconds.
+    #[schema(value_type = Option<u64>, examples(json!(refs::TIME)))]
     last_seen: Option<UnixMs>,
+    #[schema(value_type = Vec<refs::Device>)]
     devices: &'a [Device],
+    /// Increases with every change. Keep the presence with the higher version. An equal version replaces the stored
+    /// presence, and version 0 always does.
     version: u64,
+    /// True if this node cannot currently confirm the presence with the user's home.
     stale: bool,
 }
 
@@ -37,6 +54,14 @@ impl<'a> PresenceJson<'a> {
             stale,
         }
     }
+}
+
+/// A page of presences.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct PresencePage<'a> {
+    pub(crate) presences: Vec<PresenceJson<'a>>,
+    /// The cursor of the next page, or null at the end.
+    pub(crate) next: Option<String>,
 }
 
 /// Wraps compact JSON that was validated when it was received. Returns `{}` if the stored text is not valid JSON.
@@ -77,27 +102,35 @@ impl EncodedPresence {
     }
 }
 
-/// The response of `GET /v1/groups/{group}`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+/// The size of a group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, ToSchema)]
 pub struct GroupSize {
     /// The group.
+    #[schema(value_type = refs::GroupId)]
     pub group: GroupId,
     /// The number of members.
     pub members: u64,
-    /// The number of members who are not shown offline.
+    /// The number of members who are not offline. Invisible members are offline.
     pub online: u64,
 }
 
-/// The response of `GET /v1/cluster/status`. `None` means that this node cannot confirm the value.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// The state of the cluster. A value that this node cannot confirm is null.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct ClusterStatus {
+    /// The cluster ID.
     pub cluster_id: String,
+    /// The server version of the responding node.
     pub version: String,
+    /// The protocol version in effect.
     pub protocol: u16,
+    /// Whether every partition has a leader and this node reaches a majority of the nodes.
     pub healthy: bool,
+    /// The number of reachable nodes.
     pub nodes_up: Option<u32>,
+    /// The number of nodes in the cluster.
     pub nodes_total: u32,
+    /// When a client last confirmed that it had stored a backup, in Unix milliseconds.
+    #[schema(value_type = Option<u64>)]
     pub last_backup_at: Option<UnixMs>,
     pub ring: RingStatus,
     pub nodes: Vec<NodeStatus>,
@@ -107,54 +140,78 @@ pub struct ClusterStatus {
     pub warnings: Vec<Warning>,
 }
 
-/// A webhook, as part of the cluster status.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// The delivery state of a webhook.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct WebhookStatus {
+    /// The webhook's name in the settings.
     pub name: String,
+    /// The worst lag over all nodes, in seconds; null if it is up to date.
     pub behind_s: Option<u64>,
 }
 
-/// The ring, as part of the cluster status.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// How users are distributed across the nodes.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[schema(as = Ring)]
 pub struct RingStatus {
+    /// The number of partitions. It never changes.
     pub partitions: u16,
+    /// The target number of replicas per partition.
     pub replication: u8,
+    /// Increases with every placement change.
     pub epoch: u64,
 }
 
-/// A node, as part of the cluster status.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// A node of the cluster.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct NodeStatus {
+    #[schema(value_type = refs::NodeName)]
     pub name: NodeName,
+    /// The node's failure domain, such as a data center.
+    #[schema(value_type = Option<String>)]
     pub zone: Option<ZoneName>,
     pub state: NodeState,
+    /// When an unreachable or unknown node was declared dead, in Unix milliseconds.
+    #[schema(value_type = Option<u64>)]
     pub down_since: Option<UnixMs>,
+    /// The client address.
     pub http: Option<String>,
+    /// The peer address.
     pub peer: Option<String>,
+    /// The server version.
     pub version: Option<String>,
+    /// The commit that the server was built from.
     pub build: Option<String>,
+    /// The newest protocol version that the node supports.
     pub protocol: u16,
+    /// Uptime in seconds.
     pub uptime_s: Option<u64>,
+    /// Live sessions in the partitions that the node leads.
     pub sessions: Option<u64>,
+    /// Open client connections.
     pub connections: Option<u64>,
+    /// The number of users loaded in memory.
     pub user_actors: Option<u64>,
+    /// The number of partitions that the node leads.
     pub partitions_led: Option<u32>,
+    /// The number of partitions with a replica on the node.
     pub partitions_held: Option<u32>,
+    /// Resident memory in bytes.
     pub rss_bytes: Option<u64>,
+    /// The size of the data directory in bytes.
     pub store_bytes: Option<u64>,
+    /// Free space on the data volume in bytes.
     pub disk_available_bytes: Option<u64>,
+    /// The size of the data volume in bytes.
     pub disk_size_bytes: Option<u64>,
+    /// The age of the oldest committed log entry that the node lacks.
     pub replica_lag_ms: Option<u64>,
+    /// The number of committed log entries that the node lacks.
     pub replica_lag_entries: Option<u64>,
 }
 
-/// The state of a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+/// The state of a node. `unknown` means that the responding node cannot determine it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the states")]
 pub enum NodeState {
     Joining,
     Up,
@@ -165,91 +222,136 @@ pub enum NodeState {
     Unknown,
 }
 
-/// A partition, as part of the cluster status.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// A partition: a share of the users, replicated by one Raft group.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct PartitionStatus {
+    /// The partition's number.
+    #[schema(value_type = u16)]
     pub id: PartitionId,
+    /// The partition's leader.
+    #[schema(value_type = Option<refs::NodeName>)]
     pub leader: Option<NodeName>,
+    /// The leader's Raft term.
     pub term: Option<u64>,
+    #[schema(value_type = Vec<refs::NodeName>)]
     pub replicas: Vec<NodeName>,
+    /// The index of the last committed log entry.
     pub committed: Option<u64>,
+    #[schema(value_type = refs::AppliedIndexes)]
     pub applied: std::collections::BTreeMap<String, Option<u64>>,
+    /// Users with stored data.
     pub users: Option<u64>,
+    /// Users with a live session.
     pub online: Option<u64>,
+    /// Whether the leader has recently confirmed its leadership.
     pub healthy: bool,
 }
 
-/// A replica that moves to another node, as part of the cluster status.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// A replica that is being moved to another node.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[schema(as = ReplicaMove)]
 pub struct MoveStatus {
+    /// The partition's number.
+    #[schema(value_type = u16)]
     pub partition: PartitionId,
+    #[schema(value_type = refs::NodeName)]
     pub from: NodeName,
+    #[schema(value_type = refs::NodeName)]
     pub to: NodeName,
+    #[schema(value_type = refs::MoveState)]
     pub state: String,
+    /// The percentage of the log that the new replica has received.
+    #[schema(maximum = 100)]
     pub done_percent: u8,
 }
 
-/// The response of `GET /v1/cluster/figures`.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// Statistics for each node, covering the last 15 minutes.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct ClusterFigures {
+    /// The interval between points, in milliseconds.
     pub every_ms: u64,
     pub nodes: Vec<NodeFigures>,
 }
 
-/// The recent statistics of one node.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// Statistics for one node, covering the last 15 minutes.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct NodeFigures {
+    #[schema(value_type = refs::NodeName)]
     pub name: NodeName,
     pub points: Vec<FigurePoint>,
 }
 
-/// A node's activity and resource use since the previous point.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// A node's throughput, latency and resource usage since the previous point.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct FigurePoint {
+    /// The end of the interval, in Unix milliseconds.
+    #[schema(value_type = u64)]
     pub at: UnixMs,
+    /// The number of commands committed.
     pub changes: u64,
+    /// The number of presences sent to clients.
     pub deliveries: u64,
+    /// Open client connections.
     pub connections: u64,
+    /// Live sessions in the partitions that the node leads.
     pub sessions: u64,
+    /// The p50 commit latency, in milliseconds.
     pub commit_p50_ms: Option<f64>,
+    /// The p99 commit latency, in milliseconds.
     pub commit_p99_ms: Option<f64>,
+    /// CPU usage, as a percentage of one core.
     pub cpu_percent: Option<f64>,
+    /// Resident memory in bytes.
     pub rss_bytes: Option<u64>,
+    /// Users with a live session in the partitions that the node leads.
     pub online: Option<u64>,
+    /// The number of HTTP responses to clients.
     pub requests: Option<u64>,
+    /// The number of those responses with status 5xx.
     pub errors: Option<u64>,
+    /// The p99 latency of those responses, in milliseconds.
     pub request_p99_ms: Option<f64>,
 }
 
-/// The response of `GET /v1/cluster/locate/{user}`.
-#[derive(Debug, Clone, Serialize)]
-#[allow(missing_docs, reason = "docs/reference/http-api.md describes the fields")]
+/// The partition and the nodes that store a user.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct Located {
+    #[schema(value_type = refs::UserId)]
     pub user: UserId,
+    /// The partition's number.
+    #[schema(value_type = u16)]
     pub partition: PartitionId,
+    /// The node that leads the partition.
+    #[schema(value_type = Option<refs::NodeName>)]
     pub leader: Option<NodeName>,
+    #[schema(value_type = Vec<refs::NodeName>)]
     pub replicas: Vec<NodeName>,
 }
 
-/// The response of `GET /v1/cluster/events`.
-#[derive(Debug, Clone, Serialize)]
+/// Recent cluster events, newest first.
+#[derive(Debug, Clone, Serialize, ToSchema)]
 pub struct ClusterEvents {
     /// Newest first.
     pub events: Vec<EventJson>,
 }
 
-/// A cluster event as JSON.
-#[derive(Debug, Clone, Serialize)]
+/// A change of the cluster. It names no user.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+#[schema(as = ClusterEvent)]
 pub struct EventJson {
+    /// Increases by one with each event.
     id: u64,
+    /// When it happened, in Unix milliseconds.
+    #[schema(value_type = u64)]
     at: UnixMs,
+    /// `cluster_created`, `node_joined`, `node_restarted`, `node_down`, `node_up`, `node_replaced`, `drain_started`,
+    /// `drain_finished`, `drain_canceled`, `removal_started`, `node_removed`, `repair`, `restore` or `upgrade`. Later
+    /// versions may add kinds.
     kind: &'static str,
+    /// The node that the event is about; null for the whole cluster.
+    #[schema(value_type = Option<refs::NodeName>)]
     node: Option<NodeName>,
+    /// A description in English, for display. Its wording may change.
     message: String,
 }
 

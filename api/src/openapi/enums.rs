@@ -16,7 +16,6 @@ const REASONS: [&str; 11] = [
     "device_changed",
     "session_status",
 ];
-const NODE_STATES: [&str; 7] = ["joining", "up", "unreachable", "draining", "drained", "removed", "unknown"];
 
 /// The schemas of this file.
 pub(crate) fn all() -> Vec<(&'static str, Shape)> {
@@ -76,13 +75,6 @@ fn others() -> Vec<(&'static str, Shape)> {
             string_enum(
                 "Why the server closes the connection. The close codes are 4000 to 4006 in this order.",
                 &GoodbyeReason::ALL.map(GoodbyeReason::name),
-            ),
-        ),
-        (
-            "NodeState",
-            string_enum(
-                "The state of a node. `unknown` means that the responding node cannot determine it.",
-                &NODE_STATES,
             ),
         ),
         ("MoveState", string_enum("The progress of a new replica.", &["waiting", "joining", "catching_up"])),

@@ -4,8 +4,8 @@
 
 use super::{
     schema::{
-        Shape, boolean, constant, examples, frame_id, integer, integer_or_null, list, list_of_at_most, map, named,
-        named_as, named_or_null, one_of, request, response, string, string_or_null, tagged, text_or_null,
+        Shape, boolean, constant, examples, frame_id, integer, list_of_at_most, map, named, named_as, one_of, request,
+        response, string, tagged, text_or_null,
     },
     shapes::status_fields,
 };
@@ -14,11 +14,12 @@ use rollcall_presence::limits;
 use serde_json::json;
 
 /// The frames that the server sends, by their `type`.
-const FROM_SERVER: [(&str, &str); 15] = [
+pub(super) const FROM_SERVER: [(&str, &str); 16] = [
     ("welcome", "WelcomeFrame"),
     ("snapshot", "SnapshotFrame"),
     ("presence", "PresenceFrame"),
     ("unwatched", "UnwatchedFrame"),
+    ("contacts", "ContactsFrame"),
     ("setting", "SettingFrame"),
     ("members", "MembersFrame"),
     ("room", "RoomFrame"),
@@ -32,9 +33,10 @@ const FROM_SERVER: [(&str, &str); 15] = [
     ("goodbye", "Goodbye"),
 ];
 /// The frames that a client sends, by their `type`.
-const FROM_CLIENT: [(&str, &str); 12] = [
+const FROM_CLIENT: [(&str, &str); 13] = [
     ("watch", "WatchFrame"),
     ("unwatch", "UnwatchFrame"),
+    ("track_contacts", "TrackContactsFrame"),
     ("activity", "ActivityFrame"),
     ("status", "StatusFrame"),
     ("clear_status", "ClearStatusFrame"),
@@ -93,63 +95,13 @@ fn presence_frames() -> Vec<(&'static str, Shape)> {
                 [("type", constant("presence")), ("presences", presences())],
             ),
         ),
-        (
-            "UnwatchedFrame",
-            response(
-                "Users who were removed from the contacts and are no longer watched.",
-                [("type", constant("unwatched")), ("users", list(named("UserId")))],
-            ),
-        ),
-        (
-            "SettingFrame",
-            response(
-                "The user's manual status. With setting=true, it is sent after the welcome and after every change.",
-                [("type", constant("setting")), ("setting", named("StatusSetting"))],
-            ),
-        ),
     ]
 }
 
 fn connection_frames() -> Vec<(&'static str, Shape)> {
     vec![
-        (
-            "WelcomeFrame",
-            response(
-                "The first frame of a connection.",
-                [
-                    ("type", constant("welcome")),
-                    ("user", named("UserId")),
-                    ("session", named_or_null("SessionId", "The session ID, or null with session=false.")),
-                    ("resumed", boolean("Whether the connection resumed an existing session.")),
-                    ("node", named("NodeName")),
-                    (
-                        "ping_ms",
-                        integer(
-                            0,
-                            INTEGER_MAX,
-                            "The server's ping interval, in milliseconds. Send a `ping` frame if nothing arrives \
-                             for this long.",
-                        ),
-                    ),
-                    ("resume", string_or_null("The token that resumes this session on the next connection.")),
-                ],
-            ),
-        ),
         ("OkFrame", response("The request succeeded.", [("type", constant("ok")), ("id", response_id())])),
         ("PongFrame", response("The response to a ping.", [("type", constant("pong")), ("id", response_id())])),
-        (
-            "ErrorFrame",
-            response(
-                "The request was rejected and changed nothing.",
-                [
-                    ("type", constant("error")),
-                    ("id", response_id()),
-                    ("code", named("ProblemCode")),
-                    ("detail", string("An explanation for developers.")),
-                    ("after_ms", integer_or_null(0, INTEGER_MAX, "Milliseconds to wait before retrying.")),
-                ],
-            ),
-        ),
         (
             "Goodbye",
             response(
@@ -216,6 +168,14 @@ fn activity() -> Shape {
 fn watch_frames() -> Vec<(&'static str, Shape)> {
     vec![
         ("WatchFrame", watch()),
+        (
+            "TrackContactsFrame",
+            request(
+                "Requests a `contacts` frame for each change of the contact list, while the contacts are watched.",
+                &["type"],
+                [("type", constant("track_contacts")), ("id", request_id())],
+            ),
+        ),
         (
             "UnwatchFrame",
             request(

@@ -6,8 +6,7 @@ use super::{
         ResponseBody::{Json, Nothing},
         RouteDescription, call,
     },
-    schema::{Shape, example, list, list_of_at_most, named, null, one_of, pattern, request, response},
-    shapes::{count, next_cursor, timestamp},
+    schema::{Shape, example, list_of_at_most, named, null, one_of, pattern, request},
 };
 use crate::{
     http::request::Permission::{Own, Service, Token},
@@ -23,36 +22,11 @@ pub(super) fn all() -> Vec<(&'static str, Shape)> {
     vec![
         ("GroupId", example("acme", pattern(GROUP, 1, limits::USER_ID_MAX_BYTES, id))),
         (
-            "GroupSize",
-            response(
-                "The size of a group.",
-                [
-                    ("group", named("GroupId")),
-                    ("members", count("The number of members.")),
-                    ("online", count("The number of members who are not offline. Invisible members are offline.")),
-                ],
-            ),
-        ),
-        (
             "GroupChanges",
             request(
                 "Changes to a group's members, with up to 1,000 IDs in total. An ID cannot appear in both fields.",
                 &[],
                 [("add", ids("The users to add.")), ("remove", ids("The users to remove."))],
-            ),
-        ),
-        (
-            "UserGroup",
-            response(
-                "A group that the user is a member of.",
-                [("group", named("GroupId")), ("added", timestamp("When the user was added"))],
-            ),
-        ),
-        (
-            "UserGroups",
-            response(
-                "A page of groups, sorted by group ID in byte order.",
-                [("groups", list(named("UserGroup"))), ("next", next_cursor())],
             ),
         ),
     ]

@@ -1,14 +1,15 @@
 //! The OpenAPI 3.1 document. It is built from the table of routes, so every route has a description.
 //!
-//! Schemas and limits use the constants that the handlers check. `schemathesis` compares the document with the real
-//! responses.
+//! The schemas of responses are derived from their types. Those of requests use the constants that the handlers check.
+//! `schemathesis` compares the document with the real responses.
 
-mod cluster;
+mod derived;
 pub(crate) mod descriptions;
 mod enums;
 mod frames;
 pub(crate) mod groups;
 mod operation;
+pub(crate) mod refs;
 mod rooms;
 mod roster_frames;
 mod schema;
@@ -60,11 +61,12 @@ pub(crate) fn json(routes: Vec<(&'static str, Method, RouteDescription)>) -> Byt
     });
     let bearer =
         HttpBuilder::new().scheme(HttpAuthScheme::Bearer).bearer_format("JWT").description(Some(BEARER)).build();
-    let mut components = ComponentsBuilder::new().security_scheme(operation::BEARER, SecurityScheme::Http(bearer));
-    for (name, shape) in
-        [shapes::all(), enums::all(), cluster::all(), frames::all(), groups::all(), rooms::all(), roster_frames::all()]
-            .into_iter()
-            .flatten()
+    let mut components = ComponentsBuilder::new()
+        .schemas_from_iter(derived::all())
+        .security_scheme(operation::BEARER, SecurityScheme::Http(bearer));
+    for (name, shape) in [shapes::all(), enums::all(), frames::all(), groups::all(), rooms::all(), roster_frames::all()]
+        .into_iter()
+        .flatten()
     {
         components = components.schema(name, shape);
     }
@@ -138,6 +140,18 @@ mod tests {
         names.sort_unstable();
         names.dedup();
         assert_eq!(names.len(), all);
+    }
+
+    #[test]
+    fn a_derived_field_is_required_unless_it_can_be_omitted() {
+        let document = document();
+        let is_required = |name: &str, field: &str| {
+            let schema = &document["components"]["schemas"][name];
+            assert!(schema["properties"][field].is_object(), "{name} has no {field}");
+            schema["required"].as_array().unwrap().contains(&field.into())
+        };
+        assert!(is_required("Presence", "text") && is_required("Located", "leader"));
+        assert!(!is_required("Member", "invisible") && !is_required("Problem", "user_deleted"));
     }
 
     /// Calls `visit` with each object below `value` and its path.

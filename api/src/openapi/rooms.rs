@@ -1,12 +1,12 @@
-//! The schemas of rooms: WebSocket frames and HTTP responses.
+//! The schemas of rooms: WebSocket frames and HTTP requests.
 
 use super::{
     frames::{request_id, response_id},
     schema::{
         Shape, boolean, constant, list, list_of_at_most, meta_or_null, named, named_as, named_or_null, pattern,
-        request, response, response_with_optional, string_or_null,
+        request, response, string_or_null,
     },
-    shapes::{count, next_cursor, timestamp},
+    shapes::count,
 };
 use rollcall_presence::limits;
 
@@ -20,43 +20,27 @@ fn room_id() -> Shape {
 
 /// The schemas of this file.
 pub(super) fn all() -> Vec<(&'static str, Shape)> {
-    let mut all = member_schemas();
-    all.extend(http_schemas());
+    let mut all = objects();
     all.extend(server_frames());
     all.extend(client_frames());
     all
 }
 
-fn member_schemas() -> Vec<(&'static str, Shape)> {
+fn objects() -> Vec<(&'static str, Shape)> {
     vec![
+        (
+            "RoomQuery",
+            request(
+                "The rooms to look up.",
+                &["rooms"],
+                [("rooms", list_of_at_most(limits::QUERY_MAX_IDS, named("RoomId")))],
+            ),
+        ),
         ("RoomId", room_id()),
         (
             "MemberId",
             super::schema::string(
                 "An opaque member ID that is stable while the member stays in the room. It is not a session ID.",
-            ),
-        ),
-        (
-            "Member",
-            response_with_optional(
-                "A session in a room.",
-                [
-                    ("member", named("MemberId")),
-                    ("user", named("UserId")),
-                    ("device", named("Device")),
-                    (
-                        "state",
-                        named_as(
-                            "Meta",
-                            "Application data for this member, such as a typing indicator or a cursor position.",
-                        ),
-                    ),
-                    ("since", timestamp("When the member joined")),
-                ],
-                [(
-                    "invisible",
-                    boolean("Whether the user is invisible. Present only in a read with `invisible=true`."),
-                )],
             ),
         ),
         (
@@ -66,52 +50,6 @@ fn member_schemas() -> Vec<(&'static str, Shape)> {
                 [("member", named("MemberId")), ("state", named_as("Meta", "The complete new state."))],
             ),
         ),
-    ]
-}
-
-fn http_schemas() -> Vec<(&'static str, Shape)> {
-    let total = || count("The number of sessions in the room. Group members by `user` to count users.");
-    let stale = || {
-        boolean(
-            "True while members may be missing, such as during the grace period after a node was lost or restarted. \
-             If false, no user within their grace period is missing.",
-        )
-    };
-    let any_stale = boolean("True while rooms, or members of any room, may be missing.");
-    vec![
-        (
-            "MemberPage",
-            response(
-                "A page of listed members.",
-                [
-                    ("room", named("RoomId")),
-                    ("total", total()),
-                    ("members", list(named("Member"))),
-                    ("next", next_cursor()),
-                    ("stale", stale()),
-                ],
-            ),
-        ),
-        (
-            "RoomTotal",
-            response("A room and its size.", [("room", named("RoomId")), ("total", total()), ("stale", stale())]),
-        ),
-        (
-            "RoomPage",
-            response(
-                "A page of rooms.",
-                [("rooms", list(named("RoomTotal"))), ("next", next_cursor()), ("stale", any_stale)],
-            ),
-        ),
-        (
-            "RoomQuery",
-            request(
-                "The rooms to look up.",
-                &["rooms"],
-                [("rooms", list_of_at_most(limits::QUERY_MAX_IDS, named("RoomId")))],
-            ),
-        ),
-        ("RoomTotals", response("Rooms, in request order.", [("rooms", list(named("RoomTotal")))])),
     ]
 }
 
@@ -145,14 +83,6 @@ fn server_frames() -> Vec<(&'static str, Shape)> {
                     ("left", list(named("MemberId"))),
                     ("total", total()),
                 ],
-            ),
-        ),
-        (
-            "RemovedFrame",
-            response(
-                "The connection was removed from a room, either by a service or because its new token does not \
-                 allow the room.",
-                [("type", constant("removed")), ("room", named("RoomId"))],
             ),
         ),
     ]

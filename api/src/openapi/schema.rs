@@ -92,11 +92,6 @@ pub(crate) fn integer_or_null(min: u64, max: u64, text: &str) -> Shape {
     or_null(Type::Integer).minimum(Some(min)).maximum(Some(max)).description(Some(text)).into()
 }
 
-/// A number that is not negative, or `null`.
-pub(crate) fn number_or_null(text: &str) -> Shape {
-    or_null(Type::Number).minimum(Some(0)).description(Some(text)).into()
-}
-
 /// The id that a client gives a frame. It may be negative.
 pub(crate) fn frame_id(text: &str) -> Shape {
     let max = INTEGER_MAX.cast_signed();
@@ -138,18 +133,8 @@ pub(crate) fn map(of: Shape, text: &str) -> Shape {
 
 /// An object in a response. All its members are always present, and later versions may add others.
 pub(crate) fn response<const N: usize>(text: &str, members: [(&str, Shape); N]) -> Shape {
-    response_with_optional(text, members, [])
-}
-
-/// Like [`response`], with further members that can be absent.
-pub(crate) fn response_with_optional<const N: usize, const M: usize>(
-    text: &str,
-    members: [(&str, Shape); N],
-    optional: [(&str, Shape); M],
-) -> Shape {
     let object = typed(Type::Object).description(Some(text));
-    let object = members.into_iter().fold(object, |o, (n, s)| o.property(n, s).required(n));
-    optional.into_iter().fold(object, |o, (n, s)| o.property(n, s)).into()
+    members.into_iter().fold(object, |o, (n, s)| o.property(n, s).required(n)).into()
 }
 
 /// An object in a request. Members that are not listed here are rejected.

@@ -18,14 +18,15 @@ use http::{Method, StatusCode, header};
 use rollcall_presence::{NodeName, limits::MEMBERS_MAX};
 use serde::Serialize;
 use std::convert::Infallible;
+use utoipa::ToSchema;
 
 /// The empty object `{}`.
 #[derive(Serialize)]
 struct EmptyObject {}
 
 /// The result of finalizing an upgrade.
-#[derive(Serialize)]
-struct Finalized {
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Finalized {
     /// The protocol version in effect.
     protocol: u16,
 }

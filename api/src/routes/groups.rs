@@ -8,30 +8,32 @@ use crate::{
         query::Query,
         request::{Call, HandlerResult, Permission, json, no_content},
     },
+    openapi::refs,
     problem::Problem,
     service::{GroupPage, Page, StatusQuery},
-    wire::PresenceJson,
+    wire::{PresenceJson, PresencePage},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::{GroupId, Status, UnixMs, UserId};
 use serde::Serialize;
+use utoipa::ToSchema;
 
-#[derive(Serialize)]
-struct Members<'a> {
-    presences: Vec<PresenceJson<'a>>,
-    next: Option<String>,
-}
-
-#[derive(Serialize)]
-struct Membership {
+/// A group that the user is a member of.
+#[derive(Serialize, ToSchema)]
+struct UserGroup {
+    #[schema(value_type = refs::GroupId)]
     group: GroupId,
+    /// When the user was added, in Unix milliseconds.
+    #[schema(value_type = u64, examples(json!(refs::TIME)))]
     added: UnixMs,
 }
 
-#[derive(Serialize)]
-struct Groups {
-    groups: Vec<Membership>,
+/// A page of groups, sorted by group ID in byte order.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct UserGroups {
+    groups: Vec<UserGroup>,
+    /// The cursor of the next page, or null at the end.
     next: Option<String>,
 }
 
@@ -113,7 +115,7 @@ pub(crate) async fn members(State(api): State<Api>, request: Request) -> Handler
         call.service().group_members(&call.viewer(), call.group_scope(), &group, wanted).await?;
     call.charge_results(scanned);
     let presences = presences.iter().map(|seen| PresenceJson::new(&seen.presence, seen.stale)).collect();
-    json(StatusCode::OK, &Members { presences, next: next.as_ref().map(cursor::after_group_member) })
+    json(StatusCode::OK, &PresencePage { presences, next: next.as_ref().map(cursor::after_group_member) })
 }
 
 /// `GET /v1/users/{user}/groups`
@@ -125,6 +127,6 @@ pub(crate) async fn of_user(State(api): State<Api>, request: Request) -> Handler
     call.charge(1)?;
     let Page { items, next } = call.service().user_groups(&user, call.group_scope(), after, limit).await?;
     call.charge_results(items.len());
-    let groups = items.into_iter().map(|(group, added)| Membership { group, added }).collect();
-    json(StatusCode::OK, &Groups { groups, next: next.as_ref().map(cursor::after_group) })
+    let groups = items.into_iter().map(|(group, added)| UserGroup { group, added }).collect();
+    json(StatusCode::OK, &UserGroups { groups, next: next.as_ref().map(cursor::after_group) })
 }

@@ -7,6 +7,7 @@ use crate::{
         json_object::add_and_remove,
         request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     },
+    openapi::refs,
     problem::Problem,
     service::Page,
 };
@@ -14,6 +15,7 @@ use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::{CommandReply, Intent, ListChanges, ListKind, UnixMs, UserId};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 #[derive(Serialize)]
 struct ListedUsers<'a> {
@@ -21,20 +23,28 @@ struct ListedUsers<'a> {
     added: UnixMs,
 }
 
-#[derive(Serialize)]
-struct Contacts<'a> {
+/// A page of contacts, sorted by user ID in byte order.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Contacts<'a> {
+    #[schema(value_type = Vec<refs::Contact>)]
     contacts: Vec<ListedUsers<'a>>,
+    /// The cursor of the next page, or null at the end.
     next: Option<String>,
 }
 
-#[derive(Serialize)]
-struct Blocks<'a> {
+/// A page of blocked users, sorted by user ID in byte order.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Blocks<'a> {
+    #[schema(value_type = Vec<refs::Block>)]
     blocks: Vec<ListedUsers<'a>>,
+    /// The cursor of the next page, or null at the end.
     next: Option<String>,
 }
 
-#[derive(Serialize)]
-struct Total {
+/// The new size of a list.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Total {
+    /// The number of users in the list.
     total: u32,
 }
 

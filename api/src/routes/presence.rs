@@ -7,6 +7,7 @@ use crate::{
         json_object::{INTEGER_MAX, check_id_count},
         request::{Call, HandlerResult, Permission, json, no_content},
     },
+    openapi::refs,
     problem::{Code, Problem},
     service::{HistoryQuery, Page, VisiblePresence},
     wire::PresenceJson,
@@ -15,18 +16,28 @@ use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::{HistoryEntry, Intent, Reason, TrueStatus, UnixMs, limits};
 use serde::Serialize;
+use utoipa::ToSchema;
 
-#[derive(Serialize)]
-struct Presences<'a> {
+/// Presences in request order, including duplicates.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Presences<'a> {
     presences: Vec<PresenceJson<'a>>,
 }
 
-#[derive(Serialize)]
+/// A change of a user's presence.
+#[derive(Serialize, ToSchema)]
+#[schema(as = HistoryEntry)]
 struct EntryJson<'a> {
+    /// The version of the presence after the change.
     version: u64,
+    /// When it changed, in Unix milliseconds.
+    #[schema(value_type = u64, examples(json!(refs::TIME)))]
     at: UnixMs,
+    #[schema(value_type = refs::HistoryStatus)]
     status: TrueStatus,
+    /// The text after the change.
     text: Option<&'a str>,
+    #[schema(value_type = refs::HistoryReason)]
     reason: Reason,
 }
 
@@ -36,9 +47,11 @@ impl<'a> From<&'a HistoryEntry> for EntryJson<'a> {
     }
 }
 
-#[derive(Serialize)]
-struct Entries<'a> {
+/// Changes, newest first.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct History<'a> {
     entries: Vec<EntryJson<'a>>,
+    /// The cursor of the next page, or null at the end.
     next: Option<String>,
 }
 
@@ -83,7 +96,7 @@ pub(crate) async fn history(State(api): State<Api>, request: Request) -> Handler
     let Page { items, next } = call.service().history(&user, query).await?;
     call.charge_results(items.len());
     let next = next.map(cursor::before_entry);
-    json(StatusCode::OK, &Entries { entries: items.iter().map(EntryJson::from).collect(), next })
+    json(StatusCode::OK, &History { entries: items.iter().map(EntryJson::from).collect(), next })
 }
 
 /// `DELETE /v1/users/{user}`

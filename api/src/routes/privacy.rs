@@ -3,17 +3,25 @@
 use crate::{
     api::Api,
     http::request::{Call, HandlerResult, Permission, json, unexpected},
+    openapi::refs,
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::{Audience, CommandReply, Intent, Privacy};
 use serde::Serialize;
+use utoipa::ToSchema;
 
 const AUDIENCES: &str = "must be \"contacts\" or \"nobody\"";
 
-#[derive(Serialize)]
-struct PrivacyJson {
+/// Who can see the details of the presence.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Privacy)]
+pub(crate) struct PrivacyJson {
+    /// Who can see when this user was last online.
+    #[schema(value_type = refs::Audience)]
     last_seen: Audience,
+    /// Who can see this user's devices.
+    #[schema(value_type = refs::Audience)]
     devices: Audience,
 }
 

@@ -3,6 +3,7 @@
 use crate::{
     api::Api,
     http::request::{Call, HandlerResult, Permission, json, no_content, unexpected},
+    openapi::refs,
     wire::raw,
 };
 use axum::extract::{Request, State};
@@ -10,10 +11,15 @@ use http::StatusCode;
 use rollcall_presence::{CommandReply, Intent, Profile, limits};
 use serde::Serialize;
 use serde_json::value::RawValue;
+use utoipa::ToSchema;
 
-#[derive(Serialize)]
-struct ProfileJson<'a> {
+/// A user's profile.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Profile)]
+pub(crate) struct ProfileJson<'a> {
+    /// The display name.
     name: Option<&'a str>,
+    #[schema(value_type = refs::Meta)]
     meta: &'a RawValue,
 }
 

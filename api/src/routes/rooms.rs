@@ -7,33 +7,48 @@ use crate::{
         json_object::check_id_count,
         request::{Call, HandlerResult, Permission, json, no_content},
     },
+    openapi::refs,
     problem::Problem,
-    rooms::{MemberPage, RoomPage, RoomSummary},
+    rooms::{MemberJson, MemberPage, RoomPage, RoomSummary},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::{MemberId, RoomId, limits};
 use serde::Serialize;
 use serde_json::value::RawValue;
+use utoipa::ToSchema;
 
-#[derive(Serialize)]
-struct Members<'a> {
+/// A page of listed members.
+#[derive(Serialize, ToSchema)]
+#[schema(as = MemberPage)]
+pub(crate) struct Members<'a> {
+    #[schema(value_type = refs::RoomId)]
     room: &'a RoomId,
+    /// The number of sessions in the room. Group members by `user` to count users.
     total: u64,
+    #[schema(value_type = Vec<MemberJson<'a>>)]
     members: Vec<&'a RawValue>,
+    /// The cursor of the next page, or null at the end.
     next: Option<String>,
+    /// True while members may be missing, such as during the grace period after a node was lost or restarted. If false,
+    /// no user within their grace period is missing.
     stale: bool,
 }
 
-#[derive(Serialize)]
-struct Rooms {
+/// A page of rooms.
+#[derive(Serialize, ToSchema)]
+#[schema(as = RoomPage)]
+pub(crate) struct Rooms {
     rooms: Vec<RoomSummary>,
+    /// The cursor of the next page, or null at the end.
     next: Option<String>,
+    /// True while rooms, or members of any room, may be missing.
     stale: bool,
 }
 
-#[derive(Serialize)]
-struct Totals {
+/// Rooms, in request order.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RoomTotals {
     rooms: Vec<RoomSummary>,
 }
 
@@ -72,7 +87,7 @@ pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerRe
     check_id_count("rooms", rooms.len(), limits::QUERY_MAX_IDS)?;
     call.charge(rooms.len())?;
     let rooms = call.service().room_totals(&rooms).await?;
-    json(StatusCode::OK, &Totals { rooms })
+    json(StatusCode::OK, &RoomTotals { rooms })
 }
 
 /// `DELETE /v1/rooms/{room}/users/{user}`

@@ -7,6 +7,7 @@ use crate::{
         json_object::ObjectMembers,
         request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     },
+    openapi::refs,
     problem::{Code, Problem},
     service::{LiveSession, ServiceError},
 };
@@ -18,6 +19,7 @@ use rollcall_presence::{
     limits,
 };
 use serde::Serialize;
+use utoipa::ToSchema;
 
 /// The number of random bytes in a session id. This makes ids unguessable.
 const ID_BYTES: usize = 16;
@@ -25,31 +27,47 @@ const ID_BYTES: usize = 16;
 const UNKNOWN_DEVICE: &str = "unknown";
 const ACTIVITIES: &str = "must be \"active\" or \"idle\"";
 
-#[derive(Serialize)]
-struct CreatedSession<'a> {
+/// The session that was opened. It ends if no heartbeat arrives within ttl_ms.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct OpenedSession<'a> {
+    #[schema(value_type = refs::SessionId)]
     session: &'a SessionId,
+    /// The heartbeat interval, in milliseconds.
     heartbeat_ms: u64,
+    /// How long the session survives without a heartbeat, in milliseconds.
     ttl_ms: u64,
 }
 
-#[derive(Serialize)]
-struct Sessions {
-    sessions: Vec<ListedSessions>,
+/// Sessions in the order in which they were opened.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Sessions {
+    sessions: Vec<Session>,
 }
 
-#[derive(Serialize)]
-struct ListedSessions {
+/// A live session.
+#[derive(Serialize, ToSchema)]
+struct Session {
+    #[schema(value_type = refs::SessionId)]
     session: SessionId,
+    #[schema(value_type = refs::Device)]
     device: Device,
+    #[schema(value_type = refs::Activity)]
     activity: Activity,
+    #[schema(value_type = refs::SessionStatus)]
     status: SessionStatusKind,
+    /// Shown with the session's dnd status if the manual status has no text.
     text: Option<Box<str>>,
+    #[schema(value_type = refs::SessionKind)]
     kind: SessionKind,
+    /// When the session was opened, in Unix milliseconds.
+    #[schema(value_type = u64, examples(json!(refs::TIME)))]
     opened: UnixMs,
+    /// When the session was last known to be alive, in Unix milliseconds.
+    #[schema(value_type = u64, examples(json!(refs::TIME)))]
     last_heartbeat: UnixMs,
 }
 
-impl From<LiveSession> for ListedSessions {
+impl From<LiveSession> for Session {
     fn from(live: LiveSession) -> Self {
         let LiveSession { session, device, activity, session_status, kind, opened, last_heartbeat } = live;
         let SessionStatus { status, text } = session_status;
@@ -106,7 +124,7 @@ pub(crate) async fn open(State(api): State<Api>, request: Request) -> HandlerRes
     };
     let presence = &call.api().options().presence;
     let opened =
-        CreatedSession { session: &session, heartbeat_ms: presence.heartbeat_ms, ttl_ms: presence.session_ttl_ms };
+        OpenedSession { session: &session, heartbeat_ms: presence.heartbeat_ms, ttl_ms: presence.session_ttl_ms };
     let mut response = json(StatusCode::CREATED, &opened)?;
     // `|` is the only character of these ids that a path must escape.
     let user = user.as_str().replace('|', "%7C");
@@ -153,7 +171,7 @@ pub(crate) async fn list(State(api): State<Api>, request: Request) -> HandlerRes
     call.query(&[])?;
     call.charge(0)?;
     let live = call.service().sessions(&user).await?;
-    json(StatusCode::OK, &Sessions { sessions: live.into_iter().map(ListedSessions::from).collect() })
+    json(StatusCode::OK, &Sessions { sessions: live.into_iter().map(Session::from).collect() })
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use crate::{
         json_object::ObjectMembers,
         request::{Call, HandlerResult, Permission, json, unexpected},
     },
+    openapi::refs,
     problem::Problem,
     service::VisiblePresence,
     wire::{PresenceJson, raw},
@@ -15,13 +16,21 @@ use http::StatusCode;
 use rollcall_presence::{CommandReply, Intent, ManualStatus, PublicPresence, StatusSetting, UnixMs, limits};
 use serde::Serialize;
 use serde_json::value::RawValue;
+use utoipa::ToSchema;
 
-/// The manual status on the wire.
-#[derive(Serialize)]
+/// The user's manual status.
+#[derive(Serialize, ToSchema)]
+#[schema(as = StatusSetting)]
 pub(crate) struct ManualStatusJson<'a> {
+    #[schema(value_type = refs::ManualStatus)]
     status: ManualStatus,
+    /// Shown while the user is not offline.
     text: Option<&'a str>,
+    /// Shown while the user is not offline.
+    #[schema(value_type = refs::Meta)]
     meta: &'a RawValue,
+    /// When the manual status expires, in Unix milliseconds.
+    #[schema(value_type = Option<u64>, examples(json!(refs::TIME)))]
     expires_at: Option<UnixMs>,
 }
 
@@ -32,8 +41,10 @@ impl<'a> From<&'a StatusSetting> for ManualStatusJson<'a> {
     }
 }
 
-#[derive(Serialize)]
-struct StatusJson<'a> {
+/// The user's manual status, and the presence that others see.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Status)]
+pub(crate) struct StatusJson<'a> {
     setting: ManualStatusJson<'a>,
     presence: PresenceJson<'a>,
 }

@@ -9,18 +9,11 @@ use crate::{
     },
     problem::Problem,
     service::{Page, StatusQuery},
-    wire::PresenceJson,
+    wire::{PresenceJson, PresencePage},
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
 use rollcall_presence::Status;
-use serde::Serialize;
-
-#[derive(Serialize)]
-struct Users<'a> {
-    presences: Vec<PresenceJson<'a>>,
-    next: Option<String>,
-}
 
 /// The requested statuses. Defaults to all but `offline`.
 fn statuses(query: &Query) -> Result<Vec<Status>, Problem> {
@@ -44,5 +37,5 @@ pub(crate) async fn list(State(api): State<Api>, request: Request) -> HandlerRes
     call.charge(0)?;
     let Page { items, next } = call.service().users_by_status(wanted).await?;
     let presences = items.iter().map(|presence| PresenceJson::new(presence, false)).collect();
-    json(StatusCode::OK, &Users { presences, next: next.as_ref().map(cursor::after_position) })
+    json(StatusCode::OK, &PresencePage { presences, next: next.as_ref().map(cursor::after_position) })
 }

@@ -5,6 +5,7 @@
 //! [`FRAME_MAX_BYTES`].
 
 use crate::{
+    openapi::refs,
     problem::Problem,
     routes::status::ManualStatusJson,
     service::{GoodbyeReason, Welcome},
@@ -17,6 +18,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::{
     FrameHeader,
     coding::{Data, OpCode},
 };
+use utoipa::ToSchema;
 
 /// The largest frame with presences, bytes.
 pub(super) const FRAME_MAX_BYTES: usize = 256 * 1_024;
@@ -51,18 +53,27 @@ pub(super) fn object(body: &impl Serialize) -> Frame {
     frame(128, |bytes| serde_json::to_writer(bytes, body).unwrap_or_default())
 }
 
+/// The first frame of a connection.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct WelcomeFrame<'a> {
+    r#type: &'static str,
+    #[schema(value_type = refs::UserId)]
+    user: &'a str,
+    /// The session ID, or null with session=false.
+    #[schema(value_type = Option<refs::SessionId>)]
+    session: Option<&'a str>,
+    /// Whether the connection resumed an existing session.
+    resumed: bool,
+    #[schema(value_type = refs::NodeName)]
+    node: &'a str,
+    /// The server's ping interval, in milliseconds. Send a `ping` frame if nothing arrives for this long.
+    ping_ms: u64,
+    /// The token that resumes this session on the next connection.
+    resume: Option<&'a str>,
+}
+
 pub(crate) fn welcome(user: &UserId, welcome: &Welcome, ping_ms: u64) -> Frame {
-    #[derive(Serialize)]
-    struct WelcomeBody<'a> {
-        r#type: &'static str,
-        user: &'a str,
-        session: Option<&'a str>,
-        resumed: bool,
-        node: &'a str,
-        ping_ms: u64,
-        resume: Option<&'a str>,
-    }
-    object(&WelcomeBody {
+    object(&WelcomeFrame {
         r#type: "welcome",
         user,
         session: welcome.session.as_deref(),
@@ -87,46 +98,61 @@ pub(crate) fn pong(id: Option<i64>) -> Frame {
     object(&ResponseFrame { r#type: "pong", id })
 }
 
+/// The request was rejected and changed nothing.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ErrorFrame<'a> {
+    r#type: &'static str,
+    /// The ID of the client frame that this frame responds to.
+    id: Option<i64>,
+    #[schema(value_type = refs::ProblemCode)]
+    code: &'static str,
+    /// An explanation for developers.
+    detail: &'a str,
+    /// Milliseconds to wait before retrying.
+    after_ms: Option<u64>,
+}
+
 pub(crate) fn error(id: Option<i64>, problem: &Problem) -> Frame {
-    #[derive(Serialize)]
-    struct ErrorBody<'a> {
-        r#type: &'static str,
-        id: Option<i64>,
-        code: &'static str,
-        detail: &'a str,
-        after_ms: Option<u64>,
-    }
     let Problem { code, detail, after_ms } = problem;
-    object(&ErrorBody { r#type: "error", id, code: code.name(), detail, after_ms: *after_ms })
+    object(&ErrorFrame { r#type: "error", id, code: code.name(), detail, after_ms: *after_ms })
+}
+
+/// Users who were removed from the contacts and are no longer watched.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct UnwatchedFrame<'a> {
+    r#type: &'static str,
+    #[schema(value_type = Vec<refs::UserId>)]
+    users: &'a [UserId],
 }
 
 pub(crate) fn unwatched(users: &[UserId]) -> Frame {
-    #[derive(Serialize)]
-    struct UnwatchedBody<'a> {
-        r#type: &'static str,
-        users: &'a [UserId],
-    }
-    object(&UnwatchedBody { r#type: "unwatched", users })
+    object(&UnwatchedFrame { r#type: "unwatched", users })
+}
+
+/// Changes of the user's contact list. It is sent only after `track_contacts`.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct ContactsFrame<'a> {
+    r#type: &'static str,
+    #[schema(value_type = Vec<refs::UserId>)]
+    added: Vec<&'a UserId>,
+    #[schema(value_type = Vec<refs::UserId>)]
+    removed: Vec<&'a UserId>,
 }
 
 pub(crate) fn contacts(changes: &[(UserId, bool)]) -> Frame {
-    #[derive(Serialize)]
-    struct ContactsBody<'a> {
-        r#type: &'static str,
-        added: Vec<&'a UserId>,
-        removed: Vec<&'a UserId>,
-    }
     let users = |added: bool| changes.iter().filter(|change| change.1 == added).map(|(user, _)| user).collect();
-    object(&ContactsBody { r#type: "contacts", added: users(true), removed: users(false) })
+    object(&ContactsFrame { r#type: "contacts", added: users(true), removed: users(false) })
+}
+
+/// The user's manual status. With setting=true, it is sent after the welcome and after every change.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct SettingFrame<'a> {
+    r#type: &'static str,
+    setting: ManualStatusJson<'a>,
 }
 
 pub(crate) fn setting(setting: &StatusSetting) -> Frame {
-    #[derive(Serialize)]
-    struct SettingBody<'a> {
-        r#type: &'static str,
-        setting: ManualStatusJson<'a>,
-    }
-    object(&SettingBody { r#type: "setting", setting: setting.into() })
+    object(&SettingFrame { r#type: "setting", setting: setting.into() })
 }
 
 pub(crate) fn goodbye(reason: GoodbyeReason, after_ms: u64) -> Frame {

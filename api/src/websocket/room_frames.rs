@@ -1,10 +1,14 @@
 //! Builds the frames about rooms. Members are already encoded and are only joined here.
 
 use super::outbound::{FRAME_MAX_BYTES, Frame, frame, object};
-use crate::rooms::{EncodedMember, RoomChanges, RoomList};
+use crate::{
+    openapi::refs,
+    rooms::{EncodedMember, RoomChanges, RoomList},
+};
 use rollcall_presence::{MemberId, RoomId};
 use serde::Serialize;
 use std::io::Write as _;
+use utoipa::ToSchema;
 
 /// The maximum number of members in one `members` frame.
 const MEMBERS_MAX: usize = 500;
@@ -108,14 +112,17 @@ pub(crate) fn changes(changes: &RoomChanges, sent: Sent) -> (Frame, Option<Sent>
     (frame, (now != all).then_some(now))
 }
 
+/// The connection was removed from a room, either by a service or because its new token does not allow the room.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct RemovedFrame<'a> {
+    r#type: &'static str,
+    #[schema(value_type = refs::RoomId)]
+    room: &'a RoomId,
+}
+
 /// The `removed` frame: the connection was removed from a room.
 pub(crate) fn removed(room: &RoomId) -> Frame {
-    #[derive(Serialize)]
-    struct RemovedBody<'a> {
-        r#type: &'static str,
-        room: &'a RoomId,
-    }
-    object(&RemovedBody { r#type: "removed", room })
+    object(&RemovedFrame { r#type: "removed", room })
 }
 
 #[cfg(test)]

@@ -34,6 +34,9 @@ class GroupSize(TypedDict):
     """
 
     group: GroupId
+    """
+    The group.
+    """
     members: int
     """
     The number of members.
@@ -100,6 +103,9 @@ class RoomTotal(TypedDict):
     """
 
     room: RoomId
+    """
+    The room.
+    """
     stale: bool
     """
     True while members may be missing, such as during the grace period after a node was lost or restarted. If false, no user within their grace period is missing.
@@ -442,6 +448,10 @@ class Problem(TypedDict):
     type: str
     """
     urn:rollcall:problem: followed by the code.
+    """
+    user_deleted: NotRequired[bool]
+    """
+    Present with `unknown_session` if the user was deleted in the last day and has not returned.
     """
 
 

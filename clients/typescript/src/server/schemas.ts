@@ -65,6 +65,7 @@ export interface components {
         GroupId: string;
         /** @description The size of a group. */
         GroupSize: {
+            /** @description The group. */
             group: components["schemas"]["GroupId"];
             /** @description The number of members. */
             members: number;
@@ -188,6 +189,8 @@ export interface components {
             title: string;
             /** @description urn:rollcall:problem: followed by the code. */
             type: string;
+            /** @description Present with `unknown_session` if the user was deleted in the last day and has not returned. */
+            user_deleted?: boolean;
         };
         /**
          * @description The error code.
@@ -209,6 +212,7 @@ export interface components {
         };
         /** @description A room and its size. */
         RoomTotal: {
+            /** @description The room. */
             room: components["schemas"]["RoomId"];
             /** @description True while members may be missing, such as during the grace period after a node was lost or restarted. If false, no user within their grace period is missing. */
             stale: boolean;
