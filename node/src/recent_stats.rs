@@ -3,6 +3,7 @@
 //! All nodes take their points at multiples of five seconds on the cluster's clock, so that points with the same time can be summed.
 
 use crate::{
+    home::group::COMMIT_LATENCY,
     limits::REPORT_DEADLINE_MS,
     messages::{
         peer::{PeerReply, PeerRequest},
@@ -66,7 +67,7 @@ fn take_point(node: &Node, at: UnixMs, before: &mut CounterValues) -> Option<His
     let now = CounterValues {
         changes,
         deliveries,
-        commits: stats.commit_durations,
+        commits: COMMIT_LATENCY.counts(),
         cpu_ms: cpu_ms(),
         taken_at: Instant::now(),
     };

@@ -272,7 +272,7 @@ describe.runIf(executablePath)('the dashboard', () => {
     await health(page, 'Healthy');
     await page.locator('.chart-legend', { hasText: /Online users 6\s*Sessions 6/ }).waitFor();
     const past = await samples(page);
-    expect(past).not.toEqual([]);
+    expect(past).toContainEqual(expect.objectContaining({ commitP99: expect.any(Number) as number }));
 
     process.kill(cluster.nodes[2].process, 'SIGKILL');
     await health(page, 'Degraded');
