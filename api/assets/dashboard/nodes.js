@@ -56,7 +56,7 @@ function cells(node, status) {
     cell('Replica lag', lag, entries ? `${format.count(entries)} ${entries === 1 ? 'entry' : 'entries'}` : ''),
     cell('Memory', format.bytes(node.rss_bytes), ''),
     diskCell(node, status),
-    cell('Version', node.version ?? format.UNKNOWN, release),
+    cell('Version', node.version ?? format.UNKNOWN, release, 'metric release'),
   ];
 }
 
