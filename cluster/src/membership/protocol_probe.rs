@@ -15,27 +15,26 @@ pub(super) const UPGRADE_PATH: &str = "nodes before protocol version 5 cannot ru
 /// The newest protocol version of the process at `address`, with 4 standing for all older ones too. `None` if it does not respond, or
 /// belongs to a cluster other than `cluster_id`.
 pub(super) async fn probe(link: &dyn PeerLink, address: &str, cluster_id: Option<&str>) -> Option<u16> {
+    // The outer `None` is a timeout, and the inner one a request that failed or was ignored.
     let request = async |request: MembershipRequest| {
-        MembershipResponse::opened(&link.join(address, request.sealed()).await.ok()?)
+        let response =
+            timeout(Duration::from_millis(2 * STARTUP_PROBE_MS), link.join(address, request.sealed())).await.ok()?;
+        Some(response.ok().and_then(|response| MembershipResponse::opened(&response)))
     };
     let is_running = async || {
         let response =
-            request(MembershipRequest::CheckCluster { cluster_id: cluster_id.unwrap_or_default().into() }).await?;
+            request(MembershipRequest::CheckCluster { cluster_id: cluster_id.unwrap_or_default().into() }).await??;
         (cluster_id.is_none() || matches!(response, MembershipResponse::Accepted(_))).then_some(())
     };
-    // Earlier releases reveal themselves only by the requests that they ignore. One failed connection must not look like that.
-    let probing = async {
-        let mut protocol = OLDEST_PEER_PROTOCOL - 1;
-        for _ in 0..2 {
-            is_running().await?;
-            if let Some(MembershipResponse::NewestProtocol(newest)) = request(MembershipRequest::NewestProtocol).await {
-                return Some(newest);
-            }
-            if request(MembershipRequest::Identify).await.is_some() {
-                protocol = OLDEST_PEER_PROTOCOL;
-            }
+    // Old releases reveal themselves only by the requests that they ignore. A restart or a failed connection must not look like that.
+    for _ in 0..2 {
+        is_running().await?;
+        if let Some(MembershipResponse::NewestProtocol(newest)) = request(MembershipRequest::NewestProtocol).await? {
+            return Some(newest);
         }
-        is_running().await.map(|()| protocol)
-    };
-    timeout(Duration::from_millis(2 * STARTUP_PROBE_MS), probing).await.ok().flatten()
+        if request(MembershipRequest::Identify).await?.is_some() {
+            return Some(OLDEST_PEER_PROTOCOL);
+        }
+    }
+    is_running().await.map(|()| OLDEST_PEER_PROTOCOL - 1)
 }
