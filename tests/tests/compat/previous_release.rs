@@ -103,7 +103,7 @@ async fn a_held_upgrade_can_be_rolled_back_until_it_is_finalized() {
 }
 
 #[tokio::test]
-#[ignore = "needs the binary of 5433897 or 2d9438d in OLD_PROGRAM"]
+#[ignore = "needs the binary of 5433897 in OLD_PROGRAM"]
 async fn an_old_release_does_not_mix_and_both_sides_say_what_to_do() {
     let mut cluster = cluster_of(Binary::Old).await;
     cluster.client(0, "alice", "user").set_status(json!({"status": "dnd", "text": "kept"})).await;
