@@ -36,7 +36,7 @@ use crate::{
 use links::{GroupLink, Hosts};
 use openraft::{ChangeMembers, async_runtime::watch::WatchReceiver, metrics::RaftMetrics};
 use rollcall_presence::{
-    Command, Intent, JoiningNode, ManualStatus, Meta, NodeName, Outcome, PROTOCOL_VERSION, PartitionId, Placement,
+    Command, Intent, JoiningNode, ManualStatus, Meta, NodeName, Outcome, PROTOCOL_VERSION, PartitionId,
     PlacementCommand, UserId,
 };
 use rollcall_testkit::network::Network;

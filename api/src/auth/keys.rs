@@ -292,7 +292,7 @@ mod tests {
             rooms: Default::default(),
             until: 9,
             key: fingerprint,
-            policy: Arc::default(),
+            policy: Arc::clone(&keys.active.read().set.find(Some("a")).unwrap().policy),
             groups: None,
             group_scope: crate::service::GroupScope::All,
         };

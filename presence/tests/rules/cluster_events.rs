@@ -82,7 +82,7 @@ fn each_change_of_a_member_is_one_event() {
         (Command::FinishDrain { name: name() }, "drain_finished: Node n01 finished draining"),
         (Command::Undrain { name: name() }, "drain_canceled: The drain of node n01 was canceled"),
         (Command::Admit(joining(1, 2, 5)), "node_restarted: Node n01 restarted"),
-        (Command::Admit(upgraded), "upgrade: Node n01 restarted with version 0.2.0 (protocol version 5)"),
+        (Command::Admit(upgraded), "upgrade: Node n01 restarted with version 0.2.0 (commit unknown, protocol 5)"),
         (Command::Remove { name: name() }, "removal_started: The removal of node n01 started"),
         (Command::Forget { name: name() }, "node_removed: Node n01 was removed from the cluster"),
         (

@@ -85,7 +85,7 @@ pub(crate) fn parse(text: &str) -> Result<Trace<'_>, TraceError> {
 
 fn message<'a>(row: Row<'a>, columns: &Columns, times: &mut TimeParser) -> Result<Message<'a>, String> {
     let (cells, separator) = row.cells(columns.separator);
-    if columns.has_empty_time(row, &cells) {
+    if separator.is_some() && columns.has_empty_time(row, &cells) {
         return Err("the time is empty: fill in the seconds, or start the line with # to skip it".into());
     }
     let [source, target, time] = columns.select(&cells)?;
