@@ -412,12 +412,6 @@ impl ReplicaSet {
         RaftResponse::Promised { withheld_ms }
     }
 
-    /// Sets the placement, for tests that run no placement group.
-    #[cfg(test)]
-    pub(crate) fn publish_placement(&self, placement: Placement) {
-        self.placement.publish(Arc::new(placement));
-    }
-
     /// Installs a snapshot from a peer when it is its turn; `None` if the group does not run here, cannot install it or is installing
     /// another one, or if the vote names another node.
     pub(crate) async fn snapshot(

@@ -11,7 +11,7 @@ use rollcall_presence::{
     groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
     partition_of,
 };
-use std::sync::atomic::Ordering;
+use std::sync::{Arc, atomic::Ordering};
 
 fn group(name: &str) -> GroupId {
     GroupId::new(name).unwrap()

@@ -179,7 +179,12 @@ async fn details_and_history_cover_the_other_nodes() {
     assert_eq!(node.service.cluster_status().await.nodes[1].replica_lag_ms, Some(0));
     assert_eq!(node.service.cluster_stats().await.nodes.len(), 3);
     assert!(
-        node.links.sent.lock().unwrap().iter().any(|(_, sent)| matches!(sent, Sent::Request(PeerRequest::History(_))))
+        node.links
+            .sent
+            .lock()
+            .unwrap()
+            .iter()
+            .any(|(_, sent)| matches!(sent, Sent::Request(r) if matches!(**r, PeerRequest::History(_))))
     );
     stage.end().await;
 }
