@@ -139,6 +139,7 @@ async fn follows(three: &TestGroup, leader: u64, term: u64) -> bool {
     let peer = Peer { name: name(leader), raft_id: leader, generation: 1 };
     match three.nodes[&2].replica_set.raft(&peer, P, RaftRequest::Append(append)).await {
         Some(RaftResponse::Append(response)) => !matches!(response, AppendEntriesResponse::HigherVote(_)),
+        Some(RaftResponse::Promised { .. }) => true,
         _ => panic!("no answer"),
     }
 }

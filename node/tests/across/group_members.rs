@@ -52,11 +52,10 @@ async fn no_call_about_groups_is_served_without_a_home() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_group_can_be_followed_before_every_node_supports_groups() {
+async fn a_connected_user_can_follow_a_group_after_joining_it() {
     let stage = Stage::new().await;
     let alice = Stage::user_at(0, 0);
     let mut client = Client::connect(&stage, 1, &alice).await;
-    assert!(is_unavailable(&client.connection.follow_group(group("acme")).await));
     stage.service(1).change_members(&group("acme"), vec![alice], Vec::new()).await.unwrap();
     assert_eq!(client.connection.follow_group(group("acme")).await.unwrap().online, 1);
     drop(client);

@@ -24,12 +24,11 @@ async fn every_node_answers_for_the_whole_cluster() {
 #[tokio::test]
 async fn the_status_has_exactly_the_listed_fields() {
     let status = server().admin().get("/v1/cluster/status").await.must(200);
-    let whole =
-        "cluster_id healthy last_backup_at moves nodes nodes_total nodes_up partitions ring version warnings webhooks";
+    let whole = "cluster_id healthy last_backup_at moves nodes nodes_total nodes_up partitions protocol ring version warnings webhooks";
     assert_eq!(fields(&status), whole.split(' ').collect::<Vec<_>>());
     assert_eq!(fields(&status["ring"]), ["epoch", "partitions", "replication"]);
-    let node = "connections disk_available_bytes disk_size_bytes down_since http name partitions_held partitions_led peer \
-        replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes uptime_s user_actors version zone";
+    let node = "build connections disk_available_bytes disk_size_bytes down_since http name partitions_held partitions_led peer \
+        protocol replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes uptime_s user_actors version zone";
     for row in status["nodes"].as_array().expect("nodes") {
         assert_eq!(fields(row), node.split(' ').collect::<Vec<_>>());
     }
