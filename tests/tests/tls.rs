@@ -1,4 +1,4 @@
-//! TLS: the program's own client commands, outgoing requests, and a certificate that is replaced while a node runs.
+//! TLS: the CLI's client commands, outgoing requests, and a certificate that is replaced while a node runs.
 
 #![allow(clippy::expect_used, reason = "a test fails by panicking")]
 
