@@ -109,12 +109,24 @@ pub struct NodeStats {
     pub open_files_max: Option<u64>,
     /// The size of the data directory on disk, bytes; `None` if unknown.
     pub store_bytes: Option<u64>,
-    /// The length of the database file, bytes; `None` if unknown.
+    /// The size of both databases, bytes; `None` if unknown.
     pub database_bytes: Option<u64>,
     /// How often writes have waited for a checkpoint.
     pub checkpoint_waits: u64,
     /// How long they have waited in total.
     pub checkpoint_wait_time: Duration,
+    /// The estimated memory of the users that this node holds in memory, bytes.
+    pub resident_bytes: u64,
+    /// The budget for that.
+    pub resident_limit_bytes: u64,
+    /// The number of those users.
+    pub resident_users: u64,
+    /// The replicas that are still being loaded into memory.
+    pub loading_replicas: u64,
+    /// The users that were evicted from memory.
+    pub evictions: u64,
+    /// The reads of the state store.
+    pub state_disk_reads: u64,
     /// The snapshots that this node has sent.
     pub snapshots_sent: SnapshotStats,
     /// The snapshots that it has received.

@@ -9,7 +9,10 @@
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use rollcall_node::commands::{
-    compact::CompactOptions, configuration::ConfigOptions, recover::RecoverOptions, serve::ServeOptions,
+    compact::{CompactOptions, DowngradeOptions},
+    configuration::ConfigOptions,
+    recover::RecoverOptions,
+    serve::ServeOptions,
 };
 use rollcall_presence::NodeName;
 use std::{path::PathBuf, sync::LazyLock, time::Duration};
@@ -65,6 +68,8 @@ pub(crate) enum Command {
     Recover(RecoverOptions),
     /// Reclaim the free space in the database of a stopped node
     Compact(CompactOptions),
+    /// Convert the database of a stopped node for the previous release, to roll back an upgrade
+    Downgrade(DowngradeOptions),
     /// Back up all users of a running cluster to a file or a pipe
     Backup(BackupOptions),
     /// Restore a backup into a running cluster, or verify it

@@ -12,7 +12,7 @@ use crate::{
     startup::{self, NodeIdentity, Started},
     stats::ReplicationStats,
     store::{
-        disk::Disk,
+        disk::Disks,
         lock::DirectoryLock,
         start_error::StartError,
         writer::{Writer, close_store},
@@ -32,7 +32,7 @@ pub struct Cluster {
     link: Arc<dyn PeerLink>,
     peer_addr: SocketAddr,
     writer: Arc<Writer>,
-    disk: Arc<dyn Disk>,
+    disks: Disks,
     healthy: watch::Receiver<bool>,
     advice: watch::Receiver<Option<CompactionAdvice>>,
     tasks: Mutex<Vec<JoinHandle<()>>>,
@@ -61,8 +61,19 @@ impl Cluster {
     ) -> BoxFuture<'static, Result<Arc<Self>, StartError>> {
         Box::pin(async move {
             let started = startup::start(options, observer, lane, environment).await?;
-            let Started { identity, replica_set, control, link, peer_addr, writer, disk, healthy, advice, tasks, lock } =
-                started;
+            let Started {
+                identity,
+                replica_set,
+                control,
+                link,
+                peer_addr,
+                writer,
+                disks,
+                healthy,
+                advice,
+                tasks,
+                lock,
+            } = started;
             let (tasks, lock) = (Mutex::new(tasks), Mutex::new(Some(lock)));
             Ok(Arc::new(Self {
                 identity,
@@ -71,7 +82,7 @@ impl Cluster {
                 link,
                 peer_addr,
                 writer,
-                disk,
+                disks,
                 healthy,
                 advice,
                 tasks,
@@ -311,7 +322,7 @@ impl Cluster {
         self.control.stop();
         self.link.stop().await;
         self.replica_set.stop().await;
-        close_store(&self.writer, &self.disk).await;
+        close_store(&self.writer, &self.disks).await;
         drop(self.lock.lock().take());
         if let Some(watch) = watch {
             watch.abort();

@@ -1,22 +1,25 @@
-//! Compacts the database of a stopped node, without a time limit.
+//! Rewrites the stores of a stopped node: to compact them, or for the previous release.
 
 use crate::{
+    group_ids::PLACEMENT,
     limits::RECOVER_CACHE_BYTES,
+    state::{apply_placement::placement, shared_state::SharedState},
     store::{
-        compaction::{Compaction, CompactionError},
-        data_dir,
-        space::file_bytes,
+        data_dir::{self, OpenedDir},
+        layout::{Engines, Layout},
+        rewrite::{Rewrite, RewriteError},
+        space::database_bytes,
         start_error::StartError,
-        wal_disk,
     },
 };
+use rollcall_presence::OLDEST_PEER_PROTOCOL;
 use std::{
     path::{Path, PathBuf},
-    time::Duration,
+    sync::Arc,
 };
 use thiserror::Error;
 
-/// The size of the database file before and after a compaction.
+/// The size of the databases before and after a compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Compacted {
     /// The size before.
@@ -48,24 +51,47 @@ pub enum CompactError {
 /// # Errors
 /// [`CompactError`].
 pub fn compact(data_dir: &Path) -> Result<Compacted, CompactError> {
-    let store = data_dir.join("store");
+    rewrite(data_dir, |opened| Ok(opened.layout))
+}
+
+/// Like [`compact`], but writes the format of the previous release. The next start of this release migrates it again.
+///
+/// # Errors
+/// [`CompactError`], also if the upgrade is finalized.
+pub fn downgrade(data_dir: &Path) -> Result<Compacted, CompactError> {
+    rewrite(data_dir, |opened| {
+        let header = opened.states.get(&PLACEMENT).cloned().unwrap_or_default();
+        let state = SharedState::new(PLACEMENT, Arc::clone(&opened.disks.state), header, 0);
+        match state.with_rows(placement).map_err(|error| CompactError::Failed(error.to_string()))?.protocol_version {
+            ..=OLDEST_PEER_PROTOCOL => Ok(Layout::SingleStore),
+            version => Err(CompactError::Failed(format!(
+                "the cluster runs protocol version {version}, which the previous release does not support, so nothing was changed. \
+                 To go back, restore a backup from before the upgrade into a new cluster"
+            ))),
+        }
+    })
+}
+
+fn rewrite(
+    data_dir: &Path,
+    target: impl FnOnce(&OpenedDir) -> Result<Layout, CompactError>,
+) -> Result<Compacted, CompactError> {
     if matches!(data_dir.join("watermark").try_exists(), Ok(false)) {
         return Err(CompactError::NoData(data_dir.to_owned()));
     }
-    if store.join("db").is_symlink() {
-        return Err(CompactError::Linked(store.join("db")));
-    }
-    let before_bytes = file_bytes(&store);
-    let opened = data_dir::open(data_dir, Box::new(|path| wal_disk::open(path, RECOVER_CACHE_BYTES)), None)?;
-    let compaction = Compaction { must_shrink: false, ..Compaction::new(Duration::MAX, RECOVER_CACHE_BYTES) };
-    let live = opened.live.unwrap_or_default();
-    let (opened, result) = compaction.compact(data_dir, opened, live)?;
-    opened.disk.close();
+    let before_bytes = database_bytes(data_dir);
+    let opened = data_dir::open(data_dir, Engines::new(RECOVER_CACHE_BYTES), None)?;
+    let (target, live) = (target(&opened).inspect_err(|_| opened.disks.close())?, opened.live.unwrap_or_default());
+    let (opened, result) = Rewrite::new(RECOVER_CACHE_BYTES).run(data_dir, opened, target, live)?;
+    opened.disks.close();
     match result {
-        Ok(()) => Ok(Compacted { before_bytes, after_bytes: file_bytes(&store) }),
-        Err(error @ CompactionError::NoSpace { .. }) => {
+        Ok(()) => Ok(Compacted { before_bytes, after_bytes: database_bytes(data_dir) }),
+        Err(RewriteError::Linked) => Err(CompactError::Linked(data_dir.join("store/db"))),
+        Err(error @ RewriteError::NoSpace { .. }) => {
             Err(CompactError::Failed(format!("{error}; free up space, then run the command again")))
         }
-        Err(error) => Err(CompactError::Failed(format!("compaction failed, and no data was changed: {error}"))),
+        Err(error) => {
+            Err(CompactError::Failed(format!("rewriting the database failed, and no data was changed: {error}")))
+        }
     }
 }

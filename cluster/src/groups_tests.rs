@@ -25,8 +25,9 @@ use crate::{
     store::{
         checks::ExpectedNode,
         data_dir::{self, OpenedDir},
-        disk::{Disk, SledDisk},
+        disk::Disks,
         key,
+        layout::Engines,
         lock::DirectoryLock,
         metadata::{MetadataRow, StoredIdentity},
         work::{LastVote, LogWork, completion},
@@ -69,7 +70,7 @@ struct GroupNode {
     replica_set: Arc<ReplicaSet>,
     link: Arc<dyn PeerLink>,
     writer: Arc<Writer>,
-    disk: Arc<dyn Disk>,
+    disks: Disks,
     _healthy: watch::Sender<bool>,
     _lock: DirectoryLock,
 }
@@ -78,13 +79,13 @@ impl GroupNode {
     /// Starts node `n` with the data in `path`.
     async fn start(group: &TestGroup, path: &Path, n: u64, partitions: u16) -> Self {
         let expected = ExpectedNode { node: name(n), partitions };
-        let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
-        let opened = data_dir::open(path, Box::new(sled), Some(&expected)).unwrap();
-        let OpenedDir { lock, disk, watermark, position, identity, log_summaries, states, last_votes, dropped, .. } =
-            opened;
+        let opened = data_dir::open(path, Engines::new(1 << 22), Some(&expected)).unwrap();
+        let OpenedDir {
+            lock, disks, watermark, position, identity, log_summaries, states, last_votes, dropped, ..
+        } = opened;
         let found = StoredGroups { states, logs: position.logs.clone(), log_summaries, last_votes };
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
-        let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal).unwrap();
+        let writer = Writer::start(disks.clone(), watermark, position, on_fatal).unwrap();
         let generation = identity.map_or(1, |identity| identity.generation + 1);
         let identity = StoredIdentity {
             cluster_id: "c".into(),
@@ -109,29 +110,29 @@ impl GroupNode {
             raft_id: n,
             generation,
             clock_jumps: ClockJumps::new(Vec::new(), None),
-            disk: Arc::clone(&disk),
+            disks: disks.clone(),
             writer: Arc::clone(&writer),
             link: Arc::clone(&link),
             observer: Arc::new(NoObserver),
             config: replica_set::config(&options).unwrap(),
             policy: options.policy.clone(),
-            user_cache: (1 << 20).into(),
+            resident: (1 << 20).into(),
             writes_in_flight: 64,
             cluster_time: Arc::default(),
             health: healthy.subscribe(),
         };
-        vote_promise::raise(&*disk, &writer, &context.config).await.unwrap();
+        vote_promise::raise(&*disks.log, &writer, &context.config).await.unwrap();
         let replica_set = ReplicaSet::new(context, partitions, found);
         group.hosts.lock().insert(name(n), Arc::clone(&replica_set));
         replica_set.open_stored().await.unwrap();
-        Self { replica_set, link, writer, disk, _healthy: healthy, _lock: lock }
+        Self { replica_set, link, writer, disks, _healthy: healthy, _lock: lock }
     }
 
     async fn stop(self) {
         self.link.stop().await;
         self.replica_set.stop().await;
         self.writer.stop();
-        self.disk.close();
+        self.disks.close();
     }
 
     fn partition(&self) -> &Arc<Partition> {

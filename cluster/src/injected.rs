@@ -29,10 +29,12 @@ pub enum InjectedClusterBug {
     FenceNeverChecked,
     /// A leader never transfers its leadership to the preferred leader.
     PreferredLeaderIgnored,
+    /// A checkpoint is recorded, which allows a purge, before it is synced.
+    PurgeBeforeCheckpoint,
 }
 
 /// All injectable bugs, by name.
-pub const ALL: [(&str, InjectedClusterBug); 12] = [
+pub const ALL: [(&str, InjectedClusterBug); 13] = [
     ("no-sync-data", InjectedClusterBug::NoSyncData),
     ("no-term-fence", InjectedClusterBug::NoTermFence),
     ("lease-reads-while-paused", InjectedClusterBug::LeaseReadsWhilePaused),
@@ -45,6 +47,7 @@ pub const ALL: [(&str, InjectedClusterBug); 12] = [
     ("repair-keeps-versions", InjectedClusterBug::RepairKeepsVersions),
     ("fence-never-checked", InjectedClusterBug::FenceNeverChecked),
     ("preferred-leader-ignored", InjectedClusterBug::PreferredLeaderIgnored),
+    ("purge-before-checkpoint", InjectedClusterBug::PurgeBeforeCheckpoint),
 ];
 
 #[cfg(debug_assertions)]

@@ -1,4 +1,4 @@
-//! The Raft layer of a node: one Raft group for each partition that it keeps, all in one store that survives a power loss.
+//! The Raft layer of a node: one Raft group for each partition that it keeps, in stores that survive a power loss.
 //!
 //! It relies on `presence` for the meaning of commands. It guarantees that an outcome is durable on a quorum before the caller gets it,
 //! that entries are applied once and in order, and that the next start reports any loss of acknowledged data.
@@ -22,6 +22,7 @@ mod links;
 mod maintenance;
 mod membership;
 mod observer;
+mod off_worker;
 mod options;
 mod panics;
 mod peer_handler;
@@ -66,12 +67,23 @@ pub use state::read_error::NotHosted;
 pub use state::{
     change_log::{ChangesSince, UserChange},
     read_error::ReadError,
+    resident::budget::ResidentStats,
+    subject::{Subject, Viewed},
     view::{ChangedUsers, Expired, View},
 };
 pub use stats::{ReplicaLag, ReplicationStats};
-pub use store::compaction::{AfterStep, CompactionStep};
-pub use store::disk;
 pub use store::paced::{BatchPhase, DiskPace};
-pub use store::space::FileSystemSpace;
+pub use store::rewrite::{AfterStep, CompactionStep};
+pub use store::space::{FileSystemSpace, database_bytes};
 pub use store::{start_error::StartError, writer::OnFatal};
 pub use ticks::{aligned_interval, aligned_sleep};
+
+/// The stores of a node, for tests that replace or inspect them.
+pub mod disk {
+    pub use crate::store::{
+        disk::{Batch, Bytes, ChangedRow, Disk, OpenDisk, Row, Scan},
+        fjall_disk::FjallDisk,
+        packed_disk::open as open_log_store,
+        sled_disk::SledDisk,
+    };
+}

@@ -6,7 +6,7 @@ use crate::{
         interface::{Peer, PeerHandler, PeerLink},
     },
     raft::instant::MachineClock,
-    store::{compaction::AfterStep, disk::OpenDisk, paced::DiskPace, start_error::StartError, writer::OnFatal},
+    store::{disk::OpenDisk, paced::DiskPace, rewrite::AfterStep, start_error::StartError, writer::OnFatal},
 };
 use futures::future::BoxFuture;
 use rollcall_presence::{NodeName, PartitionId, Policy, ZoneName, limits::PARTITIONS_MAX};
@@ -35,8 +35,10 @@ pub struct Options {
     pub policy: watch::Receiver<Policy>,
     /// Writes in flight in each partition; more are rejected as busy.
     pub writes_in_flight: usize,
-    /// The size of the database's cache, bytes. The partitions' caches of users share as much again.
+    /// The size of the state store's block cache, bytes.
     pub cache_bytes: u64,
+    /// The budget for the users that are held in memory, bytes.
+    pub resident_bytes: u64,
     /// Addresses of members to join through. If there are none, a node without data bootstraps a cluster. A node with data neither joins
     /// nor bootstraps.
     pub join: Vec<String>,
@@ -83,6 +85,7 @@ impl Options {
             policy: watch::channel(Policy::default()).1,
             writes_in_flight: 4_096,
             cache_bytes: 32 * 1_024 * 1_024,
+            resident_bytes: 1 << 30,
             join: Vec::new(),
             join_timeout_ms: 60_000,
             replication: 3,
@@ -143,8 +146,10 @@ pub struct Environment {
     pub link: Option<LinkFactory>,
     /// Where to dial a peer's address. By default that is the address itself.
     pub dial: Option<Dial>,
-    /// Opens the store's disk. By default that is sled.
+    /// Opens the log store. By default that is sled.
     pub disk: Option<OpenDisk>,
+    /// Opens the state store. By default that is fjall.
+    pub state_disk: Option<OpenDisk>,
     /// Runs the store's writer as a task of the runtime, at this pace. By default it has threads of its own, which a disk that
     /// blocks needs. With a pace nothing of the store runs outside the runtime.
     pub pace: Option<DiskPace>,
@@ -164,7 +169,7 @@ pub struct Environment {
     pub scrub_poll: Option<Duration>,
     /// The smallest database that is compacted at startup, or for which compaction is recommended, bytes. The defaults are in `limits`.
     pub compaction_min_bytes: Option<u64>,
-    /// Called after each step of a compaction.
+    /// Called after each step of a compaction or a migration.
     pub compaction_step: Option<AfterStep>,
     /// Called when the process must exit. By default it logs the reason and exits with code 1.
     pub on_fatal: Option<OnFatal>,

@@ -13,6 +13,7 @@ use crate::{
     limits::{BOOTSTRAP_TIMEOUT_MS, RECOVER_CACHE_BYTES},
     links::interface::NoPeers,
     observer::NoObserver,
+    off_worker::off_worker,
     options::Options,
     raft::{
         incoming_snapshot::delete_range,
@@ -31,9 +32,11 @@ use crate::{
     store::{
         data_dir::{self, OpenedDir},
         key,
+        layout::Engines,
         metadata::{MetadataRow, StoredIdentity},
+        migration::migrate,
+        rewrite::Rewrite,
         start_error::StartError,
-        wal_disk,
         work::{LastVote, LogWork, SealedEntry, completion},
         writer::{OnFatal, Writer, close_store},
     },
@@ -93,7 +96,7 @@ pub fn inspect(data_dir: &Path) -> BoxFuture<'_, Result<SurvivingData, StartErro
     Box::pin(async move {
         let opened = open(data_dir).await?;
         let surviving = inspect_opened(data_dir, &opened);
-        opened.disk.close();
+        opened.disks.close();
         surviving
     })
 }
@@ -112,12 +115,13 @@ async fn force_recovery(data_dir: &Path) -> Result<SurvivingData, StartError> {
     let surviving = match inspect_opened(data_dir, &opened) {
         Ok(surviving) => surviving,
         Err(error) => {
-            opened.disk.close();
+            opened.disks.close();
             return Err(error);
         }
     };
+    let opened = off_worker(|| migrate(data_dir, opened, &Rewrite::new(RECOVER_CACHE_BYTES)))?;
     if let Err(source) = data_dir::begin_recovery(data_dir) {
-        opened.disk.close();
+        opened.disks.close();
         return Err(StartError::Io { path: data_dir.to_owned(), source });
     }
     become_sole_voter(data_dir, opened).await?;
@@ -132,8 +136,7 @@ async fn open(data_dir: &Path) -> Result<OpenedDir, StartError> {
     if !path.join("watermark").exists() {
         return Err(corrupt(data_dir, "the directory contains no node data"));
     }
-    let open_wal = |path: &Path| wal_disk::open(path, RECOVER_CACHE_BYTES);
-    let opening = tokio::task::spawn_blocking(move || data_dir::open(&path, Box::new(open_wal), None));
+    let opening = tokio::task::spawn_blocking(move || data_dir::open(&path, Engines::new(RECOVER_CACHE_BYTES), None));
     opening.await.unwrap_or_else(|panic| Err(corrupt(data_dir, &format!("panic while reading it: {panic}"))))
 }
 
@@ -149,7 +152,7 @@ fn disk_failed(data_dir: &Path) -> StartError {
 fn inspect_opened(data_dir: &Path, opened: &OpenedDir) -> Result<SurvivingData, StartError> {
     let identity = opened.identity.as_ref().ok_or_else(|| corrupt(data_dir, "the node's identity is missing"))?;
     let header = opened.states.get(&PLACEMENT).cloned().unwrap_or_default();
-    let state = SharedState::new(PLACEMENT, Arc::clone(&opened.disk), header, 0);
+    let state = SharedState::new(PLACEMENT, Arc::clone(&opened.disks.state), header, 0);
     let known: Placement = state.with_rows(placement).map_err(|error| corrupt(data_dir, &error.to_string()))?;
     if !known.members.contains_key(&identity.node) {
         return Err(corrupt(
@@ -177,12 +180,12 @@ fn inspect_opened(data_dir: &Path, opened: &OpenedDir) -> Result<SurvivingData, 
 /// Makes this node the only voter of every group of which it has data. A group of which it has only a vote is forgotten, and bootstrapped
 /// again later.
 async fn become_sole_voter(data_dir: &Path, opened: OpenedDir) -> Result<(), StartError> {
-    let OpenedDir { lock, disk, watermark, position, identity, states, last_votes, dropped, .. } = opened;
+    let OpenedDir { lock, disks, watermark, position, identity, states, last_votes, dropped, .. } = opened;
     let identity = identity.ok_or_else(|| corrupt(data_dir, "the node's identity is missing"))?;
     let applied = |id: &PartitionId| states.get(id).and_then(|state| state.applied);
     let voted = last_votes.keys().filter(|id| !position.logs.contains_key(id)).map(|id| (*id, None, None));
     let ends: Vec<_> = position.logs.iter().map(|(id, log)| (*id, log.last, applied(id))).chain(voted).collect();
-    let writer = Writer::start(Arc::clone(&disk), watermark, position, fatal())
+    let writer = Writer::start(disks.clone(), watermark, position, fatal())
         .map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     let mut waits = Vec::new();
     for (partition, last, applied) in ends {
@@ -221,18 +224,18 @@ async fn become_sole_voter(data_dir: &Path, opened: OpenedDir) -> Result<(), Sta
         Ok(())
     };
     let written = written.await;
-    close_store(&writer, &disk).await;
+    close_store(&writer, &disks).await;
     drop(lock);
     written
 }
 
 /// Runs all groups once, bootstraps the missing ones, and updates the placement to what is left.
 async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &SurvivingData) -> Result<(), StartError> {
-    let OpenedDir { lock, disk, watermark, position, identity, log_summaries, states, last_votes, dropped, .. } =
+    let OpenedDir { lock, disks, watermark, position, identity, log_summaries, states, last_votes, dropped, .. } =
         opened;
     let identity = identity.ok_or_else(|| corrupt(data_dir, "the node's identity is missing"))?;
     let found = StoredGroups { states, logs: position.logs.clone(), log_summaries, last_votes };
-    let writer = Writer::start(Arc::clone(&disk), watermark, position, fatal())
+    let writer = Writer::start(disks.clone(), watermark, position, fatal())
         .map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     for (from, to) in dropped {
         delete_range(&writer, from, to).await.map_err(|_| disk_failed(data_dir))?;
@@ -244,13 +247,13 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
         raft_id: identity.raft_id,
         generation: identity.generation,
         clock_jumps: ClockJumps::new(Vec::new(), None),
-        disk: Arc::clone(&disk),
+        disks: disks.clone(),
         writer: Arc::clone(&writer),
         link: Arc::new(NoPeers),
         observer: Arc::new(NoObserver),
         config: replica_set::config(&options)?,
         policy: options.policy.clone(),
-        user_cache: 0.into(),
+        resident: 0.into(),
         writes_in_flight: options.writes_in_flight,
         cluster_time: Arc::default(),
         health,
@@ -258,7 +261,7 @@ async fn rebuild_placement(data_dir: &Path, opened: OpenedDir, surviving: &Survi
     let replica_set = ReplicaSet::new(context, identity.partitions, found);
     let done = restart_groups(data_dir, &replica_set, &writer, identity, surviving).await;
     replica_set.stop().await;
-    close_store(&writer, &disk).await;
+    close_store(&writer, &disks).await;
     drop(lock);
     done
 }
@@ -334,13 +337,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let data_dir = dir.path().join("data");
         start(&data_dir).await.stop().await;
-        let OpenedDir { lock, disk, watermark, position, states, .. } = open(&data_dir).await.unwrap();
+        let OpenedDir { lock, disks, watermark, position, states, .. } = open(&data_dir).await.unwrap();
         let applied = states[&AHEAD].applied.unwrap();
-        let writer = Writer::start(Arc::clone(&disk), watermark, position, fatal()).unwrap();
+        let writer = Writer::start(disks.clone(), watermark, position, fatal()).unwrap();
         let (done, forgotten) = completion();
         writer.queue().drop_replica(VOTED, LastVote::Discard, done);
         forgotten.await.unwrap();
-        for (from, to) in [key::log_range(VOTED), key::state_range(VOTED)] {
+        for (from, to) in key::replica_ranges(VOTED) {
             delete_range(&writer, from, to).await.unwrap();
         }
         let (done, voted) = completion();
@@ -348,8 +351,8 @@ mod tests {
         let (done, truncated) = completion();
         writer.queue().log(LogWork::Truncate(AHEAD, None, done));
         try_join_all([voted, truncated]).await.unwrap();
-        close_store(&writer, &disk).await;
-        drop((lock, disk));
+        close_store(&writer, &disks).await;
+        drop((lock, disks));
         let surviving = force(&data_dir).await.unwrap();
         let completeness: Vec<Completeness> =
             surviving.partitions.iter().map(|partition| partition.completeness).collect();
@@ -357,7 +360,7 @@ mod tests {
         let recovered = open(&data_dir).await.unwrap();
         let revisions: Vec<u64> = [VOTED, AHEAD].map(|id| recovered.states[&id].ledger.revision).into();
         assert!(revisions.iter().all(|revision| *revision >= RESTORED_VERSION_GAP), "{revisions:?}");
-        recovered.disk.close();
+        recovered.disks.close();
         drop(recovered);
         let cluster = start(&data_dir).await;
         let events = cluster.events(10).unwrap();

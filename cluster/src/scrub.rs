@@ -10,7 +10,7 @@ use crate::{
     replicas::partition::Partition,
     state::stream::StateStream,
     store::{
-        disk::Disk,
+        disk::{Disk, Disks},
         key,
         metadata::{Digest, StateHeader},
         space::{Extent, Measurement, RowTotals},
@@ -35,7 +35,7 @@ pub struct CompactionAdvice {
 pub(crate) struct Scrubber {
     /// The result of the startup check, if that has read all rows.
     pub measured: Option<Measurement>,
-    pub disk: Arc<dyn Disk>,
+    pub disks: Disks,
     pub data_dir: PathBuf,
     /// The delay of the first scrub, and the interval at which the need for another is checked.
     pub poll: Duration,
@@ -140,8 +140,8 @@ impl Scrubber {
     }
 
     async fn scrub(&self, partition: &Arc<Partition>, pause_factor: u32) -> Result<RowTotals, ScrubError> {
-        let (partition, disk) = (Arc::clone(partition), Arc::clone(&self.disk));
-        let Some(mut scrub) = blocking(move || PartitionScrub::begin(partition, disk)).await else {
+        let (partition, disks) = (Arc::clone(partition), self.disks.clone());
+        let Some(mut scrub) = blocking(move || PartitionScrub::begin(partition, disks)).await else {
             return Ok(RowTotals::default());
         };
         loop {
@@ -168,7 +168,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) 
 /// The progress in one partition: first its state is checked, then its log is measured.
 struct PartitionScrub {
     partition: Arc<Partition>,
-    disk: Arc<dyn Disk>,
+    disks: Disks,
     header: StateHeader,
     /// `None` after its end.
     stream: Option<StateStream>,
@@ -180,23 +180,23 @@ struct PartitionScrub {
 
 impl PartitionScrub {
     /// `None` if this node has no replica of the partition.
-    fn begin(partition: Arc<Partition>, disk: Arc<dyn Disk>) -> Option<Self> {
+    fn begin(partition: Arc<Partition>, disks: Disks) -> Option<Self> {
         let (header, _, stream) = partition.with_state(StateStream::start).ok()?;
         let (next, stream) = (key::state_prefix(partition.id(), header.epoch), Some(stream));
-        Some(Self { partition, disk, header, stream, next, digest: Digest::default(), live: RowTotals::default() })
+        Some(Self { partition, disks, header, stream, next, digest: Digest::default(), live: RowTotals::default() })
     }
 
     /// Reads one chunk. Returns whether there are more.
     fn step(&mut self) -> io::Result<bool> {
         let id = self.partition.id();
         let Some(stream) = &mut self.stream else {
-            let (rows, rest) = read_chunk(&*self.disk, &self.next, &key::log_range(id).1)?;
+            let (rows, rest) = read_chunk(&*self.disks.log, &self.next, &key::log_range(id).1)?;
             self.live += rows;
             return Ok(rest.map(|rest| self.next = rest).is_some());
         };
         let prefix = key::state_prefix(id, self.header.epoch);
         // The stream holds the partition's lock while it reads. It must find its rows in the cache, and not wait for the disk.
-        read_chunk(&*self.disk, &self.next, &key::after(&prefix))?;
+        read_chunk(&*self.disks.state, &self.next, &key::after(&prefix))?;
         let mut bytes = 0;
         while bytes < SNAPSHOT_CHUNK_BYTES {
             // The replica cannot be dropped meanwhile. Otherwise its rows would vanish one by one.

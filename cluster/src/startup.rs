@@ -23,13 +23,14 @@ use crate::{
     replicas::{
         clock_jumps::{ClockJumps, since_boot},
         context::ReplicaContext,
+        loader,
         pacing::pace_groups,
         replica_set::{self, ReplicaSet},
         vote_promise,
     },
     scrub::CompactionAdvice,
     store::{
-        disk::Disk,
+        disk::Disks,
         lock::DirectoryLock,
         metadata::StoredIdentity,
         start_error::StartError,
@@ -53,7 +54,7 @@ pub(crate) struct Started {
     pub(crate) link: Arc<dyn PeerLink>,
     pub(crate) peer_addr: SocketAddr,
     pub(crate) writer: Arc<Writer>,
-    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) disks: Disks,
     pub(crate) healthy: watch::Receiver<bool>,
     pub(crate) advice: watch::Receiver<Option<CompactionAdvice>>,
     pub(crate) tasks: Vec<JoinHandle<()>>,
@@ -76,11 +77,11 @@ pub(crate) async fn start(
     let mut store = open_store(&options, &mut environment, &on_fatal).await?;
     let connected = connect(&options, &mut store, lane, &mut environment, &on_fatal).await;
     if connected.is_err() {
-        close_store(&store.writer, &store.disk).await;
+        close_store(&store.writer, &store.disks).await;
     }
     let (links, this_node) = connected?;
     let lowering = store_vote_promise(&store, &config, &options).await?;
-    let Store { writer, disk, failed_read, lock, found, identity, scrubber } = store;
+    let Store { writer, disks, failed_read, lock, found, identity, scrubber } = store;
     let (health_sender, healthy) = watch::channel(true);
     let logs = LogLimits::of(&environment);
     let (wall_clock, clocks) = clocks(environment.wall_clock);
@@ -90,13 +91,13 @@ pub(crate) async fn start(
         raft_id: identity.raft_id,
         generation: identity.generation,
         clock_jumps: ClockJumps::new(clocks, environment.machine),
-        disk: Arc::clone(&disk),
+        disks: disks.clone(),
         writer: Arc::clone(&writer),
         link: Arc::clone(&links.link),
         observer,
         config,
         policy: options.policy.clone(),
-        user_cache: options.cache_bytes.into(),
+        resident: options.resident_bytes.into(),
         writes_in_flight: options.writes_in_flight,
         cluster_time: Arc::clone(&cluster_time),
         health: healthy.clone(),
@@ -134,7 +135,7 @@ pub(crate) async fn start(
     let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
     let identity = NodeIdentity { cluster_id, node, raft_id, generation };
     let (link, peer_addr) = (links.link, links.addr);
-    Ok(Started { identity, replica_set, control, link, peer_addr, writer, disk, healthy, advice, tasks, lock })
+    Ok(Started { identity, replica_set, control, link, peer_addr, writer, disks, healthy, advice, tasks, lock })
 }
 
 /// Starts the links, and makes sure that this node belongs to a cluster.
@@ -160,9 +161,9 @@ async fn store_vote_promise(
     config: &Arc<openraft::Config>,
     options: &Options,
 ) -> Result<impl Future<Output = ()> + use<>, StartError> {
-    let stored = vote_promise::raise(&*store.disk, &store.writer, config).await;
+    let stored = vote_promise::raise(&*store.disks.log, &store.writer, config).await;
     stored.map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
-    Ok(vote_promise::lower(Arc::clone(&store.disk), Arc::clone(&store.writer), Arc::clone(config)))
+    Ok(vote_promise::lower(Arc::clone(&store.disks.log), Arc::clone(&store.writer), Arc::clone(config)))
 }
 
 /// Opens the replicas on disk, and those that a new node begins with.
@@ -202,6 +203,7 @@ fn start_background_tasks(
     vec![
         spawn_critical("the Raft ticker", on_fatal, pacing),
         spawn_critical("the disk monitor", on_fatal, watching),
+        spawn_critical("the state loader", on_fatal, loader::run(Arc::clone(replica_set))),
         spawn_critical("the snapshot task", on_fatal, maintenance::maintain_logs(Arc::clone(replica_set), logs)),
         spawn_critical("the log erasure task", on_fatal, erasing),
     ]

@@ -1,6 +1,6 @@
 //! The statistics of a node's replicas and store.
 
-use crate::raft::snapshot_transfers::SnapshotCounts;
+use crate::{raft::snapshot_transfers::SnapshotCounts, state::resident::budget::ResidentStats};
 use bincode::{Decode, Encode};
 use rollcall_presence::NodeName;
 use std::time::Duration;
@@ -20,6 +20,8 @@ pub struct ReplicationStats {
     pub checkpoint_waits: u64,
     /// How long they have waited in total.
     pub checkpoint_wait_time: Duration,
+    /// What it holds in memory.
+    pub resident: ResidentStats,
 }
 
 /// How far one replica of a partition is behind its leader.

@@ -15,7 +15,7 @@ pub(crate) const USERS: u64 = 40;
 const STAY: u64 = 15;
 
 pub(crate) fn size(data_dir: &Path) -> u64 {
-    std::fs::metadata(data_dir.join("store").join("db")).unwrap().len()
+    rollcall_cluster::database_bytes(data_dir)
 }
 
 fn unfinished(data_dir: &Path) -> PathBuf {

@@ -2,7 +2,7 @@
 //! give the reason, and say what to do. They never lose data silently.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{TestNode, add_contacts, copy, open_session, put_status, user};
+use crate::bench::{TestNode, add_contacts, copy, files, open_session, put_status, user};
 use rollcall_cluster::{Cluster, StartError};
 use std::{
     fs::File,
@@ -104,6 +104,38 @@ fn flip(path: &Path, at: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_to_any_file_of_the_state_store_is_harmless_or_rejected() {
+    let (bench, _) = filled().await;
+    let data = bench.options().data_dir;
+    // Some rows are then in a table file, and newer ones in the journal.
+    rollcall_cluster::compact::compact(&data).unwrap();
+    let cluster = bench.start().await;
+    for n in 0..USERS {
+        bench.propose(&cluster, &user(n), put_status(n + 1)).await.unwrap();
+    }
+    let wanted = bench.dump(&cluster, USERS);
+    cluster.stop().await;
+    let mut rejected = 0;
+    for file in files(&data.join("store/state")) {
+        let (name, content) = (file.strip_prefix(&data).unwrap(), std::fs::read(&file).unwrap());
+        let flipped = |third: usize| {
+            let mut content = content.clone();
+            let at = content.len() * third / 3;
+            content.iter_mut().skip(at).take(1).for_each(|byte| *byte ^= 0x10);
+            Some(content)
+        };
+        for damaged in [None, Some(content[..content.len() / 2].to_vec()), flipped(1), flipped(2)] {
+            let damage = |path: &Path| match damaged {
+                Some(content) => std::fs::write(path.join(name), content).unwrap(),
+                None => std::fs::remove_file(path.join(name)).unwrap(),
+            };
+            rejected += u64::from(start_damaged(&bench, &wanted, &name.to_string_lossy(), damage).await);
+        }
+    }
+    assert!(rejected >= 8, "the journal and the table are both needed, but only {rejected} starts failed");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn missing_and_older_files_are_refused() {
     let bench = TestNode::new(2);
     let cluster = bench.start().await;
@@ -127,6 +159,23 @@ async fn missing_and_older_files_are_refused() {
     assert!(start_damaged(&bench, &wanted, "no database", missing("store/db".into())).await);
     let no_store = |path: &Path| std::fs::remove_dir_all(path.join("store")).unwrap();
     assert!(start_damaged(&bench, &wanted, "no store", no_store).await);
+    let other = TestNode::new(2);
+    other.start().await.stop().await;
+    for replacement in [
+        None,
+        Some(old.join("store/state")),
+        Some(other.options().data_dir.join("store/state")),
+        Some(old.join("store/blobs")),
+    ] {
+        let replace = |path: &Path| {
+            std::fs::remove_dir_all(path.join("store/state")).unwrap();
+            replacement.iter().for_each(|state| copy(state, &path.join("store/state")));
+        };
+        assert!(
+            start_damaged(&bench, &wanted, "a missing, older, foreign or empty state", replace).await,
+            "{replacement:?}"
+        );
+    }
     assert!(!start_damaged(&bench, &wanted, "untouched", |_| {}).await);
 }
 

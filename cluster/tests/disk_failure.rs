@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
 use crate::bench::{self, DEADLINE, TestNode, put_status, user};
-use rollcall_cluster::{Environment, ProposeError, Role, StartError, disk::Disk};
+use rollcall_cluster::{Environment, Options, ProposeError, Role, StartError, disk::Disk};
 use rollcall_presence::PartitionId;
 use rollcall_testkit::disk::{self, DiskFaults, Stall};
 use std::{
@@ -10,7 +10,7 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
 };
 use tokio::sync::mpsc;
@@ -39,6 +39,7 @@ fn environment(trouble: &Arc<Trouble>) -> (Environment, mpsc::UnboundedReceiver<
     let on_fatal = Arc::new(move |reason: &str| drop(fatal.send(reason.to_owned())));
     let environment = Environment {
         disk: Some(disk::open_with(trouble.clone())),
+        state_disk: Some(disk::open_state_with(trouble.clone())),
         on_fatal: Some(on_fatal),
         ..Environment::default()
     };
@@ -49,7 +50,7 @@ fn environment(trouble: &Arc<Trouble>) -> (Environment, mpsc::UnboundedReceiver<
 async fn a_failed_sync_ends_the_process_and_acknowledges_nothing() {
     let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
     let (environment, mut reasons) = environment(&trouble);
-    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    let cluster = bench.start_with(on_disk(&bench), environment).await.unwrap();
     bench.wait_for_all_homes(&cluster).await;
     bench.propose(&cluster, &user(1), put_status(1)).await.unwrap();
     trouble.failing.store(true, Ordering::Relaxed);
@@ -66,8 +67,15 @@ async fn a_failed_sync_ends_the_process_and_acknowledges_nothing() {
 async fn an_entry_that_cannot_be_applied_ends_the_process() {
     let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
     let (environment, mut reasons) = environment(&trouble);
-    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    let cluster = bench.start_with(on_disk(&bench), environment).await.unwrap();
     bench.wait_for_all_homes(&cluster).await;
+    bench.propose(&cluster, &user(1), put_status(0)).await.unwrap();
+    let reads = || cluster.replication_stats().resident.disk_reads;
+    let (before, partition) = (reads(), cluster.partition(bench.partition_of(&user(1))));
+    bench::until("the row is only on disk", || {
+        partition.read(|view| view.record(&user(1))).is_ok() && reads() > before
+    })
+    .await;
     trouble.unreadable.store(true, Ordering::Relaxed);
     assert!(bench.propose(&cluster, &user(1), put_status(1)).await.is_err());
     let reason = tokio::time::timeout(DEADLINE, reasons.recv()).await.expect("its partition is nobody's").unwrap();
@@ -78,7 +86,7 @@ async fn an_entry_that_cannot_be_applied_ends_the_process() {
 async fn a_read_that_fails_ends_the_process() {
     let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
     let (environment, mut reasons) = environment(&trouble);
-    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    let cluster = bench.start_with(on_disk(&bench), environment).await.unwrap();
     bench.wait_for_all_homes(&cluster).await;
     bench.propose(&cluster, &user(1), put_status(1)).await.unwrap();
     let partition = Arc::clone(cluster.partition(bench.partition_of(&user(1))));
@@ -107,7 +115,7 @@ async fn a_full_disk_at_the_start_is_not_taken_for_damage() {
 async fn a_stalled_disk_gives_up_its_homes_until_it_answers_again() {
     let (bench, trouble) = (TestNode::new(2), Arc::new(Trouble::default()));
     let (environment, mut reasons) = environment(&trouble);
-    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    let cluster = bench.start_with(on_disk(&bench), environment).await.unwrap();
     bench.wait_for_all_homes(&cluster).await;
     let partition = Arc::clone(cluster.partition(bench.partition_of(&user(1))));
     let home = bench.home(&cluster, partition.id()).await;
@@ -130,5 +138,58 @@ async fn a_stalled_disk_gives_up_its_homes_until_it_answers_again() {
     assert!(matches!(proposing.await.unwrap(), Ok(_) | Err(ProposeError::Unknown)));
     bench.propose(&cluster, &user(1), put_status(2)).await.unwrap();
     assert!(reasons.try_recv().is_err());
+    cluster.stop().await;
+}
+
+/// Options with which no user stays in memory.
+fn on_disk(bench: &TestNode) -> Options {
+    Options { resident_bytes: 0, ..bench.options() }
+}
+
+/// Blocks gets, and counts those that are blocked.
+#[derive(Default)]
+struct SlowReads(Stall, AtomicU32);
+
+impl DiskFaults for SlowReads {
+    fn before_get(&self) -> io::Result<()> {
+        self.1.fetch_add(1, Ordering::SeqCst);
+        self.0.pass();
+        self.1.fetch_sub(1, Ordering::SeqCst);
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn the_only_worker_goes_on_while_a_history_spill_waits_for_the_disk() {
+    let (bench, slow) = (Arc::new(TestNode::new(2)), Arc::new(SlowReads::default()));
+    let environment = Environment { state_disk: Some(disk::open_state_with(slow.clone())), ..Environment::default() };
+    let cluster = bench.start_with(bench.options(), environment).await.unwrap();
+    bench.wait_for_all_homes(&cluster).await;
+    slow.0.set(true);
+    let (own_bench, own) = (Arc::clone(&bench), Arc::clone(&cluster));
+    let writing = tokio::spawn(async move {
+        for n in 0.. {
+            let _ = own_bench.propose(&own, &user(1), put_status(n)).await;
+        }
+    });
+    // This thread is no worker. Its waits use no timer, which would need one.
+    let holds = |condition: &dyn Fn() -> bool| {
+        let deadline = std::time::Instant::now() + DEADLINE;
+        while !condition() && std::time::Instant::now() < deadline {
+            std::thread::park_timeout(DEADLINE / 1_000);
+        }
+        condition()
+    };
+    let is_blocked = holds(&|| slow.1.load(Ordering::SeqCst) > 0);
+    let (id, own) = (bench.partition_of(&user(1)), Arc::clone(&cluster));
+    let partition = Arc::clone(cluster.partition(id));
+    let reading = tokio::spawn(async move { partition.read(|view| view.ledger()) });
+    let other = (2..).map(user).find(|other| bench.partition_of(other) != id).unwrap();
+    let own_bench = Arc::clone(&bench);
+    let elsewhere = tokio::spawn(async move { own_bench.propose(&own, &other, put_status(1)).await });
+    let goes_on = holds(&|| elsewhere.is_finished()) && !reading.is_finished();
+    slow.0.set(false);
+    assert!(is_blocked && goes_on && elsewhere.await.unwrap().is_ok(), "{is_blocked}, {goes_on}");
+    writing.abort();
     cluster.stop().await;
 }

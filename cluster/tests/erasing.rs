@@ -1,13 +1,13 @@
 //! Once the time to erase has passed, no row and no log contains any text of a deleted user.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-use crate::bench::{TestNode, open_session, put_status, test_cluster::TestCluster, until, user};
+use crate::bench::{TestNode, files, open_session, put_status, test_cluster::TestCluster, until, user};
 use rollcall_cluster::{
-    Cluster,
-    disk::{Disk as _, SledDisk},
+    Cluster, compact,
+    disk::{Disk as _, FjallDisk, open_log_store},
 };
 use rollcall_presence::{Intent, ManualStatus, Meta, PartitionId, Profile, UserId};
-use std::path::Path;
+use std::{io::Read as _, path::Path};
 
 /// A text that only the deleted user wrote.
 const MARKER: &[u8] = b"what-only-alice-said";
@@ -33,6 +33,10 @@ async fn speak_and_go(bench: &TestNode, cluster: &Cluster) {
     for intent in words() {
         bench.propose(cluster, &alice(), intent).await.unwrap();
     }
+    let store = bench.options().data_dir.join("store/state/0.jnl");
+    let start_of_journal =
+        || std::io::BufReader::new(std::fs::File::open(&store).unwrap()).bytes().take(1 << 16).map(Result::unwrap);
+    until("a checkpoint has the text", || holds_marker(&start_of_journal().collect::<Vec<_>>())).await;
     bench.propose(cluster, &alice(), Intent::DeleteUser).await.unwrap();
 }
 
@@ -42,8 +46,10 @@ fn holds_marker(bytes: &[u8]) -> bool {
 
 /// The keys of the rows that contain the text, in the logs and states of a stopped node.
 fn rows_with_marker(data_dir: &Path) -> Vec<String> {
-    let disk = SledDisk::open(&data_dir.join("store"), 1 << 24).unwrap();
-    let rows: Vec<_> = disk.scan(&[], &[u8::MAX]).collect::<Result<_, _>>().unwrap();
+    let disk = open_log_store(&data_dir.join("store")).unwrap();
+    let state = FjallDisk::open(&data_dir.join("store/state"), 1 << 20).unwrap();
+    let rows: Vec<_> =
+        disk.scan(&[], &[u8::MAX]).chain(state.scan(&[0], &[u8::MAX])).collect::<Result<_, _>>().unwrap();
     assert!(!rows.is_empty());
     let found = rows.iter().filter(|(key, value)| holds_marker(key) || holds_marker(value));
     let found = found.map(|(key, _)| format!("{key:?}")).collect();
@@ -76,6 +82,10 @@ async fn a_deleted_users_words_leave_the_log_of_a_group_in_which_nothing_else_ha
     let before = bench.dump(&cluster, 2);
     cluster.stop().await;
     assert_eq!(rows_with_marker(&data_dir), Vec::<String>::new());
+    let in_files = || files(&data_dir).iter().filter(|file| holds_marker(&std::fs::read(file).unwrap())).count();
+    assert!(in_files() > 0);
+    compact::compact(&data_dir).unwrap();
+    assert_eq!(in_files(), 0, "compaction leaves no deleted data in any file");
     let cluster = bench.start().await;
     assert_eq!(bench.dump(&cluster, 2), before);
     cluster.stop().await;

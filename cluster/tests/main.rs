@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test that cannot go on may panic")]
 
-#[allow(unreachable_pub, reason = "also a module of examples")]
+#[allow(unreachable_pub, reason = "its items are public for brevity")]
 mod bench;
 
 mod catching_up;
@@ -15,6 +15,7 @@ mod failing_over;
 mod forming;
 mod joining;
 mod leaving;
+mod migration;
 mod over_sockets;
 mod power_cut;
 mod proposing;

@@ -8,10 +8,10 @@
 use crate::{
     bench::{self, DEADLINE, TestNode, add_contacts, open_session, user},
     compaction::{USERS, eager, mostly_deleted, size},
-    volume::{Volume, volume_or_skip},
+    volume::{Volume, power_cuts, volume_or_skip},
 };
 use futures::future::join_all;
-use rollcall_cluster::{Cluster, CompactionStep, Environment, StartError, disk::Disk};
+use rollcall_cluster::{Cluster, CompactionStep, Environment, Options, StartError, disk::Disk};
 use rollcall_presence::{Intent, ListKind, ManualStatus, Meta};
 use rollcall_testkit::{
     disk::{self, DiskFaults},
@@ -27,6 +27,7 @@ use std::{
 
 const DIRECTORY: &str = "ROLLCALL_TEST_POWER_CUT_DIRECTORY";
 const SYNCED: &str = "ROLLCALL_TEST_POWER_CUT_SYNCED";
+const PARTITIONS: &str = "ROLLCALL_TEST_POWER_CUT_PARTITIONS";
 const LAST_STEP: &str = "ROLLCALL_TEST_POWER_CUT_LAST_STEP";
 /// Numbers of users for the different kinds of writes.
 const LONE: u64 = 8;
@@ -65,7 +66,11 @@ async fn write_for_ever(directory: PathBuf, synced: bool) {
     let bench = Arc::new(TestNode::new(4));
     let mut options = bench.options();
     options.data_dir = directory;
-    let mut environment = Environment::default();
+    // Logs are purged all the time, and every second child holds few users in memory.
+    let mut environment = Environment { snapshot_entries: Some(50), ..Environment::default() };
+    if std::process::id().is_multiple_of(2) {
+        options.resident_bytes = 200_000;
+    }
     if !synced {
         environment.disk = Some(disk::open_with(Arc::new(Unsynced)));
     }
@@ -118,7 +123,7 @@ fn the_child_compacts_until_the_power_goes() {
             std::thread::sleep(2 * DEADLINE);
         }
     });
-    let bench = TestNode::new(2);
+    let bench = TestNode::new(std::env::var(PARTITIONS).unwrap().parse().unwrap());
     let mut options = bench.options();
     options.data_dir = PathBuf::from(directory);
     drop(runtime.block_on(bench.start_with(options, environment)));
@@ -207,7 +212,8 @@ fn files_under(path: &Path) -> Vec<PathBuf> {
 async fn everything_acknowledged_survives_a_power_cut() {
     let Some(volume) = volume_or_skip() else { return };
     let mut acknowledged = Acknowledged::new();
-    for writes in [400, 1_000, 2_500] {
+    for cut in 0..power_cuts(3) as usize {
+        let writes = [400, 1_000, 2_500][cut % 3] + cut * 37 % 500;
         // Each child starts its status numbers again. Those of the last child were checked after its power cut.
         acknowledged.retain(|(kind, _), _| kind != "status");
         write_and_cut(&volume, true, writes, &mut acknowledged);
@@ -237,28 +243,47 @@ async fn a_power_cut_at_any_step_of_a_compaction_leaves_one_whole_store() {
     let original = std::mem::replace(&mut options.data_dir, volume.point.join("data"));
     let before = size(&original);
     options.compaction_ms = Some(0); // only the child compacts
+    cut_power_at_each_step(&volume, &bench, &original, &options, &everything).await;
+    // sled has added to the file at the start since.
+    assert!(size(&options.data_dir) < before, "{} after {before}", size(&options.data_dir));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_power_cut_at_any_step_of_a_migration_leaves_one_whole_store() {
+    let Some(volume) = volume_or_skip() else { return };
+    let (bench, everything) = crate::migration::of_previous_release().await;
+    let options = Options { data_dir: volume.point.join("data"), ..bench.options() };
+    cut_power_at_each_step(&volume, &bench, &bench.options().data_dir, &options, &everything).await;
+}
+
+async fn cut_power_at_each_step(
+    volume: &Volume,
+    bench: &TestNode,
+    original: &Path,
+    options: &Options,
+    everything: &[String],
+) {
     use CompactionStep::{Checked, Copied, Replaced, Unindexed};
     for step in [Copied, Checked, Unindexed, Replaced] {
         // Each step begins with the same store. sled may shrink its file at a restart, and then there is nothing to compact.
         let _ = std::fs::remove_dir_all(&options.data_dir);
-        assert!(Command::new("cp").arg("-a").args([&original, &options.data_dir]).status().unwrap().success());
+        assert!(Command::new("cp").arg("-a").args([original, &options.data_dir]).status().unwrap().success());
         volume.remount().unwrap();
         let mut command = command("power_cut::the_child_compacts_until_the_power_goes", &options.data_dir);
-        let mut child = command.env(LAST_STEP, format!("{step:?}")).spawn().unwrap();
+        let mut child =
+            command.env(PARTITIONS, bench.partitions.to_string()).env(LAST_STEP, format!("{step:?}")).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
         let stands = lines.any(|line| line.starts_with("ACK"));
         volume.cut_power();
         let _ = child.kill();
         child.wait().unwrap();
-        assert!(stands, "{step:?} was not reached with a store of {before} bytes");
+        assert!(stands, "{step:?} was not reached");
         volume.remount().unwrap();
         let cluster = bench.try_start(options.clone()).await.unwrap();
         bench.wait_for_all_homes(&cluster).await;
         assert_eq!(bench.dump(&cluster, USERS), everything, "{step:?}");
         cluster.stop().await;
     }
-    // sled has added to the file at the start since.
-    assert!(size(&options.data_dir) < before, "{} after {before}", size(&options.data_dir));
 }
 
 /// A child process on a disk that may fail. It is killed when the test ends, even by a panic.

@@ -4,7 +4,7 @@
 use crate::bench::{DEADLINE, TestNode, add_contacts, open_session, put_status, until, user};
 use rollcall_cluster::{
     Environment, StartError, compact,
-    disk::{Batch, Bytes, Disk, SledDisk},
+    disk::{Batch, Bytes, Disk, FjallDisk},
     recover,
 };
 use rollcall_testkit::disk::{self, DiskFaults};
@@ -37,8 +37,8 @@ async fn filled(contacts: u64) -> (TestNode, PathBuf) {
     (bench, data)
 }
 
-fn database(data: &Path) -> SledDisk {
-    SledDisk::open(&data.join("store"), 1 << 22).unwrap()
+fn database(data: &Path) -> FjallDisk {
+    FjallDisk::open(&data.join("store/state"), 1 << 22).unwrap()
 }
 
 fn set(data: &Path, key: &[u8], value: Option<&[u8]>) {
@@ -50,7 +50,7 @@ fn set(data: &Path, key: &[u8], value: Option<&[u8]>) {
 
 /// Removes the last row before the key `end`, and returns it.
 fn lose_row_before(data: &Path, end: &[u8]) -> (Bytes, Bytes) {
-    let row = database(data).scan(&[], end).next_back().unwrap().unwrap();
+    let row = database(data).scan_back(&[], end).next().unwrap().unwrap();
     set(data, &row.0, None);
     row
 }
@@ -79,7 +79,10 @@ struct Interrupting(io::ErrorKind, AtomicU32);
 
 impl Interrupting {
     fn open(environment: Environment, kind: io::ErrorKind, times: u32) -> Environment {
-        Environment { disk: Some(disk::open_with(Arc::new(Self(kind, AtomicU32::new(times))))), ..environment }
+        Environment {
+            state_disk: Some(disk::open_state_with(Arc::new(Self(kind, AtomicU32::new(times))))),
+            ..environment
+        }
     }
 }
 
@@ -157,7 +160,7 @@ async fn without_a_budget_a_start_still_removes_leftovers_and_checks_the_placeme
     leftovers.iter().for_each(|key| set(&data, key, Some(b"left over")));
     let disk = Arc::new(database(&data));
     let own: Arc<dyn Disk> = disk.clone();
-    let environment = Environment { disk: Some(Box::new(|_: &Path| Ok(own))), ..unchecked().0 };
+    let environment = Environment { state_disk: Some(Box::new(|_: &Path| Ok(own))), ..unchecked().0 };
     let cluster = bench.start_with(bench.options(), environment).await.unwrap();
     until("the leftovers are removed", || leftovers.iter().all(|key| disk.get(key).unwrap().is_none())).await;
     cluster.stop().await;
@@ -198,7 +201,7 @@ async fn the_scrub_passes_during_writes_and_is_repeated_when_the_file_has_double
     let file = File::options().write(true).open(data.join("store/db")).unwrap();
     file.set_len(2 * LARGE).unwrap();
     let advised = *timeout(DEADLINE, advice.wait_for(Option::is_some)).await.unwrap().unwrap();
-    file.set_len(LARGE - 1).unwrap();
+    file.set_len(LARGE / 2).unwrap();
     timeout(DEADLINE, advice.wait_for(Option::is_none)).await.unwrap().unwrap();
     cluster.stop().await;
     assert!(reasons.try_recv().is_err());

@@ -1,10 +1,10 @@
 //! Cuts the power in the middle of large batches of the database. Everything before them must be there afterwards.
 //!
 //! sled writes again over parts of its file whose pages it has moved elsewhere. A power cut must not find them overwritten while the pages'
-//! new places are not on the disk yet.
+//! new places are not on the disk yet. fjall rotates its journal, and flushes and compacts tables meanwhile.
 
-use crate::volume::volume_or_skip;
-use rollcall_cluster::disk::{Batch, Disk, SledDisk};
+use crate::volume::{power_cuts, volume_or_skip};
+use rollcall_cluster::disk::{Batch, Disk, FjallDisk, SledDisk};
 use rollcall_testkit::skip::not_run;
 use std::{
     collections::BTreeMap,
@@ -18,7 +18,6 @@ const ROUND: &[u8] = b"round";
 const KEYS: u64 = 30_000;
 /// Some megabytes, as much as the largest batches of a node.
 const ROWS_PER_ROUND: u64 = 12_000;
-const CUTS: u64 = 12;
 
 fn mixed(n: u64) -> u64 {
     let n = (n ^ (n >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -35,8 +34,12 @@ fn rows(round: u64) -> impl Iterator<Item = (u64, Option<Vec<u8>>)> {
     })
 }
 
-fn open(directory: &Path) -> (SledDisk, u64) {
-    let disk = SledDisk::open(directory, 1 << 24).unwrap();
+/// The name of the directory selects the engine.
+fn open(directory: &Path) -> (Box<dyn Disk>, u64) {
+    let disk: Box<dyn Disk> = match directory.ends_with("sled") {
+        true => Box::new(SledDisk::open(directory, 1 << 24).unwrap()),
+        false => Box::new(FjallDisk::open(directory, 1 << 24).unwrap()),
+    };
     let round = disk.get(ROUND).unwrap().map_or(0, |round| u64::from_be_bytes(round.as_ref().try_into().unwrap()));
     (disk, round)
 }
@@ -89,14 +92,23 @@ fn checked(directory: PathBuf) -> u64 {
 }
 
 #[test]
-fn a_power_cut_in_a_large_round_leaves_the_earlier_ones() {
+fn sled_keeps_the_batches_before_a_power_cut() {
+    cut_power_repeatedly("sled", 12);
+}
+
+#[test]
+fn fjall_keeps_the_batches_before_a_power_cut() {
+    cut_power_repeatedly("fjall", 5);
+}
+
+fn cut_power_repeatedly(engine: &str, cuts: u64) {
     let Some(volume) = volume_or_skip() else { return };
-    let directory = volume.point.join("store");
-    for cut in 0..CUTS {
+    let directory = volume.point.join(engine);
+    for cut in 0..power_cuts(cuts) {
         let mut child = child(&directory);
         let lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
         let mut rounds = lines.filter_map(|line| line.strip_prefix("ACK ")?.parse::<u64>().ok());
-        let acknowledged = rounds.nth(3 + cut as usize).expect("the child ended early");
+        let acknowledged = rounds.nth(3 + cut as usize % 12).expect("the child ended early");
         // Somewhere in the next batch.
         std::thread::sleep(std::time::Duration::from_millis(mixed(cut) % 60));
         volume.cut_power();

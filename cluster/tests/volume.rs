@@ -154,3 +154,8 @@ fn a_remount_waits_until_the_volume_and_its_loop_device_are_released() {
         remounted.recv().unwrap().unwrap();
     });
 }
+
+/// How often a test cuts the power: `POWER_CUTS`, or else `default`.
+pub(crate) fn power_cuts(default: u64) -> u64 {
+    std::env::var("POWER_CUTS").map_or(default, |cuts| cuts.parse().expect("a number of power cuts"))
+}

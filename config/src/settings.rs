@@ -490,10 +490,14 @@ section! {
         /// Maximum writes in flight per partition. Further writes get 503.
         writes_in_flight: u32 = 4_096, Constraint::Integer { min: 1, max: 1_000_000, unit: "" },
             "About one second of disk throughput. A longer queue would only add latency";
-        /// Size of the store's page cache, in bytes. The user cache can use up to the same amount again.
+        /// Memory for the users that a node holds, in bytes. Beyond it, users are evicted and read from disk. If unset, it is half of the
+        /// smallest of the cgroup limit, `RLIMIT_DATA` and the machine's memory.
+        resident_bytes: Option<u64> = None, Constraint::OptionalInteger { min: 0, max: 17_592_186_044_416, unit: "bytes", example: "2GiB" },
+            "The other half is left for sessions, connections and watches. Only the users that exist take memory";
+        /// Size of the state store's block cache, in bytes. It serves history, and users beyond `limits.resident_bytes`.
         store_cache_bytes: u64 = 16 * 1_024 * 1_024, Constraint::Integer { min: 1_048_576, max: 68_719_476_736, unit: "bytes" },
-            "Keeps an empty node below 100 MiB. Raise it if you read many offline users";
-        /// Time limit for compaction at startup, in seconds. Compaction runs if less than half of the store file is in use. 0 disables it.
+            "The operating system caches the files too. For speed, raise `limits.resident_bytes` first";
+        /// Time limit for compaction at startup, in seconds. Compaction runs if less than half of the database is in use. 0 disables it.
         /// If unset, a start compacts only if that takes a few seconds, or for up to 60 s if the disk is nearly full.
         compaction_s: Option<u64> = None, Constraint::OptionalInteger { min: 0, max: 86_400, unit: "s", example: "60s" },
             "The node serves nothing meanwhile, and with a limit above 0 it reads every row at each start. `rollcall compact` \

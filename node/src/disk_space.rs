@@ -18,8 +18,6 @@ use tokio::{sync::watch, task::spawn_blocking, time::timeout};
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The subdirectory that may be a symbolic link to another disk.
 const STORE: &str = "store";
-/// sled's file within the data directory.
-const DATABASE_FILE: &str = "store/db";
 /// How long the size of the data directory is waited for. It takes a millisecond.
 const USAGE_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -36,7 +34,7 @@ pub(crate) async fn usage(data_dir: Option<PathBuf>) -> DiskUsage {
     let Some(data_dir) = data_dir else { return DiskUsage::default() };
     let measuring = spawn_blocking(move || DiskUsage {
         store_bytes: used_bytes(&data_dir).ok(),
-        database_bytes: std::fs::metadata(data_dir.join(DATABASE_FILE)).ok().map(|file| file.len()),
+        database_bytes: Some(rollcall_cluster::database_bytes(&data_dir)).filter(|bytes| *bytes > 0),
         disk: of_store(&data_dir).ok(),
     });
     timeout(USAGE_TIMEOUT, measuring).await.ok().and_then(Result::ok).unwrap_or_default()

@@ -58,7 +58,7 @@ pub const PEER_REQUESTS_MAX: usize = 8_192;
 /// 16 MiB of responses wait. Further subscribes wait in order, for as long as the peer responds. A connection has at most two watches in
 /// flight, and new connections are rejected once `limits.connects_in_flight` of them wait.
 pub const PEER_SUBJECTS_MAX: usize = 4_000;
-/// Connections that subscribe at once, for each worker thread. With 100 uncached contacts each, that is about 50 ms of work.
+/// Connections that subscribe at once, for each worker thread. With 100 contacts on disk each, that is about 50 ms of work.
 pub const WATCH_TURNS_PER_WORKER: usize = 8;
 /// Connections that open a session at once, for each worker thread: about 50 ms of work, and 1,600 a second if a commit takes 20 ms.
 pub const SESSION_TURNS_PER_WORKER: usize = 32;
@@ -259,7 +259,7 @@ pub const CHANGES_SCAN_USERS: usize = 4_096;
 /// How long a home scans for one such page, ms. A busy home must respond within [`HOME_ATTEMPT_MS`] too, or the reader would request the
 /// same page forever.
 pub const CHANGES_SCAN_MS: u64 = 250;
-/// Users read in one step of a page: a millisecond or two if none is cached, during which no entry can be applied.
+/// Users read in one step of a page: a millisecond or two if none is in memory, during which no entry can be applied.
 pub const CHANGES_STEP_USERS: usize = 64;
 /// Pages of the change feed that are buffered for a client. Until it reads them, the homes are not polled, so its changes are
 /// conflated there.

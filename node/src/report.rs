@@ -98,6 +98,12 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
         retained_log_bytes: replication.retained_log_bytes,
         checkpoint_waits: replication.checkpoint_waits,
         checkpoint_wait_time: replication.checkpoint_wait_time,
+        resident_bytes: replication.resident.bytes,
+        resident_limit_bytes: replication.resident.limit_bytes,
+        resident_users: replication.resident.users,
+        loading_replicas: replication.resident.loading_replicas,
+        evictions: replication.resident.evictions,
+        state_disk_reads: replication.resident.disk_reads,
         ..stats(node, started)
     }
 }

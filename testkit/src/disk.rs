@@ -1,10 +1,10 @@
 //! A real disk whose reads and syncs a test can fail, skip or block.
 
 use parking_lot::{Condvar, Mutex};
-use rollcall_cluster::disk::{Batch, Bytes, Disk, OpenDisk, Scan, SledDisk};
+use rollcall_cluster::disk::{Batch, Bytes, Disk, FjallDisk, OpenDisk, Scan, open_log_store};
 use std::{io, sync::Arc};
 
-/// The cache of the database, bytes.
+/// The cache of the state store, bytes.
 const CACHE_BYTES: u64 = 1 << 24;
 
 /// The faults of a disk. By default there are none.
@@ -34,13 +34,18 @@ pub trait DiskFaults: Send + Sync + 'static {
     }
 }
 
-/// Opens a sled database with these faults.
+/// Opens a log store with these faults, and without a WAL.
 pub fn open_with(faults: Arc<dyn DiskFaults>) -> OpenDisk {
-    Box::new(move |path| Ok(Arc::new(FaultyDisk { disk: SledDisk::open(path, CACHE_BYTES)?, faults })))
+    Box::new(move |path| Ok(Arc::new(FaultyDisk { disk: open_log_store(path)?, faults })))
+}
+
+/// Opens a state store with these faults.
+pub fn open_state_with(faults: Arc<dyn DiskFaults>) -> OpenDisk {
+    Box::new(move |path| Ok(Arc::new(FaultyDisk { disk: Arc::new(FjallDisk::open(path, CACHE_BYTES)?), faults })))
 }
 
 struct FaultyDisk {
-    disk: SledDisk,
+    disk: Arc<dyn Disk>,
     faults: Arc<dyn DiskFaults>,
 }
 
@@ -66,7 +71,7 @@ impl Disk for FaultyDisk {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.faults.sync(&self.disk)
+        self.faults.sync(&*self.disk)
     }
 
     fn close(&self) {

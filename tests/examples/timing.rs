@@ -1,7 +1,7 @@
 //! Measures whether response times reveal what the responses hide: whether a user is unknown, has blocked the viewer, is blocked by the
 //! viewer, or has not added the viewer as a contact.
 //!
-//! `cargo run --release -p rollcall-tests --example timing -- target/release/rollcall [SAMPLES]`
+//! `cargo run --release -p rollcall-tests --example timing -- target/release/rollcall [SAMPLES [RESIDENT_BYTES]]`
 //!
 //! One connection asks for users of each kind in turn, first on a single node, and then through a node that is not the users' home. The
 //! median time of each kind is compared with that of unknown users. The interval of each difference is computed from the order statistics
@@ -154,8 +154,13 @@ async fn main() -> ExitCode {
     use_program(Path::new(&args.next().expect("the path of the rollcall binary")));
     let samples = args.next().map_or(SAMPLES, |n| n.parse().expect("a number of samples"));
 
+    let budget = args.next().unwrap_or_else(|| "1GiB".into());
     // The rate limits are off, since the viewer asks as fast as one connection can.
-    let server = Server::launch().set("limits.user_requests_per_s", 0).set("limits.user_ids_per_s", 0).start();
+    let server = Server::launch()
+        .set("limits.user_requests_per_s", 0)
+        .set("limits.user_ids_per_s", 0)
+        .set("limits.resident_bytes", &budget)
+        .start();
     let [viewer] = server.people(["viewer"]);
     let mut subjects = Vec::new();
     for kind in 0..KINDS.len() {
@@ -170,7 +175,10 @@ async fn main() -> ExitCode {
     let mut held = measured("one node", &viewer, &subjects, samples);
     drop(server);
 
-    let unlimited = ProcessCluster::plan(3).set("limits.user_requests_per_s", 0).set("limits.user_ids_per_s", 0);
+    let unlimited = ProcessCluster::plan(3)
+        .set("limits.user_requests_per_s", 0)
+        .set("limits.user_ids_per_s", 0)
+        .set("limits.resident_bytes", &budget);
     let cluster = unlimited.start().await;
     cluster.await_formed(FORMING_MAX).await;
     let viewer = cluster.person_at_home(0, "viewer", 0).await;

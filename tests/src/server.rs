@@ -282,6 +282,19 @@ impl Server {
         copy_directory(data, &self.data);
     }
 
+    /// Converts the data of a stopped node for the previous release.
+    ///
+    /// # Panics
+    /// If that fails.
+    pub fn downgrade(&self) {
+        let output = command(None, &self.directory, &[])
+            .args(["downgrade", "--data-dir"])
+            .arg(&self.data)
+            .output()
+            .expect("the program starts");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    }
+
     /// Kills the node without warning.
     pub fn kill9(&mut self) {
         if let Some((mut child, _)) = self.running.take() {

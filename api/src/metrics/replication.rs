@@ -24,8 +24,18 @@ pub(super) fn encode(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> 
         ("rollcall_resumed_announcements", "Announcements that checked only changes", stats.resumed_announcements),
         ("rollcall_feed_scans", "Scans of all users of a partition for the change feed or a webhook", stats.feed_scans),
         ("rollcall_checkpoint_waits", "Write batches that waited for a checkpoint", stats.checkpoint_waits),
+        ("rollcall_resident_evictions", "Users evicted from memory", stats.evictions),
+        ("rollcall_state_disk_reads", "Reads of the state store", stats.state_disk_reads),
     ] {
         put(name, help, &ConstCounter::new(count))?;
+    }
+    for (name, help, value) in [
+        ("rollcall_resident_bytes", "Estimated memory of the users held in memory", stats.resident_bytes),
+        ("rollcall_resident_limit_bytes", "Budget for the users held in memory", stats.resident_limit_bytes),
+        ("rollcall_resident_users", "Users held in memory", stats.resident_users),
+        ("rollcall_replicas_loading", "Replicas that are still being loaded into memory", stats.loading_replicas),
+    ] {
+        put(name, help, &ConstGauge::new(value))?;
     }
     let waited = ConstCounter::new(stats.checkpoint_wait_time.as_secs_f64());
     put("rollcall_checkpoint_wait_seconds", "Time that write batches waited for checkpoints", &waited)?;
@@ -34,7 +44,7 @@ pub(super) fn encode(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> 
     let help = "When a client last confirmed that it had stored a backup, as Unix time; 0 if none has";
     put("rollcall_last_backup_timestamp_seconds", help, &ConstGauge::new(stats.last_backup_at.unwrap_or(0) / 1_000))?;
     if let Some(bytes) = stats.database_bytes {
-        put("rollcall_database_bytes", "Size of the database file", &ConstGauge::new(bytes))?;
+        put("rollcall_database_bytes", "Size of the log store and the state store", &ConstGauge::new(bytes))?;
     }
     let help = "Age of the oldest committed entry that a node lacks, in the partitions led by this node";
     let mut seconds = encoder.encode_descriptor("rollcall_replica_lag_seconds", help, None, MetricType::Gauge)?;

@@ -3,6 +3,7 @@
 use super::{BackupTotals, Item, item_builder::ItemBuilder};
 use crate::{
     limits::SNAPSHOT_CHUNK_BYTES,
+    off_worker::off_worker,
     replicas::partition::Partition,
     state::{
         read_error::NotHosted,
@@ -98,7 +99,7 @@ impl Partition {
             if !reader.stream.is_for(state) {
                 return Err(ReadBackupError::NotHosted(NotHosted));
             }
-            Ok(reader.page()?)
+            Ok(off_worker(|| reader.page())?)
         })?
     }
 }

@@ -69,10 +69,10 @@ async fn a_voter_that_restarts_with_a_shorter_timeout_keeps_its_earlier_promise(
 async fn the_stored_promise_is_lowered_once_the_longer_one_has_expired() {
     let mut three = TestGroup::with_capacity(1, ELECTION_MS);
     three.start_node(1).await;
-    let GroupNode { disk, writer, .. } = &three.nodes[&1];
+    let GroupNode { disks, writer, .. } = &three.nodes[&1];
     let shorter = Arc::new(openraft::Config { election_timeout_max: 60, ..openraft::Config::default() });
-    let withheld = || vote_promise::withheld_at_start(&**disk, &shorter).unwrap();
-    let mut lowering = Box::pin(vote_promise::lower(Arc::clone(disk), Arc::clone(writer), Arc::clone(&shorter)));
+    let withheld = || vote_promise::withheld_at_start(&*disks.log, &shorter).unwrap();
+    let mut lowering = Box::pin(vote_promise::lower(Arc::clone(&disks.log), Arc::clone(writer), Arc::clone(&shorter)));
     assert!(futures::poll!(&mut lowering).is_pending());
     assert_eq!(withheld(), Duration::from_millis(2 * ELECTION_MS));
     lowering.await;

@@ -14,7 +14,7 @@ async fn remove_replica(three: &TestGroup, n: u64, rest: &[u64]) {
 
 /// The number of rows of the partition on a node's disk.
 fn rows(node: &GroupNode) -> usize {
-    [key::log_range(P), key::state_range(P)].iter().map(|(from, to)| node.disk.scan(from, to).count()).sum()
+    key::replica_ranges(P).iter().map(|(from, to)| node.disks.of_range(from).scan(from, to).count()).sum()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

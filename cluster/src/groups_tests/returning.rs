@@ -107,17 +107,16 @@ async fn nor_does_it_when_it_is_started_again_half_way() {
 /// A start that ends right after it has written the node's identity.
 async fn start_and_abort(path: &Path, n: u64) {
     let expected = ExpectedNode { node: name(n), partitions: 2 };
-    let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
-    let OpenedDir { lock, disk, watermark, position, identity, .. } =
-        data_dir::open(path, Box::new(sled), Some(&expected)).unwrap();
-    let writer = Writer::start(Arc::clone(&disk), watermark, position, Arc::new(|reason| panic!("{reason}"))).unwrap();
+    let OpenedDir { lock, disks, watermark, position, identity, .. } =
+        data_dir::open(path, Engines::new(1 << 22), Some(&expected)).unwrap();
+    let writer = Writer::start(disks.clone(), watermark, position, Arc::new(|reason| panic!("{reason}"))).unwrap();
     let mut identity = identity.unwrap();
     identity.generation += 1;
     let (done, wait) = completion();
     writer.queue().log(LogWork::PutMetadata(key::IDENTITY.to_vec(), identity.sealed(), done));
     wait.await.unwrap();
     writer.stop();
-    disk.close();
+    disks.close();
     drop(lock);
 }
 

@@ -1,6 +1,6 @@
 //! Limits of the Raft groups: proposals, logs and snapshots.
 
-use super::store::{BATCH_BULK_MAX_BYTES, LAZY_GATHER_MS};
+use super::store::BATCH_BULK_MAX_BYTES;
 
 /// Entries of one group that are proposed and not yet applied. New commands gather meanwhile, which makes the next entries larger.
 pub(crate) const ENTRIES_IN_FLIGHT: usize = 4;
@@ -18,11 +18,15 @@ pub(crate) const TRANSFER_DEADLINE_MS: u64 = 3_000;
 /// How long a group that is being dropped may keep using its store, ms. It first finishes what it applies or installs.
 pub(crate) const REPLICA_STOP_TIMEOUT_MS: u64 = 10_000;
 
-/// How long a busy follower defers new commit indexes, ms: as long as applied rows gather for the disk. Its `stale` reads may lack the
+/// How long a busy follower defers new commit indexes, ms, so that it applies entries in batches. Its `stale` reads may lack the
 /// changes of that time.
-pub(crate) const COMMIT_DEFER_MS: u64 = LAZY_GATHER_MS;
+pub(crate) const COMMIT_DEFER_MS: u64 = 50;
 /// Log entries of a group that stay in memory until they are applied, although they are on disk. Followers apply them soon after.
 pub(crate) const RECENT_MAX_ENTRIES: usize = 256;
+/// Applied entries of a group that stay in memory, so that a follower that is a moment behind causes no read from the disk.
+pub(crate) const RECENT_APPLIED_ENTRIES: usize = 32;
+/// Their maximum size, bytes. A node has up to 1,024 groups.
+pub(crate) const RECENT_APPLIED_BYTES: usize = 32 * 1_024;
 /// Bytes of the log after which a read ends, and so about the most that is sent to a peer at once. Heartbeats of other groups wait behind
 /// such an append, and a follower that catches up applies one at a time.
 pub(crate) const LOG_READ_MAX_BYTES: usize = 256 * 1_024;
@@ -44,8 +48,8 @@ pub(crate) const SNAPSHOT_CHECK_MS: u64 = 500;
 pub(crate) const ERASE_STEP_MS: u64 = 2_000;
 /// Size of one chunk of a streamed snapshot, bytes: half of the bulk work of a batch.
 pub(crate) const SNAPSHOT_CHUNK_BYTES: usize = BATCH_BULK_MAX_BYTES / 2;
-/// Bytes of rows that a stream reads at once: about a hundred rows. The partition applies nothing meanwhile, and the thread is blocked.
-pub(crate) const STREAM_SLICE_BYTES: usize = 8 * 1_024;
+/// Bytes of rows that a stream reads at once: at most a few hundred rows. The partition applies nothing meanwhile.
+pub(crate) const STREAM_SLICE_BYTES: usize = 32 * 1_024;
 /// Maximum memory for rows that change ahead of a stream, bytes. Beyond that the stream fails. A snapshot keeps only their keys, so it
 /// lasts about as long as the log that is retained for it.
 pub(crate) const STREAM_RETAINED_MAX_BYTES: usize = 64 * 1_024 * 1_024;

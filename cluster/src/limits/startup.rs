@@ -29,7 +29,7 @@ pub(crate) const COMPACTED_ROW_BYTES: u64 = 4;
 pub(crate) const COMPACTION_BRIEF_MS: u64 = 2_000;
 /// The same limit when the disk is nearly full, ms. A slow start is better than an exit on a full disk.
 pub(crate) const COMPACTION_URGENT_MS: u64 = 60_000;
-/// Rows that a compaction is assumed to copy per second, apart from their bytes. sled searches its tree for each row that it reads.
+/// Rows that a compaction is assumed to copy per second, apart from their bytes.
 pub(crate) const COMPACTION_ROWS_PER_S: u64 = 150_000;
 /// Bytes that a compaction is assumed to copy per second, apart from the number of rows: less than a basic cloud disk reads and writes.
 pub(crate) const COMPACTION_BYTES_PER_S: u64 = 50_000_000;
@@ -44,3 +44,7 @@ pub(crate) const COMPACTION_ESTIMATE_AFTER_MS: u64 = 2_000;
 pub const DISK_AVAILABLE_MIN_PERCENT: u64 = 10;
 /// A disk with this much free space is not nearly full, however large it is: that lasts for days at 1,000 writes/s.
 pub(crate) const DISK_AMPLE_BYTES: u64 = 50 << 30;
+/// Bytes of rows after which a migration makes its progress durable: about a second of work, and half of a usual table file.
+pub(crate) const REWRITE_RUN_BYTES: usize = 32 * 1_024 * 1_024;
+/// How often a compaction or a migration logs its progress, ms.
+pub(crate) const REWRITE_PROGRESS_MS: u64 = 1_000;

@@ -1,12 +1,10 @@
-//! Limits of the writer, the WAL and the database.
+//! Limits of the writers, the WAL and the two stores.
 
 /// Longest stored value, bytes; longer ones are cut into pieces. sled splits leaves by the number of values, and moves a leaf of 128 KiB
 /// into a file that it never syncs. A leaf of 17 values of this size stays far below that.
 pub(crate) const VALUE_MAX_BYTES: usize = 4_096;
 /// Maximum bytes of log entries in one write batch. Such a batch takes about 10 ms, and each of its callers waits for the whole batch.
 pub(crate) const BATCH_APPEND_MAX_BYTES: usize = 1_024 * 1_024;
-/// Maximum bytes of applied rows in one batch, for the same reason.
-pub(crate) const BATCH_STATE_MAX_BYTES: usize = 1_024 * 1_024;
 /// Maximum bytes of bulk work (snapshots, purges) in one batch. It must not delay writes noticeably.
 pub(crate) const BATCH_BULK_MAX_BYTES: usize = 256 * 1_024;
 /// How often deferred bulk work is retried while nothing else is written, ms: about the time of one sled batch of a checkpoint.
@@ -16,16 +14,13 @@ pub(crate) const APPEND_QUEUE_MAX_BYTES: usize = 32 * 1_024 * 1_024;
 /// Maximum bytes of applied rows that are not synced yet, over all groups. Beyond that, groups wait before they apply more. The rows are
 /// held in memory, in the overlay.
 pub(crate) const OVERLAY_MAX_BYTES: usize = 16 * 1_024 * 1_024;
-/// How long applied rows may wait for a batch, ms. Their entries are in the log already, so no caller waits for them: they go with an
-/// append, or in a batch of their own after this time.
-pub(crate) const LAZY_MAX_MS: u64 = 100;
-/// How long applied rows gather before they go with an append, ms. A row that changes again meanwhile is written once, and so is the header
-/// of each state. The other half of [`LAZY_MAX_MS`] is left for an append to come.
-pub(crate) const LAZY_GATHER_MS: u64 = LAZY_MAX_MS / 2;
-/// Applied rows that go with the next append in any case, bytes. More would make its callers wait for over a millisecond.
-pub(crate) const LAZY_GATHER_BYTES: usize = 64 * 1_024;
-/// Applied rows that trigger a batch immediately, bytes: half of what may wait, so that applying does not stop.
-pub(crate) const LAZY_MAX_BYTES: usize = OVERLAY_MAX_BYTES / 2;
+/// How long applied rows gather for a checkpoint, ms. Their entries are in the log already, so no client waits for them. A checkpoint
+/// costs two syncs, and after a crash `stale` reads may lack the changes of this time.
+pub(crate) const STATE_CHECKPOINT_MS: u64 = 250;
+/// Applied rows that fill a checkpoint, bytes: about 10 ms of work.
+pub(crate) const STATE_CHECKPOINT_BYTES: usize = 1_024 * 1_024;
+/// sled's page cache, bytes. Logs are written at one end and purged at the other, so little is read twice.
+pub(crate) const LOG_CACHE_BYTES: u64 = 8 * 1_024 * 1_024;
 /// Size at which the WAL rotates to its other file and a checkpoint writes its records to the database, bytes: a few thousand changes. The
 /// rows are held in memory until then, and a start after a crash reads them again. While a checkpoint is slow, a file grows to twice
 /// this size.
@@ -34,7 +29,7 @@ pub(crate) const WAL_ROTATE_BYTES: u64 = 2 * 1_024 * 1_024;
 pub(crate) const WAL_ROTATE_MS: u64 = 60_000;
 /// Maximum bytes of rows that a checkpoint passes to sled at once. Each such write is synced, and readers wait while it is applied, some
 /// milliseconds.
-pub(crate) const CHECKPOINT_BATCH_BYTES: usize = 32 * 1_024;
+pub(crate) const CHECKPOINT_BATCH_BYTES: usize = 128 * 1_024;
 /// Longest pause of a checkpoint after a batch, ms. A checkpoint writes rows at twice the rate at which new ones arrive, which spreads its
 /// cost evenly. Without new rows it finishes within a few seconds.
 pub(crate) const CHECKPOINT_PAUSE_MS: u64 = 20;
@@ -54,3 +49,10 @@ pub(crate) const STALL_FATAL_MS: u64 = 30_000;
 pub(crate) const STALL_CHECK_MS: u64 = STALL_YIELD_MS / 4;
 /// Delay before a non-critical task restarts after a panic, ms. If it panics each time, it must not fill the log.
 pub(crate) const RESTART_PAUSE_MS: u64 = 5_000;
+
+/// Size at which the state store writes its memtable to a table file, bytes. Up to five are in memory while a compaction delays that.
+pub(crate) const STATE_MEMTABLE_BYTES: u64 = 16 * 1_024 * 1_024;
+/// Memory of a row in that memtable, without its key and value.
+pub(crate) const STATE_MEMTABLE_ROW_BYTES: u64 = 128;
+/// Table files that the state store keeps open: 4 GiB of them. File descriptors are otherwise needed for clients.
+pub(crate) const STATE_OPEN_FILES: usize = 64;

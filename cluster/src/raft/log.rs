@@ -11,7 +11,8 @@ use super::{
     writer_guard::WriterGuard,
 };
 use crate::{
-    limits::{LOG_READ_MAX_BYTES, RECENT_MAX_ENTRIES},
+    limits::{LOG_READ_MAX_BYTES, RECENT_APPLIED_BYTES, RECENT_APPLIED_ENTRIES, RECENT_MAX_ENTRIES},
+    off_worker::off_worker,
     store::{
         checks::LogSummary,
         disk::Disk,
@@ -64,11 +65,15 @@ struct LogBounds {
 }
 
 impl LogBounds {
-    /// Drops entries from memory that can be read from disk and are not about to be applied.
+    /// Drops entries from memory that can be read from disk and are not about to be applied or replicated.
     fn evict(&mut self) {
         while let Some((&index, _)) = self.recent.first_key_value() {
             let wanted = index > self.applied && self.recent.len() <= RECENT_MAX_ENTRIES;
-            if index > self.durable || wanted {
+            let is_short = || {
+                self.recent.len() <= RECENT_APPLIED_ENTRIES
+                    && self.recent.values().map(|entry| entry.bytes).sum::<usize>() <= RECENT_APPLIED_BYTES
+            };
+            if index > self.durable || wanted || is_short() {
                 break;
             }
             self.recent.pop_first();
@@ -218,7 +223,7 @@ impl SharedLog {
         let memory_first = recent.first().map_or(last + 1, |recent| recent.entry.log_id.index);
         let mut entries = Vec::new();
         if first < memory_first {
-            self.read_disk(first, memory_first, &mut bytes, &mut entries)?;
+            off_worker(|| self.read_disk(first, memory_first, &mut bytes, &mut entries))?;
         }
         for recent in recent {
             if bytes == 0 {

@@ -12,7 +12,8 @@ use crate::{
     store::{
         batch_writer::WriterState,
         checks::LogSummary,
-        disk::{Disk, SledDisk},
+        disk::Disks,
+        layout::Engines,
         metadata::{LogMetadata, StateHeader},
         watermark::Watermark,
         writer::Writer,
@@ -37,32 +38,34 @@ struct Stores;
 /// Closes the store and removes its directory.
 struct Guard {
     writer: Arc<Writer>,
-    disk: Arc<dyn Disk>,
+    disks: Disks,
     _dir: tempfile::TempDir,
 }
 
 impl Drop for Guard {
     fn drop(&mut self) {
         self.writer.stop();
-        self.disk.close();
+        self.disks.close();
     }
 }
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, Guard> for Stores {
     async fn build(&self) -> Result<(Guard, LogStore, StateMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().unwrap();
-        let disk: Arc<dyn Disk> = Arc::new(SledDisk::open(&dir.path().join("store"), 1 << 20).unwrap());
+        let Engines { log, state } = Engines::new(1 << 20);
+        let disks =
+            Disks { log: log(&dir.path().join("store")).unwrap(), state: state(&dir.path().join("state")).unwrap() };
         let watermark = Watermark::create(&dir.path().join("watermark")).unwrap();
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
-        let writer = Writer::start(Arc::clone(&disk), watermark, WriterState::default(), on_fatal).unwrap();
+        let writer = Writer::start(disks.clone(), watermark, WriterState::default(), on_fatal).unwrap();
         let partition = PartitionId(3);
-        let log = SharedLog::new(partition, Arc::clone(&disk), &LogMetadata::default(), LogSummary::default());
-        let state = SharedState::new(partition, Arc::clone(&disk), StateHeader::default(), 0);
+        let log = SharedLog::new(partition, Arc::clone(&disks.log), &LogMetadata::default(), LogSummary::default());
+        let state = SharedState::new(partition, Arc::clone(&disks.state), StateHeader::default(), 0);
         let (guard, _) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&writer), guard.clone());
         let receiver = ApplyReceiver::Observer(Arc::new(NoObserver));
         let machine = StateMachine::new(state, log, Arc::clone(&writer), receiver, guard).unwrap();
-        Ok((Guard { writer, disk, _dir: dir }, store, machine))
+        Ok((Guard { writer, disks, _dir: dir }, store, machine))
     }
 }
 

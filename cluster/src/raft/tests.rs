@@ -17,7 +17,8 @@ use crate::{
         checks,
         checks::ExpectedNode,
         data_dir::{self, OpenedDir},
-        disk::{Disk, SledDisk},
+        disk::Disks,
+        layout::Engines,
         work::{BulkWork, LogWork},
         writer::Writer,
     },
@@ -38,7 +39,7 @@ const PARTITION: PartitionId = PartitionId(0);
 
 /// One partition with a store of its own.
 struct TestReplica {
-    disk: Arc<dyn Disk>,
+    disks: Disks,
     writer: Arc<Writer>,
     state: Arc<SharedState>,
     log: LogStore,
@@ -48,16 +49,15 @@ struct TestReplica {
 
 fn opened(path: &Path) -> OpenedDir {
     let expected = ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1 };
-    let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
-    data_dir::open(path, Box::new(sled), Some(&expected)).unwrap()
+    data_dir::open(path, Engines::new(1 << 22), Some(&expected)).unwrap()
 }
 
 impl TestReplica {
     async fn open(path: &Path) -> Self {
-        let OpenedDir { lock, disk, watermark, position, identity, log_summaries, states, .. } = opened(path);
+        let OpenedDir { lock, disks, watermark, position, identity, log_summaries, states, .. } = opened(path);
         let ledger = position.logs.get(&PARTITION).cloned().unwrap_or_default();
         let on_fatal = Arc::new(|reason: &str| panic!("{reason}"));
-        let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal).unwrap();
+        let writer = Writer::start(disks.clone(), watermark, position, on_fatal).unwrap();
         if identity.is_none() {
             let identity = crate::store::metadata::StoredIdentity {
                 cluster_id: "c".into(),
@@ -74,13 +74,13 @@ impl TestReplica {
         }
         let log = SharedLog::new(
             PARTITION,
-            Arc::clone(&disk),
+            Arc::clone(&disks.log),
             &ledger,
             log_summaries.get(&PARTITION).copied().unwrap_or_default(),
         );
         let state = SharedState::new(
             PARTITION,
-            Arc::clone(&disk),
+            Arc::clone(&disks.state),
             states.get(&PARTITION).cloned().unwrap_or_default(),
             1 << 20,
         );
@@ -90,7 +90,7 @@ impl TestReplica {
             StateMachine::new(Arc::clone(&state), Arc::clone(&log), Arc::clone(&writer), audience, guard.clone())
                 .unwrap();
         let log = LogStore::new(log, Arc::clone(&writer), guard);
-        Self { disk, writer, state, log, machine, _lock: lock }
+        Self { disks, writer, state, log, machine, _lock: lock }
     }
 
     async fn append(&mut self, entries: Vec<RaftEntry>) {
@@ -109,7 +109,7 @@ impl TestReplica {
 
     fn close(&self) {
         self.writer.stop();
-        self.disk.close();
+        self.disks.close();
     }
 }
 
@@ -289,8 +289,7 @@ async fn a_log_is_not_given_up_before_its_state_is_durable() {
 async fn a_gap_in_a_log_and_an_old_vote_are_refused() {
     let rejected = |path: &Path| {
         let expected = ExpectedNode { node: NodeName::new("n1").unwrap(), partitions: 1 };
-        let sled = |path: &Path| SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>);
-        data_dir::open(path, Box::new(sled), Some(&expected)).err().unwrap().to_string()
+        data_dir::open(path, Engines::new(1 << 22), Some(&expected)).err().unwrap().to_string()
     };
     let dir = tempfile::tempdir().unwrap();
     let mut replica = TestReplica::open(dir.path()).await;
@@ -356,8 +355,8 @@ async fn an_entry_behind_an_installed_snapshot_is_never_on_disk_without_the_purg
     }
     target.log.purge(id(60)).await.unwrap();
     target.append(vec![status(61, 1)]).await;
-    let rows = checks::read_metadata(&*target.disk).unwrap();
-    let log = checks::read_groups(&*target.disk, &rows, 1).unwrap().logs.remove(&PARTITION).unwrap();
+    let rows = checks::read_metadata(&*target.disks.log).unwrap();
+    let log = checks::read_groups(&target.disks, &rows, 1).unwrap().logs.remove(&PARTITION).unwrap();
     assert_eq!((log.purged, log.last), (Some(id(60).into()), Some(id(61).into())));
     source.close();
     target.close();
@@ -366,16 +365,16 @@ async fn an_entry_behind_an_installed_snapshot_is_never_on_disk_without_the_purg
 #[tokio::test]
 async fn a_writer_that_panics_ends_the_process() {
     let dir = tempfile::tempdir().unwrap();
-    let OpenedDir { disk, watermark, position, .. } = opened(dir.path());
+    let OpenedDir { disks, watermark, position, .. } = opened(dir.path());
     let (fatal, reason) = std::sync::mpsc::channel();
     let on_fatal = Arc::new(move |reason: &str| fatal.send(reason.to_owned()).unwrap());
-    let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal).unwrap();
+    let writer = Writer::start(disks.clone(), watermark, position, on_fatal).unwrap();
     let answered_badly = Box::new(|| panic!("whoever waited cannot be told"));
     writer.queue().log(LogWork::PutMetadata(crate::store::key::IDENTITY.to_vec(), Vec::new(), answered_badly));
     let reason = reason.recv_timeout(std::time::Duration::from_secs(30)).unwrap();
     assert!(reason.contains("panicked"), "{reason}");
     writer.stop();
-    disk.close();
+    disks.close();
 }
 
 #[tokio::test]
@@ -414,5 +413,5 @@ fn nothing_is_found_in_a_new_directory() {
     let opened = opened(dir.path());
     assert!(opened.states.is_empty() && opened.identity.is_none());
     assert!(opened.leftovers.is_empty() && opened.dropped.is_empty());
-    opened.disk.close();
+    opened.disks.close();
 }

@@ -9,7 +9,7 @@ use crate::{
     },
     store::{
         data_dir::OpenedDir,
-        disk::Disk,
+        disk::Disks,
         metadata::StateHeader,
         start_error::StartError,
         work::{LogWork, StateWork, completion},
@@ -25,25 +25,20 @@ const CONCURRENCY: usize = 8;
 
 /// Raises the versions in every partition above what the lost replicas may have published.
 pub(super) async fn raise_versions(data_dir: &Path, opened: OpenedDir, on_fatal: OnFatal) -> Result<(), StartError> {
-    let OpenedDir { lock, disk, watermark, position, states, .. } = opened;
-    let writer = Writer::start(Arc::clone(&disk), watermark, position, on_fatal)
+    let OpenedDir { lock, disks, watermark, position, states, .. } = opened;
+    let writer = Writer::start(disks.clone(), watermark, position, on_fatal)
         .map_err(|source| StartError::Io { path: data_dir.to_owned(), source })?;
     let partitions = states.into_iter().filter(|(id, _)| *id != PLACEMENT).map(Ok);
-    let raise_each = |(id, header)| raise_partition(&writer, &disk, id, header);
+    let raise_each = |(id, header)| raise_partition(&writer, &disks, id, header);
     let done = stream::iter(partitions).try_for_each_concurrent(CONCURRENCY, raise_each).await;
-    close_store(&writer, &disk).await;
+    close_store(&writer, &disks).await;
     drop(lock);
     done.map_err(|source| StartError::Io { path: data_dir.to_owned(), source })
 }
 
 /// Raises the versions in one partition. The log is purged first, up to what the state holds: a node that joins then gets the state,
 /// and not the entries before, which do not contain the raised versions.
-async fn raise_partition(
-    writer: &Writer,
-    disk: &Arc<dyn Disk>,
-    id: PartitionId,
-    header: StateHeader,
-) -> io::Result<()> {
+async fn raise_partition(writer: &Writer, disks: &Disks, id: PartitionId, header: StateHeader) -> io::Result<()> {
     let failed = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the disk failed");
     let applied = header.applied.ok_or_else(|| io::Error::other("a partition was never initialized"))?;
     writer.queue().log(LogWork::Purge(id, applied));
@@ -52,7 +47,7 @@ async fn raise_partition(
     purged.await.map_err(failed)?;
     let mut raised = header.ledger;
     raised.skip_revisions();
-    let state = SharedState::new(id, Arc::clone(disk), header, 0);
+    let state = SharedState::new(id, Arc::clone(&disks.state), header, 0);
     let mut last = None;
     loop {
         let stepped =

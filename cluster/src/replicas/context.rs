@@ -5,8 +5,8 @@ use crate::{
     cluster_time::ClusterTime,
     links::interface::PeerLink,
     observer::Observer,
-    state::cache::CacheBudget,
-    store::{disk::Disk, writer::Writer},
+    state::resident::budget::ResidentBudget,
+    store::{disk::Disks, writer::Writer},
 };
 use openraft::Config;
 use rollcall_presence::{NodeName, Policy};
@@ -19,14 +19,14 @@ pub(crate) struct ReplicaContext {
     pub(crate) raft_id: u64,
     pub(crate) generation: u64,
     pub(crate) clock_jumps: Arc<ClockJumps>,
-    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) disks: Disks,
     pub(crate) writer: Arc<Writer>,
     pub(crate) link: Arc<dyn PeerLink>,
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) config: Arc<Config>,
     pub(crate) policy: watch::Receiver<Policy>,
-    /// The memory that the user caches of all replicas share.
-    pub(crate) user_cache: CacheBudget,
+    /// The memory that the resident users of all replicas share.
+    pub(crate) resident: ResidentBudget,
     pub(crate) writes_in_flight: usize,
     pub(crate) cluster_time: Arc<ClusterTime>,
     pub(crate) health: watch::Receiver<bool>,

@@ -8,6 +8,7 @@ mod fast_failover;
 pub(crate) mod forced_restart;
 pub(crate) mod lag;
 mod last_append;
+pub(crate) mod loader;
 pub(crate) mod on_disk;
 pub(crate) mod pacing;
 pub(crate) mod partition;

@@ -11,12 +11,12 @@ use super::{
 use crate::{
     injected::{self, InjectedClusterBug},
     limits::PROPOSE_DEADLINE_MS,
+    off_worker::HandoffLock,
     raft::types::TypeConfig,
     state::{read_error::NotHosted, shared_state::SharedState, view::View},
 };
 use futures::future::BoxFuture;
 use openraft::metrics::RaftMetrics;
-use parking_lot::RwLock;
 use rollcall_presence::{Command, NodeName, Outcome, PartitionId, UnixMs};
 use std::{
     sync::{
@@ -75,7 +75,7 @@ pub struct PartitionReport {
 /// One partition on this node. It stays while replicas of it come and go.
 pub struct Partition {
     id: PartitionId,
-    replica: RwLock<Option<Arc<Replica>>>,
+    replica: HandoffLock<Option<Arc<Replica>>>,
     role_watch: Arc<RoleWatch>,
     proposed: AtomicU64,
     committed: Arc<AtomicU64>,
@@ -87,7 +87,7 @@ impl Partition {
     pub(crate) fn new(id: PartitionId) -> Self {
         Self {
             id,
-            replica: RwLock::new(None),
+            replica: HandoffLock::new(None),
             role_watch: Arc::new(RoleWatch::new()),
             proposed: AtomicU64::new(0),
             committed: Arc::default(),

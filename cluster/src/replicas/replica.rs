@@ -100,11 +100,12 @@ impl Replica {
         let probation = Arc::new(probation);
         // Before the restart this node may have confirmed a leader, which reads under its lease without another round trip. Until that
         // lease has run out, this replica must not vote for another leader.
-        let withheld = vote_promise::withheld_at_start(&*context.disk, &context.config).map_err(|e| e.to_string())?;
+        let withheld =
+            vote_promise::withheld_at_start(&*context.disks.log, &context.config).map_err(|e| e.to_string())?;
         let mut withhold_vote_until = log.vote.map(|_| Instant::now() + withheld);
-        let cache = if matches!(receiver, ApplyReceiver::Observer(_)) { context.user_cache.clone() } else { 0.into() };
-        let state = SharedState::new(id, Arc::clone(&context.disk), state, cache);
-        let log = SharedLog::new(id, Arc::clone(&context.disk), &log, log_summary);
+        let budget = if matches!(receiver, ApplyReceiver::Observer(_)) { context.resident.clone() } else { 0.into() };
+        let state = SharedState::new(id, Arc::clone(&context.disks.state), state, budget);
+        let log = SharedLog::new(id, Arc::clone(&context.disks.log), &log, log_summary);
         let (guard, writers) = track_writers();
         let store = LogStore::new(Arc::clone(&log), Arc::clone(&context.writer), guard.clone());
         let machine =

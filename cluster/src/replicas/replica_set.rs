@@ -27,6 +27,7 @@ use crate::{
         snapshot_transfers::SnapshotTransfers,
         types::{GroupMember, TypeConfig},
     },
+    state::resident::budget::ResidentStats,
     stats::{ReplicaLag, ReplicationStats},
     store::{
         key,
@@ -162,9 +163,26 @@ impl ReplicaSet {
     /// The statistics of the replicas and their store.
     pub(crate) fn stats(&self) -> ReplicationStats {
         let (lags, retained_log_bytes) = self.followers.lock().clone();
-        let (checkpoint_waits, checkpoint_wait_time) = self.context.disk.checkpoint_waits();
+        let (checkpoint_waits, checkpoint_wait_time) = self.context.disks.log.checkpoint_waits();
         let (sent, received) = (self.transfers.sent(), self.transfers.received());
-        ReplicationStats { sent, received, lags, retained_log_bytes, checkpoint_waits, checkpoint_wait_time }
+        ReplicationStats {
+            sent,
+            received,
+            lags,
+            retained_log_bytes,
+            checkpoint_waits,
+            checkpoint_wait_time,
+            resident: self.resident_stats(),
+        }
+    }
+
+    /// What the replicas hold in memory.
+    pub(crate) fn resident_stats(&self) -> ResidentStats {
+        let mut stats = self.context.resident.stats();
+        for replica in self.partitions.iter().filter_map(|partition| partition.replica()) {
+            replica.state().with_rows(|rows| rows.add_resident_stats(&mut stats));
+        }
+        stats
     }
 
     /// Starts every replica that is on disk, all at once.
@@ -278,7 +296,7 @@ impl ReplicaSet {
         if let Some(vote) = replica.log().vote() {
             self.stored.lock().last_votes.insert(id, vote);
         }
-        for (from, to) in [key::log_range(id), key::state_range(id)] {
+        for (from, to) in key::replica_ranges(id) {
             delete_range(&self.context.writer, from, to).await.map_err(|_| DropError::Disk)?;
         }
         *slot.dropping.lock() = None;
@@ -458,6 +476,7 @@ impl ReplicaSet {
 
     /// Stops all groups permanently. The data on disk stays.
     pub(crate) async fn stop(&self) {
+        self.context.resident.close();
         join_all(self.slots.iter().map(|(id, slot)| async move {
             let lock = slot.lock.acquire().await;
             if let Some(replica) = slot.partition.replica()

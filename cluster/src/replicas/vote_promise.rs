@@ -5,6 +5,7 @@
 
 use crate::{
     injected::{self, InjectedClusterBug},
+    off_worker::off_worker,
     store::{
         disk::Disk,
         envelope::ContentKind,
@@ -67,7 +68,7 @@ pub(crate) async fn lower(disk: Arc<dyn Disk>, writer: Arc<Writer>, config: Arc<
 }
 
 fn stored_ms(disk: &dyn Disk) -> io::Result<u64> {
-    let Some(sealed) = disk.get(key::VOTE_PROMISE)? else { return Ok(0) };
+    let Some(sealed) = off_worker(|| disk.get(key::VOTE_PROMISE))? else { return Ok(0) };
     PromiseRow::opened(&sealed).map(|row| row.withheld_ms).map_err(io::Error::other)
 }
 

@@ -58,7 +58,7 @@ fn must_join(store: &Store) -> bool {
 /// The placement as this node last stored it.
 fn stored_placement(options: &Options, store: &Store) -> Result<Placement, StartError> {
     let header = store.found.states.get(&PLACEMENT).cloned().unwrap_or_default();
-    let known = SharedState::new(PLACEMENT, Arc::clone(&store.disk), header, 0).with_rows(placement);
+    let known = SharedState::new(PLACEMENT, Arc::clone(&store.disks.state), header, 0).with_rows(placement);
     known.map_err(|error| StartError::Corrupt { path: options.data_dir.clone(), reason: error.to_string() })
 }
 

@@ -1,4 +1,4 @@
-//! Opens the store at startup: checks and compacts the data directory, starts the writer, and resumes interrupted cleanup.
+//! Opens the store at startup: checks, migrates and compacts the data directory, starts the writer, and resumes interrupted cleanup.
 
 use super::identity::{disk_failed, next_identity, write_identity};
 use crate::{
@@ -11,19 +11,20 @@ use crate::{
         checks::ExpectedNode,
         compaction::Compaction,
         data_dir::{self, OpenTimes, OpenedDir},
-        disk::{Disk, OpenDisk},
+        disk::Disks,
+        layout::Engines,
         lock::DirectoryLock,
         metadata::StoredIdentity,
+        migration::migrate,
+        rewrite::Rewrite,
         space::{Extent, FileSystemSpace, Measurement},
         start_error::StartError,
-        wal_disk,
         watched_disk::{FailedRead, WatchedDisk},
         work::{BulkWork, LogWork},
         writer::{OnFatal, Writer},
     },
 };
 use std::{
-    path::Path,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -32,7 +33,7 @@ use tokio::sync::watch;
 /// The open store and its writer.
 pub(super) struct Store {
     pub(super) writer: Arc<Writer>,
-    pub(super) disk: Arc<dyn Disk>,
+    pub(super) disks: Disks,
     pub(super) failed_read: FailedRead,
     pub(super) lock: DirectoryLock,
     pub(super) found: StoredGroups,
@@ -49,7 +50,7 @@ pub(super) async fn open_store(
     let (opened, measured) = open(options, environment).await?;
     let OpenedDir {
         lock,
-        disk,
+        disks,
         watermark,
         position,
         identity,
@@ -61,10 +62,10 @@ pub(super) async fn open_store(
         ..
     } = opened;
     let found = StoredGroups { states, logs: position.logs.clone(), log_summaries, last_votes };
-    let (disk, failed_read) = WatchedDisk::watch(disk);
+    let (disks, failed_read) = WatchedDisk::watch(disks);
     let scrubber = Scrubber {
         measured,
-        disk: Arc::clone(&disk),
+        disks: disks.clone(),
         data_dir: options.data_dir.clone(),
         poll: environment.scrub_poll.unwrap_or(Duration::from_millis(SCRUB_POLL_MS)),
         compaction_min_bytes: environment.compaction_min_bytes.unwrap_or(COMPACTION_MIN_BYTES),
@@ -72,10 +73,10 @@ pub(super) async fn open_store(
         advice: watch::Sender::new(None),
         on_fatal: Arc::clone(on_fatal),
     };
-    let (own_disk, on_fatal) = (Arc::clone(&disk), Arc::clone(on_fatal));
+    let (own_disks, on_fatal) = (disks.clone(), Arc::clone(on_fatal));
     let writer = match environment.pace.take() {
-        None => Writer::start(own_disk, watermark, position, on_fatal),
-        Some(pace) => Ok(Writer::start_paced(own_disk, watermark, position, on_fatal, pace)),
+        None => Writer::start(own_disks, watermark, position, on_fatal),
+        Some(pace) => Ok(Writer::start_paced(own_disks, watermark, position, on_fatal, pace)),
     };
     let writer = writer.map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
     let now_ms = environment.wall_clock.as_ref().map_or_else(unix_ms, |clock| clock());
@@ -93,28 +94,32 @@ pub(super) async fn open_store(
     for (from, to) in dropped {
         delete_range(&writer, from, to).await.map_err(|_| disk_failed(options))?;
     }
-    Ok(Store { writer, disk, failed_read, lock, found, identity, scrubber })
+    Ok(Store { writer, disks, failed_read, lock, found, identity, scrubber })
 }
 
-/// Opens the data directory, and compacts it if that is due. Returns also its measurement, if all rows were read.
+/// Opens the data directory, and migrates or compacts it if that is due. Returns also its measurement, if all rows were read.
 async fn open(
     options: &Options,
     environment: &mut Environment,
 ) -> Result<(OpenedDir, Option<Measurement>), StartError> {
     let (path, cache_bytes) = (options.data_dir.clone(), options.cache_bytes);
     let expected = ExpectedNode { node: options.node.clone(), partitions: options.partitions };
-    let compaction = environment.disk.is_none().then(|| compaction(options, environment));
-    let open_wal = move |path: &Path| wal_disk::open(path, cache_bytes);
-    let open_disk: OpenDisk = environment.disk.take().unwrap_or_else(|| Box::new(open_wal));
+    let migration = Rewrite { after: environment.compaction_step.clone(), ..Rewrite::new(cache_bytes) };
+    let compaction =
+        (environment.disk.is_none() && environment.state_disk.is_none()).then(|| compaction(options, environment));
+    let Engines { log, state } = Engines::new(cache_bytes);
+    let engines =
+        Engines { log: environment.disk.take().unwrap_or(log), state: environment.state_disk.take().unwrap_or(state) };
     if environment.pace.is_some() {
         // Such a disk never blocks, and has no scrub.
-        return Ok((data_dir::open(&path, open_disk, Some(&expected))?, None));
+        return Ok((data_dir::open(&path, engines, Some(&expected))?, None));
     }
     let budget = environment.startup_check_bytes.unwrap_or(STARTUP_CHECK_BYTES);
     let opening = tokio::task::spawn_blocking(move || {
         let needs_measurement = compaction.as_ref().is_some_and(|compaction| compaction.needs_measurement(&path));
         let budget = if needs_measurement { u64::MAX } else { budget };
-        let mut opened = data_dir::open_with_budget(&path, open_disk, Some(&expected), budget)?;
+        let mut opened = data_dir::open_with_budget(&path, engines, Some(&expected), budget)?;
+        opened = migrate(&path, opened, &migration)?;
         let since = Instant::now();
         if let Some(compaction) = compaction {
             opened = compaction.run(&path, opened)?;
@@ -136,7 +141,7 @@ fn compaction(options: &Options, environment: &mut Environment) -> Compaction {
         FileSystemSpace::of(&options.data_dir.join("store")).is_ok_and(FileSystemSpace::is_nearly_full);
     let max_ms = options.replace_after_ms / 2;
     let mut compaction = Compaction::at_startup(options.compaction_ms, max_ms, is_nearly_full, options.cache_bytes);
-    compaction.after = environment.compaction_step.take();
+    compaction.rewrite.after = environment.compaction_step.take();
     if let Some(min_bytes) = environment.compaction_min_bytes {
         compaction.min_bytes = min_bytes;
     }

@@ -5,7 +5,7 @@
 use super::{packed_user::pack, partition_state::State, read_error::ReadError, rows::Rows};
 use crate::{limits::CONVERSION_SCAN_USERS, store::key};
 use bincode::{Decode, Encode};
-use rollcall_presence::{UserId, UserRecord};
+use rollcall_presence::UserId;
 
 /// How far a partition is converted. Without this row, the conversion has not begun. The order of the variants is on disk.
 #[derive(Debug, PartialEq, Eq, Encode, Decode)]
@@ -46,7 +46,7 @@ pub(super) fn step(state: &mut State, mut budget: usize) -> Result<(), ReadError
         }
         for (user, stored) in users {
             let replaced = match (stored.record, stored.tail) {
-                (Some(record), None) => pack(&mut state.rows, &user, &stored.pieces, UserRecord::clone(&record))?,
+                (Some(record), None) => pack(&mut state.rows, &user, &stored.pieces, &record)?,
                 _ => 1,
             };
             budget = budget.saturating_sub(replaced);

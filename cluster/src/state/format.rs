@@ -44,7 +44,7 @@ pub(crate) fn decode<T: Decode<()>>(sealed: &[u8]) -> Result<T, FormatError> {
 }
 
 /// Decodes the value at the start of `bytes`, and moves past it. `T` must borrow its strings, so that no length causes an allocation.
-fn take<'a, T: BorrowDecode<'a, ()>>(bytes: &mut &'a [u8]) -> Result<T, CodecError> {
+pub(super) fn take<'a, T: BorrowDecode<'a, ()>>(bytes: &mut &'a [u8]) -> Result<T, CodecError> {
     let (value, used) =
         bincode::borrow_decode_from_slice(bytes, bincode::config::standard()).map_err(|_| CodecError::Malformed)?;
     *bytes = &bytes[used..];
@@ -52,12 +52,12 @@ fn take<'a, T: BorrowDecode<'a, ()>>(bytes: &mut &'a [u8]) -> Result<T, CodecErr
 }
 
 /// The difference from `previous` to `value`, which then becomes `previous`. Small differences of either sign take few bytes.
-fn delta(previous: &mut u64, value: u64) -> i64 {
+pub(super) fn delta(previous: &mut u64, value: u64) -> i64 {
     value.wrapping_sub(std::mem::replace(previous, value)).cast_signed()
 }
 
 /// Reverses [`delta`].
-fn add_delta(previous: &mut u64, delta: i64) -> u64 {
+pub(super) fn add_delta(previous: &mut u64, delta: i64) -> u64 {
     *previous = previous.wrapping_add_signed(delta);
     *previous
 }

@@ -4,11 +4,11 @@
 //! sequence numbers. An unpacked user has a row for each entry. A restored history may lack entries.
 
 use super::{
-    cache::StoredRecord,
     format::{self, record::Tail},
     pieces::Pieces,
     read_error::ReadError,
     rows::Rows,
+    stored_record::StoredRecord,
 };
 use crate::{
     limits::{HISTORY_CHUNK_ENTRIES, HISTORY_TAIL_MAX_BYTES},

@@ -6,7 +6,7 @@
 use super::{
     format::list::{ListRow, Listed},
     read_error::ReadError,
-    rows::Rows,
+    rows::{Rows, Source},
 };
 use crate::{limits::LIST_CHUNK_MAX_IDS, store::key};
 use rollcall_presence::{ListKind, UnixMs, UserId, UserRecord};
@@ -22,6 +22,9 @@ pub(super) fn len_of(record: Option<&UserRecord>, list: ListKind) -> usize {
 impl Rows {
     /// When `other` was added to a list of `user`. The record decides which rows are read, if any.
     pub(super) fn added_at(&self, user: &UserId, list: ListKind, other: &UserId) -> Result<Option<UnixMs>, ReadError> {
+        if self.resident.read().is_listed(user, list, other) == Some(false) {
+            return Ok(None);
+        }
         let stored = self.record(user)?;
         let len = len_of(stored.record.as_deref(), list);
         if len == 0 {
@@ -32,31 +35,53 @@ impl Rows {
         }
         match self.read_only_chunk(user, list, len, |row| self.decoded(row.find(other)))? {
             Some(added) => Ok(added),
-            None => self.seek_listed(user, list, other),
+            None => self.seek_listed(Source::Any, user, list, other),
         }
     }
 
-    /// Like [`added_at`](Self::added_at), but always with one seek, whether or not the user exists.
-    pub(super) fn seek_listed(
+    /// Whether `other` is on a list of `user`. This takes the same reads whatever the list's length, and for an unknown user.
+    pub(super) fn is_listed(
         &self,
+        source: Source,
+        user: &UserId,
+        list: ListKind,
+        other: &UserId,
+    ) -> Result<bool, ReadError> {
+        if source == Source::Any
+            && let Some(is_listed) = self.resident.read().is_listed(user, list, other)
+        {
+            return Ok(is_listed);
+        }
+        Ok(self.seek_listed(source, user, list, other)?.is_some())
+    }
+
+    /// Like [`added_at`](Self::added_at), but always with one seek, whether or not the user exists.
+    fn seek_listed(
+        &self,
+        source: Source,
         user: &UserId,
         list: ListKind,
         other: &UserId,
     ) -> Result<Option<UnixMs>, ReadError> {
         let prefix = key::list_rows(user, list);
-        let row = self.scan(&key::listed(user, list, other), &key::after(&prefix)).next().transpose()?;
-        let Some((key, sealed)) = row else { return Ok(None) };
+        let (from, to) = (key::listed(user, list, other), key::after(&prefix));
+        let row = match source {
+            Source::Any => self.scan(&from, &to).next(),
+            Source::Stored => self.scan_stored(&from, &to, false).next(),
+        };
+        let Some((key, sealed)) = row.transpose()? else { return Ok(None) };
         self.decoded(ListRow::open(&key[prefix.len()..], &sealed).and_then(|row| row.find(other)))
     }
 
     /// Calls `read` with the last chunk of a list, if there is one. This is one get.
     pub(super) fn read_last_chunk<T>(
         &self,
+        source: Source,
         user: &UserId,
         list: ListKind,
         read: impl FnOnce(&ListRow<'_>) -> Result<Option<T>, ReadError>,
     ) -> Result<Option<T>, ReadError> {
-        let Some(sealed) = self.raw(&key::last_chunk(user, list))? else { return Ok(None) };
+        let Some(sealed) = self.raw_from(source, &key::last_chunk(user, list))? else { return Ok(None) };
         read(&self.decoded(ListRow::open(&[], &sealed))?)
     }
 
@@ -71,7 +96,7 @@ impl Rows {
         if len > LIST_CHUNK_MAX_IDS {
             return Ok(None);
         }
-        self.read_last_chunk(user, list, |row| (row.len == len).then(|| read(row)).transpose())
+        self.read_last_chunk(Source::Any, user, list, |row| (row.len == len).then(|| read(row)).transpose())
     }
 
     /// At most `limit` users on a list of `user`, after `after`, in byte order. `record` is the user's.

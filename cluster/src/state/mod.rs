@@ -1,7 +1,6 @@
-//! The state of a partition: its rows on disk, the changes that are not on disk yet, and how entries are applied.
+//! The state of a partition: its rows in memory and on disk, and how entries are applied.
 
 pub(crate) mod apply_placement;
-pub(crate) mod cache;
 pub(crate) mod change_log;
 mod conversion;
 pub(crate) mod event_rows;
@@ -9,19 +8,21 @@ pub(crate) mod format;
 mod history;
 mod list_editor;
 mod lists;
-mod merge;
+mod loading;
 mod occupancy;
 mod old_rows;
-mod packed_ids;
 mod packed_user;
 pub(crate) mod partition_state;
 pub(crate) mod pieces;
 pub(crate) mod read_error;
 pub(crate) mod republish;
+pub(crate) mod resident;
 pub(crate) mod rows;
 pub(crate) mod shared_state;
 pub(crate) mod step;
+mod stored_record;
 pub(crate) mod stream;
+pub(crate) mod subject;
 #[cfg(test)]
 pub(crate) mod tests;
 mod user_groups;

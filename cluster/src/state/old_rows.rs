@@ -4,13 +4,14 @@
 //! the rows in order, so it keeps the value until it gets there. A snapshot sends it with the next chunk, and then keeps
 //! only the key. If too much has to be kept, the stream fails, and the receiver has to start again.
 
-use super::merge::ScannedRow;
 use crate::limits::{STREAM_RETAINED_MAX_BYTES, STREAM_SLICE_BYTES};
 use parking_lot::Mutex;
 use std::{collections::BTreeMap, io};
 
 /// A relative key, and a value in its envelope or a piece of one.
 pub(crate) type SealedRow = (Vec<u8>, Vec<u8>);
+/// A row of a scan.
+pub(crate) type ScannedRow = io::Result<SealedRow>;
 
 /// The memory that a kept row takes besides its key and value: two vectors, their allocations, and room in the map.
 const ROW_OVERHEAD_BYTES: usize = 96;

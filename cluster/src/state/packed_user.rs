@@ -1,8 +1,8 @@
 //! Stores the changes of one command to a packed user, and packs a user who has a row for each contact, block and history entry.
 
 use super::{
-    cache::StoredRecord, format::list::ListRow, history::PackedHistory, list_editor::ListEditor, lists::len_of,
-    pieces::Pieces, read_error::ReadError, rows::Rows,
+    format::list::ListRow, history::PackedHistory, list_editor::ListEditor, lists::len_of, pieces::Pieces,
+    read_error::ReadError, rows::Rows, stored_record::StoredRecord,
 };
 use crate::store::key::{self, UserRowKind};
 use rollcall_presence::{ListKind, UserId, UserRecord};
@@ -32,16 +32,17 @@ impl<'a> PackedUser<'a> {
     }
 
     /// Writes the changes, and `record` in place of the one with the pieces `old`.
-    pub(super) fn store(self, rows: &mut Rows, old: &Pieces, record: UserRecord) -> Result<StoredRecord, ReadError> {
+    pub(super) fn store(self, rows: &mut Rows, old: &Pieces, record: &UserRecord) -> Result<(), ReadError> {
         self.contacts.store(rows)?;
         self.blocks.store(rows)?;
-        let tail = self.history.store(rows, &record)?;
-        Ok(rows.store_record(self.user, old, record, Some(tail)))
+        let tail = self.history.store(rows, record)?;
+        rows.store_record(self.user, old, record, Some(&tail));
+        Ok(())
     }
 }
 
 /// Packs an unpacked user, whose record has the pieces `old` and becomes `record`. Returns the number of rows that were replaced.
-pub(super) fn pack(rows: &mut Rows, user: &UserId, old: &Pieces, record: UserRecord) -> Result<usize, ReadError> {
+pub(super) fn pack(rows: &mut Rows, user: &UserId, old: &Pieces, record: &UserRecord) -> Result<usize, ReadError> {
     let (from, to) = (key::user_row(user, UserRowKind::Contact), key::user_row(user, UserRowKind::Profile));
     let unpacked: Vec<_> = rows.scan(&from, &to).collect::<io::Result<_>>()?;
     let mut packed = PackedUser::new(rows, user, &StoredRecord::default())?;

@@ -26,7 +26,7 @@ pub(crate) fn republish(
         if let Some(record) = stored.record.filter(|record| record.shown.version > 0) {
             let mut record = UserRecord::clone(&record);
             record.shown.version = state.ledger.revision;
-            state.rows.store_record(&user, &stored.pieces, record, stored.tail);
+            state.rows.store_record(&user, &stored.pieces, &record, stored.tail.as_ref());
         }
     }
     Ok(last)

@@ -1,28 +1,30 @@
 //! The rows of one partition's state as one ordered map.
 //!
-//! Changes that are not on disk yet are in an overlay over the disk, so that a read always sees the latest value. The
-//! digest always matches the rows. Keys are relative to the partition and its epoch. Values are in envelopes, and long
-//! ones are cut into pieces.
+//! A read tries the [resident rows](super::resident), then the overlay of changes that await a checkpoint, then the disk. The digest always
+//! matches the rows. Keys are relative to the partition and its epoch. Values are in envelopes, and long ones are cut into pieces.
 
 use super::{
-    cache::{CacheBudget, UserCache},
     format::{self, FormatError},
-    merge::{Merged, ScannedRow, Unsynced},
-    old_rows::OldRows,
+    old_rows::{OldRows, ScannedRow},
     pieces::{Pieces, piece_key, pieces_of},
     read_error::ReadError,
+    resident::{budget::ResidentBudget, table::Resident},
 };
 use crate::{
-    limits::VALUE_MAX_BYTES,
+    limits::{SCAN_HANDOFF_ROWS, VALUE_MAX_BYTES},
+    off_worker::{off_worker, off_worker_iter},
     store::{
         disk::{Bytes, ChangedRow, Disk},
         envelope::{self, ContentKind, EnvelopeError},
         key,
+        merged_scan::merged,
         metadata::Digest,
     },
 };
+use parking_lot::RwLock;
 use rollcall_presence::PartitionId;
 use std::{
+    cmp::Ordering,
     collections::{BTreeMap, VecDeque},
     io,
     ops::Bound,
@@ -30,6 +32,23 @@ use std::{
 };
 
 const THIS_STEP: u64 = u64::MAX;
+
+/// A changed row that is not on disk yet.
+struct Unsynced {
+    /// The step that changed it; [`THIS_STEP`] while that step continues.
+    seq: u64,
+    /// The new value; `None` if the row was removed.
+    value: Option<Bytes>,
+}
+
+/// Where a row is read. The result is the same.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    /// In memory if possible.
+    Any,
+    /// Not among the resident rows.
+    Stored,
+}
 
 /// The rows of one partition's state.
 pub(crate) struct Rows {
@@ -44,18 +63,19 @@ pub(crate) struct Rows {
     streams: Vec<Weak<OldRows>>,
     /// The keys that the current step has changed, each once.
     touched: Vec<Arc<[u8]>>,
-    pub(super) cache: UserCache,
+    /// Readers load users too. Nobody reads the disk while holding this lock.
+    pub(super) resident: RwLock<Resident>,
 }
 
 impl Rows {
-    /// The rows of `partition` in `epoch` on `disk`, with their `digest`. Their cache has a share of `cache`.
+    /// The rows of `partition` in `epoch` on `disk`, with their `digest`. They have a share of `budget`.
     #[must_use]
     pub(crate) fn new(
         partition: PartitionId,
         disk: Arc<dyn Disk>,
         epoch: u32,
         digest: Digest,
-        cache: CacheBudget,
+        budget: ResidentBudget,
     ) -> Self {
         Self {
             partition,
@@ -66,7 +86,7 @@ impl Rows {
             steps: VecDeque::new(),
             streams: Vec::new(),
             touched: Vec::new(),
-            cache: UserCache::new(cache),
+            resident: RwLock::new(Resident::new(budget, digest == Digest::default())),
         }
     }
 
@@ -90,10 +110,20 @@ impl Rows {
 
     /// The row at `key` in its envelope, or a piece of it.
     pub(super) fn raw(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        match self.overlay.get(key) {
-            Some(unsynced) => Ok(unsynced.value.clone()),
-            None => self.disk.get(&self.absolute(key)),
+        self.raw_from(Source::Any, key)
+    }
+
+    pub(super) fn raw_from(&self, source: Source, key: &[u8]) -> io::Result<Option<Bytes>> {
+        let unsynced = || self.overlay.get(key).map(|unsynced| unsynced.value.clone());
+        if source == Source::Any
+            && let Some(known) = self.resident.read().get(key).or_else(unsynced)
+        {
+            return Ok(known);
         }
+        // A recent change must not make a read of the stored rows faster.
+        self.resident.read().count_disk_read();
+        let stored = off_worker(|| self.disk.get(&self.absolute(key)))?;
+        Ok(unsynced().unwrap_or(stored))
     }
 
     fn corrupt(&self, reason: EnvelopeError) -> ReadError {
@@ -151,11 +181,15 @@ impl Rows {
 
     /// The pieces of the long value at `key`.
     pub(super) fn pieces(&self, key: &[u8]) -> Result<Pieces, ReadError> {
-        let Some(first) = self.raw(&piece_key(key, 0))? else { return Ok(Pieces::default()) };
+        self.pieces_from(Source::Any, key)
+    }
+
+    pub(super) fn pieces_from(&self, source: Source, key: &[u8]) -> Result<Pieces, ReadError> {
+        let Some(first) = self.raw_from(source, &piece_key(key, 0))? else { return Ok(Pieces::default()) };
         let count = pieces_of(&first).map_err(|reason| self.corrupt(reason))?;
         let mut pieces = vec![first];
         for piece in 1..count {
-            let more = self.raw(&piece_key(key, piece))?;
+            let more = self.raw_from(source, &piece_key(key, piece))?;
             pieces.push(more.ok_or_else(|| self.missing_row())?);
         }
         Ok(Pieces(pieces))
@@ -163,20 +197,49 @@ impl Rows {
 
     /// The rows of `from..to` in their envelopes. Long values come as pieces.
     pub(crate) fn scan(&self, from: &[u8], to: &[u8]) -> impl Iterator<Item = ScannedRow> {
-        let disk = self.disk.scan(&self.absolute(from), &self.absolute(to)).map(relative);
-        Merged { disk: disk.peekable(), overlay: self.overlay_of(from, to).peekable(), backwards: false }
+        self.scan_any(from.to_vec(), to.to_vec(), false)
     }
 
     /// Like [`scan`](Self::scan), but from the end.
     pub(crate) fn scan_back(&self, from: &[u8], to: &[u8]) -> impl Iterator<Item = ScannedRow> {
-        let disk = self.disk.scan(&self.absolute(from), &self.absolute(to)).rev().map(relative);
-        Merged { disk: disk.peekable(), overlay: self.overlay_of(from, to).rev().peekable(), backwards: true }
+        self.scan_any(from.to_vec(), to.to_vec(), true)
     }
 
-    fn overlay_of(&self, from: &[u8], to: &[u8]) -> impl DoubleEndedIterator<Item = (&Arc<[u8]>, &Unsynced)> {
-        let bounds = (Bound::Included(from), Bound::Excluded(to));
-        // `BTreeMap::range` panics when `from` is after `to`. Here such a range is empty.
-        (from < to).then(|| self.overlay.range::<[u8], _>(bounds)).into_iter().flatten()
+    /// Reads from memory for as long as that has the range. Another reader may evict it meanwhile.
+    fn scan_any(&self, mut from: Vec<u8>, mut to: Vec<u8>, is_backward: bool) -> impl Iterator<Item = ScannedRow> {
+        let mut stored = None;
+        std::iter::from_fn(move || {
+            if stored.is_none()
+                && let Some(row) = self.resident.read().end_of(&from, &to, is_backward)
+            {
+                let (key, value) = row?;
+                if is_backward {
+                    to.clone_from(&key)
+                } else {
+                    from = key::just_after(key.clone())
+                }
+                return Some(Ok((key, value)));
+            }
+            stored.get_or_insert_with(|| self.scan_stored(&from, &to, is_backward)).next()
+        })
+    }
+
+    /// The rows of `from..to` on disk and in the overlay.
+    pub(super) fn scan_stored(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        is_backward: bool,
+    ) -> Box<dyn Iterator<Item = ScannedRow> + '_> {
+        self.resident.read().count_disk_read();
+        let mut overlay = self.overlay.range::<[u8], _>((Bound::Included(from), Bound::Excluded(to.max(from))));
+        let changed = std::iter::from_fn(move || if is_backward { overlay.next_back() } else { overlay.next() });
+        let changed = changed.map(|(key, unsynced)| (self.absolute(key).into(), unsynced.value.clone()));
+        let (from, to) = (self.absolute(from), self.absolute(to));
+        let open = move || if is_backward { self.disk.scan_back(&from, &to) } else { self.disk.scan(&from, &to) };
+        let stored = off_worker_iter(std::iter::once_with(open).flatten(), SCAN_HANDOFF_ROWS);
+        let rows = merged(stored, changed, if is_backward { Ordering::Greater } else { Ordering::Less });
+        Box::new(rows.map(|row| row.map(|(key, value)| (key[key::STATE_PREFIX_BYTES..].to_vec(), value.to_vec()))))
     }
 
     /// Sets the row at `key`.
@@ -246,12 +309,12 @@ impl Rows {
         Ok(())
     }
 
-    /// Changes one stored row from `old` to `value`, and updates digest, cache, overlay and streams.
+    /// Changes one stored row from `old` to `value`, and updates digest, memory, overlay and streams.
     pub(super) fn replace(&mut self, key: &[u8], old: Option<&[u8]>, value: Option<Bytes>) {
         if old == value.as_deref() {
             return;
         }
-        self.cache.invalidate(key);
+        self.resident.get_mut().set(key, value.as_deref());
         if let Some(old) = old {
             self.digest.remove(key, old);
         }
@@ -276,6 +339,7 @@ impl Rows {
     /// Ends a step. Returns the rows that it changed, each once, and remembers them as step `seq` until that is on
     /// disk.
     pub(crate) fn end_step(&mut self, seq: u64) -> Vec<ChangedRow> {
+        self.resident.get_mut().trim();
         let touched = std::mem::take(&mut self.touched);
         let mut changed = Vec::with_capacity(touched.len());
         for key in &touched {
@@ -316,20 +380,16 @@ impl Rows {
         }
         self.epoch = epoch;
         self.digest = digest;
-        self.cache.clear();
+        self.resident.get_mut().reset(digest == Digest::default());
         self.overlay.clear();
         self.steps.clear();
     }
 }
 
-fn relative(row: io::Result<(Bytes, Bytes)>) -> ScannedRow {
-    row.map(|(key, value)| (key[key::STATE_PREFIX_BYTES..].to_vec(), value.to_vec()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::disk::{Batch, SledDisk};
+    use crate::store::{disk::Batch, sled_disk::SledDisk};
 
     fn rows(dir: &tempfile::TempDir) -> (Arc<dyn Disk>, Rows) {
         let disk: Arc<dyn Disk> = Arc::new(SledDisk::open(dir.path(), 1 << 20).unwrap());

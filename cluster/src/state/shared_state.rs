@@ -4,22 +4,22 @@
 //! go to the writer in order, each with a header that matches its rows.
 
 use super::{
-    cache::CacheBudget,
     change_log::ChangeLog,
     conversion,
     old_rows::OldRows,
     partition_state::{State, ahead_until},
+    resident::budget::ResidentBudget,
     rows::Rows,
     view::View,
 };
 use crate::{
+    off_worker::HandoffLock,
     raft::wire::{StoredLogId, StoredMembers},
     store::{
         disk::{ChangedRow, Disk},
         metadata::StateHeader,
     },
 };
-use parking_lot::RwLock;
 use rollcall_presence::{PartitionId, UnixMs};
 use std::{
     io,
@@ -44,7 +44,7 @@ pub(crate) struct StepChanges {
 /// The state, shared by the code that applies entries and the code that reads.
 pub(crate) struct SharedState {
     partition: PartitionId,
-    state: RwLock<State>,
+    state: HandoffLock<State>,
     /// The partition's time. It is kept here too so that the proposer can read it without waiting for an entry to be
     /// applied.
     time: AtomicU64,
@@ -53,15 +53,15 @@ pub(crate) struct SharedState {
 }
 
 impl SharedState {
-    /// The state of `partition` on `disk`, as `header` describes it. Its user cache has a share of `cache`.
+    /// The state of `partition` on `disk`, as `header` describes it. Its rows in memory have a share of `budget`.
     #[must_use]
     pub(crate) fn new(
         partition: PartitionId,
         disk: Arc<dyn Disk>,
         header: StateHeader,
-        cache: impl Into<CacheBudget>,
+        budget: impl Into<ResidentBudget>,
     ) -> Arc<Self> {
-        let rows = Rows::new(partition, disk, header.epoch, header.digest, cache.into());
+        let rows = Rows::new(partition, disk, header.epoch, header.digest, budget.into());
         // Starts at 0: a home is up to date only once this process has applied an entry of its term.
         let term = watch::Sender::new(0);
         let StateHeader { applied, members, ledger, .. } = header;
@@ -76,7 +76,7 @@ impl SharedState {
             members,
             seq: 0,
         };
-        Arc::new(Self { partition, state: RwLock::new(state), time, synced: watch::Sender::new(0), term })
+        Arc::new(Self { partition, state: HandoffLock::new(state), time, synced: watch::Sender::new(0), term })
     }
 
     /// The partition's time after the last applied entry.
@@ -160,6 +160,12 @@ impl SharedState {
     /// Reads rows. No entry is applied meanwhile.
     pub(crate) fn with_rows<T>(&self, read: impl FnOnce(&Rows) -> T) -> T {
         read(&self.state.read().rows)
+    }
+
+    /// Whether rows remain to be loaded into memory, or to be evicted.
+    pub(crate) fn needs_loading(&self) -> bool {
+        let state = self.state.read();
+        state.rows.needs_loading(state.ledger.users)
     }
 
     /// Makes `old_rows` keep the rows that change from now on. Returns the current header and the number of the last step.

@@ -4,13 +4,13 @@
 //! rows. From [`PROTOCOL_WITH_PACKED_ROWS`] on, new users are packed, and so is each user that a command changes.
 
 use super::{
-    cache::StoredRecord,
     conversion, occupancy,
     packed_user::{PackedUser, pack},
     partition_state::State,
     pieces::Pieces,
     read_error::ReadError,
     rows::Rows,
+    stored_record::StoredRecord,
     webhooks,
 };
 use crate::{
@@ -200,15 +200,10 @@ fn apply_command(state: &mut State, term: u64, entry: &Entry, command: &Command)
     match (record.filter(|_| outcome.record_changed), packed) {
         (None, _) => {}
         (Some(record), None) if packs => {
-            pack(rows, user, &before.pieces, record)?;
+            pack(rows, user, &before.pieces, &record)?;
         }
-        (Some(record), packed) => {
-            let stored = match packed {
-                Some(packed) => packed.store(rows, &before.pieces, record)?,
-                None => rows.store_record(user, &before.pieces, record, None),
-            };
-            rows.cache.insert_record(user, stored);
-        }
+        (Some(record), None) => rows.store_record(user, &before.pieces, &record, None),
+        (Some(record), Some(packed)) => packed.store(rows, &before.pieces, &record)?,
     }
     Ok(outcome)
 }

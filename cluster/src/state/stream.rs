@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     limits::SNAPSHOT_CHUNK_BYTES,
+    off_worker::off_worker,
     store::{
         envelope::{self, ContentKind},
         key,
@@ -113,7 +114,7 @@ impl StateStream {
                 return Ok(Some(early));
             }
             let from = kept.next.clone();
-            let slice = kept.take_in_order(rows.scan(&from, &[u8::MAX]))?;
+            let slice = off_worker(|| kept.take_in_order(rows.scan_stored(&from, &[u8::MAX], false)))?;
             for user in slice.iter().filter_map(|(key, _)| key::user_of(key)) {
                 if user != self.reached.1 {
                     self.reached = (self.reached.0 + 1, user.to_vec());

@@ -3,7 +3,6 @@
 use super::{read_error::ReadError, rows::Rows, view::parse_user_id};
 use crate::store::key::{self, UserRowKind};
 use rollcall_presence::{GroupId, UserGroups, UserId};
-use std::sync::Arc;
 
 impl Rows {
     /// The user's groups and mark, from the rows.
@@ -14,17 +13,6 @@ impl Rows {
     /// Replaces the user's groups and mark. The index is left to [`index_member`](Self::index_member).
     pub(super) fn store_user_groups(&mut self, user: &UserId, groups: &UserGroups) -> Result<(), ReadError> {
         self.set_long(&key::user_row(user, UserRowKind::Groups), (*groups != UserGroups::default()).then_some(groups))
-    }
-
-    /// The ids of the user's groups. They get into the cache.
-    pub(super) fn group_ids(&self, user: &UserId) -> Result<Arc<[GroupId]>, ReadError> {
-        if let Some(cached) = self.cache.groups(user) {
-            debug_assert!(cached.iter().eq(self.user_groups(user)?.ids()));
-            return Ok(cached);
-        }
-        let ids: Arc<[GroupId]> = self.user_groups(user)?.ids().cloned().collect();
-        self.cache.insert_groups(user, Arc::clone(&ids));
-        Ok(ids)
     }
 
     /// Adds a new member to the index, or removes one.

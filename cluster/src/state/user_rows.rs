@@ -1,18 +1,17 @@
-//! Reads a user's record and contacts from the [cache](super::cache), or else from the rows, and scans the records of many users.
-//!
-//! A debug build compares each cached value with its rows. So every test and simulation also checks the cache.
+//! Reads and stores a user's record, and scans the records of many users.
 
 use super::{
-    cache::StoredRecord,
     format::{self, record::Tail},
-    packed_ids::PackedIds,
     pieces::{Pieces, pieces_of},
     read_error::ReadError,
-    rows::Rows,
+    resident::user::USED,
+    rows::{Rows, Source},
+    stored_record::StoredRecord,
     view::parse_user_id,
 };
 use crate::{
     limits::SCAN_SKIPPED_ROWS_MAX,
+    off_worker::off_worker,
     store::key::{self, UserRowKind},
 };
 use rollcall_presence::{ListKind, UserId, UserRecord};
@@ -20,33 +19,28 @@ use std::sync::Arc;
 
 impl Rows {
     /// Sets the user's record. `old` has the pieces of the current one. A packed user has a `tail`.
-    pub(super) fn store_record(
-        &mut self,
-        user: &UserId,
-        old: &Pieces,
-        mut record: UserRecord,
-        tail: Option<Tail>,
-    ) -> StoredRecord {
-        let sealed = format::record::seal(&record, tail.as_ref());
-        let pieces = self.store_sealed(&key::user_row(user, UserRowKind::Record), old, &sealed);
-        record.sessions.shrink_to_fit();
-        StoredRecord { record: Some(Arc::new(record)), tail, pieces }
-    }
-
-    /// The user's record. It gets into the cache.
-    pub(super) fn record(&self, user: &UserId) -> Result<StoredRecord, ReadError> {
-        if let Some(cached) = self.cache.record(user) {
-            debug_assert_eq!(cached, self.load_record(user)?);
-            return Ok(cached);
+    pub(super) fn store_record(&mut self, user: &UserId, old: &Pieces, record: &UserRecord, tail: Option<&Tail>) {
+        self.store_sealed(&key::user_row(user, UserRowKind::Record), old, &format::record::seal(record, tail));
+        if let Some(resident) = self.resident.get_mut().user(user.as_bytes()) {
+            resident.note_record(record);
         }
-        let stored = self.load_record(user)?;
-        self.cache.insert_record(user, stored.clone());
-        Ok(stored)
     }
 
-    /// The user's record, from the rows.
-    pub(super) fn load_record(&self, user: &UserId) -> Result<StoredRecord, ReadError> {
-        self.open_record(self.pieces(&key::user_row(user, UserRowKind::Record))?)
+    /// The record of a user who is likely to be read again, and who may therefore be loaded into memory.
+    pub(super) fn record(&self, user: &UserId) -> Result<StoredRecord, ReadError> {
+        let resident = self.resident.read();
+        let is_known = resident.user(user.as_bytes()).inspect(|user| user.add_reason(USED)).is_some()
+            || resident.covers(user.as_bytes());
+        drop(resident);
+        if !is_known {
+            self.admit(user, USED)?;
+        }
+        self.record_from(Source::Any, user)
+    }
+
+    /// The user's record. This loads nothing into memory.
+    pub(super) fn record_from(&self, source: Source, user: &UserId) -> Result<StoredRecord, ReadError> {
+        self.open_record(self.pieces_from(source, &key::user_row(user, UserRowKind::Record))?)
     }
 
     fn open_record(&self, pieces: Pieces) -> Result<StoredRecord, ReadError> {
@@ -54,8 +48,12 @@ impl Rows {
         Ok(StoredRecord { record: record.map(Arc::new), tail: tail.flatten(), pieces })
     }
 
-    /// At most `limit` users that have any row, after `after`, in byte order. The cache is not used.
+    /// At most `limit` users that have any row, after `after`, in byte order. This reads the disk.
     pub(super) fn users(&self, after: Option<&UserId>, limit: usize) -> Result<Vec<(UserId, StoredRecord)>, ReadError> {
+        off_worker(|| self.scan_users(after, limit))
+    }
+
+    fn scan_users(&self, after: Option<&UserId>, limit: usize) -> Result<Vec<(UserId, StoredRecord)>, ReadError> {
         let end = key::after(&key::users());
         let mut users: Vec<(UserId, StoredRecord)> = Vec::new();
         'seek: while users.len() < limit {
@@ -87,24 +85,19 @@ impl Rows {
         if key::user_and_kind_of(key).is_none_or(|(_, kind)| kind != UserRowKind::Record as u8) {
             return Ok(StoredRecord::default());
         }
-        if pieces_of(&value) == Ok(1) { self.open_record(Pieces(vec![value.into()])) } else { self.load_record(user) }
+        if pieces_of(&value) == Ok(1) {
+            self.open_record(Pieces(vec![value.into()]))
+        } else {
+            self.record_from(Source::Any, user)
+        }
     }
 
     /// The first `limit` contacts of the user.
     pub(super) fn contacts(&self, user: &UserId, limit: usize) -> Result<Vec<UserId>, ReadError> {
-        let load = |limit| -> Result<Vec<UserId>, ReadError> {
-            let listed = self.list(user, self.record(user)?.record.as_deref(), ListKind::Contacts, None, limit)?;
-            Ok(listed.into_iter().map(|(other, _)| other).collect())
-        };
-        if let Some(cached) = self.cache.contacts(user) {
-            debug_assert!(cached.iter().eq(load(usize::MAX)?.iter().map(UserId::as_str)));
-            return cached.iter().take(limit).map(|id| parse_user_id(id.as_bytes())).collect();
+        if let Some(contacts) = self.resident.read().contacts(user, limit) {
+            return Ok(contacts);
         }
-        let contacts = load(limit)?;
-        let is_complete = contacts.len() < limit;
-        if is_complete && let Some(packed) = PackedIds::new(&contacts) {
-            self.cache.insert_contacts(user, Arc::new(packed));
-        }
-        Ok(contacts)
+        let listed = self.list(user, self.record(user)?.record.as_deref(), ListKind::Contacts, None, limit)?;
+        Ok(listed.into_iter().map(|(other, _)| other).collect())
     }
 }

@@ -1,15 +1,21 @@
 //! Reads a partition's state from one consistent view.
 
 use super::{
-    cache::StoredRecord, change_log::ChangesSince, partition_state::State, read_error::ReadError, step::DeletedUser,
+    change_log::ChangesSince,
+    partition_state::State,
+    read_error::ReadError,
+    rows::Source,
+    step::DeletedUser,
+    stored_record::StoredRecord,
+    subject::{self, Subject, Viewed},
 };
 use crate::{
-    limits::{CONTACTS_READ_AHEAD_MAX, DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
+    limits::{DELETION_RETENTION_MS, LIST_ENTRIES_PER_SCAN},
+    off_worker::off_worker,
     store::key::{self, UserRowKind},
 };
 use rollcall_presence::{
     GroupId, HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserGroups, UserId, UserRecord,
-    limits::USER_ID_MAX_BYTES,
     occupancy::{Occupancy, Occupant, RoomEvent},
     webhook::{RejectedUser, WebhookState},
 };
@@ -42,13 +48,11 @@ pub struct ChangedUsers {
 /// One consistent view. No entry is applied while it is held, so hold it briefly.
 pub struct View<'a> {
     state: &'a State,
-    /// How many contacts this view may still read ahead.
-    read_ahead: std::cell::Cell<usize>,
 }
 
 impl<'a> View<'a> {
     pub(super) fn new(state: &'a State) -> Self {
-        Self { state, read_ahead: CONTACTS_READ_AHEAD_MAX.into() }
+        Self { state }
     }
 
     /// The counters of the partition.
@@ -63,23 +67,20 @@ impl<'a> View<'a> {
         self.state.changes.since(revision).filter(|_| revision <= self.state.ledger.revision)
     }
 
-    /// The user's record, if there is one. It does not get into the cache, so this suits searches through many users.
+    /// The user's record, if there is one. It is not loaded into memory, so this suits searches through many users.
     ///
     /// # Errors
     /// When it cannot be read.
     pub fn record(&self, user: &UserId) -> Result<Option<UserRecord>, ReadError> {
-        Ok(self.state.rows.load_record(user)?.record.map(Arc::unwrap_or_clone))
+        Ok(self.state.rows.record_from(Source::Any, user)?.record.map(Arc::unwrap_or_clone))
     }
 
-    /// The record of a user who is likely to be read again, if there is one.
+    /// The record of a user who is likely to be read again, if there is one. The user may be loaded into memory.
     ///
     /// # Errors
     /// When it cannot be read.
-    pub fn cached_record(&self, user: &UserId) -> Result<Option<Arc<UserRecord>>, ReadError> {
-        let rows = &self.state.rows;
-        let Some(cached) = rows.cache.decoded_record(user) else { return Ok(rows.record(user)?.record) };
-        debug_assert_eq!(cached, rows.load_record(user)?.record);
-        Ok(cached)
+    pub fn resident_record(&self, user: &UserId) -> Result<Option<Arc<UserRecord>>, ReadError> {
+        Ok(self.state.rows.record(user)?.record)
     }
 
     /// The first `limit` contacts of the user, in byte order.
@@ -90,28 +91,23 @@ impl<'a> View<'a> {
         self.state.rows.contacts(user, limit)
     }
 
-    /// Whether the cache has `other` as a contact of `user`. `false` only means that the rows have to be read.
-    #[must_use]
-    pub fn is_cached_contact(&self, user: &UserId, other: &UserId) -> bool {
-        let is_cached = self.state.rows.cache.contacts(user).is_some_and(|contacts| contacts.contains(other));
-        debug_assert!(!is_cached || !matches!(self.added_at(user, ListKind::Contacts, other), Ok(None)));
-        is_cached
-    }
-
-    /// Reads the `count` contacts of `user` into the cache, because more of them will look up the user. Does nothing if they might evict
-    /// others: a list that is read for a single request costs more than it saves.
+    /// Reads `user` on behalf of `viewer`, without revealing through timing what the result hides. `decide` returns what the viewer gets
+    /// if it is permitted, and may be called twice.
     ///
     /// # Errors
-    /// When they cannot be read.
-    pub fn read_contacts_ahead(&self, user: &UserId, count: usize) -> Result<(), ReadError> {
-        let rows = &self.state.rows;
-        if let Some(left) = self.read_ahead.get().checked_sub(count)
-            && rows.cache.has_room((count + 1) * USER_ID_MAX_BYTES)
-        {
-            self.read_ahead.set(left);
-            rows.contacts(user, count + 1)?;
-        }
-        Ok(())
+    /// When the user cannot be read.
+    pub fn as_viewer<T>(
+        &self,
+        viewer: &UserId,
+        user: &UserId,
+        decide: impl Fn(&Subject<'_>) -> Result<Option<T>, ReadError>,
+    ) -> Result<Viewed<T>, ReadError> {
+        subject::view(&self.state.rows, user, viewer == user, decide)
+    }
+
+    /// Runs `read`, which reads many users. If they may be on disk, this thread hands off its other tasks only once.
+    pub fn batch<T>(&self, read: impl FnOnce() -> T) -> T {
+        if self.state.rows.resident.read().covers(&[u8::MAX]) { read() } else { off_worker(read) }
     }
 
     /// When `other` was added to a list of `user`; `None` if not on it. How long this takes depends on the user.
@@ -122,34 +118,24 @@ impl<'a> View<'a> {
         self.state.rows.added_at(user, list, other)
     }
 
-    /// Whether `other` is on a list of `user`. This is one seek, whatever the list's length, and whether or not the user exists.
+    /// Whether `other` is on a list of `user`.
     ///
     /// # Errors
     /// When it cannot be read.
     pub fn is_listed(&self, user: &UserId, list: ListKind, other: &UserId) -> Result<bool, ReadError> {
-        Ok(self.state.rows.seek_listed(user, list, other)?.is_some())
+        self.state.rows.is_listed(Source::Any, user, list, other)
     }
 
-    /// Whether `other` is in the last chunk of the user's contacts, which for most users has all of them. This is one get, whether or not
-    /// the user exists. `false` only means that [`is_listed`](Self::is_listed) has to be called.
-    ///
-    /// # Errors
-    /// When it cannot be read.
-    pub fn is_in_last_contacts(&self, user: &UserId, other: &UserId) -> Result<bool, ReadError> {
-        let rows = &self.state.rows;
-        Ok(rows.read_last_chunk(user, ListKind::Contacts, |chunk| rows.decoded(chunk.find(other)))?.is_some())
-    }
-
-    /// The user's groups, in byte order. They are cached, and for a user without groups only the record is needed.
+    /// The user's groups, in byte order. For a user without groups only the record is needed.
     ///
     /// # Errors
     /// When they cannot be read.
     pub fn groups(&self, user: &UserId) -> Result<Arc<[GroupId]>, ReadError> {
-        let has_groups = self.cached_record(user)?.is_some_and(|record| record.groups > 0);
-        if has_groups { self.state.rows.group_ids(user) } else { Ok(Arc::default()) }
+        let has_groups = self.resident_record(user)?.is_some_and(|record| record.groups > 0);
+        if has_groups { Ok(self.user_groups(user)?.ids().cloned().collect()) } else { Ok(Arc::default()) }
     }
 
-    /// The user's groups with their times, and the mark. They are not cached.
+    /// The user's groups with their times, and the mark.
     ///
     /// # Errors
     /// When they cannot be read.

@@ -1,14 +1,18 @@
-//! Group commit: collects the queued work of all groups into one batch and makes it durable.
+//! Group commit: collects the queued log work of all groups into one batch and makes it durable.
 //!
 //! Callers are notified only after the batch is synced and its number is handed to the watermark.
 
 use super::{
     batch_clock::BatchClock,
-    disk::{Batch, Disk, remove},
+    checkpoint_row::CheckpointRow,
+    disk::{Batch, Disk},
+    inbox::{BatchWork, BulkTurn},
     key,
     metadata::{BatchRow, LastVoteRow, LogMetadata, MetadataRow, ProbationRow, generation},
+    queue::{LogBacklog, WorkQueue},
+    range_deletes::{RangeDeletes, remove},
     watermark::WatermarkWriter,
-    work::{BatchWork, BulkTurn, BulkWork, Done, LastVote, LogWork, SealedEntry, StateWork, WorkQueue},
+    work::{BulkWork, Done, LastVote, LogWork, SealedEntry},
 };
 use crate::{
     injected::{self, InjectedClusterBug},
@@ -17,7 +21,7 @@ use crate::{
 };
 use rollcall_presence::PartitionId;
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     io,
     sync::Arc,
     time::{Duration, Instant},
@@ -35,6 +39,8 @@ pub(crate) struct WriterState {
     pub logs: BTreeMap<PartitionId, LogMetadata>,
     /// The last entry that is durable in each state.
     pub applied: BTreeMap<PartitionId, StoredLogId>,
+    /// The position of the state store at the start.
+    pub checkpoint: CheckpointRow,
 }
 
 /// The state that only the writer uses.
@@ -44,8 +50,7 @@ pub(super) struct BatchWriter {
     position: WriterState,
     /// Up to which entry each log is to be purged.
     purges: BTreeMap<PartitionId, StoredLogId>,
-    /// The ranges being removed, for example the old rows after a snapshot was installed.
-    range_deletes: VecDeque<(Vec<u8>, Vec<u8>, Done)>,
+    range_deletes: RangeDeletes,
 }
 
 /// A batch that is being put together.
@@ -74,13 +79,13 @@ impl PendingBatch {
 
 impl BatchWriter {
     pub(super) fn new(disk: Arc<dyn Disk>, watermark: WatermarkWriter, position: WriterState) -> Self {
-        Self { disk, watermark, position, purges: BTreeMap::new(), range_deletes: VecDeque::new() }
+        Self { disk, watermark, position, purges: BTreeMap::new(), range_deletes: RangeDeletes::default() }
     }
 
     pub(super) fn run(&mut self, queue: &WorkQueue, clock: &BatchClock) -> io::Result<()> {
         let mut next = Instant::now();
-        while let Some(taken) = queue.take(self.bulk_turn(), next) {
-            if taken.is_deferral() {
+        while let Some(taken) = queue.logs.take(self.bulk_turn(), next) {
+            if taken.defers_bulk && taken.work.log.is_empty() {
                 continue;
             }
             next = Instant::now() + Duration::from_millis(BATCH_SPACING_MS);
@@ -95,13 +100,8 @@ impl BatchWriter {
 
     /// Whether the next batch may include bulk work, and whether some is unfinished.
     pub(super) fn bulk_turn(&self) -> BulkTurn {
-        if !self.disk.admits_bulk() {
-            BulkTurn::Deferred
-        } else if !self.range_deletes.is_empty() || self.purges.iter().any(|(p, upto)| self.may_purge(*p, *upto)) {
-            BulkTurn::Unfinished
-        } else {
-            BulkTurn::Admitted
-        }
+        let may_purge = self.purges.iter().any(|(p, upto)| self.may_purge(*p, *upto));
+        BulkTurn::new(self.disk.admits_bulk(), may_purge || !self.range_deletes.is_empty())
     }
 
     fn may_purge(&self, partition: PartitionId, upto: StoredLogId) -> bool {
@@ -109,12 +109,12 @@ impl BatchWriter {
     }
 
     /// Collects the work of one batch. The batch is empty when there is nothing to write.
-    pub(super) fn collect(&mut self, taken: BatchWork) -> io::Result<PendingBatch> {
+    pub(super) fn collect(&mut self, taken: BatchWork<LogBacklog>) -> io::Result<PendingBatch> {
         let mut pending = PendingBatch::default();
-        for work in taken.log {
+        for work in taken.work.log {
             self.log(&mut pending, work)?;
         }
-        for (partition, committed) in taken.committed {
+        for (partition, committed) in taken.work.committed {
             let log = self.position.logs.entry(partition).or_default();
             // Record only entries that this log has. The next start could not apply others.
             if log.last.is_some_and(|last| committed.index <= last.index) && log.committed < Some(committed) {
@@ -122,16 +122,18 @@ impl BatchWriter {
                 pending.touched.insert(partition);
             }
         }
-        // Bulk work comes before state work: a purge may only rely on state that earlier batches made durable.
         if !taken.defers_bulk {
             self.bulk(&mut pending, taken.bulk)?;
         }
-        self.states(&mut pending, taken.state);
         for partition in std::mem::take(&mut pending.touched) {
             let sealed = self.position.logs.entry(partition).or_default().sealed();
             self.put_metadata(&mut pending.batch, key::log_metadata(partition), sealed);
         }
         if !pending.batch.is_empty() {
+            if self.position.last_batch.number == 0 {
+                // Without this row, the next start would assume the single-store layout.
+                self.put_metadata(&mut pending.batch, key::CHECKPOINT.to_vec(), self.position.checkpoint.sealed());
+            }
             self.position.last_batch.number += 1;
             pending.batch.set(key::LAST_BATCH.to_vec(), Some(self.position.last_batch.sealed()));
         }
@@ -210,6 +212,14 @@ impl BatchWriter {
                     self.put_metadata(&mut pending.batch, key, ProbationRow { generation }.sealed());
                 } else {
                     self.remove_metadata(&mut pending.batch, key);
+                }
+                done
+            }
+            LogWork::Checkpoint(checkpoint, headers, done) => {
+                self.put_metadata(&mut pending.batch, key::CHECKPOINT.to_vec(), checkpoint.sealed());
+                for (partition, header) in headers {
+                    self.position.applied.extend(header.applied.map(|applied| (partition, applied)));
+                    self.put_metadata(&mut pending.batch, key::state_header(partition), header.sealed());
                 }
                 done
             }
@@ -304,40 +314,14 @@ impl BatchWriter {
         }
     }
 
-    /// Adds applied rows. A batch takes effect as a whole, so it needs only the last value of each row and header.
-    fn states(&mut self, pending: &mut PendingBatch, steps: Vec<StateWork>) {
-        let (mut rows, mut headers) = (BTreeMap::new(), BTreeMap::new());
-        for work in steps {
-            rows.extend(work.rows);
-            if let Some(applied) = work.header.applied {
-                self.position.applied.insert(work.partition, applied);
-            }
-            headers.insert(work.partition, work.header);
-            pending.permits.extend(work.permit);
-            pending.done.push(work.done);
-        }
-        rows.into_iter().for_each(|row| pending.batch.push(row));
-        for (partition, header) in headers {
-            self.put_metadata(&mut pending.batch, key::state_header(partition), header.sealed());
-        }
-    }
-
     fn bulk(&mut self, pending: &mut PendingBatch, work: Option<BulkWork>) -> io::Result<()> {
-        match work {
-            Some(BulkWork::Rows(rows, done)) => {
-                for (key, value) in rows {
-                    pending.batch.set(key, value);
-                }
-                pending.done.push(done);
-                return Ok(());
-            }
-            Some(BulkWork::DeleteRange(from, to, done)) => self.range_deletes.push_back((from, to, done)),
-            None => {}
+        if let Some(BulkWork::DeleteRange(from, to, done)) = work {
+            self.range_deletes.push(from, to, done);
         }
         let next = self.purges.iter().find(|(p, upto)| self.may_purge(**p, **upto)).map(|(p, upto)| (*p, *upto));
         match next {
             Some((partition, upto)) => self.purge(pending, partition, upto),
-            None => self.delete_range(pending),
+            None => self.range_deletes.step(&*self.disk, &mut pending.batch).map(|done| pending.done.extend(done)),
         }
     }
 
@@ -362,16 +346,6 @@ impl BatchWriter {
             },
         }
         pending.touched.insert(partition);
-        Ok(())
-    }
-
-    fn delete_range(&mut self, pending: &mut PendingBatch) -> io::Result<()> {
-        if let Some((from, to, done)) = self.range_deletes.pop_front() {
-            match remove(&*self.disk, &mut pending.batch, &from, &to, |_, _| {})? {
-                Some(next) => self.range_deletes.push_front((next, to, done)),
-                None => pending.done.push(done),
-            }
-        }
         Ok(())
     }
 }

@@ -231,7 +231,8 @@ mod tests {
     use super::*;
     use crate::store::{
         data_dir::indexes,
-        disk::{Batch, Disk, SledDisk},
+        disk::{Batch, Disk},
+        sled_disk::SledDisk,
     };
     use std::collections::BTreeMap;
 

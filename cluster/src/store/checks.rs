@@ -4,7 +4,7 @@
 //! state may end before its log begins. The rows of the states are checked against their digests as far as a budget allows.
 
 use super::{
-    disk::Disk,
+    disk::{Disk, Disks},
     envelope::{self, EnvelopeError},
     key,
     metadata::{
@@ -137,7 +137,7 @@ pub(crate) struct Groups {
 /// # Errors
 /// When something does not match.
 pub(crate) fn read_groups(
-    disk: &dyn Disk,
+    disks: &Disks,
     rows: &BTreeMap<Vec<u8>, Vec<u8>>,
     partitions: u16,
 ) -> Result<Groups, StoreRejection> {
@@ -149,17 +149,14 @@ pub(crate) fn read_groups(
             groups.last_votes.insert(partition, last.vote);
         }
         if !is_held(rows, partition) {
-            groups.dropped.extend(rows_left(disk, partition)?);
+            groups.dropped.extend(rows_left(disks, partition)?);
             continue;
         }
         let log = match rows.get(&key::log_metadata(partition)) {
             Some(sealed) => LogMetadata::opened(sealed).map_err(|e| metadata_error(&what("log"), &e))?,
             None => LogMetadata::default(),
         };
-        let state = match rows.get(&key::state_header(partition)) {
-            Some(sealed) => StateHeader::opened(sealed).map_err(|e| metadata_error(&what("state"), &e))?,
-            None => StateHeader::default(),
-        };
+        let state = read_header(&*disks.state, rows, partition)?;
         if let (Some(vote), Some(last)) = (log.vote, log.last)
             && vote.term < last.term
         {
@@ -169,17 +166,34 @@ pub(crate) fn read_groups(
         if state.applied.map(|id| id.index) < log.purged.map(|id| id.index) {
             return Err(StoreRejection::Corrupt(format!("{} ends before the log begins", what("state"))));
         }
-        let mut summary = check_log(disk, partition, &log, &mut groups.log_rows)
+        let mut summary = check_log(&*disks.log, partition, &log, &mut groups.log_rows)
             .map_err(|reason| StoreRejection::Corrupt(format!("{}: {reason}", what("log"))))?;
         let probation = rows.get(&key::probation(partition)).map(|sealed| ProbationRow::opened(sealed)).transpose();
         let probation = probation.map_err(|e| metadata_error(&what("probation"), &e))?;
         summary.on_probation = probation.is_some_and(|row| row.generation == generation(rows));
         groups.log_summaries.insert(partition, summary);
-        groups.leftovers.extend(other_epochs(disk, partition, state.epoch)?);
+        groups.leftovers.extend(other_epochs(&*disks.state, partition, state.epoch)?);
         groups.logs.insert(partition, log);
         groups.states.insert(partition, state);
     }
     Ok(groups)
+}
+
+/// The header in the state store. It may be ahead of the one that the log store has recorded, but not behind it.
+fn read_header(
+    state: &dyn Disk,
+    rows: &BTreeMap<Vec<u8>, Vec<u8>>,
+    partition: PartitionId,
+) -> Result<StateHeader, StoreRejection> {
+    let (key, what) = (key::state_header(partition), format!("the state of {}", name_of(partition)));
+    let open =
+        |sealed: Option<&[u8]>| sealed.map(StateHeader::opened).transpose().map_err(|e| metadata_error(&what, &e));
+    let (found, recorded) = (open(state.get(&key)?.as_deref())?, open(rows.get(&key).map(Vec::as_slice))?);
+    let applied = |header: &Option<StateHeader>| header.as_ref().map(|header| header.applied.map(|id| id.index));
+    if applied(&found) < applied(&recorded) {
+        return Err(StoreRejection::Corrupt(format!("{what} is missing, or older than its last checkpoint")));
+    }
+    Ok(found.unwrap_or_default())
 }
 
 /// Whether this node has a replica of the partition.
@@ -188,10 +202,10 @@ fn is_held(rows: &BTreeMap<Vec<u8>, Vec<u8>>, partition: PartitionId) -> bool {
 }
 
 /// The ranges of a partition that still contain rows.
-fn rows_left(disk: &dyn Disk, partition: PartitionId) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
+fn rows_left(disks: &Disks, partition: PartitionId) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let mut left = Vec::new();
-    for (from, to) in [key::log_range(partition), key::state_range(partition)] {
-        if disk.scan(&from, &to).next().transpose()?.is_some() {
+    for (from, to) in key::replica_ranges(partition) {
+        if disks.of_range(&from).scan(&from, &to).next().transpose()?.is_some() {
             left.push((from, to));
         }
     }

@@ -3,13 +3,26 @@
 use super::*;
 use crate::{
     cluster::Cluster,
+    limits::COMPACTION_ESTIMATE_AFTER_MS,
     links::interface::NoPresence,
     observer::NoObserver,
     options::{Environment, Options},
-    store::disk::Batch,
+    store::{
+        data_dir,
+        disk::{Batch, Disk},
+        fjall_disk::FjallDisk,
+        layout::{COPY_DIR, Engines},
+        rewrite::CompactionStep,
+        space::RowTotals,
+    },
 };
 use rollcall_presence::NodeName;
-use std::sync::Mutex;
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::MetadataExt as _,
+    sync::{Arc, Mutex},
+};
 
 /// The free space that a database is given.
 const FREE_BYTES: u64 = 8 << 20;
@@ -27,10 +40,6 @@ impl io::Write for Lines {
     }
 }
 
-fn sled(path: &Path) -> io::Result<Arc<dyn Disk>> {
-    SledDisk::open(path, 1 << 22).map(|disk| Arc::new(disk) as Arc<dyn Disk>)
-}
-
 /// Leaves the directory of a stopped node.
 async fn stopped(path: &Path) {
     let mut options = Options::new(path.to_owned(), NodeName::new("n1").unwrap());
@@ -41,7 +50,7 @@ async fn stopped(path: &Path) {
 
 /// Runs a compaction, and returns what it logs.
 fn run(path: &Path, compaction: &Compaction) -> String {
-    run_opened(path, compaction, data_dir::open(path, Box::new(sled), None).unwrap())
+    run_opened(path, compaction, data_dir::open(path, Engines::new(1 << 22), None).unwrap())
 }
 
 fn run_opened(path: &Path, compaction: &Compaction, opened: OpenedDir) -> String {
@@ -52,8 +61,8 @@ fn run_opened(path: &Path, compaction: &Compaction, opened: OpenedDir) -> String
     let own = lines.clone();
     let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(move || own.clone()).finish();
     let left = tracing::subscriber::with_default(subscriber, || compaction.run(path, opened)).unwrap();
-    assert_eq!(data_dir::check_copy(&*left.disk).unwrap(), round);
-    left.disk.close();
+    data_dir::check_copy(&left.disks, round.number).unwrap();
+    left.disks.close();
     assert!(!path.join("store").join(COPY_DIR).exists());
     String::from_utf8(lines.0.lock().unwrap().clone()).unwrap()
 }
@@ -63,10 +72,15 @@ async fn a_node_that_cannot_copy_its_database_says_why_and_goes_on() {
     let dir = tempfile::tempdir().unwrap();
     stopped(dir.path()).await;
     let eager = || Compaction { min_bytes: 0, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
-    let said = run(dir.path(), &Compaction { spare_bytes: u64::MAX, ..eager() });
+    let said =
+        run(dir.path(), &Compaction { rewrite: Rewrite { spare_bytes: u64::MAX, ..eager().rewrite }, ..eager() });
     assert!(said.contains("free up space, then restart this node"), "{said}");
     assert_eq!(run(dir.path(), &Compaction::new(Duration::from_secs(60), 1 << 22)), "", "it is small");
-    assert_eq!(run(dir.path(), &Compaction { time_limit: Duration::ZERO, ..eager() }), "", "it is turned off");
+    assert_eq!(
+        run(dir.path(), &Compaction { min_bytes: 0, ..Compaction::new(Duration::ZERO, 1 << 22) }),
+        "",
+        "it is turned off"
+    );
     let said = run(dir.path(), &eager());
     assert!(said.contains("compaction finished in"), "{said}");
 }
@@ -84,22 +98,10 @@ async fn a_copy_that_is_no_smaller_does_not_take_the_place_of_the_database() {
         }
     };
     let eager = Compaction { min_bytes: 0, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
-    let said = run(dir.path(), &Compaction { after: Some(Arc::new(lengthen)), ..eager });
+    let said =
+        run(dir.path(), &Compaction { rewrite: Rewrite { after: Some(Arc::new(lengthen)), ..eager.rewrite }, ..eager });
     assert!(said.contains("the compacted copy is not smaller"), "{said}");
     assert_eq!(inode(), before);
-}
-
-#[tokio::test]
-async fn a_copy_ends_when_the_room_for_it_runs_out() {
-    let dir = tempfile::tempdir().unwrap();
-    stopped(dir.path()).await;
-    let opened = data_dir::open(dir.path(), Box::new(sled), None).unwrap();
-    let mut rows = Batch::default();
-    (0..=COMPACTION_CHECK_BYTES / 1_024).for_each(|n| rows.set(n.to_be_bytes().to_vec(), Some(vec![0; 1_024])));
-    opened.disk.apply(rows).unwrap();
-    let compaction = Compaction { spare_bytes: u64::MAX, ..Compaction::new(Duration::from_secs(60), 1 << 22) };
-    let copied = compaction.copy_rows(&opened, dir.path(), RowTotals::default());
-    assert!(matches!(copied, Err(CompactionError::NoSpace { .. })), "{copied:?}");
 }
 
 #[tokio::test]
@@ -111,7 +113,7 @@ async fn by_default_only_a_short_compaction_is_started_unless_the_disk_is_nearly
         ..Compaction::at_startup(configured_ms, 150_000, is_nearly_full, 1 << 22)
     };
     let run_unmeasured = |compaction: &Compaction| {
-        let opened = data_dir::open(dir.path(), Box::new(sled), None).unwrap();
+        let opened = data_dir::open(dir.path(), Engines::new(1 << 22), None).unwrap();
         run_opened(dir.path(), compaction, OpenedDir { live: None, ..opened })
     };
     let save = |rows| {
@@ -138,13 +140,13 @@ async fn by_default_only_a_short_compaction_is_started_unless_the_disk_is_nearly
 async fn rows_that_wait_for_their_removal_are_not_copied() {
     let dir = tempfile::tempdir().unwrap();
     stopped(dir.path()).await;
-    let (disk, mut rows) = (sled(&dir.path().join("store")).unwrap(), Batch::default());
+    let (disk, mut rows) = (FjallDisk::open(&dir.path().join("store/state"), 1 << 22).unwrap(), Batch::default());
     let leftover = crate::store::key::state_prefix(rollcall_presence::PartitionId(0), 9);
     rows.set(leftover.clone(), Some(vec![1]));
     disk.apply(rows).unwrap();
     disk.close();
     crate::compact::compact(dir.path()).unwrap();
-    assert_eq!(sled(&dir.path().join("store")).unwrap().get(&leftover).unwrap(), None);
+    assert_eq!(FjallDisk::open(&dir.path().join("store/state"), 1 << 22).unwrap().get(&leftover).unwrap(), None);
 }
 
 #[test]
@@ -152,8 +154,8 @@ fn a_copy_that_would_take_too_long_is_given_up_early() {
     let compaction = Compaction::new(Duration::from_secs(10), 1 << 22);
     let (soon, judged) =
         (Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS - 1), Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS));
-    assert!(compaction.check_duration(soon, 1, 1_000).is_ok());
-    assert!(compaction.check_duration(judged, 500, 1_000).is_ok());
-    let rejected = compaction.check_duration(judged, 100, 1_000).unwrap_err().to_string();
+    assert!(compaction.rewrite.check_duration(soon, 1, 1_000).is_ok());
+    assert!(compaction.rewrite.check_duration(judged, 500, 1_000).is_ok());
+    let rejected = compaction.rewrite.check_duration(judged, 100, 1_000).unwrap_err().to_string();
     assert!(rejected.contains("about 20 s, above the limit of 10 s"), "{rejected}");
 }

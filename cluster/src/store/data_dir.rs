@@ -1,23 +1,26 @@
-//! Opens or creates a data directory: locks it, lets sled recover, and checks it.
+//! Opens or creates a data directory: locks it, lets the stores recover, and checks it.
 //!
-//! sled recovers what it can and does not report what it lost. So the rows must match their metadata rows, these the last batch, and the
+//! Neither store reports what it loses in a recovery. So the rows must match their metadata rows, these the last batch, and the
 //! last batch the watermark. A store that has lost acknowledged data is rejected, with the reason and what to do. A start leaves most rows
 //! of large states to the [scrub](crate::scrub).
 
 use super::{
     batch_writer::WriterState,
+    checkpoint_row::CheckpointRow,
     checks::{self, ExpectedNode},
-    disk::{Disk, OpenDisk, SledDisk},
+    disk::{Disk, Disks, OpenDisk},
     key,
+    layout::{self, Engines, Layout, STATE_DIR},
     lock::DirectoryLock,
     metadata::{BatchRow, MetadataRow, StateHeader, StoredIdentity, metadata_digest},
-    page_cache::{sync_and_evict, with_read_ahead},
+    page_cache::sync_and_evict,
+    sled_disk::SledDisk,
     space::RowTotals,
     start_error::{DUPLICATE, REMOVED, StartError},
     wal::CorruptWal,
     watermark::{Watermark, WatermarkError},
 };
-use crate::raft::wire::StoredVote;
+use crate::{raft::wire::StoredVote, random::random_u64};
 use rollcall_presence::PartitionId;
 use rustix::io::Errno;
 use std::{
@@ -34,15 +37,13 @@ use std::{
 const RECOVERY_MARKER: &str = "unrecovered";
 /// This file exists after a fatal error, until a start has checked every row.
 const CHECK_REQUIRED: &str = "check-required";
-/// The directory in which compaction makes its copy, inside the store's directory.
-pub(super) const COPY_DIR: &str = "compacting";
 
 /// How long the phases of opening a directory took.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct OpenTimes {
     /// Syncing the files.
     pub sync: Duration,
-    /// sled's recovery, and replaying the WAL.
+    /// The recovery of both stores, and replaying the WAL.
     pub recovery: Duration,
     /// Checking the metadata and the logs.
     pub logs: Duration,
@@ -54,8 +55,10 @@ pub(crate) struct OpenTimes {
 pub(crate) struct OpenedDir {
     /// Keeps other processes out as long as the store is used.
     pub lock: DirectoryLock,
-    /// The database.
-    pub disk: Arc<dyn Disk>,
+    /// The stores.
+    pub disks: Disks,
+    /// Where the states are stored.
+    pub layout: Layout,
     /// The watermark of the database.
     pub watermark: Watermark,
     /// Where the writer continues.
@@ -83,8 +86,8 @@ pub(crate) struct OpenedDir {
 ///
 /// # Errors
 /// [`StartError`], which says what to do.
-pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&ExpectedNode>) -> Result<OpenedDir, StartError> {
-    open_with_budget(path, open_disk, expected, u64::MAX)
+pub(crate) fn open(path: &Path, engines: Engines, expected: Option<&ExpectedNode>) -> Result<OpenedDir, StartError> {
+    open_with_budget(path, engines, expected, u64::MAX)
 }
 
 /// Like [`open`], but checks only `budget` bytes of the partitions' states, unless the directory is [marked](mark_check_required).
@@ -93,28 +96,44 @@ pub(crate) fn open(path: &Path, open_disk: OpenDisk, expected: Option<&ExpectedN
 /// [`StartError`], which says what to do.
 pub(crate) fn open_with_budget(
     path: &Path,
-    open_disk: OpenDisk,
+    engines: Engines,
     expected: Option<&ExpectedNode>,
     budget: u64,
 ) -> Result<OpenedDir, StartError> {
     create_private_dir(path).map_err(|source| StartError::Io { path: path.to_owned(), source })?;
     let lock = lock_directory(path, expected.is_some())?;
+    open_locked(path, lock, engines, expected, budget)
+}
+
+/// Like [`open_with_budget`], for a caller that holds the lock.
+pub(super) fn open_locked(
+    path: &Path,
+    lock: DirectoryLock,
+    engines: Engines,
+    expected: Option<&ExpectedNode>,
+    budget: u64,
+) -> Result<OpenedDir, StartError> {
     let is_marked = path.join(CHECK_REQUIRED).exists();
     let mut times = OpenTimes::default();
-    let (disk, watermark, watermark_batch) = open_files(path, open_disk, &mut times)?;
+    let (log, watermark, watermark_batch) = open_files(path, engines.log, &mut times)?;
     let budget = if is_marked { u64::MAX } else { budget };
-    let checked = check(&*disk, watermark_batch, expected, budget, &mut times).map_err(|rejection| match rejection {
-        checks::StoreRejection::Corrupt(reason) => {
-            // A start with a budget might not reach the damage.
-            if budget == u64::MAX {
-                mark_check_required(path);
+    let open_state = |recorded| open_state(path, engines.state, recorded).map_err(checks::StoreRejection::Other);
+    let checked =
+        check(&log, open_state, watermark_batch, expected, budget, &mut times).map_err(|rejection| match rejection {
+            checks::StoreRejection::Corrupt(reason) => {
+                // A start with a budget might not reach the damage.
+                if budget == u64::MAX {
+                    mark_check_required(path);
+                }
+                StartError::Corrupt { path: path.to_owned(), reason }
             }
-            StartError::Corrupt { path: path.to_owned(), reason }
-        }
-        checks::StoreRejection::Newer(reason) => StartError::Newer { path: path.to_owned(), reason },
-        checks::StoreRejection::Other(error) => error,
-    });
-    let Checked { position, identity, groups, live } = checked.inspect_err(|_| disk.close())?;
+            checks::StoreRejection::Newer(reason) => StartError::Newer { path: path.to_owned(), reason },
+            checks::StoreRejection::Other(error) => error,
+        });
+    let Checked { disks, layout, position, identity, groups, live } = checked.inspect_err(|_| log.close())?;
+    let store = path.join("store");
+    let migration = layout::state_copy(&store, layout::copy_position(position.last_batch));
+    layout::remove_unused(&store, layout, (layout == Layout::SingleStore).then_some(&migration));
     // A marker that stays only costs another full check. Offline commands leave it to the next start.
     if is_marked
         && expected.is_some()
@@ -125,7 +144,8 @@ pub(crate) fn open_with_budget(
     let checks::Groups { log_summaries, states, last_votes, leftovers, dropped, .. } = groups;
     Ok(OpenedDir {
         lock,
-        disk,
+        disks,
+        layout,
         watermark,
         position,
         identity,
@@ -139,7 +159,7 @@ pub(crate) fn open_with_budget(
     })
 }
 
-/// Opens the database and the watermark in a locked directory. Returns also the batch that the watermark names.
+/// Opens the log store and the watermark in a locked directory. Returns also the batch that the watermark names.
 fn open_files(
     path: &Path,
     open_disk: OpenDisk,
@@ -152,7 +172,6 @@ fn open_files(
     let corrupt = |reason: String| StartError::Corrupt { path: path.to_owned(), reason };
     let since = Instant::now();
     let (mark_path, store_path) = (path.join("watermark"), path.join("store"));
-    remove_unfinished_copy(&store_path);
     for kept in [&mark_path, &store_path] {
         sync_and_evict(kept).map_err(io(kept))?;
     }
@@ -168,16 +187,13 @@ fn open_files(
     };
     if watermark_batch == 0 {
         // Nothing was acknowledged yet, so the remains of an interrupted first start can go.
-        match std::fs::remove_dir_all(&store_path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io(&store_path)(error)),
-            _ => {}
-        }
+        layout::remove_dir(&store_path).map_err(io(&store_path))?;
     } else if !store_path.join("db").exists() {
         return Err(corrupt("the database is missing".into()));
     }
     create_private_dir(&store_path).map_err(io(&store_path))?;
     remove_unfinished_indexes(&store_path).map_err(io(&store_path))?;
-    let disk = with_read_ahead(&store_path.join("db"), || open_database(path, &store_path, open_disk))?;
+    let disk = open_database(path, &store_path, open_disk)?;
     if SledDisk::blobs(&store_path).is_ok_and(|files| !files.is_empty()) {
         // No value that Rollcall stores is long enough for these files. The digests still cover every row.
         tracing::error!(path = %store_path.display(), "the database wrote pages to blob files, which it never syncs");
@@ -187,6 +203,23 @@ fn open_files(
     }
     times.recovery = since.elapsed().saturating_sub(times.sync);
     Ok((disk, watermark, watermark_batch))
+}
+
+/// Opens the state store, of which the log store has `recorded` this position.
+fn open_state(path: &Path, open_disk: OpenDisk, recorded: CheckpointRow) -> Result<Arc<dyn Disk>, StartError> {
+    let store = path.join("store");
+    let state = store.join(STATE_DIR);
+    let io = |source| StartError::Io { path: state.clone(), source };
+    layout::adopt_state_copy(&store, recorded).map_err(io)?;
+    if recorded.number == 0 {
+        create_private_dir(&state).and_then(|()| File::open(&store)?.sync_all()).map_err(io)?;
+    } else if !state.try_exists().map_err(io)? {
+        return Err(StartError::Corrupt {
+            path: path.to_owned(),
+            reason: format!("the directory store/{STATE_DIR} is missing"),
+        });
+    }
+    open_database(path, &state, open_disk)
 }
 
 /// Locks the directory for this process, unless a marker file forbids its use. `starts` says that a node is about to start from it.
@@ -210,11 +243,7 @@ fn lock_directory(path: &Path, starts: bool) -> Result<DirectoryLock, StartError
 ///
 /// # Errors
 /// [`StartError`], which says what to do.
-pub(super) fn open_database<T>(
-    path: &Path,
-    store: &Path,
-    open: impl FnOnce(&Path) -> io::Result<T>,
-) -> Result<T, StartError> {
+fn open_database<T>(path: &Path, store: &Path, open: impl FnOnce(&Path) -> io::Result<T>) -> Result<T, StartError> {
     open(store).map_err(|source| match source.kind() {
         io::ErrorKind::WouldBlock => StartError::InUse(path.to_owned()),
         kind if is_environment_error(kind) => StartError::Io { path: store.to_owned(), source },
@@ -226,19 +255,19 @@ pub(super) fn open_database<T>(
         _ => {
             let is_wal_error = source.get_ref().is_some_and(|error| error.is::<CorruptWal>());
             let hint = if is_wal_error { String::new() } else { index_hint(store) };
-            let reason = format!("cannot open it: {source}{hint}");
+            let reason = format!("cannot open {}: {source}{hint}", store.display());
             StartError::Corrupt { path: path.to_owned(), reason }
         }
     })
 }
 
-/// Checks every row of a database that is a copy, and returns its last batch.
+/// Checks every row of stores that must reach up to `batch`, and returns their rows.
 ///
 /// # Errors
 /// What is wrong with it.
-pub(super) fn check_copy(disk: &dyn Disk) -> Result<BatchRow, String> {
-    match check(disk, 0, None, u64::MAX, &mut OpenTimes::default()) {
-        Ok(checked) => Ok(checked.position.last_batch),
+pub(super) fn check_copy(disks: &Disks, batch: u64) -> Result<RowTotals, String> {
+    match check(&disks.log, |_| Ok(Arc::clone(&disks.state)), batch, None, u64::MAX, &mut OpenTimes::default()) {
+        Ok(checked) => Ok(checked.live.unwrap_or_default()),
         Err(checks::StoreRejection::Corrupt(reason) | checks::StoreRejection::Newer(reason)) => Err(reason),
         Err(checks::StoreRejection::Other(error)) => Err(error.to_string()),
     }
@@ -312,19 +341,6 @@ fn sync_directories(path: &Path, store: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes a copy that was not finished, and what is left of one that was.
-pub(super) fn remove_unfinished_copy(store: &Path) {
-    match std::fs::remove_dir_all(store.join(COPY_DIR)) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            tracing::warn!(
-                "cannot remove the leftover compaction directory {}: {error}",
-                store.join(COPY_DIR).display()
-            );
-        }
-        _ => {}
-    }
-}
-
 /// Removes index files that sled had not finished. sled writes a new index at a start. After a crash, it would mistake
 /// an unfinished one for the newest.
 fn remove_unfinished_indexes(store_path: &Path) -> io::Result<()> {
@@ -362,6 +378,8 @@ fn is_index(path: &Path) -> bool {
 
 /// What the checks found in a database.
 struct Checked {
+    disks: Disks,
+    layout: Layout,
     position: WriterState,
     identity: Option<StoredIdentity>,
     groups: checks::Groups,
@@ -369,14 +387,14 @@ struct Checked {
 }
 
 fn check(
-    disk: &dyn Disk,
+    log: &Arc<dyn Disk>,
+    open_state: impl FnOnce(CheckpointRow) -> Result<Arc<dyn Disk>, checks::StoreRejection>,
     watermark_batch: u64,
     expected: Option<&ExpectedNode>,
     budget: u64,
     times: &mut OpenTimes,
 ) -> Result<Checked, checks::StoreRejection> {
-    let since = Instant::now();
-    let last_batch = match disk.get(key::LAST_BATCH).map_err(|e| checks::unreadable(&e))? {
+    let last_batch = match log.get(key::LAST_BATCH).map_err(|e| checks::unreadable(&e))? {
         Some(sealed) => BatchRow::opened(&sealed).map_err(|e| checks::metadata_error("the last batch", &e))?,
         None => BatchRow::default(),
     };
@@ -386,7 +404,7 @@ fn check(
             last_batch.number
         )));
     }
-    let metadata = checks::read_metadata(disk)?;
+    let metadata = checks::read_metadata(&**log)?;
     if metadata_digest(&metadata) != last_batch.digest {
         return Err(checks::StoreRejection::Corrupt("the digest of its metadata rows does not match".into()));
     }
@@ -403,11 +421,25 @@ fn check(
     }
     let partitions = identity.as_ref().map(|identity| identity.partitions);
     let partitions = partitions.or(expected.map(|expected| expected.partitions)).unwrap_or(0);
-    let mut groups = checks::read_groups(disk, &metadata, partitions)?;
+    let recorded = metadata.get(key::CHECKPOINT).map(|sealed| CheckpointRow::opened(sealed)).transpose();
+    let recorded = recorded.map_err(|e| checks::metadata_error("the last checkpoint", &e))?;
+    let since = Instant::now();
+    let (layout, state, checkpoint) = if recorded.is_none() && last_batch.number > 0 {
+        (Layout::SingleStore, Arc::clone(log), CheckpointRow::default())
+    } else {
+        let recorded = recorded.unwrap_or_else(|| CheckpointRow { store: random_u64(), number: 0 });
+        let state = open_state(recorded)?;
+        let corrupt = |reason| checks::StoreRejection::Corrupt(format!("the directory store/{STATE_DIR} {reason}"));
+        let found = recorded.find_in(&*state).map_err(corrupt)?;
+        (Layout::Split, state, found)
+    };
+    times.recovery += since.elapsed();
+    let (disks, since) = (Disks { log: Arc::clone(log), state }, Instant::now());
+    let mut groups = checks::read_groups(&disks, &metadata, partitions)?;
     times.logs = since.elapsed();
-    let live = checks::check_states(disk, &groups, budget)?;
+    let live = checks::check_states(&*disks.state, &groups, budget)?;
     times.states = since.elapsed().saturating_sub(times.logs);
     let applied = groups.states.iter().filter_map(|(p, header)| header.applied.map(|id| (*p, id))).collect();
-    let position = WriterState { last_batch, metadata, logs: std::mem::take(&mut groups.logs), applied };
-    Ok(Checked { position, identity, groups, live })
+    let position = WriterState { last_batch, metadata, logs: std::mem::take(&mut groups.logs), applied, checkpoint };
+    Ok(Checked { disks, layout, position, identity, groups, live })
 }

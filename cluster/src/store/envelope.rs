@@ -50,6 +50,8 @@ pub(crate) enum ContentKind {
     WalRecord = 14,
     /// How long the node has promised to withhold its vote.
     VotePromise = 15,
+    /// The last checkpoint of the states.
+    Checkpoint = 16,
 }
 
 /// Why bytes are not the expected envelope.
@@ -108,7 +110,8 @@ pub(super) fn append(bytes: &mut Vec<u8>, kind: ContentKind, write: impl FnOnce(
     append_version(bytes, kind, VERSION, write);
 }
 
-fn append_version(bytes: &mut Vec<u8>, kind: ContentKind, version: u8, write: impl FnOnce(&mut Vec<u8>)) {
+/// Like [`append`], with this format version.
+pub(super) fn append_version(bytes: &mut Vec<u8>, kind: ContentKind, version: u8, write: impl FnOnce(&mut Vec<u8>)) {
     let start = bytes.len();
     bytes.extend_from_slice(&[MAGIC[0], MAGIC[1], kind as u8, version, 0, 0, 0, 0, 0, 0, 0, 0]);
     write(bytes);

@@ -1,4 +1,4 @@
-//! The keys of all rows in the database: first metadata rows, then logs, then states.
+//! The keys of all rows: first metadata rows, then logs, then states.
 //!
 //! Numbers are big-endian, so that byte order is numeric order. The tags are on disk and must not change. A zero byte
 //! ends a user id, which never contains one, so that the rows of two users never mix.
@@ -19,6 +19,12 @@ pub(crate) const LAST_BATCH: &[u8] = &[TAG_META, b'r'];
 
 /// The longest promise of this node to withhold its vote that may still be in force.
 pub(crate) const VOTE_PROMISE: &[u8] = &[TAG_META, b'w'];
+/// The last checkpoint that the log store has recorded. In the state store, its number follows.
+pub(crate) const CHECKPOINT: &[u8] = &[TAG_META, b'c'];
+/// The prefix of all logs.
+pub(crate) const LOGS: &[u8] = &[TAG_LOG];
+/// The prefix of all states.
+pub(crate) const STATES: &[u8] = &[TAG_STATE];
 
 /// The metadata of a group's log.
 #[must_use]
@@ -96,6 +102,12 @@ pub(crate) fn state_range(partition: PartitionId) -> (Vec<u8>, Vec<u8>) {
     let [a, b] = partition.0.to_be_bytes();
     let prefix = [TAG_STATE, a, b];
     (prefix.to_vec(), after(&prefix))
+}
+
+/// The ranges that remain of a dropped replica: its log, and its header and rows in the state store.
+#[must_use]
+pub(crate) fn replica_ranges(partition: PartitionId) -> [(Vec<u8>, Vec<u8>); 3] {
+    [log_range(partition), (state_header(partition), just_after(state_header(partition))), state_range(partition)]
 }
 
 /// The length of [`state_prefix`], bytes.
@@ -312,6 +324,16 @@ pub(crate) fn user_and_kind_of(key: &[u8]) -> Option<(&str, u8)> {
     let user = user_of(key)?;
     Some((str::from_utf8(user).ok()?, *key.get(USERS.len() + user.len() + 1)?))
 }
+
+/// The user id in the key of a user's row, and the rest of the key, which begins with the number of its [`UserRowKind`].
+#[must_use]
+pub(crate) fn split_user(key: &[u8]) -> Option<(&[u8], &[u8])> {
+    let user = user_of(key)?;
+    Some((user, key.get(USERS.len() + user.len() + 1..)?))
+}
+
+/// The first key after the rows of all users. The indexes and the partition's other rows follow.
+pub(crate) const INDEXES: &[u8] = &[USERS[0], USERS[1], FAMILY_USER + 1];
 
 /// The prefix of all rows of `user` within a partition's state.
 #[must_use]

@@ -1,179 +1,42 @@
-//! Reads rows of the database together with changes that are not in it yet.
+//! Reads rows of a database together with changes that are not in it yet.
 
-use super::disk::{Bytes, ChangedRow, Scan};
-use std::{cmp::Ordering, io, vec::IntoIter};
+use super::disk::{ChangedRow, Row};
+use std::cmp::Ordering;
 
-type Row = io::Result<(Bytes, Bytes)>;
-
-/// Rows in the order of their keys, from both ends.
-pub(super) struct MergedScan {
-    stored: Scan,
-    /// The next stored row from the front, and from the back.
-    front: Option<Row>,
-    back: Option<Row>,
-    changed: IntoIter<ChangedRow>,
-}
-
-impl MergedScan {
-    /// Puts `changed` over the rows of `stored`. Both have the same range, and are in order.
-    pub(super) fn new(stored: Scan, changed: Vec<ChangedRow>) -> Self {
-        Self { stored, front: None, back: None, changed: changed.into_iter() }
-    }
-
-    /// Nothing that comes after an error can be trusted.
-    fn fail(&mut self, error: Option<Row>) -> Option<Row> {
-        self.stored = Box::new(std::iter::empty());
-        self.changed = Vec::new().into_iter();
-        (self.front, self.back) = (None, None);
-        error
-    }
-}
-
-/// An end of a range.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum RangeEnd {
-    Front,
-    Back,
-}
-
-/// Reads the rows of a part of `from..to`, at the given end. Returns also where the rest of the range begins or ends.
-pub(super) type ReadWindow = Box<dyn Fn(&[u8], &[u8], RangeEnd) -> (MergedScan, Vec<u8>) + Send>;
-
-/// Reads a range in windows. So the first row costs little, however many have changed.
-pub(super) struct WindowedScan {
-    window: ReadWindow,
-    /// The range that is not read yet.
-    from: Vec<u8>,
-    to: Vec<u8>,
-    front: Option<MergedScan>,
-    back: Option<MergedScan>,
-}
-
-impl WindowedScan {
-    pub(super) fn new(from: &[u8], to: &[u8], window: ReadWindow) -> Self {
-        Self { window, from: from.to_vec(), to: to.to_vec(), front: None, back: None }
-    }
-
-    /// Nothing that comes after an error can be trusted.
-    fn checked(&mut self, row: Row) -> Row {
-        if row.is_err() {
-            self.from.clone_from(&self.to);
-            (self.front, self.back) = (None, None);
-        }
-        row
-    }
-}
-
-impl Iterator for WindowedScan {
-    type Item = Row;
-
-    fn next(&mut self) -> Option<Row> {
-        loop {
-            if let Some(row) = self.front.as_mut().and_then(Iterator::next) {
-                return Some(self.checked(row));
+/// Puts `changed` over the rows of `stored`. Both have the same range and order; `first` is how a key compares to those after it.
+/// Nothing comes after an error.
+pub(crate) fn merged(
+    stored: impl Iterator<Item = Row>,
+    changed: impl Iterator<Item = ChangedRow>,
+    first: Ordering,
+) -> impl Iterator<Item = Row> {
+    let (mut stored, mut changed, mut has_failed) = (stored.peekable(), changed.peekable(), false);
+    std::iter::from_fn(move || {
+        while !has_failed {
+            let order = match (stored.peek(), changed.peek()) {
+                (Some(Err(_)), _) | (_, None) => first,
+                (None, _) => first.reverse(),
+                (Some(Ok((stored, _))), Some((changed, _))) => stored.cmp(changed),
+            };
+            if order == first {
+                return stored.next().inspect(|row| has_failed = row.is_err());
             }
-            if self.from >= self.to {
-                let row = self.back.as_mut()?.next()?;
-                return Some(self.checked(row));
+            if order == Ordering::Equal {
+                stored.next();
             }
-            let (window, rest) = (self.window)(&self.from, &self.to, RangeEnd::Front);
-            (self.front, self.from) = (Some(window), rest);
-        }
-    }
-}
-
-impl DoubleEndedIterator for WindowedScan {
-    fn next_back(&mut self) -> Option<Row> {
-        loop {
-            if let Some(row) = self.back.as_mut().and_then(DoubleEndedIterator::next_back) {
-                return Some(self.checked(row));
-            }
-            if self.from >= self.to {
-                let row = self.front.as_mut()?.next_back()?;
-                return Some(self.checked(row));
-            }
-            let (window, rest) = (self.window)(&self.from, &self.to, RangeEnd::Back);
-            (self.back, self.to) = (Some(window), rest);
-        }
-    }
-}
-
-/// What comes next.
-enum Next {
-    Stored,
-    Changed,
-    /// The changed row, which replaces the stored one.
-    Both,
-    Error,
-    End,
-}
-
-fn next(stored: Option<&Row>, changed: Option<&ChangedRow>, stored_first: Ordering) -> Next {
-    match (stored, changed) {
-        (Some(Err(_)), _) => Next::Error,
-        (Some(Ok((stored, _))), Some((changed, _))) => match stored.cmp(changed) {
-            Ordering::Equal => Next::Both,
-            order if order == stored_first => Next::Stored,
-            _ => Next::Changed,
-        },
-        (Some(_), None) => Next::Stored,
-        (None, Some(_)) => Next::Changed,
-        (None, None) => Next::End,
-    }
-}
-
-impl Iterator for MergedScan {
-    type Item = Row;
-
-    fn next(&mut self) -> Option<Row> {
-        loop {
-            if self.front.is_none() {
-                self.front = self.stored.next().or_else(|| self.back.take());
-            }
-            match next(self.front.as_ref(), self.changed.as_slice().first(), Ordering::Less) {
-                Next::Stored => return self.front.take(),
-                Next::Both => self.front = None,
-                Next::Changed => {}
-                Next::Error => {
-                    let error = self.front.take();
-                    return self.fail(error);
-                }
-                Next::End => return None,
-            }
-            if let Some((key, Some(value))) = self.changed.next() {
+            if let (key, Some(value)) = changed.next()? {
                 return Some(Ok((key, value)));
             }
         }
-    }
-}
-
-impl DoubleEndedIterator for MergedScan {
-    fn next_back(&mut self) -> Option<Row> {
-        loop {
-            if self.back.is_none() {
-                self.back = self.stored.next_back().or_else(|| self.front.take());
-            }
-            match next(self.back.as_ref(), self.changed.as_slice().last(), Ordering::Greater) {
-                Next::Stored => return self.back.take(),
-                Next::Both => self.back = None,
-                Next::Changed => {}
-                Next::Error => {
-                    let error = self.back.take();
-                    return self.fail(error);
-                }
-                Next::End => return None,
-            }
-            if let Some((key, Some(value))) = self.changed.next_back() {
-                return Some(Ok((key, value)));
-            }
-        }
-    }
+        None
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::collections::BTreeMap;
+    use crate::store::disk::Bytes;
+    use std::{collections::BTreeMap, io};
 
     fn row(key: u8, value: u8) -> Row {
         Ok((Bytes::from(&[key]), Bytes::from(&[value])))
@@ -202,20 +65,11 @@ mod tests {
                     _ => {}
                 }
             }
-            for from_back in 0..=wanted.len() {
-                let rows: Vec<_> = stored.iter().map(|row| Ok(row.as_ref().unwrap().clone())).collect();
-                let mut scan = MergedScan::new(Box::new(rows.into_iter()), changed.clone());
-                let mut back: Vec<_> = scan.by_ref().rev().take(from_back).map(Result::unwrap).collect();
-                let mut found: Vec<_> = scan.by_ref().map(Result::unwrap).collect();
-                assert!(scan.next_back().is_none());
-                back.reverse();
-                found.extend(back);
-                let found: Vec<(u8, u8)> = found.iter().map(|(key, value)| (key[0], value[0])).collect();
-                assert!(
-                    found.iter().eq(&wanted.clone().into_iter().collect::<Vec<_>>()),
-                    "{case}, {from_back}: {found:?}"
-                );
-            }
+            let stored = || stored.iter().map(|row| Ok(row.as_ref().unwrap().clone()));
+            let plain = |row: Row| row.map(|(key, value)| (key[0], value[0])).unwrap();
+            assert!(merged(stored(), changed.iter().cloned(), Ordering::Less).map(plain).eq(wanted.clone()), "{case}");
+            let backward = merged(stored().rev(), changed.into_iter().rev(), Ordering::Greater);
+            assert!(backward.map(plain).eq(wanted.into_iter().rev()), "{case}");
         }
     }
 
@@ -223,9 +77,9 @@ mod tests {
     fn nothing_comes_after_an_error() {
         let stored = vec![row(1, 1), Err(io::Error::other("broken")), row(3, 3)];
         let changed = vec![(Bytes::from(&[4]), Some(Bytes::from(&[4])))];
-        let mut scan = MergedScan::new(Box::new(stored.into_iter()), changed);
+        let mut scan = merged(stored.into_iter(), changed.into_iter(), Ordering::Less);
         assert!(scan.next().unwrap().is_ok());
         assert!(scan.next().unwrap().is_err());
-        assert!(scan.next().is_none() && scan.next_back().is_none());
+        assert!(scan.next().is_none());
     }
 }

@@ -6,14 +6,9 @@
 
 use std::{
     fs::{self, File},
-    io::{self, Read},
+    io,
     path::{Path, PathBuf},
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
-    thread,
 };
-
-/// The size of one read of [`with_read_ahead`]: large enough for a disk's sequential throughput, and small enough to stop promptly.
-const READ_AHEAD_BYTES: usize = 1 << 20;
 
 /// Makes later reads of the file at `path` come from the disk. If `path` is a directory, this applies to all files below it.
 ///
@@ -21,38 +16,20 @@ const READ_AHEAD_BYTES: usize = 1 << 20;
 /// When data that was written before cannot be synced.
 pub(crate) fn sync_and_evict(path: &Path) -> io::Result<()> {
     for path in files(path)? {
-        let file = File::open(path)?;
+        let file = File::open(&path)?;
         // The kernel only drops clean pages.
         file.sync_all().map_err(|error| sync_error(&error))?;
-        evict(&file)?;
+        // fjall uses a table file only after its sync has succeeded, and never changes it.
+        if !path.parent().is_some_and(|dir| dir.ends_with("tables")) {
+            evict(&file)?;
+        }
     }
     Ok(())
 }
 
-/// Runs `work` while another thread reads the file at `path` back into the cache. sled's recovery makes small reads, one at a time, and
-/// would wait for the disk in most of them. Errors of the thread are ignored, because `work` reads what it needs itself.
-pub(super) fn with_read_ahead<T>(path: &Path, work: impl FnOnce() -> T) -> T {
-    let is_done = AtomicBool::new(false);
-    let read_ahead = || -> io::Result<()> {
-        let (mut file, mut buffer) = (File::open(path)?, vec![0; READ_AHEAD_BYTES]);
-        while !is_done.load(Relaxed) {
-            if file.read(&mut buffer)? == 0 {
-                break;
-            }
-        }
-        Ok(())
-    };
-    thread::scope(|scope| {
-        let _ = thread::Builder::new().name("read-ahead".into()).spawn_scoped(scope, read_ahead);
-        let result = work();
-        is_done.store(true, Relaxed);
-        result
-    })
-}
-
 /// The file at `path`, or all files below it; none if `path` does not exist. `path` itself may be a symbolic link, because the database may
 /// be on another disk.
-fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
+pub(super) fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
     let kind = match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         metadata => metadata?.file_type(),

@@ -3,12 +3,12 @@
 //! Only reading all rows shows how much of the database file is in use. The scrub does that, and saves the result for the next start. The
 //! saved result is a hint: without it a start does not compact, and with a wrong one it gives up at its time limit.
 
-use super::metadata::StateHeader;
+use super::{layout::STATE_DIR, metadata::StateHeader, page_cache::files};
 use crate::limits::{
     COMPACTED_PERCENT, COMPACTED_ROW_BYTES, COMPACTION_BYTES_PER_S, COMPACTION_ROWS_PER_S, DISK_AMPLE_BYTES,
     DISK_AVAILABLE_MIN_PERCENT,
 };
-use std::{fs, io, ops::AddAssign, path::Path, time::Duration};
+use std::{fs, io, ops::AddAssign, os::unix::fs::MetadataExt as _, path::Path, time::Duration};
 
 /// The file with the last [`Measurement`], in the data directory.
 const MEASUREMENT_FILE: &str = "store-size";
@@ -62,7 +62,7 @@ impl AddAssign for RowTotals {
 /// What is known about the size of a store without reading its rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct Extent {
-    /// The size of the database file.
+    /// The size of both databases.
     pub file_bytes: u64,
     /// The users in all replicas.
     pub users: u64,
@@ -72,7 +72,7 @@ impl Extent {
     /// The extent of the store in `data_dir`, whose states have these headers.
     pub(crate) fn of<'a>(data_dir: &Path, states: impl IntoIterator<Item = &'a StateHeader>) -> Self {
         let users = states.into_iter().map(|state| state.ledger.users).sum();
-        Self { file_bytes: file_bytes(&data_dir.join("store")), users }
+        Self { file_bytes: database_bytes(data_dir), users }
     }
 }
 
@@ -123,9 +123,22 @@ impl Measurement {
     }
 }
 
-/// The size of the database's file, bytes. 0 if it is not a plain file, which a rename could replace.
-pub(crate) fn file_bytes(store: &Path) -> u64 {
-    fs::symlink_metadata(store.join("db")).map_or(0, |file| if file.is_file() { file.len() } else { 0 })
+/// The size of both databases in `data_dir`, bytes. fjall's journal is a sparse file, so its files count with their blocks.
+#[must_use]
+pub fn database_bytes(data_dir: &Path) -> u64 {
+    let store = data_dir.join("store");
+    fs::metadata(store.join("db")).map_or(0, |file| file.len()) + allocated_bytes(&store.join(STATE_DIR))
+}
+
+/// The disk space of the files below `dir`.
+pub(super) fn allocated_bytes(dir: &Path) -> u64 {
+    const BLOCK_BYTES: u64 = 512;
+    files(dir)
+        .into_iter()
+        .flatten()
+        .filter_map(|file| fs::metadata(file).ok())
+        .map(|file| file.blocks() * BLOCK_BYTES)
+        .sum()
 }
 
 /// The space on a file system.

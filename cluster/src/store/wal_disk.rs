@@ -1,4 +1,4 @@
-//! The database behind a [WAL](super::wal), which makes batches cheap.
+//! The log store behind a [WAL](super::wal), which makes batches cheap.
 //!
 //! sled needs many small writes, threads and page copies to make a few rows durable, so it does that for thousands of batches at once. A
 //! batch is durable as soon as its record is synced. Its rows are read from memory until a checkpoint puts them into the database: in the
@@ -8,10 +8,11 @@
 //! the database after all other rows of a checkpoint. So it never claims more than is there, and says which records are old.
 
 use super::{
-    disk::{Batch, Bytes, ChangedRow, Disk, Scan, SledDisk},
+    disk::{Batch, Bytes, Disk, Row, Scan, guarded_scan},
     key,
-    merged_scan::{MergedScan, RangeEnd, WindowedScan},
+    merged_scan::merged,
     metadata::{BatchRow, MetadataRow},
+    packed_disk,
     wal::{Wal, WalFile, batch_row_of},
     wal_budget::WalBudget,
 };
@@ -34,7 +35,7 @@ use std::{
 };
 
 /// The files of the WAL, in the directory of the database.
-const FILES: [&str; 2] = ["journal.0", "journal.1"];
+pub(super) const FILES: [&str; 2] = ["journal.0", "journal.1"];
 
 type Changes = BTreeMap<Bytes, Option<Bytes>>;
 
@@ -93,12 +94,12 @@ struct WalDisk<F: WalFile = File> {
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
-/// Opens the database under `path` with its WAL, or creates both. It keeps at most `cache_bytes` in memory.
+/// Opens the database under `path` with its WAL, or creates both.
 ///
 /// # Errors
-/// Those of [`SledDisk::open`], and when the WAL cannot be read or written.
-pub(crate) fn open(path: &Path, cache_bytes: u64) -> io::Result<Arc<dyn Disk>> {
-    let stored = Arc::new(SledDisk::open(path, cache_bytes)?);
+/// Those of [`packed_disk::open`], and when the WAL cannot be read or written.
+pub(crate) fn open(path: &Path) -> io::Result<Arc<dyn Disk>> {
+    let stored = packed_disk::open(path)?;
     let mut options = File::options();
     let is_new = !path.join(FILES[1]).exists();
     let open = |name| options.read(true).write(true).create(true).truncate(false).mode(0o600).open(path.join(name));
@@ -322,60 +323,21 @@ impl<F: WalFile> Shared<F> {
         if has_thread { Ok(()) } else { self.checkpoint() }
     }
 
-    /// The first or last rows of `from..to`, few of which have changed. Returns also where the rest of the range begins or ends.
-    fn window(&self, from: &[u8], to: &[u8], at: RangeEnd) -> (MergedScan, Vec<u8>) {
-        let mut changed = self.changed(from, to, at);
-        let next = if changed.len() > SCAN_WINDOW_ROWS { changed.pop() } else { None };
+    /// The first rows of `from..to`, few of which have changed. Moves `from` past them.
+    fn window(&self, from: &mut Vec<u8>, to: &[u8]) -> impl Iterator<Item = Row> + use<F> {
         // The changes are read first. So a row that a checkpoint stores meanwhile is found at least once.
-        match at {
-            RangeEnd::Front => {
-                let rest = next.map_or_else(|| to.to_vec(), |(key, _)| key.to_vec());
-                (MergedScan::new(self.stored.scan(from, &rest), changed), rest)
-            }
-            RangeEnd::Back => {
-                changed.reverse();
-                // The first key after that of the next changed row.
-                let rest = next.map_or_else(|| from.to_vec(), |(key, _)| [&key, &[0][..]].concat());
-                (MergedScan::new(self.stored.scan(&rest, to), changed), rest)
-            }
-        }
-    }
-
-    /// The changed rows of `from..to` from one end on, one more than a window has.
-    fn changed(&self, from: &[u8], to: &[u8], at: RangeEnd) -> Vec<ChangedRow> {
-        let range = || (Bound::Included(from), Bound::Excluded(to));
+        let mut changed = Changes::new();
         let memtables = self.memtables.read();
-        let new = memtables.new.range::<[u8], _>(range());
-        let frozen = memtables.frozen.range::<[u8], _>(range());
-        match at {
-            RangeEnd::Front => latest(new, frozen, Ordering::Less).take(SCAN_WINDOW_ROWS + 1).collect(),
-            RangeEnd::Back => latest(new.rev(), frozen.rev(), Ordering::Greater).take(SCAN_WINDOW_ROWS + 1).collect(),
+        for changes in [&*memtables.frozen, &memtables.new] {
+            let rows = changes.range::<[u8], _>((Bound::Included(from.as_slice()), Bound::Excluded(to)));
+            changed.extend(rows.take(SCAN_WINDOW_ROWS + 1).map(|(key, value)| (key.clone(), value.clone())));
         }
+        drop(memtables);
+        let rest = changed.keys().nth(SCAN_WINDOW_ROWS).map_or(to, |key| key).to_vec();
+        let stored = self.stored.scan(from, &rest);
+        *from = rest;
+        merged(stored, changed.into_iter().take(SCAN_WINDOW_ROWS), Ordering::Less)
     }
-}
-
-/// The latest value of each changed row. `first` is how a key compares to those after it.
-fn latest<'a>(
-    new: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
-    frozen: impl Iterator<Item = (&'a Bytes, &'a Option<Bytes>)>,
-    first: Ordering,
-) -> impl Iterator<Item = ChangedRow> {
-    let (mut new, mut frozen) = (new.peekable(), frozen.peekable());
-    std::iter::from_fn(move || {
-        let next = match (new.peek(), frozen.peek()) {
-            (Some((newer, _)), Some((older, _))) => match older.cmp(newer) {
-                Ordering::Equal => {
-                    frozen.next();
-                    new.next()
-                }
-                order if order == first => frozen.next(),
-                _ => new.next(),
-            },
-            (None, _) => frozen.next(),
-            (_, None) => new.next(),
-        };
-        next.map(|(key, value)| (key.clone(), value.clone()))
-    })
 }
 
 /// Makes all records durable.
@@ -399,8 +361,8 @@ impl<F: WalFile> Disk for WalDisk<F> {
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
-        let shared = Arc::clone(&self.shared);
-        Box::new(WindowedScan::new(from, to, Box::new(move |from, to, at| shared.window(from, to, at))))
+        let (shared, mut from, to) = (Arc::clone(&self.shared), from.to_vec(), to.to_vec());
+        guarded_scan(Ok(std::iter::from_fn(move || (from < to).then(|| shared.window(&mut from, &to))).flatten()))
     }
 
     fn apply(&self, batch: Batch) -> io::Result<()> {
@@ -431,7 +393,7 @@ impl<F: WalFile> Disk for WalDisk<F> {
         self.shared.record_failure(self.shared.wal.lock().sync())
     }
 
-    /// Puts everything into the database first, so that earlier versions, which have no WAL, can open it.
+    /// Puts everything into the database first, so that the next start has nothing to replay.
     fn close(&self) {
         self.stop_thread();
         let shared = &self.shared;

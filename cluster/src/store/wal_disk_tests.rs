@@ -1,6 +1,7 @@
 //! Lets a machine die at any step, by a kill or a power cut, and compares what the next start finds with what was acknowledged.
 
 use super::*;
+use crate::store::disk::ChangedRow;
 use crate::store::metadata::Digest;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -217,7 +218,7 @@ fn after_a_close_the_database_has_everything_without_its_journal() {
     let rng = &mut ChaCha8Rng::seed_from_u64(1);
     let mut wanted = Content::new();
     for rounds in [1..=5, 6..=9] {
-        let disk = open(dir.path(), 1 << 20).unwrap();
+        let disk = open(dir.path()).unwrap();
         assert_eq!(content(&*disk), wanted);
         for round in rounds {
             let rows = changes(round, rng);
@@ -225,8 +226,8 @@ fn after_a_close_the_database_has_everything_without_its_journal() {
             write_batch(&*disk, rows).unwrap();
         }
         disk.close();
-        let database = SledDisk::open(dir.path(), 1 << 20).unwrap();
-        assert_eq!(content(&database), wanted);
+        let database = packed_disk::open(dir.path()).unwrap();
+        assert_eq!(content(&*database), wanted);
         database.close();
     }
 }
@@ -235,14 +236,14 @@ fn after_a_close_the_database_has_everything_without_its_journal() {
 fn more_than_the_journal_holds_is_written_and_found_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let wanted = |round: u64| (vec![2, (round % 50) as u8], vec![round as u8; 4_000]);
-    let disk = open(dir.path(), 1 << 20).unwrap();
+    let disk = open(dir.path()).unwrap();
     for round in 1..=2_000 {
         let (key, value) = wanted(round);
         let number = BatchRow { number: round, digest: Digest::default() }.sealed();
         write_batch(&*disk, vec![(key, Some(value)), (key::LAST_BATCH.to_vec(), Some(number))]).unwrap();
     }
     drop(disk); // as after a crash: nothing is put into the database
-    let disk = open(dir.path(), 1 << 20).unwrap();
+    let disk = open(dir.path()).unwrap();
     let rows: Content = (1_951..=2_000).map(wanted).collect();
     let mut found = content(&*disk);
     assert_eq!(BatchRow::opened(&found.remove(key::LAST_BATCH).unwrap()).unwrap().number, 2_000);
@@ -289,7 +290,7 @@ fn a_turn_waits_until_the_rows_of_the_last_one_are_in_the_database() {
 }
 
 #[test]
-fn however_many_rows_have_changed_a_range_is_read_once_from_either_end() {
+fn however_many_rows_have_changed_a_range_is_read_once() {
     let disk = open_with(&new_machine(), Thresholds { rotate: 30_000, ..SMALL }).unwrap();
     let key = |n: u64| vec![1, (n / 200) as u8, (n % 200) as u8];
     let mut wanted = Content::new();
@@ -303,18 +304,8 @@ fn however_many_rows_have_changed_a_range_is_read_once_from_either_end() {
             write_numbered(&disk, round, vec![(key(n), value)]);
         }
     }
-    for from_back in [0, 1, 70, 400, 1_000] {
-        let mut scan = disk.scan(&key(100), &key(900));
-        let mut back: Vec<_> = scan.by_ref().rev().take(from_back).map(Result::unwrap).collect();
-        let mut found: Vec<_> = scan.by_ref().map(Result::unwrap).collect();
-        assert!(scan.next().is_none() && scan.next_back().is_none());
-        back.reverse();
-        found.extend(back);
-        let found: Vec<(Vec<u8>, Vec<u8>)> = found.iter().map(|(key, value)| (key.to_vec(), value.to_vec())).collect();
-        let wanted: Vec<(Vec<u8>, Vec<u8>)> =
-            wanted.range(key(100)..key(900)).map(|(k, v)| (k.clone(), v.clone())).collect();
-        assert!(found == wanted, "{from_back} from the back: {} of {}", found.len(), wanted.len());
-    }
+    let found = disk.scan(&key(100), &key(900)).map(Result::unwrap).map(|(key, value)| (key.to_vec(), value.to_vec()));
+    assert!(found.eq(wanted.range(key(100)..key(900)).map(|(key, value)| (key.clone(), value.clone()))));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A disk that remembers the first read that failed. The node then exits: other nodes have replicas that can be read, and its next start
 //! checks every row.
 
-use super::disk::{Batch, Bytes, Disk, Scan};
+use super::disk::{Batch, Bytes, Disk, Disks, Scan};
 use std::{
     io,
     sync::{Arc, OnceLock},
@@ -17,9 +17,19 @@ pub(crate) struct WatchedDisk {
 }
 
 impl WatchedDisk {
-    pub(crate) fn watch(disk: Arc<dyn Disk>) -> (Arc<dyn Disk>, FailedRead) {
+    pub(crate) fn watch(Disks { log, state }: Disks) -> (Disks, FailedRead) {
         let failed = FailedRead::default();
-        (Arc::new(Self { disk, failed: Arc::clone(&failed) }), failed)
+        let watch = |disk| Arc::new(Self { disk, failed: Arc::clone(&failed) });
+        (Disks { log: watch(log), state: watch(state) }, failed)
+    }
+
+    fn watch_scan(&self, rows: Scan) -> Scan {
+        let failed = Arc::clone(&self.failed);
+        Box::new(rows.inspect(move |row| {
+            if let Err(error) = row {
+                record_failure(&failed, error);
+            }
+        }))
     }
 }
 
@@ -36,12 +46,11 @@ impl Disk for WatchedDisk {
     }
 
     fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
-        let failed = Arc::clone(&self.failed);
-        Box::new(self.disk.scan(from, to).inspect(move |row| {
-            if let Err(error) = row {
-                record_failure(&failed, error);
-            }
-        }))
+        self.watch_scan(self.disk.scan(from, to))
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8]) -> Scan {
+        self.watch_scan(self.disk.scan_back(from, to))
     }
 
     fn apply(&self, batch: Batch) -> io::Result<()> {

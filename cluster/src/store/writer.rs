@@ -1,16 +1,16 @@
-//! The writer: the only thread that writes to the database.
+//! Starts and stops the two threads that write to the stores: one for the [logs](super::batch_writer), and one for the
+//! [checkpoints](super::checkpointer), for which no append waits.
 //!
-//! It writes the work of all groups as one numbered batch (group commit). It syncs the database, hands the number to the watermark, and
-//! then notifies the callers. A failed write is never retried: it terminates the process. With simulated disks, the writer is a task of the
-//! async runtime instead of a thread.
+//! A failed write is never retried: it terminates the process. With simulated disks, the writers are tasks of the async runtime.
 
 use super::{
     batch_clock::BatchClock,
     batch_writer::{BatchWriter, WriterState},
-    disk::{self, Disk},
+    checkpointer::Checkpointer,
+    disk::{self, Disks},
     paced::DiskPace,
+    queue::WorkQueue,
     watermark::{Watermark, WatermarkWriter},
-    work::WorkQueue,
 };
 use crate::limits::{APPEND_QUEUE_MAX_BYTES, OVERLAY_MAX_BYTES, WATERMARK_LAG_MS};
 use parking_lot::Mutex;
@@ -26,80 +26,100 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 /// Called with the reason when the process must exit.
 pub type OnFatal = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// The handle to the writer.
+/// The handle to the writers.
 pub(crate) struct Writer {
-    queue: Arc<WorkQueue>,
-    clock: Arc<BatchClock>,
+    queue: WorkQueue,
+    log_clock: BatchClock,
+    state_clock: BatchClock,
+    on_fatal: OnFatal,
     append_room: Arc<Semaphore>,
     overlay_room: Arc<Semaphore>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
     /// Whether the writer has ended; only for a writer that is a task.
     ended: Option<watch::Receiver<bool>>,
 }
 
 impl Writer {
-    /// Starts the writer as a thread.
+    /// Starts the writers as threads.
     ///
     /// # Errors
-    /// When the thread cannot be started.
+    /// When a thread cannot be started.
     pub(crate) fn start(
-        disk: Arc<dyn Disk>,
+        disks: Disks,
         watermark: Watermark,
         position: WriterState,
         on_fatal: OnFatal,
     ) -> io::Result<Arc<Self>> {
-        let lag = if disk.detects_loss() { WATERMARK_LAG_MS } else { 0 };
+        let lag = if disks.log.detects_loss() { WATERMARK_LAG_MS } else { 0 };
         let marker = WatermarkWriter::start(watermark, position.last_batch.number, Duration::from_millis(lag))?;
-        let writer = Self::idle();
-        let mut batches = BatchWriter::new(disk, marker, position);
-        let (own_queue, own_clock) = (Arc::clone(&writer.queue), Arc::clone(&writer.clock));
-        let thread = std::thread::Builder::new().name("rollcall-writer".into()).spawn(move || {
-            let ran = catch_unwind(AssertUnwindSafe(|| batches.run(&own_queue, &own_clock)));
-            if let Err(error) = ran.unwrap_or_else(|_| Err(io::Error::other("the writer panicked"))) {
-                own_queue.kill();
-                own_clock.set_idle();
-                on_fatal(&format!("{}; unacknowledged writes may be lost", disk::failure_message(&error)));
-            }
-        })?;
-        *writer.thread.lock() = Some(thread);
-        Ok(Arc::new(writer))
+        let writer = Self::new(on_fatal, None);
+        let mut checkpoints = Checkpointer::new(disks.state, position.checkpoint);
+        let mut batches = BatchWriter::new(disks.log, marker, position);
+        writer.spawn("rollcall-writer", move |writer| batches.run(&writer.queue, &writer.log_clock))?;
+        writer.spawn("rollcall-state", move |writer| checkpoints.run(&writer.queue, &writer.state_clock))?;
+        Ok(writer)
     }
 
-    /// Starts the writer as a task of the async runtime. `pace` sets its speed.
+    fn spawn(
+        self: &Arc<Self>,
+        name: &str,
+        mut run: impl FnMut(&Self) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<()> {
+        let writer = Arc::clone(self);
+        let thread = std::thread::Builder::new().name(name.into()).spawn(move || {
+            let ran = catch_unwind(AssertUnwindSafe(|| run(&writer)));
+            writer.finish(ran.unwrap_or_else(|_| Err(io::Error::other("the writer panicked"))));
+        })?;
+        self.threads.lock().push(thread);
+        Ok(())
+    }
+
+    /// Handles the end of either writer. That of the logs ends last, because it records the last checkpoint.
+    fn finish(&self, result: io::Result<()>) {
+        self.state_clock.set_idle();
+        if let Err(error) = result
+            && self.queue.kill()
+        {
+            self.log_clock.set_idle();
+            (self.on_fatal)(&format!("{}; unacknowledged writes may be lost", disk::failure_message(&error)));
+        }
+        self.queue.logs.close();
+    }
+
+    /// Starts the writers as a task of the async runtime. `pace` sets their speed.
     pub(crate) fn start_paced(
-        disk: Arc<dyn Disk>,
+        disks: Disks,
         watermark: Watermark,
         position: WriterState,
         on_fatal: OnFatal,
         pace: DiskPace,
     ) -> Arc<Self> {
-        let marker = WatermarkWriter::inline(watermark);
         let (ended, ends) = watch::channel(false);
-        let writer = Self { ended: Some(ends), ..Self::idle() };
-        let mut batches = BatchWriter::new(disk, marker, position);
-        let (queue, clock) = (Arc::clone(&writer.queue), Arc::clone(&writer.clock));
+        let writer = Self::new(on_fatal, Some(ends));
+        let mut checkpoints = Checkpointer::new(disks.state, position.checkpoint);
+        let mut batches = BatchWriter::new(disks.log, WatermarkWriter::inline(watermark), position);
+        let own = Arc::clone(&writer);
         tokio::spawn(async move {
-            if let Err(error) = batches.run_paced(&queue, &clock, &pace).await {
-                queue.kill();
-                clock.set_idle();
-                on_fatal(&format!("{}; unacknowledged writes may be lost", disk::failure_message(&error)));
-            }
-            drop(batches);
+            tokio::join!(async { own.finish(batches.run_paced(&own.queue, &own.log_clock, &pace).await) }, async {
+                own.finish(checkpoints.run_paced(&own.queue, &own.state_clock, &pace).await)
+            },);
+            drop((batches, checkpoints));
             ended.send_replace(true);
         });
-        Arc::new(writer)
+        writer
     }
 
-    /// A handle without a writer.
-    fn idle() -> Self {
-        Self {
-            queue: Arc::default(),
-            clock: Arc::new(BatchClock::new()),
+    fn new(on_fatal: OnFatal, ended: Option<watch::Receiver<bool>>) -> Arc<Self> {
+        Arc::new(Self {
+            queue: WorkQueue::default(),
+            log_clock: BatchClock::new(),
+            state_clock: BatchClock::new(),
+            on_fatal,
             append_room: Arc::new(Semaphore::new(APPEND_QUEUE_MAX_BYTES)),
             overlay_room: Arc::new(Semaphore::new(OVERLAY_MAX_BYTES)),
-            thread: Mutex::new(None),
-            ended: None,
-        }
+            threads: Mutex::default(),
+            ended,
+        })
     }
 
     /// The queue.
@@ -118,16 +138,16 @@ impl Writer {
         reserve(&self.overlay_room, bytes, OVERLAY_MAX_BYTES).await
     }
 
-    /// How long the current batch has been running, ms; 0 between batches.
+    /// How long the current batch or checkpoint has been running, ms; 0 between batches.
     #[must_use]
     pub(crate) fn busy_ms(&self) -> u64 {
-        self.clock.busy_ms()
+        self.log_clock.busy_ms().max(self.state_clock.busy_ms())
     }
 
     /// How many batches were written.
     #[must_use]
     pub(crate) fn batches(&self) -> u64 {
-        self.clock.batches()
+        self.log_clock.batches()
     }
 
     /// Whether the writer is a task of the async runtime.
@@ -138,7 +158,7 @@ impl Writer {
 
     /// Finishes the queued work and ends the task.
     pub(crate) async fn stop_paced(&self) {
-        self.queue.close();
+        self.queue.states.close();
         if let Some(mut ended) = self.ended.clone() {
             // An error means that the sender is gone, so the task has ended as well.
             let _ = ended.wait_for(|ended| *ended).await;
@@ -147,8 +167,8 @@ impl Writer {
 
     /// Finishes the queued work and ends the thread. Blocks.
     pub(crate) fn stop(&self) {
-        self.queue.close();
-        if let Some(thread) = self.thread.lock().take() {
+        self.queue.states.close();
+        for thread in self.threads.lock().drain(..) {
             // After a panic, `on_fatal` was called already.
             let _ = thread.join();
         }
@@ -156,16 +176,16 @@ impl Writer {
 }
 
 /// Makes waiting writes durable and closes the disk. A writer with threads of its own is closed on a thread for blocking work.
-pub(crate) async fn close_store(writer: &Arc<Writer>, disk: &Arc<dyn Disk>) {
+pub(crate) async fn close_store(writer: &Arc<Writer>, disks: &Disks) {
     if writer.is_paced() {
         writer.stop_paced().await;
-        disk.close();
+        disks.close();
         return;
     }
-    let (writer, disk) = (Arc::clone(writer), Arc::clone(disk));
+    let (writer, disks) = (Arc::clone(writer), disks.clone());
     let closed = tokio::task::spawn_blocking(move || {
         writer.stop();
-        disk.close();
+        disks.close();
     });
     if let Err(error) = closed.await {
         tracing::error!(%error, "the store did not close cleanly");

@@ -178,16 +178,14 @@ pub async fn until(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-/// Copies a directory with everything in it.
+/// Copies a directory with everything in it. `cp` keeps the holes of fjall's journal, which is a large sparse file.
 pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            std::fs::copy(entry.path(), target).unwrap();
-        }
-    }
+    assert!(std::process::Command::new("cp").arg("-R").arg(from.join(".")).arg(to).status().unwrap().success());
+}
+
+/// All files below `dir`.
+pub fn files(dir: &Path) -> Vec<std::path::PathBuf> {
+    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }

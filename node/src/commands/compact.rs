@@ -1,4 +1,4 @@
-//! `rollcall compact`: reclaims the free space in the database of a stopped node.
+//! `rollcall compact` and `rollcall downgrade`, which rewrite the database of a stopped node.
 
 use crate::lifecycle::data_dir;
 use clap::Args;
@@ -23,6 +23,19 @@ pub struct CompactOptions {
     pub data_dir: PathBuf,
 }
 
+/// Which node's database is converted for the previous release.
+#[derive(Debug, Args)]
+#[command(
+    after_help = "This works only until the upgrade is finalized. Stop the node first, and run the command as the user that the node runs \
+     as. It needs free disk space for a copy of the live data, and is safe to interrupt. If this release starts again, it migrates the \
+     data again.\n\nExamples:\n  sudo -u rollcall rollcall downgrade --data-dir /var/lib/rollcall"
+)]
+pub struct DowngradeOptions {
+    /// Data directory of the stopped node
+    #[arg(long, value_name = "DIR", default_value = "rollcall-data")]
+    pub data_dir: PathBuf,
+}
+
 /// Why the command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CompactCommandError {
@@ -34,10 +47,10 @@ pub enum CompactCommandError {
         /// The owner of the database.
         owner: u32,
     },
-    /// The database was not compacted.
+    /// The database was not rewritten.
     #[error(transparent)]
     Compact(#[from] CompactError),
-    /// Standard output cannot be written. The database was compacted.
+    /// Standard output cannot be written. The database was rewritten.
     #[error("standard output: {0}")]
     Output(io::Error),
 }
@@ -54,6 +67,18 @@ pub fn run(options: &CompactOptions) -> Result<(), CompactCommandError> {
     let [before, after] = [before_bytes, after_bytes].map(|bytes| bytes as f64 / 1e6);
     let took = since.elapsed().as_secs_f64();
     writeln!(anstream::stdout(), "compacted the database from {before:.1} MB to {after:.1} MB in {took:.1} s")
+        .map_err(CompactCommandError::Output)
+}
+
+/// Converts the database to the format of the previous release.
+///
+/// # Errors
+/// [`CompactCommandError`].
+pub fn downgrade(options: &DowngradeOptions) -> Result<(), CompactCommandError> {
+    data_dir::set_private_umask();
+    check_owner(&options.data_dir, rustix::process::geteuid().as_raw())?;
+    compact::downgrade(&options.data_dir)?;
+    writeln!(anstream::stdout(), "converted the database; the previous release can now start from it")
         .map_err(CompactCommandError::Output)
 }
 

@@ -191,7 +191,7 @@ fn page_changes(
             recheck.push(user);
             continue;
         }
-        let presence = public_presence(&user, view.cached_record(&user)?.as_deref());
+        let presence = public_presence(&user, view.resident_record(&user)?.as_deref());
         if version != Some(presence.version) {
             presences.push(presence);
         }
@@ -200,7 +200,11 @@ fn page_changes(
 }
 
 fn read<T>(home: &HomePartition, read: impl FnOnce(&View<'_>) -> Result<T, ReadError>) -> Option<T> {
-    home.group.read(read).ok()?.inspect_err(|error| tracing::error!(%error, "failed to check an announcement")).ok()
+    home.group
+        .read(|view| view.batch(|| read(view)))
+        .ok()?
+        .inspect_err(|error| tracing::error!(%error, "failed to check an announcement"))
+        .ok()
 }
 
 /// Whether a connection knows other contacts than its user has.
@@ -226,7 +230,7 @@ fn correct_subject(
     let mut decisions = Vec::new();
     for Permission { user, allowed: announced_allowed } in entry.viewers {
         let viewer = Viewer { user, service: false };
-        let allowed = home.allows(view, &viewer, &entry.user, record.as_ref())?;
+        let (allowed, _) = home.check_watch(view, &viewer, &entry.user)?;
         if allowed != announced_allowed {
             decisions.push(Permission { user: viewer.user, allowed });
         }

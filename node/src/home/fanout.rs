@@ -65,8 +65,9 @@ fn applied(view: &View<'_>, outcomes: &[Arc<Outcome>], visibility: Visibility) -
     if !(outcome.record_changed || outcome.deleted || is_restore) && outcome.rows.is_empty() {
         return AppliedCommand { outcome, record: None, viewers: Vec::new(), groups: None };
     }
-    let record =
-        view.cached_record(&outcome.user).inspect_err(|error| tracing::error!(%error, "failed to read a changed user"));
+    let record = view
+        .resident_record(&outcome.user)
+        .inspect_err(|error| tracing::error!(%error, "failed to read a changed user"));
     let has_no_blocks = matches!(&record, Ok(Some(record)) if record.blocks == 0);
     let viewers = decisions(view, &outcome, &outcomes[1..], has_no_blocks, visibility);
     let has_groups = matches!(&record, Ok(Some(record)) if record.groups > 0);
@@ -94,11 +95,7 @@ fn decisions(
         // Most rows need no read, which matters for imports: they come from the user's last command, and the user blocks no one.
         let is_last = *is_last.get_or_insert_with(|| later.iter().all(|later| later.user != outcome.user));
         let is_on = |list| {
-            if is_last && list == *changed {
-                Ok(added.is_some())
-            } else {
-                view.added_at(&outcome.user, list, other).map(|added| added.is_some())
-            }
+            if is_last && list == *changed { Ok(added.is_some()) } else { view.is_listed(&outcome.user, list, other) }
         };
         // If the store cannot be read, the viewer is not allowed.
         let listed = is_on(ListKind::Contacts).unwrap_or(false);

@@ -26,7 +26,7 @@ impl HomePartition {
 
 /// Any mark counts, because removing a deleted user from a group replaces the mark of the deletion.
 fn is_deleted(view: &View<'_>, user: &UserId, now: UnixMs) -> Result<bool, ReadError> {
-    if view.cached_record(user)?.is_some() {
+    if view.resident_record(user)?.is_some() {
         return Ok(false);
     }
     let groups = view.user_groups(user)?;
@@ -41,7 +41,7 @@ fn read(view: &View<'_>, request: &MembersRequest, now: UnixMs) -> Result<Member
         }
         MembersRequest::IsMember { user, group } => MembersReply::IsMember(view.groups(user)?.contains(group)),
         MembersRequest::WouldChange { user, groups, issued_at_s } => {
-            // Nearly every token repeats the stored list, which is cached.
+            // Nearly every token repeats the stored list.
             let (differs, now) = (*view.groups(user)? != **groups, now.max(view.ledger().now));
             MembersReply::WouldChange(
                 differs && view.user_groups(user)?.after_claim(groups, *issued_at_s, now).is_some(),

@@ -76,7 +76,7 @@ fn member_state(view: &View<'_>, user: &UserId, record: Option<&UserRecord>) -> 
 }
 
 fn read_user(view: &View<'_>, user: &UserId, budget: &mut Budget) -> Result<MemberState, ReadError> {
-    let state = member_state(view, user, view.cached_record(user)?.as_deref())?;
+    let state = member_state(view, user, view.resident_record(user)?.as_deref())?;
     budget.count_read();
     budget.count_state(&state);
     Ok(state)
@@ -124,7 +124,7 @@ fn read_page(
 ) -> Result<JobResult, ReadError> {
     let mut online = Vec::new();
     for user in view.group_members(group, after, budget.reads)? {
-        // Not through the cache: most members of a large group are offline, and would push active users out of it.
+        // This loads nobody into memory: most members of a large group are offline, and would evict active users.
         if let Some(record) = view.record(&user)?.filter(|record| record.shown.status != Status::Offline) {
             let state = member_state(view, &user, Some(&record))?;
             budget.count_state(&state);

@@ -3,13 +3,13 @@
 use super::{partition::HomePartition, term::ListChanges};
 use crate::messages::group_members::MembersRequest;
 use crate::messages::request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, Permission};
-use rollcall_cluster::{NotHosted, ReadError, View};
+use rollcall_cluster::{NotHosted, ReadError, Subject, View, Viewed};
 use rollcall_presence::{
     ChangedRow, ListKind, Outcome, PublicPresence, UserId, UserRecord, Viewer,
     limits::CONTACTS_MAX,
     visibility::{Visibility, shares_group, subject_allows, viewer_allows},
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 impl From<NotHosted> for HomeError {
     fn from(_: NotHosted) -> Self {
@@ -68,15 +68,13 @@ impl HomePartition {
     fn read_as(&self, request: &HomeRequest, stale: bool) -> Result<HomeReply, HomeError> {
         match request {
             HomeRequest::Presences { viewer, subjects } => {
-                self.presences(subjects, stale, |view, user, record| self.allows(view, viewer, user, record))
+                self.presences(&viewer.user, subjects, stale, |subject| self.allows(viewer, subject))
             }
             HomeRequest::GroupPresences { viewer, subjects } => {
-                self.presences(subjects, stale, |view, user, _| group_allows(view, viewer, user))
+                self.presences(&viewer.viewer.user, subjects, stale, |subject| group_allows(viewer, subject))
             }
             HomeRequest::GroupProfile { viewer, user } => {
-                let read =
-                    |view: &View<'_>| if group_allows(view, viewer, user)? { view.profile(user) } else { Ok(None) };
-                Ok(HomeReply::Profile(self.group.read(read)??))
+                self.profile(&viewer.viewer.user, user, |subject| group_allows(viewer, subject))
             }
             HomeRequest::Subscribe { viewer, subjects, .. } => self.grants(viewer, subjects, stale),
             HomeRequest::Status(user) => {
@@ -85,11 +83,7 @@ impl HomePartition {
                 Ok(HomeReply::Status { setting: record.setting.clone(), presence, stale })
             }
             HomeRequest::Profile { viewer, user } => {
-                let profile = self.group.read(|view| {
-                    let record = view.cached_record(user)?;
-                    if self.allows(view, viewer, user, record.as_deref())? { view.profile(user) } else { Ok(None) }
-                })??;
-                Ok(HomeReply::Profile(profile))
+                self.profile(&viewer.user, user, |subject| self.allows(viewer, subject))
             }
             HomeRequest::Members(request) => self.read_members(request),
             HomeRequest::History { user, from, to, before, limit } => {
@@ -108,8 +102,7 @@ impl HomePartition {
             let grants: Result<Vec<Grant>, ReadError> = subjects
                 .iter()
                 .map(|subject| {
-                    let record = view.cached_record(subject)?;
-                    let allowed = self.allows_watch(view, viewer, subject, record.as_deref())?;
+                    let (allowed, record) = self.check_watch(view, viewer, subject)?;
                     Ok(Grant { allowed, presence: public_presence(subject, record.as_deref()) })
                 })
                 .collect();
@@ -121,76 +114,66 @@ impl HomePartition {
     /// The presences `of` these users, as far as `allows` permits them.
     fn presences(
         &self,
+        viewer: &UserId,
         of: &[UserId],
         stale: bool,
-        allows: impl Fn(&View<'_>, &UserId, Option<&UserRecord>) -> Result<bool, ReadError>,
+        allows: impl Fn(&Subject<'_>) -> Result<bool, ReadError>,
     ) -> Result<HomeReply, HomeError> {
-        // Each user is rejected only once. Otherwise a query that repeats a user would multiply the time of searching that user's chunks.
-        let mut rejected = BTreeSet::new();
-        let presences = self.group.read(|view| {
-            let read = of.iter().map(|user| {
-                let record = view.cached_record(user)?;
-                Ok(if !rejected.contains(user) && allows(view, user, record.as_deref())? {
-                    public_presence(user, record.as_deref())
-                } else {
-                    rejected.insert(user);
-                    PublicPresence::never_seen(user.clone())
-                })
-            });
-            read.collect::<Result<_, ReadError>>()
+        // Each user is read only once. Otherwise a query that repeats a user would multiply any difference in time.
+        let mut records = BTreeMap::new();
+        self.group.read(|view| {
+            for user in of {
+                if !records.contains_key(user) {
+                    let viewed = view.as_viewer(viewer, user, |subject| Ok(allows(subject)?.then_some(())))?;
+                    records.insert(user, viewed.permitted.and(viewed.record));
+                }
+            }
+            Ok::<_, ReadError>(())
         })??;
+        let presences = of.iter().map(|user| public_presence(user, records[user].as_deref())).collect();
         Ok(HomeReply::Presences { presences, stale })
     }
 
-    /// The subject's half of the decision: whether the subject, who has this `record`, allows the viewer apart from groups. A rejection
-    /// takes the same reads as an unknown user. Only where the result is yes without it, the blocks are left out: most users have none.
-    pub(super) fn allows(
+    fn profile(
         &self,
-        view: &View<'_>,
-        viewer: &Viewer,
-        subject: &UserId,
-        record: Option<&UserRecord>,
-    ) -> Result<bool, ReadError> {
-        let is_on = |list| view.is_listed(subject, list, &viewer.user);
-        let visibility = self.visibility();
-        if subject_allows(visibility, subject, viewer, false, true) {
-            return Ok(true); // no list binds this viewer
-        }
-        let (is_open, has_no_blocks) = (visibility == Visibility::Everyone, record.is_some_and(|r| r.blocks == 0));
-        if (is_open || view.is_in_last_contacts(subject, &viewer.user)?) && has_no_blocks {
-            return Ok(true);
-        }
-        let listed = is_open || is_on(ListKind::Contacts)?;
-        if listed && has_no_blocks {
-            return Ok(true);
-        }
-        Ok(subject_allows(visibility, subject, viewer, listed, is_on(ListKind::Blocks)?))
+        viewer: &UserId,
+        user: &UserId,
+        allows: impl Fn(&Subject<'_>) -> Result<bool, ReadError>,
+    ) -> Result<HomeReply, HomeError> {
+        let read = |subject: &Subject<'_>| allows(subject)?.then(|| subject.profile()).transpose();
+        Ok(HomeReply::Profile(self.group.read(|view| view.as_viewer(viewer, user, read))??.permitted.flatten()))
     }
 
-    /// Like [`allows`](Self::allows), but cached contacts may say yes. Reads do without them: a query may name a user hundreds of times,
-    /// and its duration would then reveal whether that user's contacts are cached.
-    pub(super) fn allows_watch(
+    /// The subject's half of the decision: whether the subject allows the viewer apart from groups. A rejection takes the same reads as an
+    /// unknown user. Only where the result is yes without them, the blocks are left out: most users have none.
+    fn allows(&self, viewer: &Viewer, subject: &Subject<'_>) -> Result<bool, ReadError> {
+        let visibility = self.visibility();
+        if subject_allows(visibility, subject.id(), viewer, false, true) {
+            return Ok(true); // no list binds this viewer
+        }
+        let is_open = visibility == Visibility::Everyone;
+        if (is_open || subject.has_in_last_contacts(&viewer.user)?) && subject.has_no_blocks() {
+            return Ok(true);
+        }
+        let is_listed = is_open || subject.lists(ListKind::Contacts, &viewer.user)?;
+        Ok(subject_allows(visibility, subject.id(), viewer, is_listed, subject.lists(ListKind::Blocks, &viewer.user)?))
+    }
+
+    /// Whether `user` [allows](Self::allows) the viewer, and the user's record.
+    pub(super) fn check_watch(
         &self,
         view: &View<'_>,
         viewer: &Viewer,
-        subject: &UserId,
-        record: Option<&UserRecord>,
-    ) -> Result<bool, ReadError> {
-        let contacts_decide = self.visibility() == Visibility::Contacts && !viewer.service;
-        let without_blocks = record.filter(|record| contacts_decide && record.blocks == 0);
-        if view.is_cached_contact(subject, &viewer.user) && without_blocks.is_some() {
-            return Ok(true);
-        }
-        let allowed = self.allows(view, viewer, subject, record)?;
-        if allowed && let Some(record) = without_blocks {
-            view.read_contacts_ahead(subject, record.contacts as usize)?;
-        }
-        Ok(allowed)
+        user: &UserId,
+    ) -> Result<(bool, Option<Arc<UserRecord>>), ReadError> {
+        let Viewed { permitted, record } =
+            view.as_viewer(&viewer.user, user, |subject| Ok(self.allows(viewer, subject)?.then_some(())))?;
+        Ok((permitted.is_some(), record))
     }
 
     /// The user's record, or that of an unknown user.
     pub(super) fn record(&self, user: &UserId) -> Result<Arc<UserRecord>, HomeError> {
-        Ok(self.group.read(|view| view.cached_record(user))??.unwrap_or_else(|| Arc::new(UserRecord::unknown())))
+        Ok(self.group.read(|view| view.resident_record(user))??.unwrap_or_else(|| Arc::new(UserRecord::unknown())))
     }
 
     /// The user's contacts, and which of them the user blocks.
@@ -206,10 +189,10 @@ impl HomePartition {
 }
 
 /// The subject's half of the decision where only a shared group could permit the view. Every rejection reads both lists.
-fn group_allows(view: &View<'_>, of: &GroupViewer, subject: &UserId) -> Result<bool, ReadError> {
-    let is_shared = shares_group(&view.groups(subject)?, &of.groups);
-    let is_blocked = view.is_listed(subject, ListKind::Blocks, &of.viewer.user)?;
-    Ok(subject_allows(Visibility::Contacts, subject, &of.viewer, is_shared, is_blocked))
+fn group_allows(of: &GroupViewer, subject: &Subject<'_>) -> Result<bool, ReadError> {
+    let is_shared = shares_group(&subject.groups()?, &of.groups);
+    let is_blocked = subject.lists(ListKind::Blocks, &of.viewer.user)?;
+    Ok(subject_allows(Visibility::Contacts, subject.id(), &of.viewer, is_shared, is_blocked))
 }
 
 /// The most contacts read at once. No realistic setting allows a user that many.
@@ -253,15 +236,15 @@ pub(super) fn public_presence(user: &UserId, record: Option<&UserRecord>) -> Pub
 
 /// Which of `others` the user blocks. Most users block no one.
 fn blocked(view: &View<'_>, user: &UserId, others: &[UserId]) -> Result<Vec<bool>, ReadError> {
-    if view.cached_record(user)?.is_none_or(|record| record.blocks == 0) {
+    if view.resident_record(user)?.is_none_or(|record| record.blocks == 0) {
         return Ok(vec![false; others.len()]);
     }
-    others.iter().map(|other| Ok(view.added_at(user, ListKind::Blocks, other)?.is_some())).collect()
+    others.iter().map(|other| view.is_listed(user, ListKind::Blocks, other)).collect()
 }
 
 /// The current state of the list entries that `outcome` has changed.
 pub(super) fn list_changes(view: &View<'_>, outcome: &Outcome) -> Result<ListChanges, ReadError> {
-    let is_on = |list, other| view.added_at(&outcome.user, list, other).map(|added| added.is_some());
+    let is_on = |list, other| view.is_listed(&outcome.user, list, other);
     let viewer = Viewer { user: outcome.user.clone(), service: false };
     let mut changes = ListChanges { revision: view.ledger().revision, ..ListChanges::default() };
     for row in &outcome.rows {
@@ -293,7 +276,7 @@ fn read_own_data(view: &View<'_>, request: &HomeRequest, stale: bool) -> Result<
             HomeReply::ViewerChecked { blocked, groups, revision: view.ledger().revision, stale }
         }
         HomeRequest::Privacy(user) => {
-            HomeReply::Privacy(view.cached_record(user)?.map(|record| record.privacy).unwrap_or_default())
+            HomeReply::Privacy(view.resident_record(user)?.map(|record| record.privacy).unwrap_or_default())
         }
         HomeRequest::List { user, list, after, limit } => {
             HomeReply::List(view.list(user, *list, after.as_ref(), *limit as usize)?)

@@ -29,7 +29,7 @@ async fn in_task(read: impl Future<Output = HomeResult> + Send + 'static) -> Hom
 }
 
 fn user_snapshot(view: &View<'_>, user: &UserId) -> Result<UserSnapshot, ReadError> {
-    let Some(record) = view.cached_record(user)? else { return Ok(UserSnapshot::default()) };
+    let Some(record) = view.resident_record(user)? else { return Ok(UserSnapshot::default()) };
     let sessions = record.sessions.iter().filter(|session| session.kind == SessionKind::WebSocket);
     Ok(UserSnapshot::new(&record.setting, record.privacy, sessions))
 }

@@ -45,12 +45,9 @@ impl HomePartition {
         viewer: &Viewer,
         KnownSubject { user, version }: &KnownSubject,
     ) -> Result<SubjectGrant, ReadError> {
-        let record = view.cached_record(user)?;
+        let (allowed, record) = self.check_watch(view, viewer, user)?;
         let record = record.as_deref();
         let is_known = *version == Some(record.map_or(0, |record| record.shown.version));
-        Ok(SubjectGrant {
-            allowed: self.allows_watch(view, viewer, user, record)?,
-            presence: (!is_known).then(|| Box::new(public_presence(user, record))),
-        })
+        Ok(SubjectGrant { allowed, presence: (!is_known).then(|| Box::new(public_presence(user, record))) })
     }
 }

@@ -12,6 +12,7 @@ pub mod key_file;
 pub mod last_seen_file;
 mod log_escaping;
 pub mod logging;
+mod memory_limit;
 pub mod open_files;
 pub mod reload;
 mod restart_required;

@@ -317,6 +317,7 @@ async fn options(
         election_ms: settings.cluster.election_ms,
         writes_in_flight: settings.limits.writes_in_flight as usize,
         cache_bytes: settings.limits.store_cache_bytes,
+        resident_bytes: settings.limits.resident_bytes.unwrap_or_else(|| super::memory_limit::detect() / 2),
         join: settings.cluster.join.clone(),
         replication: settings.cluster.replication,
         peer_listen: resolve(&settings.peer.listen).await?,

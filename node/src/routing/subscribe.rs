@@ -38,7 +38,7 @@ impl BatchItem for Part {
     }
 }
 
-/// Lets other tasks run once a subscribe has read for a while. A read that misses the cache blocks its worker thread, and a busy worker
+/// Lets other tasks run once a subscribe has read for a while. A busy worker
 /// polls its sockets only every few dozen tasks, which is long enough for Raft groups to lose their leaders.
 async fn pause_if_due(slice_began: &mut Instant) {
     if slice_began.elapsed() < Duration::from_micros(SUBSCRIBE_SLICE_US) {

@@ -140,6 +140,7 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [
     ("no-sync-data", &["starts-again", "acknowledged-is-kept"], 100),
+    ("purge-before-checkpoint", &["starts-again"], 100),
     ("no-term-fence", &["one-home"], 100),
     ("lease-reads-while-paused", &["linearizable"], 100),
     ("version-reset-at-takeover", &["versions-rise"], 100),

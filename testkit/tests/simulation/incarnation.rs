@@ -25,7 +25,8 @@ pub(crate) enum CrashPoint {
 pub(crate) struct Incarnation {
     pub(crate) number: u64,
     alive: watch::Sender<bool>,
-    pub(crate) disk: Arc<SimDisk>,
+    /// The log store and the state store.
+    pub(crate) disks: [Arc<SimDisk>; 2],
     pub(crate) dir: PathBuf,
     /// The moment at which it dies, how many times that moment must still come, and whether the power is cut.
     crash_plan: Mutex<Option<(CrashPoint, u64, bool)>>,
@@ -56,11 +57,11 @@ struct Pauses {
 }
 
 impl Incarnation {
-    pub(crate) fn new(number: u64, disk: Arc<SimDisk>, dir: PathBuf) -> Arc<Self> {
+    pub(crate) fn new(number: u64, disks: [Arc<SimDisk>; 2], dir: PathBuf) -> Arc<Self> {
         Arc::new(Self {
             number,
             alive: watch::Sender::new(true),
-            disk,
+            disks,
             dir,
             crash_plan: Mutex::default(),
             stalled_until: AtomicU64::new(0),

@@ -32,6 +32,8 @@ const SNAPSHOT_ENTRIES: std::ops::Range<u64> = 20..400;
 /// The bytes of log that a node retains for replicas that are behind. The seed selects one. With the first two, a replica that was away
 /// usually needs a snapshot.
 const RETAINED_LOG_BYTES: [u64; 3] = [0, 8 * 1_024, 1_024 * 1_024];
+/// The values of `limits.resident_bytes`. They differ between the nodes of a run, and the last two hold no users or a few.
+const RESIDENT_BYTES: [u64; 4] = [1 << 30, 1 << 30, 0, 3_000];
 /// The values of `limits.roster`. One seed in five has the second, which rosters cross in both directions.
 const ROSTER_LIMITS: [u32; 2] = [100, 4];
 /// How long each part of a writer's batch takes, in microseconds.
@@ -51,7 +53,7 @@ pub(crate) enum Scope {
 struct Host {
     incarnation: Option<Arc<Incarnation>>,
     cluster: Option<Arc<Cluster>>,
-    disk_image: DiskImage,
+    disk_images: [DiskImage; 2],
     incarnations: u64,
     skew_ms: i64,
 }
@@ -80,6 +82,7 @@ pub(crate) struct World {
     pub(crate) timeouts: Option<Timeouts>,
     snapshot_entries: u64,
     retained_log_bytes: u64,
+    seed: u64,
     began: Instant,
     clock_ahead_at: AtomicU64,
     root: PathBuf,
@@ -151,6 +154,7 @@ impl World {
             timeouts: Timeouts::of(seed),
             snapshot_entries,
             retained_log_bytes: RETAINED_LOG_BYTES[(seed % 3) as usize],
+            seed,
             began: Instant::now(),
             clock_ahead_at: AtomicU64::new(u64::MAX),
             root: root.to_owned(),
@@ -282,14 +286,13 @@ impl World {
     fn begin_incarnation(&self, n: u64) -> Option<Arc<Incarnation>> {
         let mut hosts = lock(&self.hosts);
         let fresh =
-            || Host { incarnation: None, cluster: None, disk_image: DiskImage::default(), incarnations: 0, skew_ms: 0 };
+            || Host { incarnation: None, cluster: None, disk_images: Default::default(), incarnations: 0, skew_ms: 0 };
         let host = hosts.entry(n).or_insert_with(fresh);
         if host.incarnation.is_some() {
             return None;
         }
         let dir = self.dir(n, host.incarnations);
-        let disk = SimDisk::new(host.disk_image.clone());
-        let incarnation = Incarnation::new(n, disk, dir);
+        let incarnation = Incarnation::new(n, host.disk_images.clone().map(SimDisk::new), dir);
         host.incarnation = Some(Arc::clone(&incarnation));
         Some(incarnation)
     }
@@ -302,6 +305,7 @@ impl World {
         let mut options = Options::new(dir.to_owned(), name(n));
         options.partitions = self.partitions;
         options.join = if n == 1 { Vec::new() } else { vec![address(1), address(2)] };
+        options.resident_bytes = RESIDENT_BYTES[((self.seed / 3 + n) % 4) as usize];
         options.peer_advertise = Some(address(n));
         if let Some(timeouts) = &self.timeouts {
             options.election_ms = timeouts.election_ms(n, dir == self.dir(n, 0));
@@ -335,7 +339,7 @@ impl World {
 
     fn environment(self: &Arc<Self>, incarnation: &Arc<Incarnation>) -> Environment {
         let n = incarnation.number;
-        let disk = Arc::clone(&incarnation.disk);
+        let (disks, [log, state]) = (incarnation.disks.clone(), incarnation.disks.clone());
         let (world, own) = (Arc::clone(self), Arc::clone(incarnation));
         let pace = move |part| {
             if !world.survives(&own, CrashPoint::Batch(part)) {
@@ -364,10 +368,11 @@ impl World {
                     // The store is new, or the start has removed one that was never in use.
                     std::fs::create_dir_all(path)?;
                     std::fs::write(path.join("db"), [])?;
-                    disk.wipe();
+                    disks.iter().for_each(|disk| disk.wipe());
                 }
-                Ok(disk as Arc<dyn rollcall_cluster::disk::Disk>)
+                Ok(log)
             })),
+            state_disk: Some(Box::new(move |_| Ok(state))),
             pace: Some(Arc::new(pace)),
             wall_clock: Some(Arc::new(wall_clock)),
             machine: Some(incarnation.clock),
@@ -405,22 +410,23 @@ impl World {
             return;
         }
         self.net.detach(&name(n));
-        let unsynced = incarnation.disk.unsynced();
-        let kept = self.rng.within(0..unsynced as u64 + 1);
-        let disk_image = match power {
-            Some(true) => incarnation.disk.cut_power(usize::try_from(kept).unwrap_or(0)),
-            Some(false) | None => incarnation.disk.kill(),
-        };
-        self.note(format_args!(
-            "n{n} is dead, power cut: {power:?}, {unsynced} unsynced batches, {kept} would survive a power cut"
-        ));
+        self.note(format_args!("n{n} is dead, power cut: {power:?}"));
+        // The two stores lose writes independently.
+        let disk_images = incarnation.disks.each_ref().map(|disk| {
+            if power != Some(true) {
+                return disk.kill();
+            }
+            let kept = self.rng.within(0..disk.unsynced() as u64 + 1);
+            self.note(format_args!("a store of n{n} keeps {kept} of {} unsynced batches", disk.unsynced()));
+            disk.cut_power(usize::try_from(kept).unwrap_or(0))
+        });
         let gone = {
             let mut hosts = lock(&self.hosts);
             let Some(host) = hosts.get_mut(&n) else { return };
             host.incarnations += 1;
-            (host.disk_image, host.incarnation) = (disk_image, None);
+            (host.disk_images, host.incarnation) = (disk_images, None);
             let next = self.dir(n, host.incarnations);
-            let copied = std::fs::create_dir_all(next.join("store"))
+            let copied = std::fs::create_dir_all(next.join("store/state"))
                 .and_then(|()| std::fs::write(next.join("store").join("db"), []))
                 .and_then(|()| std::fs::copy(incarnation.dir.join("watermark"), next.join("watermark")));
             match copied {

@@ -43,6 +43,9 @@ pub(crate) struct Options {
     /// The number of users who are created before the first fault, and must be intact at the end.
     #[arg(long, value_name = "USERS", default_value_t = 0)]
     preload: usize,
+    /// The setting `limits.resident_bytes` of every second initial node.
+    #[arg(long, conflicts_with = "previous")]
+    resident_bytes: Option<u64>,
     /// The multiplier for all time limits: 1 suits an optimized build on an idle machine.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u64).range(1..=10))]
     slack: u64,
@@ -95,6 +98,7 @@ impl Options {
             heartbeats: self.heartbeats,
             group_members: usize::from(self.group_members),
             preload: self.preload,
+            resident_bytes: self.resident_bytes,
             slack: self.slack,
             ..ChaosPlan::default()
         }

@@ -159,7 +159,7 @@ async fn strike(
             members.cluster.kill9(first);
             let data = members.cluster.node(first).data.clone();
             let done = match step.kind {
-                FaultKind::TornTail => store_damage::tear(&data),
+                FaultKind::TornTail => store_damage::tear(&data, step.draw),
                 _ => store_damage::flip(&data, step.draw),
             };
             eprintln!("  {}", done?);

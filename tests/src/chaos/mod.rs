@@ -26,6 +26,7 @@ pub use programs::Programs;
 pub use report::{Injected, Report, all_written_after};
 pub use run::run;
 pub use schedule::{FaultRound, PlannedFault, Schedule};
+pub use volume::Volumes;
 
 use std::{path::PathBuf, time::Duration};
 
@@ -58,6 +59,8 @@ pub struct ChaosPlan {
     pub group_members: usize,
     /// The number of users who are created before the first fault, and verified after the last.
     pub preload: usize,
+    /// The setting `limits.resident_bytes` of the first node and every second one after it.
+    pub resident_bytes: Option<u64>,
     /// How long a writer waits between an answer and its next request.
     pub pace: Duration,
     /// The factor that extends all promised times. 1 suits an optimised build on an idle machine.
@@ -78,6 +81,7 @@ impl Default for ChaosPlan {
             heartbeats: 8,
             group_members: 6,
             preload: 0,
+            resident_bytes: None,
             pace: Duration::from_millis(100),
             slack: 2,
         }

@@ -33,7 +33,7 @@ impl Programs {
     }
 
     /// The program for the next start. `None` means the program under test.
-    fn now(&self) -> Option<&PathBuf> {
+    pub(super) fn now(&self) -> Option<&PathBuf> {
         self.previous.as_ref().filter(|_| !self.upgraded)
     }
 

@@ -77,6 +77,9 @@ pub async fn run(plan: &ChaosPlan) -> Report {
     let programs = Programs::new(plan.previous.clone());
     for at in 0..cluster.len() {
         cluster.relaunch(at, |launch| programs.launch(launch));
+        if let Some(bytes) = plan.resident_bytes.filter(|_| at % 2 == 0) {
+            cluster.relaunch(at, |launch| launch.set("limits.resident_bytes", bytes));
+        }
         cluster.awake(at);
     }
     tokio::task::block_in_place(|| cluster.get_ready());

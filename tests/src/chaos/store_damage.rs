@@ -11,24 +11,16 @@ const TORN_BYTES: u64 = 9_000;
 /// How many bits are flipped.
 const FLIPS: u64 = 16;
 
-/// Finds the store's main file below the data directory.
-fn main_file(data: &Path) -> Result<PathBuf, String> {
-    let mut folders = vec![data.to_owned()];
-    while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(&folder).map_err(|e| format!("{}: {e}", folder.display()))?.flatten() {
-            if entry.path().is_dir() {
-                folders.push(entry.path());
-            } else if entry.file_name() == "db" {
-                return Ok(entry.path());
-            }
-        }
-    }
-    Err(format!("no store under {}", data.display()))
+/// The file of the log store, or the journal of the state store if there is one and `draw` is odd.
+fn main_file(data: &Path, draw: u64) -> PathBuf {
+    let files = fs::read_dir(data.join("store/state")).into_iter().flatten().flatten().map(|entry| entry.path());
+    let journal = files.filter(|path| path.extension().is_some_and(|extension| extension == "jnl")).max();
+    journal.filter(|_| draw % 2 == 1).unwrap_or_else(|| data.join("store/db"))
 }
 
 /// Cuts off the last bytes that are not zero. The file is longer than its written part, so cutting its end alone may change nothing.
-pub(super) fn tear(data: &Path) -> Result<String, String> {
-    let path = main_file(data)?;
+pub(super) fn tear(data: &Path, draw: u64) -> Result<String, String> {
+    let path = main_file(data, draw);
     let content = fs::read(&path).map_err(|e| e.to_string())?;
     let written = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
     let left = written.saturating_sub(TORN_BYTES);
@@ -39,7 +31,7 @@ pub(super) fn tear(data: &Path) -> Result<String, String> {
 
 /// Flips bits in the written part.
 pub(super) fn flip(data: &Path, draw: u64) -> Result<String, String> {
-    let path = main_file(data)?;
+    let path = main_file(data, draw);
     let content = fs::read(&path).map_err(|e| e.to_string())?;
     let written = content.iter().rposition(|byte| *byte != 0).map_or(1, |last| last as u64 + 1);
     let mut file = OpenOptions::new().read(true).write(true).open(&path).map_err(|e| e.to_string())?;

@@ -49,7 +49,7 @@ impl SlowDisk {
 
 /// The disks of a run. Nodes are counted from 0.
 #[derive(Debug)]
-pub(super) struct Volumes {
+pub struct Volumes {
     root: PathBuf,
 }
 
@@ -58,7 +58,7 @@ impl Volumes {
     ///
     /// # Errors
     /// Why the host cannot have them.
-    pub(super) fn new(nodes: usize, users: usize) -> Result<Self, String> {
+    pub fn new(nodes: usize, users: usize) -> Result<Self, String> {
         as_root()?;
         sweep();
         let bytes = DISK_BYTES + BYTES_PER_USER * users as u64;
@@ -83,7 +83,7 @@ impl Volumes {
     }
 
     /// Where a node on this disk keeps its data.
-    pub(super) fn data(&self, at: usize) -> PathBuf {
+    pub fn data(&self, at: usize) -> PathBuf {
         self.point(at).join("data")
     }
 
@@ -96,7 +96,7 @@ impl Volumes {
     /// # Errors
     /// If the kernel refuses.
     #[expect(unsafe_code, reason = "the ioctl that cuts the power has no safe wrapper")]
-    pub(super) fn cut_power(&self, at: usize) -> Result<(), String> {
+    pub fn cut_power(&self, at: usize) -> Result<(), String> {
         const EXT4_IOC_SHUTDOWN: libc::c_ulong = 0x8004_587d;
         let no_log_flush: u32 = 2;
         let root = File::open(self.point(at)).map_err(|e| e.to_string())?;
@@ -109,7 +109,7 @@ impl Volumes {
     ///
     /// # Errors
     /// If it cannot be unmounted or mounted, or the image is still in use.
-    pub(super) fn remount(&self, at: usize) -> Result<(), String> {
+    pub fn remount(&self, at: usize) -> Result<(), String> {
         // A process that another test has just forked holds copies of this test's descriptors until it calls `exec`.
         let unmount = || run("umount", &[&self.point(at).to_string_lossy()]);
         poll(|| unmount().ok()).map_or_else(unmount, Ok)?;
@@ -124,7 +124,7 @@ impl Volumes {
     ///
     /// # Errors
     /// If some space is left.
-    pub(super) fn fill(&self, at: usize) -> Result<(), String> {
+    pub fn fill(&self, at: usize) -> Result<(), String> {
         let free = run("df", &["--output=avail", "-B1", &self.point(at).to_string_lossy()])?;
         let bytes = free.lines().last().unwrap_or_default().trim().to_owned();
         run("fallocate", &["-l", &bytes, &self.point(at).join(FILLER).to_string_lossy()]).map(drop).or_else(|_| {
@@ -138,7 +138,7 @@ impl Volumes {
     ///
     /// # Errors
     /// If the file cannot be removed.
-    pub(super) fn free(&self, at: usize) -> Result<(), String> {
+    pub fn free(&self, at: usize) -> Result<(), String> {
         fs::remove_file(self.point(at).join(FILLER)).map_err(|e| e.to_string())
     }
 

@@ -47,6 +47,11 @@ async fn load_on(cluster: &ProcessCluster) -> Load {
 async fn replace(cluster: &mut ProcessCluster, at: usize, binary: Binary, load: &Load) {
     cluster.terminate(at);
     cluster.relaunch(at, |launch| binary.launch(launch));
+    if matches!(binary, Binary::Previous) {
+        let printed = cluster.try_restart(at).expect_err("the data is migrated").printed;
+        assert!(printed.contains("written by a newer version"), "{printed}");
+        cluster.node(at).downgrade();
+    }
     cluster.restart(at);
     cluster.await_formed(FORMING_MAX).await;
     for change in ["add", "remove"] {
@@ -94,9 +99,10 @@ async fn a_held_upgrade_can_be_rolled_back_until_it_is_finalized() {
     assert_eq!(finalize(&cluster.admin(1)).await.must(200), json!({"protocol": 6}));
     await_protocol(&cluster, 6, false).await;
     check(load).await;
-    cluster.terminate(2);
+    cluster.kill9(2);
     cluster.relaunch(2, |launch| Binary::Previous.launch(launch));
-    eprintln!("{}", cluster.try_restart(2).expect_err("the previous release cannot read the data").printed);
+    let printed = cluster.try_restart(2).expect_err("the previous release cannot read the data").printed;
+    assert!(printed.contains("written by a newer version"), "{printed}");
     cluster.relaunch(2, |launch| Binary::Held.launch(launch));
     cluster.restart(2);
     await_protocol(&cluster, 6, false).await;
@@ -116,6 +122,7 @@ async fn an_old_release_does_not_mix_and_both_sides_say_what_to_do() {
     let failure = cluster.try_restart(2).expect_err("it cannot run beside old nodes");
     assert!(failure.printed.contains("stop all nodes"), "{}", failure.printed);
     // The failed attempt has not cost the node its data.
+    cluster.node(2).downgrade();
     cluster.relaunch(2, |launch| Binary::Old.launch(launch));
     cluster.restart(2);
     cluster.await_formed(FORMING_MAX).await;

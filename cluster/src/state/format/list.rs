@@ -53,8 +53,16 @@ impl<'a> ListRow<'a> {
         })
     }
 
+    /// Whether the row is a chunk.
+    pub(crate) fn is_chunk(&self) -> bool {
+        self.single.is_none()
+    }
+
     /// Passes each id and its time to `visit`, in byte order.
-    fn visit<T>(&self, mut visit: impl FnMut(&[u8], UnixMs) -> ControlFlow<T>) -> Result<Option<T>, CodecError> {
+    pub(crate) fn visit<T>(
+        &self,
+        mut visit: impl FnMut(&[u8], UnixMs) -> ControlFlow<T>,
+    ) -> Result<Option<T>, CodecError> {
         if let Some(id) = self.single {
             return Ok(visit(id, codec::decode(self.payload)?).break_value());
         }

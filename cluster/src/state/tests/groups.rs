@@ -1,13 +1,13 @@
 //! Tests how group membership is stored: the index against a model, the cost of reads, long values, and marks.
 
-use super::{Replica, id, ids, put_status, replica::MemoryDisk};
+use super::{Replica, id, ids, put_status};
 use crate::{limits::VALUE_MAX_BYTES, state::change_log::UserChange};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rollcall_presence::{
     Command, Correction, Entry, GroupId, Intent, Policy, UnixMs, UserId, limits::GROUP_MARK_RETENTION_S,
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::collections::BTreeSet;
 
 fn group(name: &str) -> GroupId {
     GroupId::new(name).unwrap()
@@ -23,7 +23,7 @@ fn run_at(replica: &mut Replica, at: UnixMs, correction: Correction, user: &User
 }
 
 #[test]
-fn the_index_and_the_cache_agree_with_a_model() {
+fn the_index_and_the_users_agree_with_a_model() {
     let (groups, users) = (["a", "a+", "ab"].map(group), ["al", "al+", "bo", "cy"].map(id));
     let (mut replica, mut model, rng) = (Replica::new(1 << 20), BTreeSet::new(), &mut ChaCha8Rng::seed_from_u64(1));
     replica.run(4, &users[0], put_status("unpacked"));
@@ -56,21 +56,6 @@ fn the_index_and_the_cache_agree_with_a_model() {
         if step % 50 == 49 {
             replica.restart();
         }
-    }
-}
-
-#[test]
-fn the_groups_of_a_cached_user_cost_no_read() {
-    let disk = Arc::new(MemoryDisk::default());
-    let (mut replica, [member, other]) = (Replica::on(disk.clone(), 1 << 20), ["member", "other"].map(id));
-    replica.run(5, &member, change(vec![group("acme")], Vec::new()));
-    replica.run(5, &other, put_status("no groups"));
-    // A debug build reads once more to check each cached value.
-    let check = usize::from(cfg!(debug_assertions));
-    for (user, gets) in [(&member, 1 + check), (&member, 2 * check), (&other, check)] {
-        *disk.reads.lock() = (0, 0);
-        replica.state.read(|view| view.groups(user)).unwrap();
-        assert_eq!(*disk.reads.lock(), (gets, 0), "{user}");
     }
 }
 

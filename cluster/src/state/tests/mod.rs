@@ -1,19 +1,19 @@
-//! Tests what the layouts cost, how users are converted, and the cache.
+//! Tests what the layouts cost, and how users are converted.
 
 mod events;
 mod groups;
 mod model;
 mod occupancy;
 mod replica;
+mod resident;
 
 pub(crate) use replica::Replica;
 
 use super::read_error::ReadError;
 use crate::store::{
-    disk::SledDisk,
     envelope,
     key::{self, UserRowKind},
-    metadata::StateHeader,
+    sled_disk::SledDisk,
 };
 use replica::MemoryDisk;
 use rollcall_presence::{
@@ -48,7 +48,7 @@ fn add(numbers: Range<usize>) -> Intent {
     change_list(ListKind::Contacts, ids(numbers, 25), Vec::new())
 }
 
-/// The gets, scans and changed rows of a command for alice, who is not cached.
+/// The gets, scans and changed rows of a command for alice, who is not in memory.
 fn cost(disk: &MemoryDisk, replica: &mut Replica, intent: Intent) -> (usize, usize, usize) {
     *disk.reads.lock() = (0, 0);
     replica.run(5, &id("alice"), intent);
@@ -85,22 +85,6 @@ fn a_command_reads_and_writes_each_chunk_once() {
 }
 
 #[test]
-fn checking_a_viewer_takes_the_same_reads_for_every_user() {
-    let (disk, mut replica) = counted();
-    replica.run(4, &id("unpacked"), add(0..44));
-    replica.run(5, &id("few"), add(0..44));
-    replica.run(5, &id("many"), add(0..1_000));
-    for user in ["unknown", "unpacked", "few", "many"].map(id) {
-        *disk.reads.lock() = (0, 0);
-        replica.state.read(|view| {
-            assert!(!view.is_in_last_contacts(&user, &id("0001")).unwrap());
-            assert!(!view.is_listed(&user, ListKind::Contacts, &id("0001")).unwrap());
-        });
-        assert_eq!(*disk.reads.lock(), (1, 1), "{user}");
-    }
-}
-
-#[test]
 fn a_conversion_resumes_after_restarts_and_leaves_no_old_row() {
     let (disk, mut replica) = counted();
     for user in ids(0..40, 8) {
@@ -132,22 +116,6 @@ fn a_newer_row_is_not_reported_as_corrupt() {
     replica.step(|state| Ok(state.rows.store_sealed(&key, &Default::default(), &sealed)));
     let error = replica.state.read(|view| view.record(&alice)).unwrap_err();
     assert!(matches!(error, ReadError::Newer { .. }) && error.to_string().contains("newer version"), "{error}");
-}
-
-#[test]
-fn the_cache_follows_changes_and_snapshots() {
-    let (mut replica, alice) = (Replica::new(1 << 20), id("alice"));
-    let contacts = |replica: &Replica, limit| replica.state.read(|view| view.contacts(&alice, limit)).unwrap();
-    replica.run(5, &alice, add(0..2));
-    assert_eq!(contacts(&replica, 1), ids(0..1, 25));
-    assert_eq!(contacts(&replica, 9), ids(0..2, 25), "a part of a list is not cached");
-    replica.run(5, &alice, put_status("unrelated"));
-    assert!(replica.state.read(|view| view.is_cached_contact(&alice, &ids(0..1, 25)[0])));
-    replica.run(5, &alice, add(2..3));
-    assert_eq!(contacts(&replica, 9), ids(0..3, 25));
-    replica.state.switch(StateHeader { epoch: 1, ..StateHeader::default() });
-    assert_eq!(contacts(&replica, 9), []);
-    assert_eq!(replica.state.read(|view| view.cached_record(&alice)).unwrap(), None);
 }
 
 #[test]

@@ -192,8 +192,8 @@ fn without_mark(outcome: &Outcome) -> Outcome {
 fn compare(seed: u64) {
     let rng = &mut ChaCha8Rng::seed_from_u64(seed);
     let (mut users, mut ledger, mut now) = (USERS.map(|_| User::default()), Ledger::default(), 1_000_000);
-    // Unpacked, packed, and two that are converted midway. Those differ only in their caches, syncs and restarts.
-    let mut replicas = [1 << 20, 1 << 20, 1 << 20, 0].map(Replica::new);
+    // Unpacked, packed, and two that are converted midway. Those differ only in their budgets, syncs and restarts.
+    let mut replicas = [1 << 24, 1 << 20, 1 << 20, [0, 45_000, 1 << 20][seed as usize]].map(Replica::new);
     for step in 0..STEPS {
         let (at, intent) = (rng.random_range(0..USERS.len()), intent(rng, &users));
         let user = id(USERS[at]);
@@ -225,6 +225,9 @@ fn compare(seed: u64) {
         let replica = &mut replicas[rng.random_range(0..4)];
         replica.state.read(|view| users[at].assert_reads(view, &user, rng));
         replica.sync();
+        if step % 3 == 0 {
+            replica.state.with_rows(|rows| rows.load_slice()).unwrap();
+        }
         if step % 60 == 59 {
             replicas.iter().for_each(|replica| assert_state(replica, &users, ledger));
         }

@@ -2,7 +2,7 @@
 
 use crate::{
     raft::wire::StoredLogId,
-    state::{partition_state::State, shared_state::SharedState, step::apply_entry},
+    state::{partition_state::State, resident::budget::ResidentBudget, shared_state::SharedState, step::apply_entry},
     store::{
         disk::{Batch, Bytes, Disk, Scan},
         metadata::StateHeader,
@@ -52,7 +52,7 @@ impl Disk for MemoryDisk {
 pub(crate) struct Replica {
     pub(crate) state: Arc<SharedState>,
     disk: Arc<dyn Disk>,
-    cache_bytes: u64,
+    pub(super) budget: ResidentBudget,
     /// The changes that are only in the overlay, and the number of the last step.
     unsynced: (Batch, u64),
     /// The number of rows that the last step changed.
@@ -60,13 +60,14 @@ pub(crate) struct Replica {
 }
 
 impl Replica {
-    pub(super) fn on(disk: Arc<dyn Disk>, cache_bytes: u64) -> Self {
-        let state = SharedState::new(PartitionId(0), Arc::clone(&disk), StateHeader::default(), cache_bytes);
-        Self { state, disk, cache_bytes, unsynced: Default::default(), changed: 0 }
+    pub(super) fn on(disk: Arc<dyn Disk>, resident_bytes: u64) -> Self {
+        let budget = ResidentBudget::from(resident_bytes);
+        let state = SharedState::new(PartitionId(0), Arc::clone(&disk), StateHeader::default(), budget.clone());
+        Self { state, disk, budget, unsynced: Default::default(), changed: 0 }
     }
 
-    pub(crate) fn new(cache_bytes: u64) -> Self {
-        Self::on(Arc::new(MemoryDisk::default()), cache_bytes)
+    pub(crate) fn new(resident_bytes: u64) -> Self {
+        Self::on(Arc::new(MemoryDisk::default()), resident_bytes)
     }
 
     pub(super) fn step<T>(&mut self, change: impl FnOnce(&mut State) -> io::Result<T>) -> T {
@@ -96,7 +97,7 @@ impl Replica {
     /// Forgets everything that is not on the disk or in the header.
     pub(super) fn restart(&mut self) {
         self.sync();
-        self.state = SharedState::new(PartitionId(0), Arc::clone(&self.disk), self.state.header(), self.cache_bytes);
+        self.state = SharedState::new(PartitionId(0), Arc::clone(&self.disk), self.state.header(), self.budget.clone());
     }
 
     pub(crate) fn rows(&self) -> Vec<(Vec<u8>, Vec<u8>)> {

@@ -27,7 +27,7 @@ use rollcall_presence::{ConnectionRef, Rejection, SessionKind, UserId, UserRecor
 use std::{sync::Arc, time::Duration};
 use tokio::sync::Semaphore;
 
-/// Users read in one step when a home takes over: a millisecond or two if none is cached, during which no entry can be applied.
+/// Users read in one step when a home takes over: a millisecond or two if none is in memory, during which no entry can be applied.
 const SCAN_STEP_USERS: usize = 64;
 /// A state with this many entries takes too long to free on a worker.
 const LARGE_STATE: usize = 1_000;
@@ -258,15 +258,16 @@ impl Leader {
 
     /// Takes over the next users from the previous home, without starting their actors. Other messages are handled between two steps.
     fn continue_recovery(&mut self) {
-        let (users, last) = match self.home.group.read(|view| read_live_users(view, self.recovered_up_to.as_ref())) {
-            Ok(Ok(step)) => step,
-            Ok(Err(error)) => {
-                // Without another try, the remaining sessions would never expire.
-                tracing::error!(partition = %self.home.id(), %error, "failed to read live sessions");
-                return self.continue_recovery_after(tokio::time::sleep(Duration::from_millis(TIMER_RETRY_MS)));
-            }
-            Err(_) => ScanStep::default(), // the replica was dropped, and the home with it
-        };
+        let (users, last) =
+            match self.home.group.read(|view| view.batch(|| read_live_users(view, self.recovered_up_to.as_ref()))) {
+                Ok(Ok(step)) => step,
+                Ok(Err(error)) => {
+                    // Without another try, the remaining sessions would never expire.
+                    tracing::error!(partition = %self.home.id(), %error, "failed to read live sessions");
+                    return self.continue_recovery_after(tokio::time::sleep(Duration::from_millis(TIMER_RETRY_MS)));
+                }
+                Err(_) => ScanStep::default(), // the replica was dropped, and the home with it
+            };
         let cx = Context { now: self.home.now(), nodes: &*self.nodes };
         for (user, record) in &users {
             self.state.recover(user, record, &mut self.home.reported.lock(), cx);

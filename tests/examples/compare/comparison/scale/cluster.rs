@@ -9,7 +9,7 @@ use super::{
     probe::Probe,
     results::{Results, Target},
 };
-use rollcall_tests::{Place, ProcessCluster, Roll, StatusAnswer, processor_time, program, resident_kib};
+use rollcall_tests::{Launch, Place, ProcessCluster, Roll, StatusAnswer, processor_time, program, resident_kib};
 use serde_json::Value;
 use std::{
     fs::{self, OpenOptions},
@@ -213,6 +213,25 @@ impl<'a> ScaleCluster<'a> {
     /// The time from `since` until every partition has acknowledged a write.
     pub(super) async fn until_writable(&self, since: Instant) -> Option<Duration> {
         time_until(since, self.deadline(), async || self.probe.has_written_since(since)).await
+    }
+
+    /// The time from `since` until the running nodes have loaded their users into memory.
+    pub(super) async fn until_resident(&self, since: Instant) -> Option<Duration> {
+        time_until(since, self.deadline(), async || self.metric("rollcall_replicas_loading").await.unwrap_or(0) == 0)
+            .await
+    }
+
+    /// Kills all nodes, and starts them with a changed launch. Returns when the cluster is at rest.
+    pub(super) async fn relaunch_all(&mut self, change: impl Fn(Launch) -> Launch) {
+        let all = self.nodes.running();
+        self.kill(&all);
+        for at in &all {
+            self.nodes.relaunch(*at, &change);
+            self.nodes.awake(*at);
+        }
+        self.until_ready(Instant::now(), &all).await.expect("the nodes did not become ready");
+        self.until_settled(Instant::now(), self.deadline()).await.expect("the cluster did not settle");
+        self.until_resident(Instant::now()).await.expect("the users were not loaded");
     }
 
     /// The time from `since` until no replica moves, leaders are balanced, and every replica is in sync.

@@ -44,7 +44,7 @@ impl Graph {
         let name = format!("{viewers}x{watches_each}-of-{watched}-{status}-{probes}-probes-{partitions}-partitions");
         let cluster = ScaleCluster::start_unprobed(plan, &name, partitions, &[("log.filter", log_filter)]).await;
         if !cluster.is_reused {
-            self.import(&cluster).await;
+            self.import(&cluster, 0).await;
             cluster.mark_reusable();
         }
         cluster
@@ -64,7 +64,8 @@ impl Graph {
         self.viewers * self.watches_each + usize::from(self.probes) * NODES
     }
 
-    async fn import(&self, cluster: &ScaleCluster<'_>) {
+    /// Each watched user also gets `others` contacts among the watched users.
+    pub(super) async fn import(&self, cluster: &ScaleCluster<'_>, others: usize) {
         let (nodes, connections) = (&cluster.running, cluster.plan.scale.connections);
         let token = nodes.token("importer", "service");
         let ids: Vec<String> = (0..self.watched + self.viewers).map(id).collect();
@@ -86,9 +87,10 @@ impl Graph {
         }
         let of_watched = |n: usize| {
             let viewers = (order[n]..all).step_by(self.watched).map(|watch| viewer_id(watch / self.watches_each));
-            add(&ids[order[n]], viewers.collect())
+            let others = (1..=others).map(|step| ids[(order[n] + step) % self.watched].as_str());
+            add(&ids[order[n]], viewers.chain(others).collect())
         };
-        import("contacts of watched users", self.watched, all / self.watched, &of_watched).await;
+        import("contacts of watched users", self.watched, all / self.watched + others, &of_watched).await;
         let of_viewer = |viewer: usize| {
             let watches = viewer * self.watches_each..(viewer + 1) * self.watches_each;
             let probes = self.probes_of(viewer).map(|partition| probes[usize::from(partition)].as_str());

@@ -1,7 +1,7 @@
 //! Opaque 25-byte user IDs that are the same in every run.
 
 /// The finalizer of `SplitMix64`. Different inputs yield different outputs.
-fn mix(number: u64) -> u64 {
+pub(super) fn mix(number: u64) -> u64 {
     let mixed = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
     mixed ^ (mixed >> 31)

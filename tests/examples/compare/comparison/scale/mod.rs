@@ -4,6 +4,7 @@
 //!
 //! The scenarios `failover`, `heartbeats`, `reconnects` and `groups` use the same cluster and results, but fail on such a timeout.
 
+mod budget;
 mod catch_up;
 mod cluster;
 pub(super) mod failover;
@@ -26,15 +27,19 @@ use std::{path::PathBuf, time::Duration};
 
 pub(crate) use results::Results;
 
-/// What can be measured by itself. The first five share a cluster, and so do `contacts` and `catch-up`.
+/// What can be measured by itself. The first seven share a cluster, and so do `contacts` and `catch-up`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Part {
-    /// Opening the sessions, and the disk and memory that they take; implied by the next four
+    /// Opening the sessions, and the disk and memory that they take; implied by the next six
     Sessions,
     /// Write throughput with all users, against that with 1,000
     Writes,
     /// Startup after `kill -9` of one node, and of all nodes
     Restart,
+    /// A backup during 1,000 writes/s
+    Backup,
+    /// Memory and writes with the default budget of a node that has 1 GiB
+    Small,
     /// Startup after --soak-minutes of saturated writes
     Soak,
     /// Adding a fourth node
@@ -45,6 +50,8 @@ pub(crate) enum Part {
     CatchUp,
     /// The disk space of history
     History,
+    /// Writes and connects with a budget for a fifth of the users, against --previous
+    Budget,
 }
 
 // The parts and sizes of a run. Not a doc comment, which clap would show as the description of the whole command.
@@ -87,6 +94,12 @@ pub(crate) struct ScalePlan {
     /// History entries of each of them
     #[arg(long, default_value_t = 200)]
     history: usize,
+    /// Users of the part `budget`, who have 44 contacts each
+    #[arg(long, default_value_t = 200_000)]
+    budget_users: usize,
+    /// The binary of the previous release. It creates those users, and is measured before the cluster is upgraded
+    #[arg(long, value_name = "FILE")]
+    previous: Option<PathBuf>,
     /// Time limit for a startup or a catch-up; adding a node gets five times as long
     #[arg(long, default_value_t = 180)]
     deadline_seconds: u64,
@@ -207,11 +220,14 @@ impl ScalePlan {
 
 pub(super) async fn measure(plan: &Plan, results: &mut Results) {
     let has_any = |parts: &[Part]| parts.iter().any(|part| plan.scale.has(*part));
-    if has_any(&[Part::Sessions, Part::Writes, Part::Restart, Part::Soak, Part::Join]) {
+    if has_any(&[Part::Sessions, Part::Writes, Part::Restart, Part::Backup, Part::Small, Part::Soak, Part::Join]) {
         population::measure(plan, results).await;
     }
     if has_any(&[Part::Contacts, Part::CatchUp]) {
         storage::contacts(plan, results).await;
+    }
+    if plan.scale.has(Part::Budget) {
+        budget::measure(plan, results).await;
     }
     if plan.scale.has(Part::History) {
         storage::history(plan, results).await;

@@ -9,12 +9,14 @@ use super::{
         Target::{self, AtLeast, AtMost},
     },
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
-/// The users of the reference, who all fit in the cache.
+/// The users of the reference, who all fit in the CPU caches.
 const FEW_USERS: usize = 1_000;
 /// The target for opening sessions: a million in six minutes.
 const OPENING_S_PER_USER: f64 = 360e-6;
+/// The target for the memory of a node: 2 GB.
+const MEMORY_MIB: f64 = 1_907.0;
 /// Adding a node copies data, so it gets this many deadlines.
 const JOIN_DEADLINES: u32 = 5;
 
@@ -34,8 +36,16 @@ pub(super) async fn measure(plan: &Plan, results: &mut Results) {
     if scale.has(Part::Writes) {
         write_rates(&cluster, few, on_empty, results).await;
     }
+    if scale.has(Part::Backup) {
+        backup(&cluster, results).await;
+    }
     if scale.has(Part::Restart) {
         restart_one(&mut cluster, results).await;
+    }
+    if scale.has(Part::Small) {
+        small_nodes(&mut cluster, results).await;
+    }
+    if scale.has(Part::Restart) || scale.has(Part::Small) {
         restart_all(&mut cluster, "all nodes killed", results).await;
     }
     if scale.has(Part::Soak) {
@@ -74,8 +84,8 @@ async fn open_sessions(cluster: &ScaleCluster<'_>, results: &mut Results) -> boo
 
 fn footprint(cluster: &ScaleCluster<'_>, name: &str, results: &mut Results) {
     let per_user = cluster.mean_disk_kb() / cluster.plan.scale.users as f64;
-    results.add(format!("{name}: disk per user and replica"), Some(per_user), "KB", Target::None);
-    results.add(format!("{name}: memory of the largest node"), cluster.memory_mib(), "MiB", Target::None);
+    results.add(format!("{name}: disk per user and replica"), Some(per_user), "KB", AtMost(3.5));
+    results.add(format!("{name}: memory of the largest node"), cluster.memory_mib(), "MiB", AtMost(MEMORY_MIB));
 }
 
 /// Acknowledged writes per second, to random users among the first `users`.
@@ -113,6 +123,7 @@ async fn write_rates(cluster: &ScaleCluster<'_>, few: usize, on_empty: Option<f6
         );
     }
     cluster.end_phase(start, "saturated writes", [Target::None; 2], results).await;
+    footprint(cluster, "saturated writes", results);
 }
 
 async fn restart_one(cluster: &mut ScaleCluster<'_>, results: &mut Results) {
@@ -125,8 +136,10 @@ async fn restart_one(cluster: &mut ScaleCluster<'_>, results: &mut Results) {
     cluster.nodes.awake(victim);
     let ready = cluster.until_ready(started, &[victim]).await;
     results.add_time("one node killed: ready after its restart", ready, AtMost(10.0));
-    let settled = cluster.until_settled(started, cluster.deadline()).await;
+    let resident = async { cluster.until_resident(ready.and(Some(started))?).await };
+    let (settled, resident) = tokio::join!(cluster.until_settled(started, cluster.deadline()), resident);
     results.add_time("one node killed: in sync and leading after its restart", settled, Target::None);
+    results.add_time("one node killed: fully resident after its restart", resident, Target::None);
     results.add_time("one node killed: longest wait for a write", Some(cluster.probe.take_longest()), Target::None);
 }
 
@@ -140,8 +153,10 @@ async fn restart_all(cluster: &mut ScaleCluster<'_>, name: &str, results: &mut R
     let (writable, ready) = tokio::join!(cluster.until_writable(started), cluster.until_ready(started, &all));
     results.add_time(format!("{name}: writes resume after"), writable, AtMost(15.0));
     results.add_time(format!("{name}: all are ready after"), ready, Target::None);
-    let settled = cluster.until_settled(started, cluster.deadline()).await;
+    let resident = async { cluster.until_resident(ready.and(Some(started))?).await };
+    let (settled, resident) = tokio::join!(cluster.until_settled(started, cluster.deadline()), resident);
     results.add_time(format!("{name}: leaders are balanced after"), settled, Target::None);
+    results.add_time(format!("{name}: fully resident after"), resident, Target::None);
     footprint(cluster, name, results);
 }
 
@@ -154,5 +169,30 @@ async fn join(cluster: &mut ScaleCluster<'_>, results: &mut Results) {
     // The last transfer may have just ended, with a write still waiting for it.
     cluster.until_writable(Instant::now()).await;
     cluster.end_phase(start, name, [AtMost(2.0), AtMost(0.0)], results).await;
-    results.add(format!("{name}: memory of the largest node"), cluster.memory_mib(), "MiB", Target::None);
+    results.add(format!("{name}: memory of the largest node"), cluster.memory_mib(), "MiB", AtMost(MEMORY_MIB));
+}
+
+async fn backup(cluster: &ScaleCluster<'_>, results: &mut Results) {
+    let (name, deadline) = ("a backup during 1,000 writes/s", cluster.deadline() * 2);
+    let (users, seconds) = (cluster.plan.scale.users, 2 * deadline.as_secs());
+    let mut load = cluster
+        .spawn_bench(&format!("--load writes --reuse --users {users} --changes-per-s 1000 --duration {seconds}s"));
+    sleep(cluster.plan.settling / 2).await;
+    let (start, started) = (cluster.start_phase().await, Instant::now());
+    let directory = tempfile::tempdir().expect("a directory");
+    let status =
+        timeout(deadline, cluster.client_command("backup", 0).arg(directory.path().join("users.backup")).status())
+            .await;
+    let succeeded = matches!(status, Ok(Ok(status)) if status.success()) && load.try_wait().expect("a child").is_none();
+    results.add_time(name, succeeded.then(|| started.elapsed()), AtMost(300.0));
+    cluster.end_phase(start, name, [Target::None; 2], results).await;
+}
+
+/// The next restart restores the default budget.
+async fn small_nodes(cluster: &mut ScaleCluster<'_>, results: &mut Results) {
+    let (name, ScalePlan { users, rate_seconds, .. }) = ("a budget of 512 MiB", &cluster.plan.scale);
+    cluster.relaunch_all(|launch| launch.set("limits.resident_bytes", "512MiB")).await;
+    results.add(format!("{name}: writes"), write_rate(cluster, *users, 2 * rate_seconds).await, "/s", Target::None);
+    results.add(format!("{name}: memory of the largest node"), cluster.memory_mib(), "MiB", AtMost(1_024.0));
+    (0..NODES).for_each(|at| cluster.nodes.relaunch(at, |launch| launch.unset("limits.resident_bytes")));
 }

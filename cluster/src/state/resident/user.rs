@@ -1,0 +1,207 @@
+//! The rows of one user in memory. A chunk of a list holds [interned ids](super::ids); other rows keep their stored form.
+
+use super::ids::{IdHandle, IdTable};
+use crate::{
+    state::format::{
+        self,
+        list::{self, ListRow, Listed},
+    },
+    store::{disk::Bytes, key::UserRowKind},
+};
+use rollcall_presence::{ListKind, Status, UserId, UserRecord, codec};
+use std::{
+    ops::ControlFlow,
+    sync::atomic::{AtomicU8, Ordering::Relaxed},
+};
+
+/// The memory of a user without its id and rows: a bucket in a table that is two thirds full, and the rounding of two allocations.
+const USER_BYTES: usize = 72;
+/// The memory of a row without its content: its pointer, and the rounding of its allocation.
+const ROW_BYTES: usize = 32;
+
+// The reasons to keep a user in memory. The one with the lowest sum is evicted first.
+/// The user was read since the last eviction passed it.
+pub(in crate::state) const USED: u8 = 1;
+/// A permitted viewer has read the user since then.
+pub(in crate::state) const WATCHED: u8 = 2;
+/// The user has a session.
+const ONLINE: u8 = 4;
+/// Viewers see that the user is online.
+pub(in crate::state) const VISIBLE: u8 = 8;
+
+/// Whether memory holds the rows whose key has this suffix after the user's id.
+pub(in crate::state) fn is_resident(suffix: &[u8]) -> bool {
+    const ON_DISK: [u8; 3] = [UserRowKind::History as u8, UserRowKind::Part as u8, UserRowKind::HistoryChunk as u8];
+    suffix.first().is_some_and(|kind| !ON_DISK.contains(kind))
+}
+
+fn kind_of(list: ListKind) -> u8 {
+    match list {
+        ListKind::Contacts => UserRowKind::Contact as u8,
+        ListKind::Blocks => UserRowKind::Block as u8,
+    }
+}
+
+/// The length of the key's suffix, the number of handles, the suffix, the handles, and then the differences between their times. A row
+/// without handles has its stored value there.
+struct ResidentRow(Box<[u8]>);
+
+impl ResidentRow {
+    fn new(suffix: &[u8], value: &[u8], ids: &IdTable) -> Self {
+        let is_list = [ListKind::Contacts, ListKind::Blocks].map(kind_of).contains(&suffix[0]);
+        let interned = is_list.then(|| intern(value, ids)).flatten();
+        let (handles, rest) = interned.as_ref().map_or((&[][..], value), |(handles, times)| (handles, times));
+        // A suffix is a kind and at most an id.
+        Self([&[suffix.len() as u8, handles.len() as u8], suffix, handles.as_flattened(), rest].concat().into())
+    }
+
+    fn suffix(&self) -> &[u8] {
+        &self.0[2..][..usize::from(self.0[0])]
+    }
+
+    fn content(&self) -> (&[IdHandle], &[u8]) {
+        let (handles, rest) =
+            self.0[2 + self.suffix().len()..].split_at(usize::from(self.0[1]) * size_of::<IdHandle>());
+        (handles.as_chunks().0, rest)
+    }
+
+    /// The stored form. A chunk has only one encoding, so this gives the bytes that the digest has counted.
+    fn value(&self, ids: &IdTable) -> Option<Bytes> {
+        let ((handles, mut rest), mut time) = (self.content(), 0);
+        if handles.is_empty() {
+            return Some(rest.into());
+        }
+        let entry =
+            |handle: &IdHandle| Some((ids.id(*handle)?, format::add_delta(&mut time, format::take(&mut rest).ok()?)));
+        Some(list::seal(&handles.iter().map(entry).collect::<Option<Vec<Listed>>>()?).into())
+    }
+
+    fn release(&self, ids: &IdTable) {
+        self.content().0.iter().for_each(|handle| ids.release(*handle));
+    }
+}
+
+/// The handles and the times of a chunk. `None` for any other row, whose reader then reports what is wrong with it.
+fn intern(sealed: &[u8], ids: &IdTable) -> Option<(Vec<IdHandle>, Vec<u8>)> {
+    let chunk =
+        ListRow::open(&[], sealed).ok().filter(|row| row.is_chunk() && (1..=u8::MAX.into()).contains(&row.len))?;
+    let (mut handles, mut times, mut time) = (Vec::with_capacity(chunk.len), Vec::with_capacity(2 * chunk.len), 0);
+    let failure = chunk.visit(|id, added| {
+        let Some(handle) = ids.acquire(id) else { return ControlFlow::Break(()) };
+        handles.push(handle);
+        codec::append(&mut times, &format::delta(&mut time, added));
+        ControlFlow::Continue(())
+    });
+    if failure == Ok(None) {
+        return Some((handles, times));
+    }
+    handles.into_iter().for_each(|handle| ids.release(handle));
+    None
+}
+
+/// All resident rows of a user. The holder must [release](Self::release) it.
+pub(in crate::state) struct ResidentUser {
+    pub(super) id: Box<[u8]>,
+    /// In the order of their keys.
+    rows: Box<[ResidentRow]>,
+    reasons: AtomicU8,
+}
+
+impl ResidentUser {
+    /// `rows` are the suffixes of keys and their values, in order.
+    pub(super) fn new<'a>(id: &[u8], rows: impl Iterator<Item = (&'a [u8], &'a [u8])>, ids: &IdTable) -> Self {
+        let rows: Box<[_]> = rows.map(|(suffix, value)| ResidentRow::new(suffix, value, ids)).collect();
+        let user = Self { id: id.into(), rows, reasons: AtomicU8::new(0) };
+        let pieces: Vec<_> = user.rows_of(UserRowKind::Record as u8).map(|row| row.content().1).collect();
+        if let Ok((record, _)) = format::record::open(&pieces.concat()) {
+            user.note_record(&record);
+        }
+        user
+    }
+
+    fn position(&self, suffix: &[u8]) -> Result<usize, usize> {
+        self.rows.binary_search_by(|row| row.suffix().cmp(suffix))
+    }
+
+    fn rows_of(&self, kind: u8) -> impl Iterator<Item = &ResidentRow> {
+        self.rows[self.position(&[kind]).unwrap_or_else(|at| at)..]
+            .iter()
+            .take_while(move |row| row.suffix()[0] == kind)
+    }
+
+    pub(super) fn get(&self, suffix: &[u8], ids: &IdTable) -> Option<Bytes> {
+        self.rows[self.position(suffix).ok()?].value(ids)
+    }
+
+    /// The first or the last row with a suffix in `from..to`.
+    pub(super) fn end_of(&self, from: &[u8], to: &[u8], is_last: bool, ids: &IdTable) -> Option<(&[u8], Bytes)> {
+        let [from, to] = [from, to].map(|suffix| self.position(suffix).unwrap_or_else(|at| at));
+        let rows = self.rows.get(from..to)?;
+        let row = if is_last { rows.last() } else { rows.first() }?;
+        Some((row.suffix(), row.value(ids)?))
+    }
+
+    pub(super) fn set(&mut self, suffix: &[u8], value: Option<&[u8]>, ids: &IdTable) {
+        let (position, new) = (self.position(suffix), value.map(|value| ResidentRow::new(suffix, value, ids)));
+        let mut rows = std::mem::take(&mut self.rows).into_vec();
+        rows.reserve_exact(usize::from(position.is_err()));
+        rows.splice(position.map_or_else(|at| at..at, |at| at..at + 1), new).for_each(|old| old.release(ids));
+        self.rows = rows.into();
+    }
+
+    /// Whether `other`, which has this `handle` or none, is on a list. `None` if the row that could hold it is not interned.
+    pub(super) fn is_listed(&self, list: ListKind, other: &UserId, handle: Option<IdHandle>) -> Option<bool> {
+        let wanted = (&[kind_of(list)][..], other.as_bytes());
+        let chunk = self.rows.get(self.rows.partition_point(|row| row.suffix().split_at(1) < wanted));
+        match chunk.filter(|row| row.suffix()[0] == kind_of(list)).map(|row| row.content().0) {
+            None => Some(false),
+            Some([]) => None,
+            Some(handles) => Some(handle.is_some_and(|handle| handles.contains(&handle))),
+        }
+    }
+
+    /// The first `limit` ids on a list. `None` if it is not interned.
+    pub(super) fn listed(&self, list: ListKind, limit: usize, ids: &IdTable) -> Option<Vec<UserId>> {
+        let chunks = || self.rows_of(kind_of(list)).map(|row| row.content().0);
+        chunks()
+            .all(|handles| !handles.is_empty())
+            .then(|| chunks().flatten().take(limit).map(|handle| ids.id(*handle)).collect())?
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.rows.is_empty()
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        USER_BYTES + self.id.len() + self.rows.iter().map(|row| ROW_BYTES + row.0.len()).sum::<usize>()
+    }
+
+    pub(super) fn release(self, ids: &IdTable) {
+        self.rows.iter().for_each(|row| row.release(ids));
+    }
+
+    /// Updates the reasons that follow from the user's record.
+    pub(in crate::state) fn note_record(&self, record: &UserRecord) {
+        self.reasons.fetch_and(USED | WATCHED, Relaxed);
+        self.add_reason(
+            if record.sessions.is_empty() { 0 } else { ONLINE }
+                | if record.shown.status == Status::Offline { 0 } else { VISIBLE },
+        );
+    }
+
+    pub(in crate::state) fn add_reason(&self, reason: u8) {
+        // Most users have it already, and a write would take the cache line from other cores.
+        if self.reasons() & reason != reason {
+            self.reasons.fetch_or(reason, Relaxed);
+        }
+    }
+
+    pub(in crate::state) fn reasons(&self) -> u8 {
+        self.reasons.load(Relaxed)
+    }
+
+    /// Returns the reasons, and forgets the reads among them.
+    pub(super) fn age(&self) -> u8 {
+        self.reasons.fetch_and(ONLINE | VISIBLE, Relaxed)
+    }
+}

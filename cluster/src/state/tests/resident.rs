@@ -1,0 +1,134 @@
+//! Tests which reads memory serves, how users are loaded, and who is evicted.
+
+use super::{Replica, add, change_list, id, ids, open, put_status, replica::MemoryDisk};
+use crate::{
+    state::{resident::budget::ResidentStats, rows::Rows, view::View},
+    store::metadata::StateHeader,
+};
+use rollcall_presence::{EndCause, Intent, ListKind, ManualStatus, Meta, SessionId, UserId};
+use std::sync::Arc;
+
+fn with_budget(bytes: u64) -> (Arc<MemoryDisk>, Replica) {
+    let disk = Arc::new(MemoryDisk::default());
+    (Arc::clone(&disk), Replica::on(disk, bytes))
+}
+
+fn stats(replica: &Replica) -> ResidentStats {
+    let mut stats = replica.budget.stats();
+    replica.state.with_rows(|rows| rows.add_resident_stats(&mut stats));
+    stats
+}
+
+fn load(replica: &Replica) {
+    while replica.state.needs_loading() {
+        replica.state.with_rows(Rows::load_slice).unwrap();
+    }
+}
+
+fn is_resident(replica: &Replica, user: &UserId) -> bool {
+    replica.state.with_rows(|rows| rows.resident.read().user(user.as_bytes()).is_some())
+}
+
+/// Whether `viewer` is a contact of `user`, read on behalf of that viewer.
+fn sees(view: &View<'_>, viewer: &UserId, user: &UserId) -> bool {
+    let viewed = view.as_viewer(viewer, user, |subject| Ok(subject.lists(ListKind::Contacts, viewer)?.then_some(())));
+    viewed.unwrap().permitted.is_some()
+}
+
+#[test]
+fn a_state_that_changes_while_it_is_loaded_needs_no_disk_afterward() {
+    let ((disk, mut replica), users) = (with_budget(1 << 24), ids(0..400, 8));
+    for user in users.iter().step_by(2) {
+        replica.run(5, user, add(0..44));
+    }
+    replica.restart();
+    replica.state.with_rows(|rows| assert!(rows.load_slice().unwrap() && rows.load_slice().unwrap()));
+    assert_eq!(stats(&replica).loading_replicas, 1);
+    for user in users.iter().skip(1).step_by(2) {
+        replica.run(5, user, add(0..44));
+    }
+    load(&replica);
+    *disk.reads.lock() = (0, 0);
+    for user in &users {
+        replica.run(5, user, open("a"));
+        replica.run(5, user, add(44..45));
+        replica.state.read(|view| {
+            assert_eq!(view.contacts(user, 99).unwrap(), ids(0..45, 25));
+            assert!(
+                sees(view, &ids(7..8, 25)[0], user)
+                    && !sees(view, &id("stranger"), user)
+                    && !sees(view, user, &id("unknown"))
+            );
+            assert!(view.user_groups(user).unwrap().list.is_empty());
+        });
+    }
+    assert_eq!(replica.state.read(|view| view.live_users(None, 999)).unwrap(), users);
+    assert_eq!((*disk.reads.lock(), stats(&replica).users), ((0, 0), 400));
+}
+
+#[test]
+fn offline_and_unwatched_users_are_evicted_first() {
+    const BUDGET: u64 = 40_000;
+    let (mut replica, online, watched) = (Replica::new(BUDGET), ids(0..10, 9), id("watched"));
+    online.iter().for_each(|user| replica.run(5, user, open("a")));
+    seen_and_offline(&mut replica, &watched);
+    for user in ids(0..3_000, 8) {
+        assert!(replica.state.read(|view| sees(view, &id("friend"), &watched)));
+        replica.run(5, &user, add(0..3));
+        assert!(stats(&replica).bytes <= BUDGET && is_resident(&replica, &watched));
+    }
+    assert!(stats(&replica).evictions > 300 && online.iter().all(|user| is_resident(&replica, user)));
+
+    // With fewer users, all fit again.
+    load(&replica);
+    ids(20..3_000, 8).iter().for_each(|user| replica.run(4, user, Intent::DeleteUser));
+    load(&replica);
+    assert!(ids(0..20, 8).iter().all(|user| is_resident(&replica, user)));
+}
+
+fn seen_and_offline(replica: &mut Replica, user: &UserId) {
+    replica.run(5, user, change_list(ListKind::Contacts, vec![id("friend")], Vec::new()));
+    replica.run(5, user, open("a"));
+    let session = SessionId::new("a").unwrap();
+    replica.run(5, user, Intent::EndSession { session, attachment: None, cause: EndCause::Expired, last_contact: 0 });
+}
+
+#[test]
+fn unless_all_users_are_resident_hidden_ones_cost_the_reads_of_absent_ones() {
+    let (disk, mut replica) = with_budget(1 << 20);
+    let [offline, invisible, online, unknown] = ["offline", "invisible", "online", "unknown"].map(id);
+    [&offline, &invisible, &online].into_iter().for_each(|user| seen_and_offline(&mut replica, user));
+    replica.run(5, &online, add(0..1_000));
+    replica.restart();
+    let hide =
+        Intent::PutStatus { status: ManualStatus::Invisible, text: None, meta: Meta::empty(), expires_in_s: None };
+    replica.run(5, &invisible, hide);
+    [&invisible, &online].into_iter().for_each(|user| replica.run(5, user, open("b")));
+    assert!(is_resident(&replica, &invisible) && !is_resident(&replica, &offline));
+    let reads = |viewer: &str, user: &UserId| {
+        *disk.reads.lock() = (0, 0);
+        assert_eq!(replica.state.read(|view| sees(view, &id(viewer), user)), viewer == "friend");
+        *disk.reads.lock()
+    };
+    assert_eq!([reads("invisible", &invisible), reads("friend", &online)], [(0, 0); 2]);
+    for wanted in [(1, 3), (0, 0)] {
+        assert_eq!([&offline, &invisible, &online, &unknown].map(|user| reads("stranger", user)), [(1, 1); 4]);
+        assert_eq!([&offline, &invisible].map(|user| reads("friend", user)), [wanted; 2]);
+    }
+}
+
+#[test]
+fn an_id_is_freed_with_its_last_reference_and_never_mistaken_for_its_successor() {
+    let (mut replica, [alice, bob]) = (Replica::new(1 << 20), ["alice", "bob"].map(id));
+    replica.run(5, &alice, add(0..900));
+    replica.run(5, &bob, add(0..2));
+    replica.run(5, &alice, Intent::DeleteUser);
+    replica.run(5, &alice, add(1_000..1_900));
+    replica.run(5, &bob, put_status("unrelated"));
+    replica.state.read(|view| {
+        assert_eq!(view.contacts(&bob, 9).unwrap(), ids(0..2, 25));
+        assert!(ids(0..900, 25).iter().all(|former| !sees(view, former, &alice)));
+    });
+    replica.state.switch(StateHeader { epoch: 1, ..StateHeader::default() });
+    assert_eq!((stats(&replica).bytes, replica.state.read(|view| view.resident_record(&bob)).unwrap()), (0, None));
+}

@@ -1,0 +1,141 @@
+//! The state store: a fjall database with one keyspace.
+//!
+//! fjall drops a corrupt part of its journal without an error, so a start compares it with the [checkpoint](super::checkpoint_row) that
+//! the log store has recorded.
+
+use super::disk::{Batch, Bytes, Disk, Row, Scan, catch_panic, closed, guarded_scan};
+use crate::limits::{STATE_MEMTABLE_BYTES, STATE_MEMTABLE_ROW_BYTES, STATE_OPEN_FILES};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use parking_lot::RwLock;
+use std::{
+    error::Error,
+    io,
+    path::Path,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+};
+
+/// A fjall database.
+pub struct FjallDisk {
+    open: RwLock<Option<OpenDatabase>>,
+    /// The estimated size of the active memtable.
+    memtable_bytes: AtomicU64,
+}
+
+struct OpenDatabase {
+    rows: Keyspace,
+    db: Database,
+}
+
+/// Keeps the operating system's error if there is one, because a full disk must not be reported as corruption.
+fn io_error(error: fjall::Error) -> io::Error {
+    let mut causes = std::iter::successors(error.source(), |cause| (*cause).source());
+    match (causes.find_map(|cause| cause.downcast_ref::<io::Error>()?.raw_os_error()), &error) {
+        (Some(code), _) => io::Error::from_raw_os_error(code),
+        (None, fjall::Error::Locked) => io::ErrorKind::WouldBlock.into(),
+        (None, fjall::Error::Poisoned) => {
+            io::Error::other("a background write of the state failed; check the free disk space")
+        }
+        (None, _) => io::Error::new(io::ErrorKind::InvalidData, format!("the state store is unreadable: {error:?}")),
+    }
+}
+
+fn to_row(guard: fjall::Guard) -> Row {
+    guard.into_inner().map(|(key, value)| (Bytes::from(&*key), Bytes::from(&*value))).map_err(io_error)
+}
+
+impl FjallDisk {
+    /// Opens the database under `path`, or creates it. Its block cache has `cache_bytes`.
+    ///
+    /// # Errors
+    /// When it cannot be read, or another process has it open.
+    pub fn open(path: &Path, cache_bytes: u64) -> io::Result<Self> {
+        catch_panic(|| {
+            // With several workers, the first one spins while the others compact.
+            let builder = Database::builder(path).worker_threads(1).manual_journal_persist(true);
+            let db =
+                builder.cache_size(cache_bytes).max_cached_files(Some(STATE_OPEN_FILES)).open().map_err(io_error)?;
+            // `apply` rotates the memtable. fjall would leave that to the worker, and let it grow without a limit during a compaction.
+            let options = || KeyspaceCreateOptions::default().max_memtable_size(u64::MAX);
+            let rows = db.keyspace("rows", options).map_err(io_error)?;
+            let memtable_bytes = db.write_buffer_size().into();
+            Ok(Self { open: RwLock::new(Some(OpenDatabase { rows, db })), memtable_bytes })
+        })
+    }
+
+    fn with<T>(&self, work: impl FnOnce(&OpenDatabase) -> fjall::Result<T>) -> io::Result<T> {
+        let open = self.open.read();
+        catch_panic(|| work(open.as_ref().ok_or_else(closed)?).map_err(io_error))
+    }
+
+    /// Writes sorted rows straight into table files. They become durable together, or not at all.
+    pub(super) fn ingest(&self, rows: impl Iterator<Item = Row>) -> io::Result<()> {
+        let keyspace = self.with(|open| Ok(open.rows.clone()))?;
+        let mut ingestion = keyspace.start_ingestion().map_err(io_error)?;
+        for row in rows {
+            let (key, value) = row?;
+            ingestion.write(&*key, &*value).map_err(io_error)?;
+        }
+        ingestion.finish().map_err(io_error)
+    }
+
+    fn range(&self, from: &[u8], to: &[u8]) -> io::Result<fjall::Iter> {
+        self.with(|open| Ok(open.rows.range(from..to.max(from))))
+    }
+}
+
+impl Disk for FjallDisk {
+    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        self.with(|open| Ok(open.rows.get(key)?.map(|value| Bytes::from(&*value))))
+    }
+
+    fn scan(&self, from: &[u8], to: &[u8]) -> Scan {
+        guarded_scan(self.range(from, to).map(|rows| rows.map(to_row)))
+    }
+
+    fn scan_back(&self, from: &[u8], to: &[u8]) -> Scan {
+        guarded_scan(self.range(from, to).map(|rows| rows.rev().map(to_row)))
+    }
+
+    fn apply(&self, batch: Batch) -> io::Result<()> {
+        self.with(|open| {
+            let (mut changes, mut bytes) = (open.db.batch(), self.memtable_bytes.load(Relaxed));
+            // All rows of a batch get the same sequence number, so each key may appear only once.
+            for (key, value) in batch.into_sorted() {
+                bytes += STATE_MEMTABLE_ROW_BYTES + (key.len() + value.as_ref().map_or(0, |value| value.len())) as u64;
+                match value {
+                    Some(value) => changes.insert(&open.rows, &*key, &*value),
+                    None => changes.remove(&open.rows, &*key),
+                }
+            }
+            changes.commit()?;
+            if bytes >= STATE_MEMTABLE_BYTES {
+                open.rows.rotate_memtable()?;
+                bytes = 0;
+            }
+            self.memtable_bytes.store(bytes, Relaxed);
+            Ok(())
+        })
+    }
+
+    fn flush(&self) -> io::Result<()> {
+        self.with(|open| open.db.persist(PersistMode::Buffer))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.with(|open| open.db.persist(PersistMode::SyncData))
+    }
+
+    fn close(&self) {
+        let open = self.open.write().take();
+        // Everything that was acknowledged is synced, so a panic here loses nothing.
+        let _ = catch_panic(|| {
+            drop(open);
+            Ok(())
+        });
+    }
+
+    /// fjall stops all writes at four memtables that wait for their flush. Bulk work leaves two of them to checkpoints.
+    fn admits_bulk(&self) -> bool {
+        self.with(|open| Ok(open.rows.sealed_memtable_count() < 2)).unwrap_or(true)
+    }
+}
