@@ -106,7 +106,8 @@ spec:
           resources:
             requests:
               cpu: 500m
-              memory: 512Mi
+              # Half of the limit is the budget for users in memory: docs/operations/install.md#size-the-memory
+              memory: 1Gi
             limits:
               memory: 2Gi
           securityContext:
