@@ -91,7 +91,7 @@ fn rewrite(
             Err(CompactError::Failed(format!("{error}; free up space, then run the command again")))
         }
         Err(error) => {
-            Err(CompactError::Failed(format!("rewriting the database failed, and no data was changed: {error}")))
+            Err(CompactError::Failed(format!("rewriting the database failed, and no data was lost: {error}")))
         }
     }
 }

@@ -466,5 +466,6 @@ fn every_decision_record_has_the_standard_sections() {
         numbers.push(number);
     }
     numbers.sort_unstable();
-    assert_eq!(numbers, Vec::from_iter(1..=u32::try_from(numbers.len()).unwrap()), "the numbers must be consecutive");
+    // A record that another one replaces leaves a gap.
+    assert!(numbers.is_sorted_by(|a, b| a < b), "a number is used twice: {numbers:?}");
 }

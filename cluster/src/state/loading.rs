@@ -2,9 +2,13 @@
 //!
 //! The caller holds the state's lock, so no row changes between its read and its insertion.
 
-use super::{old_rows::SealedRow, resident::budget::ResidentStats, rows::Rows};
+use super::{
+    old_rows::SealedRow,
+    resident::{budget::ResidentStats, user::is_resident},
+    rows::Rows,
+};
 use crate::{
-    limits::LOAD_SLICE_BYTES,
+    limits::{LOAD_SLICE_BYTES, SCAN_SKIPPED_ROWS_MAX},
     off_worker::off_worker,
     store::key::{self, UserRowKind},
 };
@@ -45,7 +49,8 @@ impl Rows {
         let unloaded = self.resident.read().unloaded();
         let Some((from, to)) = unloaded else { return Ok(self.resident.write().trim()) };
         let (mut rows, mut bytes, mut next) = (Vec::<SealedRow>::new(), 0, None);
-        for row in self.scan_stored(&from, to, false) {
+        let (mut scan, mut skipped) = (self.scan_stored(&from, to, false), 0);
+        while let Some(row) = scan.next() {
             let (key, value) = row?;
             let is_same_user = |user| rows.last().is_some_and(|(last, _)| key::user_of(last) == Some(user));
             if bytes >= LOAD_SLICE_BYTES && !key::user_of(&key).is_some_and(is_same_user) {
@@ -53,6 +58,16 @@ impl Rows {
                 break;
             }
             bytes += key.len() + value.len();
+            match key::split_user(&key) {
+                Some((_, suffix @ [_, rest @ ..])) if !is_resident(suffix) => {
+                    skipped += 1;
+                    if skipped >= SCAN_SKIPPED_ROWS_MAX {
+                        // A long history is many times the size of the user's other rows.
+                        scan = self.scan_stored(&key::after(&key[..key.len() - rest.len()]), to, false);
+                    }
+                }
+                _ => skipped = 0,
+            }
             rows.push((key, value));
         }
         for rows in rows.chunk_by(|a, b| key::user_of(&a.0) == key::user_of(&b.0)) {

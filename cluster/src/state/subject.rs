@@ -6,7 +6,7 @@
 
 use super::{
     read_error::ReadError,
-    resident::user::{ResidentUser, VISIBLE, WATCHED},
+    resident::user::{ResidentUser, VISIBLE, WAS_WATCHED, WATCHED},
     rows::{Rows, Source},
 };
 use crate::{
@@ -111,7 +111,7 @@ pub(super) fn view<T>(
     let (is_covered, reasons) =
         (resident.covers(user.as_bytes()), resident.user(user.as_bytes()).map_or(0, ResidentUser::reasons));
     drop(resident);
-    if is_covered || reasons & (VISIBLE | WATCHED) != 0 {
+    if is_covered || reasons & (VISIBLE | WATCHED | WAS_WATCHED) != 0 {
         let viewed = read(Source::Any)?;
         if reasons & WATCHED == 0
             && is_shown(&viewed)

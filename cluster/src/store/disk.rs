@@ -133,7 +133,9 @@ impl Disks {
     }
 
     pub(crate) fn close(&self) {
-        self.state.close();
+        if !Arc::ptr_eq(&self.state, &self.log) {
+            self.state.close();
+        }
         self.log.close();
     }
 }

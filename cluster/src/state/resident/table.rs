@@ -5,7 +5,7 @@
 use super::{
     budget::{ResidentBudget, ResidentStats, Shared},
     indexes::Indexes,
-    user::{ResidentUser, is_resident},
+    user::{ResidentUser, USED, is_resident},
 };
 use crate::{
     limits::{ADMIT_ONE_IN, EVICTION_SAMPLE, EVICTIONS_MAX},
@@ -205,12 +205,16 @@ impl Resident {
         let users =
             (first..first + buckets).filter_map(|at| Some((self.users.get_bucket(at % buckets)?.age(), at % buckets)));
         let mut least_needed: Option<(u8, usize)> = None;
-        for (reasons, at) in users.take(EVICTION_SAMPLE) {
+        for (reasons, at) in users.clone().take(EVICTION_SAMPLE) {
             self.clock_hand = at + 1;
             least_needed = least_needed.into_iter().chain([(reasons, at)]).min();
             if reasons == 0 {
                 break;
             }
+        }
+        if least_needed.is_some_and(|(reasons, _)| reasons > USED) {
+            // A watched user may be evicted. None of the sample stays watched then, or fast reads would reveal the invisible ones.
+            users.take(EVICTION_SAMPLE).for_each(drop);
         }
         if let Some(Ok(entry)) = least_needed.map(|(_, at)| self.users.get_bucket_entry(at)) {
             let (user, _) = entry.remove();

@@ -22,12 +22,14 @@ const ROW_BYTES: usize = 32;
 // The reasons to keep a user in memory. The one with the lowest sum is evicted first.
 /// The user was read since the last eviction passed it.
 pub(in crate::state) const USED: u8 = 1;
-/// A permitted viewer has read the user since then.
-pub(in crate::state) const WATCHED: u8 = 2;
+/// The user was [`WATCHED`] then. Another such read is still served from memory, and renews that.
+pub(in crate::state) const WAS_WATCHED: u8 = 2;
+/// A permitted viewer has read the user since the last eviction passed it.
+pub(in crate::state) const WATCHED: u8 = 4;
 /// The user has a session.
-const ONLINE: u8 = 4;
+const ONLINE: u8 = 8;
 /// Viewers see that the user is online.
-pub(in crate::state) const VISIBLE: u8 = 8;
+pub(in crate::state) const VISIBLE: u8 = 16;
 
 /// Whether memory holds the rows whose key has this suffix after the user's id.
 pub(in crate::state) fn is_resident(suffix: &[u8]) -> bool {
@@ -182,7 +184,7 @@ impl ResidentUser {
 
     /// Updates the reasons that follow from the user's record.
     pub(in crate::state) fn note_record(&self, record: &UserRecord) {
-        self.reasons.fetch_and(USED | WATCHED, Relaxed);
+        self.reasons.fetch_and(!(ONLINE | VISIBLE), Relaxed);
         self.add_reason(
             if record.sessions.is_empty() { 0 } else { ONLINE }
                 | if record.shown.status == Status::Offline { 0 } else { VISIBLE },
@@ -200,8 +202,12 @@ impl ResidentUser {
         self.reasons.load(Relaxed)
     }
 
-    /// Returns the reasons, and forgets the reads among them.
+    /// Returns the reasons, and ages the reads among them.
     pub(super) fn age(&self) -> u8 {
-        self.reasons.fetch_and(ONLINE | VISIBLE, Relaxed)
+        let reasons = self.reasons.fetch_and(ONLINE | VISIBLE, Relaxed);
+        if reasons & WATCHED != 0 {
+            self.add_reason(WAS_WATCHED);
+        }
+        reasons
     }
 }

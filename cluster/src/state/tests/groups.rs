@@ -9,11 +9,11 @@ use rollcall_presence::{
 };
 use std::collections::BTreeSet;
 
-fn group(name: &str) -> GroupId {
+pub(super) fn group(name: &str) -> GroupId {
     GroupId::new(name).unwrap()
 }
 
-fn change(add: Vec<GroupId>, remove: Vec<GroupId>) -> Intent {
+pub(super) fn change(add: Vec<GroupId>, remove: Vec<GroupId>) -> Intent {
     Intent::ChangeGroups { add, remove, max: 1_000 }
 }
 

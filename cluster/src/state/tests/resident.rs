@@ -132,3 +132,16 @@ fn an_id_is_freed_with_its_last_reference_and_never_mistaken_for_its_successor()
     replica.state.switch(StateHeader { epoch: 1, ..StateHeader::default() });
     assert_eq!((stats(&replica).bytes, replica.state.read(|view| view.resident_record(&bob)).unwrap()), (0, None));
 }
+
+#[test]
+fn loading_seeks_past_a_long_history_to_the_groups_behind_it() {
+    let ((disk, mut replica), alice, acme) = (with_budget(1 << 20), id("alice"), super::groups::group("acme"));
+    replica.run(5, &alice, super::groups::change(vec![acme.clone()], Vec::new()));
+    replica.run(5, &alice, open("a"));
+    (0..400).for_each(|n| replica.run(5, &alice, put_status(&n.to_string())));
+    replica.restart();
+    *disk.reads.lock() = (0, 0);
+    load(&replica);
+    assert_eq!(*replica.state.read(|view| view.groups(&alice)).unwrap(), [acme]);
+    assert_eq!(*disk.reads.lock(), (0, 3), "the indexes, the user, and the rest after the history");
+}
