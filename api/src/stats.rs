@@ -83,6 +83,16 @@ pub struct NodeStats {
     pub sessions: u64,
     /// Those of these users who have a live session.
     pub online: u64,
+    /// Sessions of these users that are in their grace period.
+    pub sessions_in_grace: u64,
+    /// The time until grace periods continue.
+    pub grace_pause_ms: u64,
+    /// Whether resumes are being rejected or delayed.
+    pub is_overloaded: bool,
+    /// Connections that wait for admission.
+    pub admission_waiting: u64,
+    /// Connections and watches that were not admitted.
+    pub admission_rejections: u64,
     /// Rooms whose home is this node.
     pub rooms: u64,
     /// Members of those rooms, including members that are only counted.

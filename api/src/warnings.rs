@@ -47,6 +47,8 @@ pub enum WarningCode {
     TokenGroupsIgnored,
     /// A provider has a `prefix`, but its tokens can grant every room.
     RoomsClaimUnset,
+    /// A node has rejected or delayed resumes.
+    Overloaded,
 }
 
 impl WarningCode {
@@ -68,6 +70,7 @@ impl WarningCode {
         Self::KeySetUnavailable,
         Self::TokenGroupsIgnored,
         Self::RoomsClaimUnset,
+        Self::Overloaded,
     ];
 
     /// The code as the API and the metrics spell it.
@@ -90,6 +93,7 @@ impl WarningCode {
             Self::KeySetUnavailable => "key_set_unavailable",
             Self::TokenGroupsIgnored => "token_groups_ignored",
             Self::RoomsClaimUnset => "rooms_claim_unset",
+            Self::Overloaded => "overloaded",
         }
     }
 }

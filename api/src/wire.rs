@@ -132,12 +132,24 @@ pub struct ClusterStatus {
     /// When a client last confirmed that it had stored a backup, in Unix milliseconds.
     #[schema(value_type = Option<u64>)]
     pub last_backup_at: Option<UnixMs>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub grace_pause: Option<GracePause>,
     pub ring: RingStatus,
     pub nodes: Vec<NodeStatus>,
     pub partitions: Vec<PartitionStatus>,
     pub moves: Vec<MoveStatus>,
     pub webhooks: Vec<WebhookStatus>,
     pub warnings: Vec<Warning>,
+}
+
+/// A pause of grace periods, during which disconnected users stay online. The status has it only while it lasts.
+#[derive(Debug, Clone, Serialize, ToSchema)]
+pub struct GracePause {
+    /// `start`, `majority_lost` or `overload`. Later versions may add causes.
+    pub cause: String,
+    /// The time until grace periods continue, in milliseconds, unless the cause persists.
+    pub remaining_ms: u64,
 }
 
 /// The delivery state of a webhook.

@@ -81,7 +81,7 @@ pub(crate) async fn start(
     }
     let (links, this_node) = connected?;
     let lowering = store_vote_promise(&store, &config, &options).await?;
-    let Store { writer, disks, failed_read, lock, found, identity, scrubber } = store;
+    let Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber } = store;
     let (health_sender, healthy) = watch::channel(true);
     let logs = LogLimits::of(&environment);
     let (wall_clock, clocks) = clocks(environment.wall_clock);
@@ -133,7 +133,7 @@ pub(crate) async fn start(
         record_bootstrap(&control, &writer, &identity, &options).await?;
     }
     let StoredIdentity { cluster_id, node, raft_id, generation, .. } = identity;
-    let identity = NodeIdentity { cluster_id, node, raft_id, generation };
+    let identity = NodeIdentity { cluster_id, node, raft_id, generation, is_first_start };
     let (link, peer_addr) = (links.link, links.addr);
     Ok(Started { identity, replica_set, control, link, peer_addr, writer, disks, healthy, advice, tasks, lock })
 }

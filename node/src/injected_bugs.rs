@@ -33,10 +33,16 @@ pub enum InjectedBug {
     ExitsNotHeld,
     /// A new home does not read the stored occupants, so it never records the exit of one who does not return.
     StoredOccupantsIgnored,
+    /// Grace periods run while a node is overloaded.
+    GraceDoesNotPause,
+    /// A pause of grace periods never ends.
+    GraceNeverContinues,
+    /// A home does not send the changes of tracked users.
+    TrackedUserNotUpdated,
 }
 
 /// All bugs by name.
-pub const ALL: [(&str, InjectedBug); 13] = [
+pub const ALL: [(&str, InjectedBug); 16] = [
     ("ttl-not-restarted-at-takeover", InjectedBug::TtlNotRestartedAtTakeover),
     ("re-announce-dropped", InjectedBug::ReAnnounceDropped),
     ("late-frame-after-revoke", InjectedBug::LateFrameAfterRevoke),
@@ -50,6 +56,9 @@ pub const ALL: [(&str, InjectedBug); 13] = [
     ("group-list-only-adds", InjectedBug::GroupListOnlyAdds),
     ("exits-not-held", InjectedBug::ExitsNotHeld),
     ("stored-occupants-ignored", InjectedBug::StoredOccupantsIgnored),
+    ("grace-does-not-pause", InjectedBug::GraceDoesNotPause),
+    ("grace-never-continues", InjectedBug::GraceNeverContinues),
+    ("tracked-user-not-updated", InjectedBug::TrackedUserNotUpdated),
 ];
 
 /// Whether bugs can be injected in this build.

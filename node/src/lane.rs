@@ -97,6 +97,14 @@ impl PresenceLane for LaneServer {
                     PeerReply::History(parts.node.stats_history.respond(&parts.homes.peers().this().node, request))
                 }
                 PeerRequest::Details => PeerReply::Details(Box::new(node_details::of(&parts.node).await)),
+                PeerRequest::Pauses { is_overloaded } => {
+                    let sender = NodeInstance { node: from.name.clone(), generation: from.generation };
+                    PeerReply::Pauses(parts.node.grace.exchange(
+                        &sender,
+                        is_overloaded,
+                        parts.node.clock.monotonic_ms(),
+                    ))
+                }
                 PeerRequest::Warnings => PeerReply::Warnings(report::warnings(&parts.node)),
                 PeerRequest::LaggingReplicas => PeerReply::LaggingReplicas(replica_lag::lagging(parts.homes.peers())),
                 PeerRequest::Settings(exchange) => {
@@ -108,7 +116,7 @@ impl PresenceLane for LaneServer {
                 }
                 PeerRequest::LocalMembers(query) => PeerReply::LocalMembers(parts.node.local_members(&query)),
                 PeerRequest::RefreshRoomDevices(user) => {
-                    parts.node.refresh_devices(&user).await;
+                    parts.node.registry.tracked.mark_outdated(&user);
                     PeerReply::Done
                 }
                 request => parts.homes.reply(request).await,

@@ -58,10 +58,36 @@ pub const PEER_REQUESTS_MAX: usize = 8_192;
 /// 16 MiB of responses wait. Further subscribes wait in order, for as long as the peer responds. A connection has at most two watches in
 /// flight, and new connections are rejected once `limits.connects_in_flight` of them wait.
 pub const PEER_SUBJECTS_MAX: usize = 4_000;
-/// Connections that subscribe at once, for each worker thread. With 100 contacts on disk each, that is about 50 ms of work.
-pub const WATCH_TURNS_PER_WORKER: usize = 8;
-/// Connections that open a session at once, for each worker thread: about 50 ms of work, and 1,600 a second if a commit takes 20 ms.
-pub const SESSION_TURNS_PER_WORKER: usize = 32;
+/// Sessions that are opened at once, for each worker thread: about 20 ms of work, which Raft and writes may have to wait for.
+pub const TURNS_PER_WORKER: usize = 96;
+/// How many of these turns a connection takes while it subscribes. With 100 contacts on disk each, all turns are about 100 ms of work.
+pub const SUBSCRIBE_TURNS: usize = 6;
+/// How long a connection waits for the turn that opens its session, ms: half of the clients' connect timeout.
+pub const SESSION_TURN_WAIT_MS: u64 = 5_000;
+/// How long it waits for a turn to subscribe, ms. A rejection costs a reconnect, but the socket must be read before it counts as dead.
+pub const SUBSCRIBE_TURN_WAIT_MS: u64 = 20_000;
+/// How long after its opening a connection's watches count as its snapshot, ms. Clients restore them at once.
+pub const SNAPSHOT_PHASE_MS: u64 = 5_000;
+/// Watches of closed connections that are removed per tick: about 10 ms of work.
+pub const UNWATCHES_PER_TICK: usize = 3_000;
+/// Watches that may wait for that, about 60 bytes each. Beyond this, a closing connection removes its own.
+pub const UNWATCH_BACKLOG_MAX: usize = 500_000;
+/// The most contacts that come with the response that opens a session. They take memory until the snapshot has its turn.
+pub const CONTACTS_WITH_OPEN_MAX: usize = 200;
+/// A node is overloaded while a resume has waited this long, ms, and for this long after it rejected one. See docs/concepts.md.
+pub const OVERLOAD_WAIT_MS: u64 = 1_000;
+/// The openings in flight from which a slow resume counts as overload. With fewer, the cause is a slow disk or link.
+pub const OVERLOAD_OPENINGS_MIN: u32 = 16;
+/// How many grace periods a pause outlasts its cause: 60 s by default, the longest backoff of a client.
+pub const GRACE_PAUSE_PERIODS: u64 = 4;
+/// How much overload can add to one grace period, ms. A node that stays overloaded must not keep dead clients online.
+pub const OVERLOAD_EXTENSION_MAX_MS: u64 = 300_000;
+/// The time without a majority that counts as an outage, ms. A client's first backoff covers a shorter one.
+pub const OUTAGE_MIN_MS: u64 = 5_000;
+/// How long a node takes at least to notice that it has lost the majority, ms.
+pub const MAJORITY_NOTICE_MS: u64 = 2_000;
+/// Past pauses that a node remembers: far more than one grace period can span.
+pub const GRACE_PAUSES_KEPT: usize = 256;
 /// How long connections keep their turns while a partition is lost, ms. Each worker then still starts 32 subscribes a second.
 pub const TURN_STALL_MS: u64 = 250;
 /// How long a subscribe reads from the store before other tasks run, µs. With all turns taken, a worker polls its sockets every 10 ms.
@@ -218,8 +244,8 @@ pub const ROOM_UNTHROTTLED_MAX: usize = 200;
 pub const ROOM_NODE_SILENT_MS: u64 = 10_000;
 /// How much longer than its session a member stays, ms, so that a client that comes back at the last moment can join again.
 pub const ROOM_REJOIN_MS: u64 = 1_000;
-/// Invisible members in one page of an announcement: under a megabyte with the longest ids.
-pub const INVISIBLE_MEMBERS_PER_PAGE: usize = 2_000;
+/// Invisible members in one page of an announcement: under a megabyte with the longest ids and states.
+pub const INVISIBLE_MEMBERS_PER_PAGE: usize = 400;
 /// The minimum interval between the log entries that record a partition's entries and exits for room webhooks, ms.
 pub const OCCUPANCY_BATCH_MS: u64 = 20;
 /// How often an idle home checks whether it may record the exits that it holds back, and whether its room webhooks have changed, ms.
@@ -230,9 +256,9 @@ pub const ROOM_WEBHOOK_UNUSED_MS: u64 = 300_000;
 pub const ROOMS_CHECK_MS: u64 = 1_000;
 /// How long a node keeps a room that no one on it is in, ms. Who leaves a room often comes back.
 pub const ROOM_EMPTY_MS: u64 = 10_000;
-/// How often the users of members in their grace period are read, ms. Rooms must follow a change within a second.
+/// How often tracked users are read whose changes may not arrive, ms. Rooms must follow a change within a second.
 pub const GRACE_CHECK_MS: u64 = 500;
-/// Users in one such request: about a millisecond of reading, and a response of at most 3 KiB each by default.
+/// Users in one such request: about a millisecond of reading, and a response of at most 6 KiB each by default.
 pub const GRACE_USERS_PER_REQUEST: usize = 200;
 /// How long a stopping node waits for the homes of its rooms to discard its counted members, ms. Its clients wait as long.
 pub const ROOM_STOPPING_MS: u64 = 1_000;

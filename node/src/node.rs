@@ -5,11 +5,13 @@
 
 use crate::{
     clock::Clock,
+    grace_clock::GraceClock,
     home_sync::delivery::AllNodes,
     limits::{GRANT_RENEWALS_MAX, RETRY_AFTER_MS, SUBJECTS_PER_REQUEST},
     messages::{
         batch::{KnownSubject, PartitionGrants, PartitionSubjects},
         call::{self, AtRevision},
+        grace::LostConnection,
         request::{CheckedUser, HomeError},
     },
     routing::homes::Homes,
@@ -17,19 +19,23 @@ use crate::{
     stats_sources::StatsSources,
     subscriptions::{
         admission::Admission,
-        connect_queue::ConnectQueue,
+        gate::Gate,
         groups::directory::GroupDirectory,
         latest::KnownDecisions,
         outbox::Outbox,
         registry::ConnectionRegistry,
         slot::{Decision, WatchReason},
         subject::Subject,
-        turns::Turns,
+        teardown::Teardown,
     },
 };
+use parking_lot::Mutex;
 use rollcall_api::{service::ServiceError, warnings::Warnings, wire::EncodedPresence};
 use rollcall_presence::{GroupId, PartitionId, Rejection, UserId, Viewer, visibility::viewer_allows};
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, OnceLock},
+};
 
 /// The viewer's half of the visibility decision: the users that the viewer blocks.
 pub struct CheckedSubjects {
@@ -61,12 +67,14 @@ pub struct Node {
     pub nodes: Arc<AllNodes>,
     /// Decides whether this node accepts new connections.
     pub admission: Admission,
-    /// Limits how many connections are opened at once.
-    pub connect_queue: Arc<ConnectQueue>,
-    /// Limits how many connections subscribe at once.
-    pub watch_turns: Turns,
-    /// Limits how many connections open a session at once.
-    pub session_turns: Turns,
+    /// Admits the costly steps of connections.
+    pub gate: Arc<Gate>,
+    /// The closed connections that still have watches.
+    pub(crate) teardown: Mutex<Teardown>,
+    /// Measures grace periods.
+    pub grace: Arc<GraceClock>,
+    /// The connections that were lost within the last grace period, each with the time by the monotonic clock, oldest first.
+    pub(crate) lost: Mutex<VecDeque<(u64, LostConnection)>>,
     /// The recent statistics of all nodes.
     pub(crate) stats_history: StatsHistory,
     /// Set once the server has created its API.

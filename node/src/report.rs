@@ -14,6 +14,7 @@ use futures::future::join_all;
 use rollcall_api::{
     stats::{NodeStats, SnapshotStats},
     warnings::Warning,
+    wire::GracePause,
 };
 use rollcall_cluster::{Role, SnapshotCounts};
 use rollcall_presence::{NodeName, PartitionId, Placement};
@@ -42,7 +43,8 @@ pub(crate) async fn of(node: &Node, started: Instant) -> NodeReport {
         if let Some(applied) = status.applied {
             report.applied.push((status.id, applied));
         }
-        if confirmed.is_ok() {
+        // While other partitions confirmed their leases, this one may have entered the term of another leader.
+        if confirmed.is_ok() && matches!(home.role(), Role::Leader { term } if status.term <= term) {
             report.partitions_led += 1;
             report.sessions += home.group().read(|view| view.ledger().sessions).unwrap_or_default();
             report.led.push(LeaderReport {
@@ -75,7 +77,14 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
     let led: BTreeSet<PartitionId> = reports.values().flat_map(|report| &report.led).map(|led| led.id).collect();
     let replication = peers.links().replication_stats();
     let snapshots = |SnapshotCounts { completed, failed, bytes }| SnapshotStats { completed, failed, bytes };
+    let in_grace = join_all(node.homes.partitions().iter().map(|home| home.sessions_in_grace())).await;
+    let (admission_waiting, admission_rejections) = node.gate.counts();
     NodeStats {
+        sessions_in_grace: in_grace.iter().sum::<usize>() as u64,
+        grace_pause_ms: grace_pause(node).map_or(0, |pause| pause.remaining_ms),
+        is_overloaded: node.gate.is_overloaded(),
+        admission_waiting,
+        admission_rejections,
         partitions_led: led_here.len() as u64,
         partitions_under_replicated: led_here.iter().filter(|led| is_under_replicated(&placement, led.id)).count()
             as u64,
@@ -106,6 +115,14 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
         state_disk_reads: replication.resident.disk_reads,
         ..stats(node, started)
     }
+}
+
+/// The pause of grace periods that lasts longest.
+pub(crate) fn grace_pause(node: &Node) -> Option<GracePause> {
+    let left = node.grace.remaining(node.clock.monotonic_ms());
+    let all = [(left.start, "start"), (left.outage, "majority_lost"), (left.overload, "overload")];
+    let (remaining_ms, cause) = all.into_iter().max().filter(|(ms, _)| *ms > 0)?;
+    Some(GracePause { cause: cause.into(), remaining_ms })
 }
 
 /// The statistics that are cheap to collect.

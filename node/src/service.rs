@@ -4,6 +4,8 @@ mod change_feed;
 pub mod connection;
 mod contacts;
 mod groups;
+mod lost;
+mod opening;
 mod reads;
 mod rooms;
 mod rosters;
@@ -11,25 +13,20 @@ mod rosters;
 use crate::{
     admin::Admin,
     backups::{confirm::confirm, create::BackupCreator, restore},
-    home_sync::manual_status::follow_manual_statuses,
     lifecycle::certificates::CertificatesInUse,
-    limits::{HOME_WAIT_MS, RETRY_AFTER_MS},
+    limits::RETRY_AFTER_MS,
     messages::{
-        announcement::HeldSession,
         call::{self, Call},
         group_members::PROTOCOL_WITH_IS_DELETED,
-        request::{HomeError, HomeRequest, ListedSession, RequestedSession},
+        request::{HomeError, ListedSession},
     },
     node::Node,
     recent_stats,
     status::ClusterView,
-    subscriptions::{connect_queue::ConnectPermit, outbox::Outbox, registry::ConnectionOutbox},
-    token,
     webhooks::Webhooks,
 };
 use async_trait::async_trait;
 use bytes::Bytes;
-use connection::{LiveConnection, LostSession, end_session};
 use futures::stream::BoxStream;
 use rollcall_api::{
     BackupChunk,
@@ -37,21 +34,19 @@ use rollcall_api::{
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, Connection, Disconnect, GroupPage, GroupScope, HistoryQuery, LiveSession, NewSession, Page,
-        PresenceService, RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
+        ConnectRequest, Connection, GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService,
+        RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
     },
-    spawn_detached,
     stats::NodeStats,
     wire::{ClusterEvents, ClusterFigures, ClusterStatus, GroupSize, Located},
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{
-    Activity, CommandReply, ConnectionRef, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName,
-    Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionStatus, StatusSetting, UnixMs, UserId,
-    Viewer, groups::ActiveGroups,
+    Activity, CommandReply, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName, Privacy, Profile,
+    PublicPresence, RequestKey, RoomId, SessionId, SessionStatus, StatusSetting, UnixMs, UserId, Viewer,
+    groups::ActiveGroups,
 };
-use std::{sync::Arc, time::Duration};
-use tokio::time::timeout;
+use std::sync::Arc;
 
 /// The presence service of one node.
 pub struct NodeService {
@@ -115,8 +110,7 @@ impl PresenceService for NodeService {
         let is_privacy = matches!(intent, Intent::PutPrivacy(_));
         let response = self.request(user, call::write(user.clone(), intent, key)).await?;
         if is_privacy {
-            let (node, user) = (self.node.clone(), user.clone());
-            tokio::spawn(async move { node.refresh_devices_everywhere(&user).await });
+            self.node.broadcast_privacy_change(user);
         }
         Ok(response)
     }
@@ -263,17 +257,7 @@ impl PresenceService for NodeService {
     }
 
     async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
-        self.node.admission.admit_connection()?;
-        let opening = self.node.connect_queue.begin()?;
-        let outbox = Outbox::new(request.viewer);
-        outbox.set_group_scope(request.group_scope);
-        if request.setting {
-            outbox.follow_manual_status();
-        }
-        let admitted = ConnectionGuard::new(self.node.clone(), &outbox)?;
-        // In its own task, so that nothing stays half open if the client gives up in the middle.
-        let connecting = spawn_detached(connect(admitted, opening, outbox, request.session, request.watch_contacts));
-        connecting.await.ok_or(ServiceError::Internal)?
+        opening::connect(&self.node, request).await
     }
 
     async fn room_members(
@@ -284,11 +268,7 @@ impl PresenceService for NodeService {
         with_invisible: bool,
     ) -> Result<MemberPage, ServiceError> {
         self.node.admission.admit_request()?;
-        if with_invisible {
-            self.node.room_members_with_invisible(room, after, limit).await
-        } else {
-            self.node.room_members(room, after, limit).await
-        }
+        self.node.room_members(room, after, limit, with_invisible).await
     }
 
     async fn rooms(&self, after: Option<RoomTotal>, limit: usize) -> Result<RoomPage, ServiceError> {
@@ -397,89 +377,4 @@ impl PresenceService for NodeService {
         let led = homes.partitions().iter().any(|p| !matches!(p.role(), Role::Follower { leader: None }));
         if led { Ok(()) } else { Err("no partition has a leader") }
     }
-}
-
-/// The place of a connection in the node's table. Dropping it frees the place, so that a failed connect never leaves an entry behind.
-struct ConnectionGuard {
-    node: Arc<Node>,
-    user: UserId,
-    at: Option<ConnectionRef>,
-}
-
-impl ConnectionGuard {
-    fn new(node: Arc<Node>, outbox: &Arc<Outbox>) -> Result<Self, ServiceError> {
-        let at = Some(node.registry.admit(outbox, node.clock.unix_ms())?);
-        Ok(Self { node, user: outbox.viewer().user.clone(), at })
-    }
-}
-
-impl Drop for ConnectionGuard {
-    fn drop(&mut self) {
-        if let Some(at) = self.at.take() {
-            self.node.registry.forget(at.number);
-            // The home may know the connection already, from the request or from an announcement of this node.
-            self.node.homes.send(&self.user, HomeRequest::Disconnect { user: self.user.clone(), at });
-        }
-    }
-}
-
-/// Opens a session at the home, or takes one over. When the outcome is unknown, the client gets an error that says so, and a session that
-/// may have opened ends like any lost session.
-async fn connect(
-    mut admitted: ConnectionGuard,
-    opening: ConnectPermit,
-    outbox: Arc<Outbox>,
-    session: Option<NewSession>,
-    watch_contacts: bool,
-) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
-    let (node, user) = (admitted.node.clone(), admitted.user.clone());
-    let at = admitted.at.clone().ok_or(ServiceError::Internal)?;
-    if watch_contacts && !node.registry.has_watch_capacity(&outbox, node.limits.contacts) {
-        // Near the limit, the contacts are counted before the session opens, for the same reason as below.
-        let (contacts, _) = node.homes.request(&user, call::follow(user.clone(), at.clone())).await?;
-        node.registry.check_watch_limit(&outbox, contacts.iter().map(|contact| &contact.user))?;
-    }
-    if outbox.follows_manual_status() {
-        // Before the session opens, so that a client that is rejected is not shown online.
-        let own = ConnectionOutbox { number: at.number, outbox: outbox.clone() };
-        follow_manual_statuses(&node.homes, &node.registry, &[own]).await?;
-    }
-    let minted = token::generate().map_err(|_| ServiceError::Internal)?;
-    let offered = session.as_ref().and_then(|new| new.resume.clone());
-    let wanted = session.map(|new| RequestedSession {
-        session: minted.session.clone(),
-        device: new.device,
-        resume_hash: token::hash(&minted.resume),
-        resume: new.resume.as_deref().map(token::hash),
-    });
-    let holds = wanted.is_some();
-    let request = call::connect(user.clone(), at.clone(), wanted);
-    // After a longer wait the client has given up.
-    let turn =
-        timeout(Duration::from_millis(HOME_WAIT_MS), node.session_turns.take()).await.or(Err(HomeError::Busy))?;
-    let lost_at = node.clock.unix_ms();
-    let response = turn.run(node.homes.request(&user, request)).await;
-    let (session, resumed) = match response {
-        Ok(connected) => connected,
-        Err(HomeError::OutcomeUnknown) if holds => {
-            tokio::spawn(end_session(node, user, LostSession::HeldBy(at), Disconnect::Lost { last_contact: lost_at }));
-            let reason = "the outcome is unknown: if the session was opened, it will expire automatically";
-            return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
-        }
-        Err(error) => return Err(error.into()),
-    };
-    let device = session.as_ref().map(|session| session.device.clone());
-    let held = session.map(|s| HeldSession { id: s.id, attachment: s.attachment });
-    if let Some(held) = held.clone() {
-        node.registry.set_session(at.number, held);
-    }
-    admitted.at = None;
-    let mut connection = LiveConnection::new(node.clone(), at, outbox, held.clone(), device);
-    connection.opening = watch_contacts.then_some(opening);
-    let session = held.map(|held| held.id);
-    // A session keeps its first resume token for life. The home stores only the hash, so after a resume the client's own token is
-    // returned.
-    let token = if resumed { offered } else { Some(minted.resume) };
-    let resume = session.as_ref().and(token);
-    Ok((Welcome { session, resumed, node: node.registry.instance().node.clone(), resume }, Box::new(connection)))
 }

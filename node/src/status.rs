@@ -136,6 +136,7 @@ impl ClusterView {
             nodes,
             partitions,
             moves,
+            grace_pause: report::grace_pause(node),
             webhooks: details.webhooks(),
             warnings,
         }

@@ -180,7 +180,8 @@ async fn a_resume_that_nobody_knows_of_takes_nothing_from_the_one_that_came_afte
     stage.is_home().await;
     let (again, second) = stage.connect(welcome.resume.clone()).await.unwrap();
     assert!(again.resumed, "the client's own retry finds its session");
-    // There is one more entry: the end of the unknown connection's session, which finds nothing to end.
+    // A connection that is lost later expires later. Its end is the only further entry.
+    drop(stage.connect(None).await.unwrap());
     let retried = *stage.applied.borrow();
     stage.until_applied(async || *stage.applied.borrow() > retried).await;
     assert_eq!(stage.sessions().await, [welcome.session.unwrap()]);

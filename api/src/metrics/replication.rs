@@ -1,4 +1,4 @@
-//! The metrics of replication and storage.
+//! The metrics of replication, storage and admission.
 
 use crate::stats::NodeStats;
 use prometheus_client::{
@@ -24,12 +24,25 @@ pub(super) fn encode(stats: &NodeStats, encoder: &mut DescriptorEncoder<'_>) -> 
         ("rollcall_resumed_announcements", "Announcements that checked only changes", stats.resumed_announcements),
         ("rollcall_feed_scans", "Scans of all users of a partition for the change feed or a webhook", stats.feed_scans),
         ("rollcall_checkpoint_waits", "Write batches that waited for a checkpoint", stats.checkpoint_waits),
+        (
+            "rollcall_admission_rejections",
+            "Connections and watches rejected for lack of capacity",
+            stats.admission_rejections,
+        ),
         ("rollcall_resident_evictions", "Users evicted from memory", stats.evictions),
         ("rollcall_state_disk_reads", "Reads of the state store", stats.state_disk_reads),
     ] {
         put(name, help, &ConstCounter::new(count))?;
     }
     for (name, help, value) in [
+        (
+            "rollcall_admission_waiting",
+            "Connections that wait to open a session or to subscribe",
+            stats.admission_waiting,
+        ),
+        ("rollcall_overloaded", "1 while this node rejects or delays resumes", u64::from(stats.is_overloaded)),
+        ("rollcall_grace_pause_seconds", "Time until grace periods continue", stats.grace_pause_ms.div_ceil(1_000)),
+        ("rollcall_sessions_in_grace", "Disconnected sessions homed on this node", stats.sessions_in_grace),
         ("rollcall_resident_bytes", "Estimated memory of the users held in memory", stats.resident_bytes),
         ("rollcall_resident_limit_bytes", "Budget for the users held in memory", stats.resident_limit_bytes),
         ("rollcall_resident_users", "Users held in memory", stats.resident_users),

@@ -24,6 +24,8 @@ pub struct NodeIdentity {
     pub raft_id: u64,
     /// Counts the starts of the node. Each start is a new node instance to the others.
     pub generation: u64,
+    /// Whether the data directory was new.
+    pub is_first_start: bool,
 }
 
 /// The identity of this start. A node without a cluster bootstraps one, unless it has addresses to join. Then it has no cluster until it is

@@ -38,6 +38,7 @@ pub(super) struct Store {
     pub(super) lock: DirectoryLock,
     pub(super) found: StoredGroups,
     pub(super) identity: StoredIdentity,
+    pub(super) is_first_start: bool,
     pub(super) scrubber: Scrubber,
 }
 
@@ -80,6 +81,7 @@ pub(super) async fn open_store(
     };
     let writer = writer.map_err(|source| StartError::Io { path: options.data_dir.clone(), source })?;
     let now_ms = environment.wall_clock.as_ref().map_or_else(unix_ms, |clock| clock());
+    let is_first_start = identity.is_none();
     let identity = next_identity(identity, options, now_ms);
     write_identity(&writer, &identity, options).await?;
     for (partition, log) in &found.logs {
@@ -94,7 +96,7 @@ pub(super) async fn open_store(
     for (from, to) in dropped {
         delete_range(&writer, from, to).await.map_err(|_| disk_failed(options))?;
     }
-    Ok(Store { writer, disks, failed_read, lock, found, identity, scrubber })
+    Ok(Store { writer, disks, failed_read, lock, found, identity, is_first_start, scrubber })
 }
 
 /// Opens the data directory, and migrates or compacts it if that is due. Returns also its measurement, if all rows were read.

@@ -1,14 +1,14 @@
 //! The way to a partition's actor, and what that actor publishes about its leader term. Messages are handled in the order of these calls.
 
 use super::{
-    actors::messages::{Condition, Envelope, LeaderMsg, PartitionMsg, Query},
+    actors::messages::{Condition, Envelope, LeaderMsg, PartitionMsg, Query, WatchChange},
     term::{Context, TermEffect, TermEvent, TermState},
 };
 use crate::{
     limits::PARTITION_REQUESTS_MAX,
     messages::{leader_term::LeaderTerm, request::HomeError},
 };
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use ractor::ActorRef;
 use rollcall_presence::{NodeInstance, UserId};
 use std::sync::Arc;
@@ -29,11 +29,17 @@ pub(super) struct Mailbox {
     published: RwLock<Published>,
     /// Limits the requests that wait.
     admission: Arc<Semaphore>,
+    /// Changes of watches do not wake the actor. They are sent together, ahead of the next message, which is a tick at the latest.
+    watches: Mutex<Vec<WatchChange>>,
 }
 
 impl Mailbox {
     pub(super) fn new() -> Self {
-        Self { published: RwLock::default(), admission: Arc::new(Semaphore::new(PARTITION_REQUESTS_MAX)) }
+        Self {
+            published: RwLock::default(),
+            watches: Mutex::default(),
+            admission: Arc::new(Semaphore::new(PARTITION_REQUESTS_MAX)),
+        }
     }
 
     pub(super) fn set_actor(&self, actor: ActorRef<PartitionMsg>) {
@@ -57,7 +63,15 @@ impl Mailbox {
 
     /// If the actor has failed, the message is dropped. Its successor begins a new leader term.
     pub(super) fn post(&self, message: PartitionMsg) {
+        let mut watches = self.watches.lock();
+        let changes = std::mem::take(&mut *watches);
         if let Some(actor) = &self.published.read().actor {
+            if !changes.is_empty() {
+                // Not a request: a leader term may survive a moment without leadership, and must not lose a watch then.
+                let envelope = Envelope { condition: Condition::AnyTerm, message: LeaderMsg::Watches(changes) };
+                let _undelivered = actor.send_message(PartitionMsg::Leader(envelope));
+            }
+            drop(watches);
             let _undelivered = actor.send_message(message);
         }
     }
@@ -114,28 +128,26 @@ impl Mailbox {
 
     /// Sends a node's watches without waiting: they are registered before any entry that is applied from now on is published. Returns
     /// `false`, and sends nothing, if the actor might reject them.
-    pub(super) fn try_watch(&self, instance: &NodeInstance, subjects: &[UserId]) -> bool {
+    pub(super) fn try_watch(&self, instance: &NodeInstance, subjects: Vec<UserId>) -> bool {
         if !self.published.read().watching_nodes.contains(instance) {
             return false;
         }
-        let Ok(_admitted) = self.admit() else { return false };
-        // Not a request: a leader term may survive a moment without leadership, and must not lose a watch then.
-        self.tell(LeaderMsg::Watch { instance: instance.clone(), subjects: subjects.to_vec(), reply: None, _admitted });
+        let Ok(admitted) = self.admit() else { return false };
+        self.watches.lock().push(WatchChange { instance: instance.clone(), subjects, admitted: Some(admitted) });
         true
+    }
+
+    pub(super) fn unwatch(&self, instance: NodeInstance, subjects: Vec<UserId>) {
+        self.watches.lock().push(WatchChange { instance, subjects, admitted: None });
     }
 
     /// Registers a node's watches, as [`try_watch`](Self::try_watch) does, but waits for the actor if it has to.
     pub(super) async fn watch(&self, instance: &NodeInstance, subjects: &[UserId]) -> Result<(), HomeError> {
-        if self.try_watch(instance, subjects) {
+        if self.try_watch(instance, subjects.to_vec()) {
             return Ok(());
         }
         let ((reply, response), _admitted) = (oneshot::channel(), self.admit()?);
-        self.tell(LeaderMsg::Watch {
-            instance: instance.clone(),
-            subjects: subjects.to_vec(),
-            reply: Some(reply),
-            _admitted,
-        });
+        self.tell(LeaderMsg::Watch { instance: instance.clone(), subjects: subjects.to_vec(), reply, _admitted });
         response.await.map_err(|_| HomeError::NoHome)?.then_some(()).ok_or(HomeError::Busy)
     }
 }

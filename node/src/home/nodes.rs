@@ -1,5 +1,6 @@
 //! What a home is given by its node: the operator's settings, and the other nodes of the cluster.
 
+use crate::grace_clock::Holder;
 use crate::messages::{
     leader_term::LeaderTerm,
     peer::{SessionSeen, UpdateBatch},
@@ -40,6 +41,11 @@ pub trait Nodes: Send + Sync + 'static {
     fn is_member(&self, instance: &NodeInstance) -> bool;
     /// Whether no later incarnation of the same node is known.
     fn is_current_incarnation(&self, instance: &NodeInstance) -> bool;
+    /// How much has passed of a grace period that began at `since`, by the monotonic clock.
+    fn grace_elapsed(&self, since: u64, _holder: Holder<'_>, now: u64) -> u64 {
+        now.saturating_sub(since)
+    }
+
     /// Notifies all live nodes that this node is now the home of `partition`.
     fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm);
 }

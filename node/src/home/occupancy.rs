@@ -108,7 +108,7 @@ impl OccupancyRecorder {
             } else {
                 Completeness::Partial
             };
-            state.rooms.take_occupancy_changes(completeness, cx.now)
+            state.rooms.take_occupancy_changes(completeness, cx.now, &|since, holder| cx.grace_elapsed(since, holder))
         });
         let (changes, is_idle) = match taking.await {
             Err(HomeError::Busy) => return Some(false),

@@ -19,10 +19,10 @@ use crate::{
     clock::Clock,
     limits::CONFIRM_MS,
     messages::{
-        grace::UserSnapshot,
         leader_term::LeaderTerm,
         peer::SessionSeen,
         request::{HomeError, HomeRequest},
+        user_state::UserSnapshot,
     },
 };
 use futures::FutureExt as _;
@@ -202,7 +202,7 @@ impl HomePartition {
         self.mailbox.event(TermEvent::QuorumChecked { has_quorum });
     }
 
-    /// Looks for sessions that no node will end. Needed after a node was declared dead, and after an announcement. It reads nothing from
+    /// Looks for sessions without a connection. Needed after a node was declared dead, and after an announcement. It reads nothing from
     /// the store, and looks only at the sessions of those nodes.
     pub fn sweep(&self) {
         self.mailbox.event(TermEvent::Sweep);
@@ -251,6 +251,11 @@ impl HomePartition {
     /// How many rooms there are at this home, and how many sessions are in them.
     pub async fn room_counts(&self) -> RoomCounts {
         self.mailbox.ask(|state, _| state.rooms.counts()).await.unwrap_or_default()
+    }
+
+    /// How many sessions at this home are in their grace period.
+    pub(crate) async fn sessions_in_grace(&self) -> usize {
+        self.mailbox.ask(|state, _| state.sessions.in_grace()).await.unwrap_or_default()
     }
 
     /// The listed members whose node is dead or unreachable. Only this home can apply changes of their users.

@@ -35,7 +35,7 @@ impl HomePartition {
         }
         // The watch is sent before the read, so that the node gets every change that is applied after the read.
         if let HomeRequest::Subscribe { instance, subjects, .. } = request
-            && !self.mailbox.try_watch(instance, subjects)
+            && !self.mailbox.try_watch(instance, subjects.clone())
         {
             return None;
         }

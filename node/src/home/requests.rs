@@ -9,15 +9,15 @@ use super::{
     term::TermEvent,
 };
 use crate::{
-    limits::HOME_DEADLINE_MS,
+    limits::{CONTACTS_WITH_OPEN_MAX, HOME_DEADLINE_MS},
     messages::{
-        grace::{GraceReply, GraceRequest, UserSnapshot},
-        request::{ConnectedUser, HomeError, HomeReply, HomeRequest},
+        grace::{GraceReply, GraceRequest, LostConnection},
+        request::{HomeError, HomeReply, HomeRequest, Open, Opened},
+        user_state::UserState,
     },
 };
 use futures::TryFutureExt as _;
-use rollcall_cluster::{ReadError, View};
-use rollcall_presence::{ConnectionRef, NodeInstance, SessionKind, StatusSetting, UserId};
+use rollcall_presence::{NodeInstance, UserId, UserRecord};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 
@@ -26,12 +26,6 @@ async fn in_task(read: impl Future<Output = HomeResult> + Send + 'static) -> Hom
     let mut reading = JoinSet::new();
     reading.spawn(read);
     reading.join_next().await.and_then(Result::ok).unwrap_or(Err(HomeError::NoHome))
-}
-
-fn user_snapshot(view: &View<'_>, user: &UserId) -> Result<UserSnapshot, ReadError> {
-    let Some(record) = view.resident_record(user)? else { return Ok(UserSnapshot::default()) };
-    let sessions = record.sessions.iter().filter(|session| session.kind == SessionKind::WebSocket);
-    Ok(UserSnapshot::new(&record.setting, record.privacy, sessions))
 }
 
 impl HomePartition {
@@ -54,18 +48,11 @@ impl HomePartition {
             HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key } => {
                 self.heartbeat(user, Heartbeat { session, activity, session_status: Some(session_status), key }).await
             }
-            HomeRequest::Connect { user, at, wanted: Some(wanted) } => {
-                self.call(|reply| LeaderMsg::Forward {
-                    user,
-                    message: Box::new(UserMsg::Connect { at, wanted, reply }),
-                })
-                .await
-            }
-            HomeRequest::Connect { user, at, wanted: None } => {
-                self.mailbox
-                    .ask_with_effects(|state, cx| ((), state.on(TermEvent::Observing { user, at }, cx)))
-                    .await?;
-                Ok(HomeReply::Connected { session: None, resumed: false })
+            HomeRequest::Open(open) => Ok(HomeReply::Opened(Box::new(self.open(*open).await?))),
+            HomeRequest::Track { instance, users } => self.track(instance, users).await.map(HomeReply::Tracked),
+            HomeRequest::Lost(connections) => self.lost(connections).await,
+            HomeRequest::Connect { .. } | HomeRequest::FollowManualStatuses { .. } => {
+                Box::pin(self.serve_protocol_5(request)).await
             }
             HomeRequest::Follow { user, at } => {
                 self.call(|reply| LeaderMsg::Follow { user, at, reply: Box::new(reply) }).await
@@ -81,12 +68,9 @@ impl HomePartition {
                 let home = self.clone();
                 in_task(async move { home.users_by_status(&statuses, after, limit).await }).await
             }
-            HomeRequest::FollowManualStatuses { instance, connections } => {
-                self.follow_manual_statuses(instance, connections).await
-            }
             HomeRequest::Room(request) => {
                 self.confirm_lease().await?; // a home that is cut off may be outdated
-                let serving = self.mailbox.ask_with_effects(|state, cx| state.serve_room(*request, cx));
+                let serving = self.mailbox.ask_with_effects(|state, cx| state.serve_room(request.upgrade(), cx));
                 Ok(HomeReply::Room(Box::new(serving.await?)))
             }
             HomeRequest::Grace(request) => Ok(HomeReply::Grace(Box::new(self.serve_grace(*request).await?))),
@@ -112,7 +96,7 @@ impl HomePartition {
         self.mailbox.event(match request {
             HomeRequest::Disconnect { user, at } => TermEvent::Disconnected { user, at },
             HomeRequest::Touch { user, session, at } => TermEvent::Touched { user, session, at },
-            HomeRequest::Unsubscribe { instance, subjects } => TermEvent::Unwatched { instance, subjects },
+            HomeRequest::Unsubscribe { instance, subjects } => return self.mailbox.unwatch(instance, subjects),
             other => {
                 return tracing::debug!(partition = %self.id(), ?other, "dropped a request that needs a response but arrived as a one-way message");
             }
@@ -137,39 +121,71 @@ impl HomePartition {
         self.call(|reply| LeaderMsg::Heartbeat { user, heartbeat: Box::new(heartbeat), reply: Box::new(reply) }).await
     }
 
-    /// The manual statuses of these connections' users. The connections are notified of each later change.
-    async fn follow_manual_statuses(&self, instance: NodeInstance, connections: Vec<ConnectedUser>) -> HomeResult {
-        // Before the read, so that the connections get every change that is applied after it. Also before the lease is confirmed: a later
-        // home learns of these connections from their node.
-        let following = self.mailbox.ask_with_effects(move |state, cx| {
-            let follow = |ConnectedUser { user, number }| {
-                state
-                    .on(TermEvent::FollowsStatus { user, at: ConnectionRef { instance: instance.clone(), number } }, cx)
-            };
-            let effects = connections.iter().cloned().flat_map(follow).collect();
-            (connections, effects)
-        });
-        let connections = following.await?;
+    /// Remembers a connection, opens its session, and reads what it needs first.
+    pub(crate) async fn open(
+        self: &Arc<Self>,
+        Open { user, at, wanted, follow, track }: Open,
+    ) -> Result<Opened, HomeError> {
+        let mut opened = Opened { session: None, resumed: false, contacts: None, state: None };
+        if let Some(wanted) = wanted {
+            let message = |reply| Box::new(UserMsg::Connect { at: at.clone(), wanted, reply });
+            let reply = self.call(|reply| LeaderMsg::Forward { user: user.clone(), message: message(reply) }).await?;
+            let HomeReply::Connected { session, resumed } = reply else { return Err(HomeError::OutcomeUnknown) };
+            (opened.session, opened.resumed) = (session, resumed);
+        } else {
+            let observing = TermEvent::Observing { user: user.clone(), at: at.clone() };
+            self.mailbox.ask_with_effects(|state, cx| ((), state.on(observing, cx))).await?;
+        }
+        // The connection is open, so nothing may fail from here on.
+        if track {
+            opened.state = self.track(at.instance.clone(), vec![user.clone()]).await.ok().and_then(|mut all| all.pop());
+        }
+        if follow
+            && self.record(&user).is_ok_and(|record| record.contacts as usize <= CONTACTS_WITH_OPEN_MAX)
+            && let Ok(HomeReply::Contacts { contacts, revision }) =
+                self.call(|reply| LeaderMsg::Follow { user, at, reply: Box::new(reply) }).await
+        {
+            opened.contacts = Some((contacts, revision));
+        }
+        Ok(opened)
+    }
+
+    /// The states of `users`. `instance` is sent each later change.
+    pub(crate) async fn track(
+        self: &Arc<Self>,
+        instance: NodeInstance,
+        users: Vec<UserId>,
+    ) -> Result<Vec<UserState>, HomeError> {
         self.confirm_lease().await?;
-        Ok(self.group.read(|view| {
-            let setting = |of: &ConnectedUser| {
-                Ok(view.record(&of.user)?.map_or_else(StatusSetting::automatic, |record| record.setting))
-            };
-            let settings = connections.iter().map(setting).collect::<Result<_, ReadError>>()?;
-            Ok::<_, ReadError>(HomeReply::ManualStatuses { settings, revision: view.ledger().revision })
-        })??)
+        let home = self.clone();
+        // Read in the actor: every entry that is applied after the read is still to be published.
+        let tracking = self.mailbox.ask(move |state, _| {
+            home.group.read(|view| {
+                let track = |user| {
+                    let record = view.record(user)?.unwrap_or_else(UserRecord::unknown);
+                    Ok(state.track_user(&instance, user, &record, view.ledger().revision))
+                };
+                users.iter().map(track).collect::<Result<_, HomeError>>()
+            })
+        });
+        tracking.await??
+    }
+
+    async fn lost(self: &Arc<Self>, connections: Vec<LostConnection>) -> HomeResult {
+        self.confirm_lease().await?;
+        let home = self.clone();
+        let reporting = self.mailbox.ask(move |state, cx| {
+            connections.iter().try_for_each(|lost| home.record(&lost.user).map(|record| state.lost(lost, &record, cx)))
+        });
+        reporting.await?.map(|()| HomeReply::Done)
     }
 
     async fn serve_grace(&self, request: GraceRequest) -> Result<GraceReply, HomeError> {
         self.confirm_lease().await?;
         Ok(match request {
-            GraceRequest::Users(users) => {
-                let read =
-                    |view: &View<'_>| users.iter().map(|user| user_snapshot(view, user)).collect::<Result<_, _>>();
-                GraceReply::Users(self.group.read(read)??)
-            }
+            GraceRequest::Users(users) => GraceReply::Users(self.user_snapshots(&users)?),
             GraceRequest::Remaining { live } => {
-                let remaining = self.mailbox.ask(move |state, cx| state.sessions.remaining_grace(&live, cx.now));
+                let remaining = self.mailbox.ask(move |state, cx| state.sessions.remaining_grace(&live, cx));
                 GraceReply::Remaining(remaining.await.ok().flatten())
             }
             GraceRequest::Read { request, live } => {

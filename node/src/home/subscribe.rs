@@ -21,11 +21,11 @@ impl HomePartition {
         // Read before the watch is sent: if the term ends in between, the next subscribe sends the watch again.
         let registration = Some(BuildHasherDefault::<DefaultHasher>::default().hash_one(self.leader_term()?));
         // A watch stays in the table of a leader term for as long as the node watches the user. Most subscribes are for users that other
-        // connections of the node watch already, and need not wake the actor.
+        // connections of the node watch already.
         if wanted.registration != registration {
             let users: Vec<_> = wanted.subjects.iter().map(|subject| subject.user.clone()).collect();
             // The watch is sent before the read, so that the node gets every change that is applied after the read.
-            if !self.mailbox.try_watch(instance, &users) {
+            if !self.mailbox.try_watch(instance, users) {
                 return None;
             }
         }

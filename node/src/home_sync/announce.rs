@@ -5,12 +5,11 @@
 
 use super::{
     driver::{HomeLost, HomeSync},
-    manual_status::follow_manual_statuses,
     partition_sync::SyncEvent,
 };
 use crate::{
     injected_bugs::{self, InjectedBug},
-    limits::{CONNECTION_FIXES_CONCURRENCY, ENTRIES_PER_PAGE, SUBJECTS_PER_REQUEST},
+    limits::{CONNECTION_FIXES_CONCURRENCY, SUBJECTS_PER_REQUEST},
     messages::{
         announcement::{AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix},
         batch::PartitionRequest,
@@ -170,9 +169,7 @@ impl HomeSync {
         self.announce_rooms(partition, &leader_term).await?;
         // Before the viewers' blocks are checked, so that the partition's users do not wait for that.
         self.on(partition, SyncEvent::Decided { leader_term: leader_term.clone(), number, stale });
-        for connections in self.registry.status_subscribers(partition).chunks(ENTRIES_PER_PAGE) {
-            follow_manual_statuses(&self.homes, &self.registry, connections).await.map_err(|_| HomeLost)?;
-        }
+        self.track(&self.registry.tracked_users(partition)).await.map_err(|_| HomeLost)?;
         let fixes = stream::iter(left).map(Ok);
         fixes.try_for_each_concurrent(CONNECTION_FIXES_CONCURRENCY, |correction| self.fix(correction)).await?;
         counter.fetch_add(1, Ordering::Relaxed);

@@ -2,6 +2,7 @@
 
 use super::HomeSync;
 use crate::{
+    grace_clock::{GraceClock, Holder},
     home::partition::Nodes,
     messages::{
         leader_term::LeaderTerm,
@@ -17,6 +18,7 @@ use std::{collections::BTreeMap, sync::Arc};
 pub struct AllNodes {
     peers: Arc<PeerNodes>,
     home_sync: Arc<HomeSync>,
+    grace: Arc<GraceClock>,
     /// Batches sent to each node.
     sent: Mutex<BTreeMap<NodeName, u64>>,
 }
@@ -24,8 +26,8 @@ pub struct AllNodes {
 impl AllNodes {
     /// Updates go to other nodes through `peers`, and to this node through `home_sync`.
     #[must_use]
-    pub fn new(peers: Arc<PeerNodes>, home_sync: Arc<HomeSync>) -> Arc<Self> {
-        Arc::new(Self { peers, home_sync, sent: Mutex::default() })
+    pub fn new(peers: Arc<PeerNodes>, home_sync: Arc<HomeSync>, grace: Arc<GraceClock>) -> Arc<Self> {
+        Arc::new(Self { peers, home_sync, grace, sent: Mutex::default() })
     }
 
     /// How many batches this node's homes have sent to each node.
@@ -52,7 +54,8 @@ impl Nodes for AllNodes {
             self.home_sync.receive(batch);
         } else if instance.node != self.peers.this().node {
             // If this fails, the node notices the missing number, or announces everything again when the link is back.
-            self.peers.send(&instance.node, &PeerMessage::UpdateBatch(batch));
+            self.peers
+                .send(&instance.node, &PeerMessage::UpdateBatch(self.peers.downgrade_batch(&instance.node, batch)));
         }
     }
 
@@ -83,6 +86,10 @@ impl Nodes for AllNodes {
 
     fn is_current_incarnation(&self, instance: &NodeInstance) -> bool {
         self.peers.is_current_incarnation(instance)
+    }
+
+    fn grace_elapsed(&self, since: u64, holder: Holder<'_>, now: u64) -> u64 {
+        self.grace.elapsed(since, holder, now)
     }
 
     fn term_started(&self, partition: PartitionId, leader_term: &LeaderTerm) {

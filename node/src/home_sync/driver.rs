@@ -176,6 +176,24 @@ impl HomeSync {
         self.partitions.iter().all(|sync| sync.lock().is_settled())
     }
 
+    /// A number that changes with every announcement. `None` while one to the home of `user` is due or in flight.
+    pub(crate) fn settled_epoch(&self, user: &UserId) -> Option<u64> {
+        let is_settled = self.partitions.get(usize::from(self.homes.partition_of(user).0))?.lock().is_settled();
+        is_settled.then(|| self.full_announcements() + self.resumed_announcements())
+    }
+
+    /// Schedules an announcement, without casting doubt on the partition's presences.
+    pub(crate) fn announce_soon(&self, partition: PartitionId) {
+        if let Some(sync) = self.partitions.get(usize::from(partition.0)) {
+            sync.lock().announce_soon(self.clock.monotonic_ms());
+        }
+    }
+
+    /// Whether the updates of a partition's home have failed to arrive.
+    pub(crate) fn is_cut_off(&self, partition: PartitionId) -> bool {
+        self.partitions.get(usize::from(partition.0)).is_some_and(|sync| sync.lock().is_lost())
+    }
+
     /// Whether the next announcement to the home of `partition` can be a resumed one.
     #[must_use]
     pub fn can_resume(&self, partition: PartitionId) -> bool {
@@ -225,7 +243,7 @@ impl HomeSync {
         for unwatched_user in std::mem::take(&mut *self.unwatched_users.lock()) {
             self.registry.subjects().unless_watched(&unwatched_user, || self.homes.queue_unsubscribe(&unwatched_user));
         }
-        self.homes.flush_unsubscribes();
+        self.homes.flush_queues();
     }
 
     /// Other nodes may have declared this node dead. Until everything is announced, sessions that ended may have ended because of that,

@@ -8,9 +8,9 @@ mod announce;
 mod comparison;
 pub(crate) mod delivery;
 pub(crate) mod driver;
-pub(crate) mod manual_status;
 pub(crate) mod member_feed;
 pub(crate) mod partition_sync;
 mod rooms;
+mod tracking;
 
 pub(crate) use driver::HomeSync;

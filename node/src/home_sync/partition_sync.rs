@@ -157,6 +157,15 @@ impl PartitionSync {
         self.announce_at.is_none() && !self.busy && self.lost_at.is_none()
     }
 
+    pub(crate) fn announce_soon(&mut self, now: u64) {
+        self.announce_at.get_or_insert(now + SYNC_RETRY_MS);
+    }
+
+    /// Whether the home was lost, and no announcement has succeeded since.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.lost_at.is_some()
+    }
+
     /// Whether there is a resume point.
     #[must_use]
     pub(crate) fn can_resume(&self) -> bool {

@@ -8,7 +8,7 @@ use crate::{
         leader_term::LeaderTerm,
         peer::{PeerReply, PeerRequest},
         request::{HomeReply, HomeRequest},
-        room::{InvisibleAnnouncement, RoomAnnouncement, RoomReply, RoomRequest},
+        room::{RoomAnnouncement, RoomReply, RoomRequest},
     },
 };
 use rollcall_presence::PartitionId;
@@ -25,17 +25,14 @@ impl HomeSync {
         if rooms.is_stopping() {
             self.send_to_rooms(partition, RoomRequest::Stopping(instance.clone())).await?;
         }
-        let mut pages = rooms.announcement(partition, instance, leader_term);
-        let invisible = rooms.invisible_members(partition);
-        // They go between the first page and the last.
-        pages.extend((!invisible.is_empty()).then(Vec::new));
+        let visible = rooms.announcement(partition, instance, leader_term);
+        let mut pages: Vec<_> = visible.into_iter().map(|rooms| (rooms, Vec::new())).collect();
+        let invisible = rooms.invisible_members(partition, instance);
+        pages.extend(invisible.chunks(INVISIBLE_MEMBERS_PER_PAGE).map(|members| (Vec::new(), members.to_vec())));
+        // Protocol 5 cannot mark a page of invisible members as the last.
+        pages.extend((!invisible.is_empty()).then(Default::default));
         let (last, order) = (pages.len() - 1, rooms.next_order());
-        for (number, rooms) in pages.into_iter().enumerate() {
-            for members in invisible.chunks(INVISIBLE_MEMBERS_PER_PAGE).filter(|_| number == last) {
-                let (instance, leader_term) = (instance.clone(), leader_term.clone());
-                let page = InvisibleAnnouncement { instance, leader_term, order, members: members.to_vec() };
-                self.send_to_rooms(partition, RoomRequest::AnnounceInvisible(page)).await?;
-            }
+        for (number, (rooms, invisible)) in pages.into_iter().enumerate() {
             let page = RoomAnnouncement {
                 instance: instance.clone(),
                 leader_term: leader_term.clone(),
@@ -43,13 +40,13 @@ impl HomeSync {
                 is_last: number == last,
                 rooms: if injected_bugs::is_active(InjectedBug::RoomsNotAnnounced) { Vec::new() } else { rooms },
             };
-            self.send_to_rooms(partition, RoomRequest::Announce(page)).await?;
+            self.send_to_rooms(partition, RoomRequest::Announce { page, invisible, order }).await?;
         }
         Ok(())
     }
 
     async fn send_to_rooms(&self, partition: PartitionId, request: RoomRequest) -> Result<(), HomeLost> {
-        let request = HomeRequest::Room(Box::new(request));
+        let request = HomeRequest::Room(Box::new(self.homes.peers().downgrade(request)));
         match self.request_once(partition, PeerRequest::Home { partition, request }).await? {
             PeerReply::Home(Ok(HomeReply::Room(reply))) if *reply == RoomReply::Done => Ok(()),
             _ => Err(HomeLost),

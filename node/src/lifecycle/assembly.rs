@@ -2,9 +2,10 @@
 //!
 //! The lane and the fan-out exist before the Raft groups, which call them. They start to work here.
 
-use super::{alive::AliveUntil, draining, last_seen_file::SavedLastSeen};
+use super::{alive::AliveUntil, draining, grace_pauses, last_seen_file::SavedLastSeen};
 use crate::{
     clock::Clock,
+    grace_clock::GraceClock,
     home::{
         actors::{messages::SupervisorMsg, supervisor::Supervisor},
         conversion,
@@ -16,7 +17,7 @@ use crate::{
     },
     home_sync::{HomeSync, delivery::AllNodes, member_feed::poll_members},
     lane::{LaneParts, LaneServer},
-    limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, SESSION_TURNS_PER_WORKER, TICK_MS, WATCH_TURNS_PER_WORKER},
+    limits::{QUORUM_CHECK_MS, ROOMS_CHECK_MS, TICK_MS, TURNS_PER_WORKER},
     node::Node,
     peers::{PeerLinks, PeerNodes},
     recent_stats, replica_lag,
@@ -24,10 +25,9 @@ use crate::{
     stats_history::StatsHistory,
     subscriptions::{
         admission::Admission,
-        connect_queue::ConnectQueue,
+        gate::Gate,
         groups::directory::GroupDirectory,
         registry::{ConnectionLimits, ConnectionRegistry},
-        turns::Turns,
     },
 };
 use futures::future::join_all;
@@ -40,7 +40,7 @@ use std::{
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
-use tokio::task::JoinHandle;
+use tokio::{runtime::Handle, task::JoinHandle};
 
 /// The parts of a node.
 pub struct NodeParts {
@@ -125,7 +125,9 @@ impl AssembledNode {
         }
         let homes = Homes::new(partitions.clone(), peers.clone());
         let home_sync = HomeSync::new(homes.clone(), registry.clone(), clock.clone());
-        let nodes = AllNodes::new(peers.clone(), home_sync.clone());
+        let grace = Arc::new(GraceClock::new(peers.this(), presence.grace_ms, clock.monotonic_ms()));
+        let nodes = AllNodes::new(peers.clone(), home_sync.clone(), grace.clone());
+        let turns = TURNS_PER_WORKER * Handle::current().metrics().num_workers();
         let node = Arc::new(Node {
             groups: GroupDirectory::new(peers.this().clone(), clock.clone(), count, limits.roster),
             clock,
@@ -135,9 +137,10 @@ impl AssembledNode {
             registry,
             nodes: nodes.clone(),
             admission: Admission::default(),
-            connect_queue: ConnectQueue::new(limits.connects_in_flight),
-            watch_turns: Turns::new(WATCH_TURNS_PER_WORKER, homes.missed.clone()),
-            session_turns: Turns::new(SESSION_TURNS_PER_WORKER, homes.missed.clone()),
+            gate: Gate::new(turns, limits.connects_in_flight, homes.missed.clone()),
+            grace,
+            lost: Mutex::default(),
+            teardown: Mutex::default(),
             stats_history: StatsHistory::default(),
             stats_sources: OnceLock::new(),
             warnings: Warnings::default(),
@@ -170,7 +173,9 @@ fn spawn_tasks(node: &Arc<Node>, home_sync: &Arc<HomeSync>, on_fatal: &OnFatal) 
     let mut tasks = vec![
         spawn_critical("advancing timers", on_fatal, tick(node.clone(), home_sync.clone())),
         spawn_supervised("maintaining rooms", move || maintain_rooms(of_rooms.clone())),
-        spawn_supervised("polling members in their grace period", move || for_grace.clone().poll_grace_members()),
+        spawn_supervised("reading tracked users", move || for_grace.clone().refresh_tracked_users()),
+        spawn_critical("sharing grace pauses", on_fatal, grace_pauses::run(node.clone())),
+        spawn_critical("serving protocol 5", on_fatal, node.clone().run_protocol_5()),
         spawn_supervised("tracking lost nodes", move || for_losses.clone().track_node_losses()),
         spawn_supervised("monitoring replica lag", move || replica_lag::monitor(for_lag.clone())),
         spawn_critical("sampling statistics", on_fatal, recent_stats::run(node.clone())),
@@ -211,9 +216,13 @@ async fn tick(node: Arc<Node>, home_sync: Arc<HomeSync>) {
     let mut ticks = aligned_interval(Duration::from_millis(TICK_MS));
     loop {
         ticks.tick().await;
+        node.grace.tick(*node.homes.peers().links().reaches_majority().borrow(), node.clock.monotonic_ms());
+        node.report_lost_connections();
         node.homes.partitions().iter().for_each(|p| p.guard("advancing timers", || p.tick()));
         node.homes.backup_sections().drop_idle();
-        node.apply_visibility_changes();
+        node.update_members();
+        let closed = node.teardown.lock().tick();
+        closed.iter().for_each(|outbox| node.remove_watches(outbox));
         home_sync.tick();
         node.groups.tick();
     }
@@ -228,7 +237,7 @@ async fn maintain_rooms(node: Arc<Node>) {
     }
 }
 
-/// Makes all homes look for sessions that no node will end, whenever a member was added, removed or declared dead.
+/// Makes all homes look for sessions without a connection, whenever a member was added, removed or declared dead.
 async fn follow_placement(node: Arc<Node>, peers: Arc<PeerNodes>) {
     let mut placement = peers.links().placement();
     let mut known = peers.live();

@@ -8,6 +8,7 @@ pub(crate) mod certificates;
 pub mod cluster_key;
 pub mod data_dir;
 pub mod draining;
+mod grace_pauses;
 pub mod key_file;
 pub mod last_seen_file;
 mod log_escaping;

@@ -4,19 +4,17 @@
 
 use super::{
     change_feed::{ChangesReply, ChangesRequest},
-    grace::{GraceReply, GraceRequest, UserSnapshot},
+    grace::{GraceReply, GraceRequest},
     group_members::{ClaimEffect, MembersReply, MembersRequest, ScannedMembers},
     member_feed::{FeedReply, FeedRequest},
-    request::{
-        CheckedUser, ConnectedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, ListedSession,
-        RequestedSession,
-    },
+    request::{CheckedUser, Grant, GroupViewer, HomeError, HomeReply, HomeRequest, ListedSession, Open, Opened},
     room::{Membership, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSize},
+    user_state::UserState,
 };
 use rollcall_presence::{
     Activity, CommandReply, ConnectionRef, GroupId, HistoryEntry, Intent, ListKind, MemberId, NodeInstance, Privacy,
-    Profile, PublicPresence, RequestKey, RestoreOutcome, RoomId, Session, SessionId, SessionStatus, Status,
-    StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups,
+    Profile, PublicPresence, RequestKey, RestoreOutcome, RoomId, SessionId, SessionStatus, Status, StatusSetting,
+    UnixMs, UserId, Viewer, groups::ActiveGroups,
 };
 
 /// A request whose reply is an `R`.
@@ -104,13 +102,9 @@ pub(crate) fn heartbeat(
     call!(request, HomeReply::Done | HomeReply::Written(_) => ())
 }
 
-/// The connection's session, and whether it was resumed.
-pub(crate) fn connect(
-    user: UserId,
-    at: ConnectionRef,
-    wanted: Option<RequestedSession>,
-) -> Call<(Option<Session>, bool)> {
-    call!(HomeRequest::Connect { user, at, wanted }, HomeReply::Connected { session, resumed } => (session, resumed))
+/// Opens a connection.
+pub(crate) fn open(open: Open) -> Call<Opened> {
+    call!(HomeRequest::Open(Box::new(open)), HomeReply::Opened(opened) => *opened)
 }
 
 /// The user's contacts, and their revision. The connection is sent later changes.
@@ -199,15 +193,9 @@ pub(crate) fn history(
     call!(HomeRequest::History { user, from, to, before, limit }, HomeReply::History(entries) => entries)
 }
 
-/// The manual status of each connection's user, and their revision. The connections are sent later changes.
-pub(crate) fn follow_manual_statuses(
-    instance: NodeInstance,
-    connections: Vec<ConnectedUser>,
-) -> Call<(Vec<StatusSetting>, u64)> {
-    call!(
-        HomeRequest::FollowManualStatuses { instance, connections },
-        HomeReply::ManualStatuses { settings, revision } => (settings, revision)
-    )
+/// The states of users. The node is sent later changes.
+pub(crate) fn track(instance: NodeInstance, users: Vec<UserId>) -> Call<Vec<UserState>> {
+    call!(HomeRequest::Track { instance, users }, HomeReply::Tracked(states) => states)
 }
 
 /// The users with one of these statuses, and the last user that was looked at unless there are no others.
@@ -273,10 +261,9 @@ pub(crate) fn revision() -> Call<u64> {
     boxed_call!(HomeRequest::Changes(ChangesRequest::Now), HomeReply::Changes, ChangesReply::At(revision) => revision)
 }
 
-/// How rooms must show each of these users.
-pub(crate) fn user_snapshots(users: Vec<UserId>) -> Call<Vec<UserSnapshot>> {
-    let request = HomeRequest::Grace(Box::new(GraceRequest::Users(users)));
-    boxed_call!(request, HomeReply::Grace, GraceReply::Users(snapshots) => snapshots)
+/// Any request, with its reply as it is.
+pub(crate) fn any(request: HomeRequest) -> Call<HomeReply> {
+    Call { request, reply: Expected(Some) }
 }
 
 /// How much longer sessions of lost nodes are in their grace period, ms, if the home knows it.
@@ -320,6 +307,15 @@ pub(crate) fn room_report(report: RoomReport) -> RoomCall<ReportResult> {
 /// A room's total, and a page of its listed members.
 pub(crate) fn room_members(room: RoomId, after: Option<MemberId>, limit: u32) -> RoomCall<(u64, Vec<RoomMember>)> {
     call!(RoomRequest::Members { room, after, limit }, RoomReply::Members { total, members } => (total, members))
+}
+
+/// The same with the invisible members, which are marked.
+pub(crate) fn all_room_members(
+    room: RoomId,
+    after: Option<MemberId>,
+    limit: u32,
+) -> RoomCall<(u64, Vec<(RoomMember, bool)>)> {
+    call!(RoomRequest::AllMembers(room, after, limit), RoomReply::AllMembers(total, members) => (total, members))
 }
 
 /// A page of a partition's rooms, the largest first.

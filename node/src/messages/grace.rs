@@ -1,50 +1,51 @@
-//! Requests that keep rooms correct while sessions are in their grace period.
+//! The messages about grace periods: lost connections, pauses, and rooms that may lack members.
 
-use super::room::{RoomReply, RoomRequest};
-use bincode::{Decode, Encode};
-use rollcall_presence::{
-    Audience, Device, ManualStatus, NodeInstance, Privacy, Session, SessionId, StatusSetting, UserId,
+use super::{
+    room::{RoomReply, RoomRequest},
+    user_state::UserSnapshot,
 };
+use bincode::{Decode, Encode};
+use rollcall_presence::{ConnectionRef, NodeInstance, NodeName, UnixMs, UserId};
+use std::collections::BTreeMap;
 
-/// The device that rooms show for users who hide theirs.
-pub const HIDDEN_DEVICE: &str = "unknown";
-
-/// A live session, as rooms show it.
+/// A connection that was lost a grace period ago, and may have held a session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct ShownSession {
-    /// The session.
-    pub id: SessionId,
-    /// Its device, or [`HIDDEN_DEVICE`].
-    pub device: Device,
+pub struct LostConnection {
+    /// Its user.
+    pub user: UserId,
+    /// The connection.
+    pub at: ConnectionRef,
+    /// When its client was last seen.
+    pub last_contact: UnixMs,
 }
 
-/// Everything about a user that decides how the user's members appear in rooms.
+/// A time for each cause that pauses grace periods, ms.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Pauses {
+    /// The cluster has started.
+    pub start: u64,
+    /// It had no majority.
+    pub outage: u64,
+    /// A node was overloaded.
+    pub overload: u64,
+}
+
+/// What a node knows of the pauses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
-pub struct UserSnapshot {
-    /// Whether the user is invisible.
-    pub is_invisible: bool,
-    /// The live sessions. A deleted user has none.
-    pub sessions: Vec<ShownSession>,
-}
-
-impl UserSnapshot {
-    /// The snapshot of a user with this manual status, privacy and sessions.
-    pub fn new<'a>(setting: &StatusSetting, privacy: Privacy, sessions: impl Iterator<Item = &'a Session>) -> Self {
-        let shown = sessions.filter_map(|session| {
-            let device = match privacy.devices {
-                Audience::Contacts => session.device.clone(),
-                Audience::Nobody => Device::new(HIDDEN_DEVICE).ok()?,
-            };
-            Some(ShownSession { id: session.id.clone(), device })
-        });
-        Self { is_invisible: setting.status == ManualStatus::Invisible, sessions: shown.collect() }
-    }
+pub struct PauseReport {
+    /// Whether it knows them. Otherwise it was absent, and assumes that the whole cluster was.
+    pub is_settled: bool,
+    /// What is left of each.
+    pub remaining: Pauses,
+    /// The first generation of each node since the cluster started.
+    pub generations: BTreeMap<NodeName, u64>,
 }
 
 /// A request to the home of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+#[expect(clippy::large_enum_variant, reason = "it is always boxed")]
 pub enum GraceRequest {
-    /// Return the snapshots of these users, all of this partition.
+    /// Protocol 5: return the snapshots of these users, all of this partition.
     Users(Vec<UserId>),
     /// Return how much longer sessions of lost nodes are in their grace period.
     Remaining {
@@ -63,7 +64,7 @@ pub enum GraceRequest {
 /// The response to a [`GraceRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum GraceReply {
-    /// To `Users`, in the order of the request.
+    /// Protocol 5: to `Users`, in the order of the request.
     Users(Vec<UserSnapshot>),
     /// To `Remaining`, in ms. `None` until the home has checked its sessions against the same live nodes.
     Remaining(Option<u64>),
@@ -79,11 +80,13 @@ pub enum GraceReply {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::messages::user_state::ShownSession;
     use crate::messages::{
         announcement::HeldSession,
         peer::PeerMessage,
         request::{HomeReply, HomeRequest},
     };
+    use rollcall_presence::{Device, SessionId};
     use rollcall_presence::{NodeName, RoomId, codec::encode};
 
     #[test]

@@ -6,8 +6,9 @@
 use super::{
     announcement::{AnnouncementPage, Corrections, HeldSession},
     batch::{self, PartitionGrants, PartitionRequest, SubscribeBatch},
+    grace::PauseReport,
     leader_term::LeaderTerm,
-    local_members::{LocalMembers, LocalMembersQuery},
+    protocol_5::{LocalMembers, LocalMembersQuery},
     request::{HomeError, HomeReply, HomeRequest, Update},
     resume::{HomeDigest, PageChanges, ResumePage},
     retired::Retired,
@@ -93,7 +94,7 @@ pub enum PeerRequest {
         /// The user.
         user: UserId,
     },
-    /// Show or hide the devices of this user's members on this node, as the privacy setting is now.
+    /// Protocol 5: show or hide the devices of this user's members on this node, as the privacy setting is now.
     RefreshRoomDevices(UserId),
     /// The node's current warnings.
     Warnings,
@@ -107,8 +108,13 @@ pub enum PeerRequest {
     History(HistoryRequest),
     /// The node's disk usage and lags.
     Details,
-    /// The members of a room that the node holds.
+    /// Protocol 5: the members of a room that the node holds.
     LocalMembers(LocalMembersQuery),
+    /// The pauses of grace periods.
+    Pauses {
+        /// Whether the sender is overloaded, which pauses them.
+        is_overloaded: bool,
+    },
 }
 
 impl PeerRequest {
@@ -232,8 +238,10 @@ pub enum PeerReply {
     History(PointsByNode),
     /// To `Details`.
     Details(Box<NodeDetails>),
-    /// To `LocalMembers`.
+    /// Protocol 5: to `LocalMembers`.
     LocalMembers(LocalMembers),
+    /// To `Pauses`.
+    Pauses(PauseReport),
 }
 
 /// What a node reports about itself.

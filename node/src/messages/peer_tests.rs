@@ -9,7 +9,8 @@ use crate::messages::{
     },
     batch::{KnownSubject, PartitionSubjects, SubjectGrant},
     change_feed::{ChangesReply, ChangesRequest},
-    request::{ConnectedUser, Permission},
+    protocol_5::ConnectedUser,
+    request::Permission,
     room::{
         AnnouncedMember, AnnouncedRoom, ChangedState, JoiningSession, KnownRoom, MemberChange, Membership,
         RoomAnnouncement, RoomDelta, RoomMember, RoomReply, RoomReport, RoomRequest, RoomSize, RoomSnapshot,
@@ -67,7 +68,7 @@ fn room_requests() -> Vec<RoomRequest> {
         report(MemberChange::Nothing),
         report(MemberChange::Joins(entering)),
         report(MemberChange::Leaves(held)),
-        RoomRequest::Announce(RoomAnnouncement {
+        RoomRequest::AnnounceVisible(RoomAnnouncement {
             instance: instance.clone(),
             leader_term: leader_term(),
             is_first: true,
@@ -417,10 +418,7 @@ const GOLDEN: &[&str] = &[
 
 #[test]
 fn the_messages_about_invisible_members_keep_their_bytes() {
-    use crate::messages::{
-        local_members::ListedMember,
-        room::{InvisibleAnnouncement, InvisibleSession},
-    };
+    use crate::messages::protocol_5::ListedMember;
 
     let query = LocalMembersQuery { room: room(), after: Some(room_member().member), limit: 5 };
     assert_eq!(hex(&encode_request(&PeerRequest::LocalMembers(query))), "11017201016d050101");
@@ -432,16 +430,14 @@ fn the_messages_about_invisible_members_keep_their_bytes() {
     );
 
     let session = HeldSession { id: SessionId::new("s").unwrap(), attachment: 7 };
-    let invisible = InvisibleSession { session, user: user("a") };
-    assert_eq!(hex(&codec::encode(&MemberChange::JoinsInvisibly(invisible.clone()))), "030173070161");
-    let announcement = InvisibleAnnouncement {
-        instance: leader_term().instance,
-        leader_term: leader_term(),
-        order: 9,
-        members: vec![(room(), invisible)],
-    };
+    assert_eq!(hex(&codec::encode(&MemberChange::Hides(session.clone(), user("a")))), "030173070161");
     assert_eq!(
-        hex(&codec::encode(&RoomRequest::AnnounceInvisible(announcement))),
+        hex(&codec::encode(&RoomRequest::AnnounceInvisible(
+            leader_term().instance,
+            leader_term(),
+            9,
+            vec![(room(), session, user("a"))]
+        ))),
         "09026e3102026e31020304090101720173070161"
     );
 }
@@ -471,4 +467,43 @@ fn retired_messages_do_not_decode() {
             (0..retired.len()).step_by(2).map(|at| u8::from_str_radix(&retired[at..at + 2], 16).unwrap()).collect();
         assert_eq!((decode_request(&bytes), decode_reply(&bytes), decode_message(&bytes)), (None, None, None));
     }
+}
+
+#[test]
+fn the_messages_of_protocol_6_have_pinned_bytes() {
+    use crate::messages::{
+        grace::{LostConnection, Pauses},
+        request::{Open, Opened},
+        room::InvisibleSession,
+        user_state::{UserSnapshot, UserState},
+    };
+    fn check(value: impl Encode, expected: &str) {
+        assert_eq!(hex(&codec::encode(&value)), expected);
+    }
+    let instance = leader_term().instance;
+    let at = rollcall_presence::ConnectionRef { instance: instance.clone(), number: 6 };
+    let open = Open { user: user("a"), at: at.clone(), wanted: None, follow: true, track: false };
+    check(HomeRequest::Open(Box::new(open)), "1b0161026e310206000100");
+    check(HomeRequest::Track { instance: instance.clone(), users: vec![user("a")] }, "1c026e3102010161");
+    check(HomeRequest::Lost(vec![LostConnection { user: user("a"), at, last_contact: 7 }]), "1d010161026e31020607");
+    let opened = Opened { session: None, resumed: true, contacts: Some((Vec::new(), 8)), state: None };
+    check(HomeReply::Opened(Box::new(opened)), "15000101000800");
+    check(HomeReply::Tracked(Vec::new()), "1600");
+    let (setting, snapshot) = (StatusSetting::automatic(), UserSnapshot::default());
+    let state = UserState { user: user("a"), revision: 9, setting, connections: vec![6], snapshot };
+    check(Update::User(Box::new(state)), "0b0161090000027b7d0001060000");
+    check(PeerRequest::Pauses { is_overloaded: true }, "1201");
+    let (remaining, generations) = (Pauses { start: 3, outage: 4, overload: 5 }, [(instance.node.clone(), 2)].into());
+    check(PeerReply::Pauses(PauseReport { is_settled: true, remaining, generations }), "120103040501026e3102");
+    let invisible =
+        InvisibleSession { session: HeldSession { id: SessionId::new("s").unwrap(), attachment: 7 }, listed: None };
+    check(MemberChange::JoinsInvisibly(invisible.clone()), "0401730700");
+    let page =
+        RoomAnnouncement { instance, leader_term: leader_term(), is_first: true, is_last: false, rooms: Vec::new() };
+    check(
+        RoomRequest::Announce { page, invisible: vec![(room(), invisible)], order: 9 },
+        "0a026e3102026e310203040100000101720173070009",
+    );
+    check(RoomRequest::AllMembers(room(), None, 5), "0b01720005");
+    check(RoomReply::AllMembers(6, Vec::new()), "090600");
 }

@@ -5,10 +5,12 @@
 pub use super::permission::Permission;
 use super::{
     change_feed::{ChangesReply, ChangesRequest},
-    grace::{GraceReply, GraceRequest},
+    grace::{GraceReply, GraceRequest, LostConnection},
     group_members::{MembersReply, MembersRequest},
     member_feed::{FeedReply, FeedRequest},
+    protocol_5::ConnectedUser,
     room::{RoomReply, RoomRequest, RoomUpdate},
+    user_state::UserState,
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{
@@ -35,15 +37,6 @@ pub struct GroupViewer {
     pub groups: Vec<GroupId>,
 }
 
-/// A connection of a user.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct ConnectedUser {
-    /// The user.
-    pub user: UserId,
-    /// The connection's number on its node.
-    pub number: u64,
-}
-
 /// A live session, as its user is shown it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct ListedSession {
@@ -64,6 +57,34 @@ pub struct RequestedSession {
     pub resume_hash: [u8; 32],
     /// SHA-256 of the resume token that the client presents.
     pub resume: Option<[u8; 32]>,
+}
+
+/// A new connection, and what it needs from its user's home.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Open {
+    /// The user.
+    pub user: UserId,
+    /// The connection.
+    pub at: ConnectionRef,
+    /// The session; `None` for a connection that only observes.
+    pub wanted: Option<RequestedSession>,
+    /// Whether to execute [`HomeRequest::Follow`] too.
+    pub follow: bool,
+    /// Whether to execute [`HomeRequest::Track`] too.
+    pub track: bool,
+}
+
+/// The response to an [`Open`]. The node must request separately what is missing in it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct Opened {
+    /// The session; `None` for an observer.
+    pub session: Option<Session>,
+    /// Whether an existing session was resumed.
+    pub resumed: bool,
+    /// The contacts and their revision, unless there are many.
+    pub contacts: Option<(Vec<CheckedUser>, u64)>,
+    /// The state of the user.
+    pub state: Option<UserState>,
 }
 
 /// A request to a home.
@@ -98,7 +119,7 @@ pub enum HomeRequest {
         /// When the session was seen.
         at: UnixMs,
     },
-    /// Open or resume a session for a connection, and remember the connection.
+    /// Protocol 5: open or resume a session for a connection, and remember the connection.
     Connect {
         /// The user.
         user: UserId,
@@ -107,7 +128,7 @@ pub enum HomeRequest {
         /// The session; `None` for a connection that only observes.
         wanted: Option<RequestedSession>,
     },
-    /// A connection is gone. This does not end its session: that takes a write.
+    /// A connection is gone. The grace period of its session begins.
     Disconnect {
         /// The user.
         user: UserId,
@@ -188,7 +209,7 @@ pub enum HomeRequest {
         /// The most entries to return.
         limit: u32,
     },
-    /// Return the manual statuses of these users, all of this partition, and send later changes to their connections.
+    /// Protocol 5: return the manual statuses of these users, all of this partition, and send later changes to their connections.
     FollowManualStatuses {
         /// The node that holds the sockets.
         instance: NodeInstance,
@@ -248,6 +269,17 @@ pub enum HomeRequest {
         /// The user.
         user: UserId,
     },
+    /// Remember a connection, and open or resume its session.
+    Open(Box<Open>),
+    /// Return the states of these users, all of this partition. Send the node their changes while they have a session or a connection.
+    Track {
+        /// The node.
+        instance: NodeInstance,
+        /// The users.
+        users: Vec<UserId>,
+    },
+    /// Repeats `Disconnect` for these connections, in case that message was lost or went to an earlier home.
+    Lost(Vec<LostConnection>),
 }
 
 /// The response of a subject's home about one subject.
@@ -266,7 +298,7 @@ pub enum HomeReply {
     Written(CommandReply),
     /// To `Heartbeat`, `Disconnect`, `Unsubscribe`.
     Done,
-    /// To `Connect`.
+    /// Protocol 5: to `Connect`.
     Connected {
         /// The session, `None` for an observer.
         session: Option<Session>,
@@ -324,7 +356,7 @@ pub enum HomeReply {
     List(Vec<(UserId, UnixMs)>),
     /// To `History`.
     History(Vec<HistoryEntry>),
-    /// To `FollowManualStatuses`, in request order.
+    /// Protocol 5: to `FollowManualStatuses`, in request order.
     ManualStatuses {
         /// One for each connection.
         settings: Vec<StatusSetting>,
@@ -359,6 +391,10 @@ pub enum HomeReply {
         /// Whether the home could not confirm its lease.
         stale: bool,
     },
+    /// To `Open`.
+    Opened(Box<Opened>),
+    /// To `Track`, in request order.
+    Tracked(Vec<UserState>),
 }
 
 /// Why a home did not execute a request.
@@ -445,7 +481,7 @@ pub enum Update {
         /// The connection's number.
         number: u64,
     },
-    /// The user's manual status changed. Only connections that subscribed to it are notified.
+    /// Protocol 5: the user's manual status changed. Only connections that subscribed to it are notified.
     Setting {
         /// The numbers of the user's connections. The status is large, so it is sent once for all of them.
         numbers: Vec<u64>,
@@ -465,4 +501,6 @@ pub enum Update {
         /// The revision of the subject's partition.
         revision: u64,
     },
+    /// A tracked user has changed.
+    User(Box<UserState>),
 }

@@ -41,13 +41,13 @@ impl BucketDigest {
         Self(std::array::from_fn(|bucket| self.0[bucket] ^ other.0[bucket]))
     }
 
-    /// Adds a connection.
+    /// Adds a connection, or removes it if it was added.
     pub fn connection(&mut self, number: u64, session: Option<&HeldSession>, follows: bool) {
         let (id, attachment) = session.map_or((&b""[..], 0), |held| (held.id.as_bytes(), held.attachment));
         self.add(hash(&[&number.to_le_bytes(), id, &attachment.to_le_bytes(), &[u8::from(follows)]]));
     }
 
-    /// Adds a watched user.
+    /// Adds a watched user, or removes it if it was added.
     pub fn subject(&mut self, user: &UserId) {
         self.add(hash(&[user.as_bytes()]));
     }

@@ -148,13 +148,13 @@ pub struct JoiningSession {
     pub not_before: UnixMs,
 }
 
-/// A session that would be a listed member if its user were visible. The home knows it only for room webhooks.
+/// A member whose user is invisible. Only room webhooks and services see it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct InvisibleSession {
     /// The session, and the connection's place among those that have held it.
     pub session: HeldSession,
-    /// Its user.
-    pub user: UserId,
+    /// How a service sees it; `None` if it is only counted.
+    pub listed: Option<RoomMember>,
 }
 
 /// What a node reports about one of its sessions.
@@ -166,6 +166,8 @@ pub enum MemberChange {
     Joins(JoiningSession),
     /// The session is not a listed member.
     Leaves(HeldSession),
+    /// Protocol 5: the session of this user would be listed if the user were visible.
+    Hides(HeldSession, UserId),
     /// The session is an invisible member.
     JoinsInvisibly(InvisibleSession),
 }
@@ -244,19 +246,6 @@ pub struct RoomAnnouncement {
     pub rooms: Vec<AnnouncedRoom>,
 }
 
-/// A page of an announcement with invisible members. It is neither the first page nor the last.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct InvisibleAnnouncement {
-    /// The node.
-    pub instance: NodeInstance,
-    /// The home that it is for.
-    pub leader_term: LeaderTerm,
-    /// As in [`RoomReport`].
-    pub order: u64,
-    /// The members, each with its room.
-    pub members: Vec<(RoomId, InvisibleSession)>,
-}
-
 /// A room, and the version that a node knows.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct KnownRoom {
@@ -280,8 +269,8 @@ pub struct RoomSize {
 pub enum RoomRequest {
     /// Something changed on a node. The node is notified of the room's changes from now on.
     Report(RoomReport),
-    /// A node announces everything, because the home is new to it.
-    Announce(RoomAnnouncement),
+    /// Protocol 5: a page of an announcement without invisible members.
+    AnnounceVisible(RoomAnnouncement),
     /// A node requests the updates that it has missed.
     CatchUp {
         /// The node.
@@ -323,8 +312,19 @@ pub enum RoomRequest {
     },
     /// The node is stopping. Its counted members are about to be counted on other nodes.
     Stopping(NodeInstance),
-    /// A page of a node's invisible members, as part of its announcement.
-    AnnounceInvisible(InvisibleAnnouncement),
+    /// Protocol 5: a page of an announcement with only invisible members, and their order.
+    AnnounceInvisible(NodeInstance, LeaderTerm, u64, Vec<(RoomId, HeldSession, UserId)>),
+    /// A node announces everything, because the home is new to it.
+    Announce {
+        /// The rooms and their visible members.
+        page: RoomAnnouncement,
+        /// Invisible members, each with its room.
+        invisible: Vec<(RoomId, InvisibleSession)>,
+        /// Their order, as in [`RoomReport`].
+        order: u64,
+    },
+    /// Like `Members`, including the invisible ones.
+    AllMembers(RoomId, Option<MemberId>, u32),
 }
 
 /// The response of a home.
@@ -363,4 +363,6 @@ pub enum RoomReply {
     Totals(Vec<u64>),
     /// To everything that needs no other response.
     Done,
+    /// To `AllMembers`: the total, and each member with whether it is invisible.
+    AllMembers(u64, Vec<(RoomMember, bool)>),
 }

@@ -9,6 +9,7 @@ use crate::{
     home::{announcements, backup_sections::BackupSections, partition::HomePartition, reads::may_be_stale},
     limits::{HOME_ATTEMPT_MS, HOME_DEADLINE_MS, HOME_POLL_MS, HOME_WAIT_MS, STALE_AFTER_MS},
     messages::{
+        batch::PartitionRequest,
         call::{self, Call},
         change_feed::{ChangesReply, ChangesRequest},
         peer::{PeerMessage, PeerReply, PeerRequest},
@@ -41,6 +42,8 @@ pub struct Homes {
     leader_lookup: LeaderLookup,
     /// Users that this node no longer watches, until their homes are notified.
     pub(super) unsubscribes: Mutex<Vec<(PartitionId, UserId)>>,
+    /// Liveness signals and disconnects until the next tick: at most three per connection.
+    pub(super) queued: Mutex<Vec<PartitionRequest>>,
     /// How often a request has found no home, or got no response from it.
     pub(crate) missed: Arc<AtomicU64>,
 }
@@ -89,6 +92,7 @@ impl Homes {
             backup_sections: BackupSections::default(),
             leader_lookup,
             unsubscribes: Mutex::default(),
+            queued: Mutex::default(),
             missed: Arc::default(),
         })
     }
@@ -182,7 +186,7 @@ impl Homes {
     /// # Errors
     /// [`HomeError`]. A change may still take effect only after `OutcomeUnknown`.
     pub async fn request_room(&self, partition: PartitionId, request: RoomRequest) -> Result<RoomReply, HomeError> {
-        self.request_partition(partition, call::room(request)).await
+        self.request_partition(partition, call::room(self.peers.downgrade(request))).await
     }
 
     /// Sends a change feed request to the home of a partition.
@@ -407,6 +411,7 @@ impl Homes {
             PeerRequest::Report
             | PeerRequest::History(_)
             | PeerRequest::Details
+            | PeerRequest::Pauses { .. }
             | PeerRequest::Warnings
             | PeerRequest::LaggingReplicas
             | PeerRequest::Settings(_)
@@ -496,5 +501,6 @@ fn is_idempotent(request: &HomeRequest) -> bool {
             | HomeRequest::Heartbeat { activity: Some(_), key: None, .. }
             | HomeRequest::HeartbeatWithStatus { key: None, .. }
             | HomeRequest::Connect { .. }
+            | HomeRequest::Open(_)
     )
 }

@@ -1,4 +1,4 @@
-//! Tells homes which users this node no longer watches, in one message for each node.
+//! Tells homes which users this node no longer watches and which sessions it has seen, in one message for each node.
 //!
 //! An unsubscribe must reach the home before a later subscribe of the same user. It is queued before the user can be watched again, and
 //! every subscribe first sends what is queued.
@@ -16,6 +16,17 @@ impl Homes {
     /// afterward, without an await in between.
     pub fn queue_unsubscribe(&self, user: &UserId) {
         self.unsubscribes.lock().push((self.partition_of(user), user.clone()));
+    }
+
+    /// Queues messages until the next tick.
+    pub(crate) fn queue(&self, requests: impl IntoIterator<Item = PartitionRequest>) {
+        self.queued.lock().extend(requests);
+    }
+
+    /// Sends everything that is queued.
+    pub(crate) fn flush_queues(&self) {
+        let queued = std::mem::take(&mut *self.queued.lock());
+        self.send_with_unsubscribes(queued);
     }
 
     /// Sends the queued unsubscribes.

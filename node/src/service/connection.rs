@@ -1,25 +1,25 @@
 //! One connection: its session, its watches, and the future that follows the contacts of its user.
 //!
-//! The node that holds the socket is responsible for ending the session, and repeats the request until the home responds. A connection
-//! that is dropped without `close` counts as lost at that moment.
+//! If the client closes the connection, this node ends the session. Otherwise the home does, after the grace period. A connection that is
+//! dropped without `close` counts as lost at that moment.
 
 use super::{
     rooms::{GroupGuard, JoiningConnection},
     rosters::{ConnectionGroups, change_group_scope, load_group_watches},
 };
 use crate::{
-    injected_bugs::{self, InjectedBug},
-    limits::{END_RETRY_MS, WATCH_WITHOUT_TURN_MAX},
+    limits::{END_RETRY_MS, SNAPSHOT_PHASE_MS, WATCH_WITHOUT_TURN_MAX},
     messages::{
         announcement::HeldSession,
         batch::PartitionRequest,
         call,
-        request::{CheckedUser, HomeError, HomeRequest},
+        grace::LostConnection,
+        request::{CheckedUser, HomeRequest},
     },
     node::Node,
     subscriptions::{
-        connect_queue::ConnectPermit,
         contact_changes::ContactChange,
+        gate::{Opening, Priority},
         outbox::{Outbox, OutboxItem, Turn},
         slot::WatchReason,
     },
@@ -33,8 +33,7 @@ use rollcall_api::{
     wire::EncodedPresence,
 };
 use rollcall_presence::{
-    Activity, ConnectionRef, Device, EndCause, GroupId, Intent, Meta, Rejection, RoomId, SessionStatus, UnixMs, UserId,
-    limits::TICK_LATE_MAX_MS,
+    Activity, ConnectionRef, Device, EndCause, GroupId, Intent, Meta, RoomId, SessionStatus, UnixMs, UserId,
 };
 use std::{
     collections::BTreeMap,
@@ -63,7 +62,11 @@ pub struct LiveConnection {
     /// Set once a room has depended on a group.
     group_guard: Option<GroupGuard>,
     /// Held until the contacts are watched, if the connection was opened to watch them.
-    pub(super) opening: Option<ConnectPermit>,
+    pub(super) opening: Option<Opening>,
+    /// The contacts that came with the session with their revision and the epoch of announcements, until they are watched.
+    pub(super) contacts: Option<((Vec<CheckedUser>, u64), u64)>,
+    /// By the monotonic clock.
+    opened_at: u64,
     cleaned_up: bool,
 }
 
@@ -78,6 +81,8 @@ impl LiveConnection {
     ) -> Self {
         let reported_at = node.clock.unix_ms();
         Self {
+            opened_at: node.clock.monotonic_ms(),
+            contacts: None,
             node,
             at,
             outbox,
@@ -97,6 +102,15 @@ impl LiveConnection {
         &self.outbox.viewer().user
     }
 
+    /// The priority of a large watch.
+    pub(super) fn priority(&self) -> Priority {
+        if self.node.clock.monotonic_ms() < self.opened_at + SNAPSHOT_PHASE_MS {
+            Priority::Snapshot
+        } else {
+            Priority::Connected
+        }
+    }
+
     /// Continues to follow contacts that were added or removed.
     fn poll_following(&mut self, cx: &mut Context<'_>) {
         if let Some(following) = &mut self.following
@@ -106,15 +120,14 @@ impl LiveConnection {
         }
     }
 
-    /// Cleans up after the connection, once. Returns the task that ends its session, if it has one.
+    /// Cleans up after the connection, once. Returns the task that ends its session, if the client has closed it.
     fn clean_up(&mut self, ending: Disconnect) -> Option<JoinHandle<()>> {
         if std::mem::replace(&mut self.cleaned_up, true) {
             return None;
         }
         self.following = None;
         self.groups.close(&self.node, &self.outbox);
-        self.node.remove_watches(&self.outbox);
-        self.node.leave_all_rooms(self.at.number, matches!(ending, Disconnect::Lost { .. }));
+        self.node.leave_all_rooms(self.user(), self.at.number, matches!(ending, Disconnect::Lost { .. }));
         let user = self.user().clone();
         let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
         let touch = match (&self.session, ending) {
@@ -128,61 +141,27 @@ impl LiveConnection {
         self.node.registry.forget(self.at.number);
         let requests = touch.into_iter().chain([HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() }]);
         let partition = self.node.homes.partition_of(&user);
-        self.node.homes.send_with_unsubscribes(requests.map(|request| PartitionRequest { partition, request }));
-        let held = self.session.take()?;
+        let (requests, watches) =
+            (requests.map(|request| PartitionRequest { partition, request }), self.outbox.watches());
+        if self.node.teardown.lock().defer(&self.outbox, watches) {
+            self.node.homes.queue(requests);
+        } else {
+            self.node.remove_watches(&self.outbox);
+            self.node.homes.send_with_unsubscribes(requests);
+        }
+        let HeldSession { id, attachment } = self.session.take()?;
+        if let Disconnect::Lost { last_contact } = ending {
+            self.node.record_lost(LostConnection { user, at: self.at.clone(), last_contact });
+            return None;
+        }
+        let (attachment, last_contact) = (Some(attachment), self.node.clock.unix_ms());
+        let intent = Intent::EndSession { session: id, attachment, cause: EndCause::Closed, last_contact };
         let runtime = tokio::runtime::Handle::try_current().ok()?;
         let node = self.node.clone();
         Some(runtime.spawn(async move {
-            end_session(node, user, LostSession::Known(held), ending).await;
+            node.request_until_served(partition, HomeRequest::Write { user, intent, key: None }).await;
             drop(closing);
         }))
-    }
-}
-
-/// Waits until `ms` have passed in which clients could have been seen. A pause of this process counts as one step at most.
-async fn sleep_excluding_pauses(ms: u64) {
-    let mut left_ms = ms;
-    while left_ms > 0 {
-        let step_ms = left_ms.min(TICK_LATE_MAX_MS);
-        tokio::time::sleep(Duration::from_millis(step_ms)).await;
-        left_ms -= step_ms;
-    }
-}
-
-/// The session that a connection held when it ended.
-#[derive(Debug)]
-pub(crate) enum LostSession {
-    /// This session.
-    Known(HeldSession),
-    /// The home's response was lost: end the session that this connection holds there, if there is one.
-    HeldBy(ConnectionRef),
-}
-
-/// Ends a session, immediately or after its grace period. Repeats the request until the home responds.
-pub(crate) async fn end_session(node: Arc<Node>, user: UserId, lost: LostSession, ending: Disconnect) {
-    let (cause, last_contact) = match ending {
-        Disconnect::Closed => (EndCause::Closed, node.clock.unix_ms()),
-        Disconnect::Lost { last_contact } => {
-            sleep_excluding_pauses(node.presence.grace_ms).await;
-            (EndCause::Expired, last_contact)
-        }
-    };
-    loop {
-        let intent = match &lost {
-            LostSession::Known(HeldSession { id, attachment }) => {
-                let attachment =
-                    (!injected_bugs::is_active(InjectedBug::AttachmentNumberIgnored)).then_some(*attachment);
-                Intent::EndSession { session: id.clone(), attachment, cause, last_contact }
-            }
-            LostSession::HeldBy(at) => Intent::EndByConnection { held_by: at.clone(), last_contact },
-        };
-        match node.homes.request(&user, call::write(user.clone(), intent, None)).await {
-            // The home was in another term by then, and did nothing.
-            Err(HomeError::Rejected(Rejection::Fenced { .. })) => {}
-            Ok(_) | Err(HomeError::Rejected(_)) => return,
-            Err(HomeError::Busy | HomeError::NoHome | HomeError::OutcomeUnknown | HomeError::Storage) => {}
-        }
-        tokio::time::sleep(Duration::from_millis(END_RETRY_MS)).await;
     }
 }
 
@@ -292,7 +271,7 @@ impl Connection for LiveConnection {
         }
         let watching = watch_explicitly(&self.node, &self.outbox, &users);
         if users.len() > WATCH_WITHOUT_TURN_MAX {
-            self.node.watch_turns.take().await.run(watching).await?;
+            self.node.gate.turn(self.priority()).await?.run(watching).await?;
         } else {
             watching.await?;
         }
@@ -390,7 +369,8 @@ impl Connection for LiveConnection {
         if let Some(held) = &self.session {
             let (user, session) = (self.user().clone(), held.id.clone());
             self.node.registry.record_last_seen(self.at.number, at);
-            self.node.homes.send(&user, HomeRequest::Touch { user: user.clone(), session, at });
+            let partition = self.node.homes.partition_of(&user);
+            self.node.homes.queue([PartitionRequest { partition, request: HomeRequest::Touch { user, session, at } }]);
         }
     }
 
@@ -399,8 +379,7 @@ impl Connection for LiveConnection {
             Disconnect::Lost { .. } => Disconnect::Lost { last_contact: self.last_contact },
             closed => closed,
         };
-        let ends = self.clean_up(ending);
-        if let (Some(ends), Disconnect::Closed) = (ends, ending) {
+        if let Some(ends) = self.clean_up(ending) {
             let _ = ends.await; // the task is canceled only when the process ends
         }
     }
@@ -410,24 +389,5 @@ impl Drop for LiveConnection {
     fn drop(&mut self) {
         let last_contact = self.node.clock.unix_ms();
         drop(self.clean_up(Disconnect::Lost { last_contact }));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use tokio::time::{Instant, advance};
-
-    #[tokio::test(start_paused = true)]
-    async fn a_pause_of_this_process_is_one_step_of_a_grace() {
-        let started = Instant::now();
-        let passing = tokio::spawn(sleep_excluding_pauses(15_000));
-        tokio::task::yield_now().await;
-        advance(Duration::from_secs(60)).await;
-        passing.await.unwrap();
-        assert!(started.elapsed() >= Duration::from_secs(60 + 14), "{:?}", started.elapsed());
-        let started = Instant::now();
-        sleep_excluding_pauses(15_500).await;
-        assert_eq!(started.elapsed().as_millis() / 100, 155, "without a pause it takes as long as it says");
     }
 }

@@ -13,14 +13,19 @@ impl LiveConnection {
     /// `LimitExceeded`, `Unavailable`. The home may keep sending contact changes to this connection.
     pub(super) async fn follow_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
         let node = self.node.clone();
-        node.watch_turns.take().await.run(self.subscribe_to_contacts()).await
+        let priority = self.priority();
+        node.gate.turn(priority).await?.run(self.subscribe_to_contacts()).await
     }
 
     async fn subscribe_to_contacts(&mut self) -> Result<Vec<UserId>, ServiceError> {
         let user = self.user().clone();
         // Before the request, so that a home that takes over in the meantime learns it from the announcement.
         self.node.registry.record_followed(self.at.number, true);
-        let (contacts, revision) = self.node.homes.request(&user, call::follow(user.clone(), self.at.clone())).await?;
+        let (contacts, revision) = match self.contacts.take() {
+            // An announcement repairs only the contacts and blocks that the outbox has.
+            Some((contacts, epoch)) if self.node.nodes.home_sync().settled_epoch(&user) == Some(epoch) => contacts,
+            _ => self.node.homes.request(&user, call::follow(user.clone(), self.at.clone())).await?,
+        };
         self.node.registry.check_watch_limit(&self.outbox, contacts.iter().map(|contact| &contact.user))?;
         self.node.watch(&self.outbox, &contacts, revision, false).await?;
         load_group_watches(&self.node, &self.outbox, &contacts).await;

@@ -1,4 +1,4 @@
-//! Builds what this node's sockets announce to a partition's home: pages of connections and watches, and their digest.
+//! Builds what this node's sockets announce to a partition's home: pages of connections and watches.
 
 use super::{
     registry::{ConnectionRegistry, PartitionConnections, RegisteredConnection},
@@ -8,7 +8,6 @@ use crate::{
     limits::{ENTRIES_PER_PAGE, RESUMED_SUBJECTS_PER_PAGE},
     messages::{
         announcement::{AnnouncementPage, ConnectionEntry, ContactsDigest, SubjectEntry},
-        resume::BucketDigest,
         resume::{ResumePage, ResumePoint},
     },
 };
@@ -40,17 +39,6 @@ impl ConnectionRegistry {
     #[must_use]
     pub fn has_any_of(&self, partition: PartitionId) -> bool {
         self.subjects().watches(partition) || self.serves(partition) || self.rooms().has_any_of(partition)
-    }
-
-    /// A digest of all connections and watches that concern the home of a partition.
-    #[must_use]
-    pub fn digest(&self, partition: PartitionId) -> BucketDigest {
-        let mut digest = BucketDigest::default();
-        for of in self.of_partition(partition).connections {
-            digest.connection(of.number, of.session.as_ref(), of.follows);
-        }
-        self.subjects().for_each_user(partition, |user| digest.subject(user));
-        digest
     }
 
     /// All connections and watches that concern the home of a partition.

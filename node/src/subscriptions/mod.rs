@@ -5,8 +5,8 @@
 
 pub(crate) mod admission;
 pub(crate) mod announcements;
-pub(crate) mod connect_queue;
 pub(crate) mod contact_changes;
+pub(crate) mod gate;
 pub(crate) mod groups;
 pub(crate) mod home_updates;
 pub(crate) mod latest;
@@ -14,10 +14,12 @@ pub(crate) mod outbox;
 mod own_status;
 pub(crate) mod own_user;
 pub(crate) mod registry;
+mod retry_schedule;
 pub(crate) mod rooms;
 pub(crate) mod slot;
 pub(crate) mod subject;
-pub(crate) mod turns;
+pub(crate) mod teardown;
+pub(crate) mod tracked_users;
 
 #[cfg(test)]
 mod latest_tests;

@@ -45,7 +45,7 @@ pub(super) struct OutboxState {
     /// One more than the revision of the latest decision of the viewer's home, about any user; 0 before the first.
     viewer_decided: u64,
     pub(super) unwatched: Vec<UserId>,
-    /// The user's own manual status, if the client is sent it or the node needs it.
+    /// The user's own manual status, if the client is sent it.
     pub(super) setting: Option<Box<OwnManualStatus>>,
     /// What there is to be sent about rooms and rosters; `None` for a client that had none.
     turns: Option<Box<TurnQueue>>,

@@ -1,6 +1,6 @@
 //! The user's own manual status, as a connection is sent it. Only the latest one waits for a slow client.
 
-use rollcall_presence::{ManualStatus, StatusSetting};
+use rollcall_presence::StatusSetting;
 use std::sync::Arc;
 
 /// What a connection knows of its user's manual status.
@@ -8,8 +8,6 @@ use std::sync::Arc;
 pub(super) struct OwnManualStatus {
     /// The latest status, and the revision at which it was read; `None` until the home has responded.
     latest: Option<(u64, Arc<StatusSetting>)>,
-    /// Whether the client is sent it at all. Otherwise only the node needs it.
-    pub(super) is_sent: bool,
     /// Whether the client has not been sent it yet.
     is_new: bool,
 }
@@ -18,11 +16,6 @@ impl OwnManualStatus {
     /// Whether there is something to send.
     pub(super) fn is_new(&self) -> bool {
         self.is_new
-    }
-
-    /// Whether the user has chosen to be invisible.
-    pub(super) fn is_invisible(&self) -> bool {
-        self.latest.as_ref().is_some_and(|(_, setting)| setting.status == ManualStatus::Invisible)
     }
 
     /// Takes out the status that the client has not been sent yet.
@@ -37,7 +30,7 @@ impl OwnManualStatus {
             Some((_, latest)) => **latest != setting,
             None => true,
         };
-        self.is_new |= has_changed && self.is_sent;
+        self.is_new |= has_changed;
         self.latest = Some((revision, Arc::new(setting)));
     }
 }

@@ -175,36 +175,22 @@ impl Outbox {
 
     /// The client is sent its user's manual status from now on.
     pub fn follow_manual_status(&self) {
-        self.inner.lock().setting.get_or_insert_default().is_sent = true;
-    }
-
-    /// The node follows the user's manual status from now on, to know whether the user is invisible.
-    pub(crate) fn track_manual_status(&self) {
         self.inner.lock().setting.get_or_insert_default();
     }
 
-    /// Whether the user has chosen to be invisible, as far as the node knows.
-    pub(crate) fn is_invisible(&self) -> bool {
-        self.inner.lock().setting.as_ref().is_some_and(|own| own.is_invisible())
-    }
-
-    /// Whether the node follows the user's manual status.
+    /// Whether the client is sent its user's manual status.
     #[must_use]
     pub fn follows_manual_status(&self) -> bool {
         self.inner.lock().setting.is_some()
     }
 
-    /// Applies the user's manual status as it was at `revision` of the user's partition. Returns whether the user has turned invisible or
-    /// visible.
-    pub fn set_manual_status(&self, setting: StatusSetting, revision: u64) -> bool {
+    /// Applies the user's manual status as it was at `revision` of the user's partition.
+    pub fn set_manual_status(&self, setting: StatusSetting, revision: u64) {
         let mut inner = self.inner.lock();
-        let Some(own) = &mut inner.setting else { return false };
-        let was_invisible = own.is_invisible();
+        let Some(own) = &mut inner.setting else { return };
         own.set(setting, revision);
-        let visibility_changed = own.is_invisible() != was_invisible;
         if own.is_new() {
             inner.wake();
         }
-        visibility_changed
     }
 }

@@ -1,19 +1,26 @@
 //! All connections of this node by number, and the delivery of updates from homes to them.
 
 use super::{
-    contact_changes::ContactChange, latest::KnownDecisions, outbox::Outbox, rooms::LocalRooms, slot::Decision,
+    contact_changes::ContactChange,
+    latest::KnownDecisions,
+    outbox::Outbox,
+    rooms::{LocalRooms, room::Loss},
+    slot::Decision,
     subject::Subjects,
+    tracked_users::TrackedUsers,
 };
 use crate::{
     limits::RETRY_AFTER_MS,
     messages::{
         announcement::HeldSession,
         request::{CheckedUser, Permission, Update},
+        resume::BucketDigest,
+        user_state::UserState,
     },
 };
 use parking_lot::Mutex;
 use rollcall_api::service::{GoodbyeReason, ServiceError};
-use rollcall_presence::{ConnectionRef, NodeInstance, PartitionId, StatusSetting, UnixMs, UserId, partition_of};
+use rollcall_presence::{ConnectionRef, NodeInstance, PartitionId, UnixMs, UserId, partition_of};
 use std::{
     collections::{HashMap, HashSet},
     sync::{
@@ -48,15 +55,6 @@ pub struct RegisteredConnection {
     pub last_contact: UnixMs,
 }
 
-/// The number and the outbox of a connection.
-#[derive(Debug)]
-pub struct ConnectionOutbox {
-    /// The number.
-    pub number: u64,
-    /// The outbox.
-    pub outbox: Arc<Outbox>,
-}
-
 /// The connections of a partition's users.
 #[derive(Debug)]
 pub struct PartitionConnections {
@@ -71,6 +69,7 @@ struct ConnectionTable {
     by_number: HashMap<u64, RegisteredConnection>,
     by_user: HashMap<UserId, Vec<u64>>,
     by_partition: HashMap<PartitionId, HashSet<u64>>,
+    digests: HashMap<PartitionId, BucketDigest>,
 }
 
 /// All connections of this node and all users that they watch.
@@ -83,6 +82,7 @@ pub struct ConnectionRegistry {
     table: Mutex<ConnectionTable>,
     subjects: Subjects,
     rooms: LocalRooms,
+    pub(crate) tracked: Arc<TrackedUsers>,
     /// For each partition: whether a presence was stored that no home has confirmed.
     pub(super) unconfirmed: Vec<AtomicBool>,
     /// One reference is held here, and one more for each session that ends because its client closed it.
@@ -103,6 +103,7 @@ impl ConnectionRegistry {
             table: Mutex::default(),
             subjects: Subjects::new(partitions),
             rooms: LocalRooms::new(partitions),
+            tracked: TrackedUsers::new(partitions),
             unconfirmed: (0..partitions).map(|_| AtomicBool::new(false)).collect(),
             closing: Arc::new(()),
             delivered: AtomicU64::new(0),
@@ -164,6 +165,7 @@ impl ConnectionRegistry {
         table.by_partition.entry(partition_of(user, self.partitions)).or_default().insert(number);
         let admitted =
             RegisteredConnection { number, outbox: outbox.clone(), session: None, follows: false, last_contact: now };
+        self.toggle(&mut table.digests, &admitted);
         table.by_number.insert(number, admitted);
         Ok(ConnectionRef { instance: self.instance.clone(), number })
     }
@@ -226,7 +228,7 @@ impl ConnectionRegistry {
     }
 
     /// The connections of a user that are not about to close, oldest first.
-    fn open_connections(&self, user: &UserId) -> Vec<RegisteredConnection> {
+    pub(crate) fn open_connections(&self, user: &UserId) -> Vec<RegisteredConnection> {
         let all: Vec<RegisteredConnection> = {
             let table = self.table.lock();
             let numbers = table.by_user.get(user).into_iter().flatten();
@@ -235,18 +237,29 @@ impl ConnectionRegistry {
         all.into_iter().filter(|of| !of.outbox.is_leaving()).collect()
     }
 
+    /// Adds a connection to the digest of its partition, or removes it.
+    fn toggle(&self, digests: &mut HashMap<PartitionId, BucketDigest>, of: &RegisteredConnection) {
+        let partition = partition_of(&of.outbox.viewer().user, self.partitions);
+        digests.entry(partition).or_default().connection(of.number, of.session.as_ref(), of.follows);
+    }
+
+    fn update(&self, number: u64, change: impl FnOnce(&mut RegisteredConnection)) {
+        let ConnectionTable { by_number, digests, .. } = &mut *self.table.lock();
+        if let Some(of) = by_number.get_mut(&number) {
+            self.toggle(digests, of);
+            change(of);
+            self.toggle(digests, of);
+        }
+    }
+
     /// Remembers the session of a connection.
     pub fn set_session(&self, number: u64, session: HeldSession) {
-        if let Some(of) = self.table.lock().by_number.get_mut(&number) {
-            of.session = Some(session);
-        }
+        self.update(number, |of| of.session = Some(session));
     }
 
     /// Remembers whether a connection follows its user's contacts.
     pub fn record_followed(&self, number: u64, follows: bool) {
-        if let Some(of) = self.table.lock().by_number.get_mut(&number) {
-            of.follows = follows;
-        }
+        self.update(number, |of| of.follows = follows);
     }
 
     /// Whether a connection follows its user's contacts.
@@ -266,6 +279,7 @@ impl ConnectionRegistry {
     pub fn forget(&self, number: u64) {
         let mut table = self.table.lock();
         let Some(gone) = table.by_number.remove(&number) else { return };
+        self.toggle(&mut table.digests, &gone);
         let user = &gone.outbox.viewer().user;
         if let Some(of) = table.by_partition.get_mut(&partition_of(user, self.partitions)) {
             of.remove(&number);
@@ -288,11 +302,23 @@ impl ConnectionRegistry {
         PartitionConnections { connections, below: self.next.load(Ordering::Relaxed) }
     }
 
-    /// The connections of a partition's users that are sent their users' own manual statuses.
+    /// The users of a partition that this node tracks: those with room members, and those whose clients are sent their manual status.
     #[must_use]
-    pub fn status_subscribers(&self, partition: PartitionId) -> Vec<ConnectionOutbox> {
-        let all = self.of_partition(partition).connections.into_iter().filter(|of| of.outbox.follows_manual_status());
-        all.map(|of| ConnectionOutbox { number: of.number, outbox: of.outbox }).collect()
+    pub fn tracked_users(&self, partition: PartitionId) -> Vec<UserId> {
+        let following =
+            self.of_partition(partition).connections.into_iter().filter(|of| of.outbox.follows_manual_status());
+        let mut users = self.tracked.of_partition(partition);
+        users.extend(following.map(|of| of.outbox.viewer().user.clone()));
+        users.sort_unstable();
+        users.dedup();
+        users
+    }
+
+    /// A digest of all connections and watches that concern the home of a partition.
+    #[must_use]
+    pub fn digest(&self, partition: PartitionId) -> BucketDigest {
+        let connections = self.table.lock().digests.get(&partition).cloned().unwrap_or_default();
+        connections.difference(&self.subjects.digest(partition))
     }
 
     /// Whether this node has a connection of one of the partition's users.
@@ -372,11 +398,8 @@ impl ConnectionRegistry {
                     outbox.follow(removed.into_iter().map(|u| (u, ContactChange::Removed)).chain(added), revision);
                 }
             }
-            Update::Setting { numbers, setting, revision } => {
-                for number in numbers {
-                    self.set_manual_status(number, setting.clone(), revision);
-                }
-            }
+            Update::User(state) => self.set_user_state(*state),
+            Update::Setting { numbers, setting, revision } => self.set_manual_statuses(&numbers, &setting, revision),
             Update::Room(update) => self.rooms.update(*update),
             Update::Replaced { number } => self.close_connection(number, GoodbyeReason::Replaced),
             Update::Revoked { number } => self.close_connection(number, GoodbyeReason::Revoked),
@@ -408,11 +431,12 @@ impl ConnectionRegistry {
         });
     }
 
-    /// Applies the manual status of a connection's user as it was at `revision` of the user's partition.
-    pub(crate) fn set_manual_status(&self, number: u64, setting: StatusSetting, revision: u64) {
-        if self.outbox(number).is_some_and(|outbox| outbox.set_manual_status(setting, revision)) {
-            self.rooms.visibility_changed(number);
+    /// Applies the state of a tracked user.
+    pub(crate) fn set_user_state(&self, UserState { user, revision, setting, connections, snapshot }: UserState) {
+        for outbox in connections.into_iter().filter_map(|number| self.outbox(number)) {
+            outbox.set_manual_status(setting.clone(), revision);
         }
+        self.tracked.set(&user, snapshot, (revision, 0));
     }
 
     /// Signals a connection to close.
@@ -422,8 +446,7 @@ impl ConnectionRegistry {
         }
         if reason == GoodbyeReason::Revoked {
             // A client that does not read delays the goodbye. Its members must not wait for that.
-            let now = std::time::Instant::now();
-            self.rooms().of_connection(number).iter().for_each(|room| room.mark_lost(number, now));
+            self.rooms().of_connection(number).iter().for_each(|room| room.mark_lost(number, Loss::Revoked));
         }
     }
 }

@@ -8,12 +8,15 @@ use super::{
     outbox::Outbox,
     slot::Decision,
 };
-use crate::messages::{request::Permission, resume::ResumedSubject};
-use parking_lot::Mutex;
+use crate::messages::{
+    request::Permission,
+    resume::{BucketDigest, ResumedSubject},
+};
+use hashbrown::HashTable;
+use parking_lot::{Mutex, MutexGuard};
 use rollcall_api::wire::EncodedPresence;
 use rollcall_presence::{PartitionId, UserId, partition_of};
 use std::{
-    collections::HashMap,
     hash::{BuildHasher, RandomState},
     sync::{
         Arc,
@@ -210,12 +213,19 @@ impl Subject {
     }
 }
 
+/// Some watched users of one partition.
+#[derive(Debug, Default)]
+struct Shard {
+    subjects: HashTable<Arc<Subject>>,
+    digest: BucketDigest,
+}
+
 /// The watched users of this node.
 #[derive(Debug)]
 pub struct Subjects {
     partitions: u16,
     /// Each partition has a few shards in a row, so that its users are found quickly.
-    shards: Vec<Mutex<HashMap<UserId, Arc<Subject>>>>,
+    shards: Vec<Mutex<Shard>>,
     hasher: RandomState,
     watcher_count: AtomicU64,
 }
@@ -236,12 +246,14 @@ impl Subjects {
         Self { partitions, shards, hasher: RandomState::new(), watcher_count: AtomicU64::new(0) }
     }
 
-    fn shard(&self, user: &UserId) -> &Mutex<HashMap<UserId, Arc<Subject>>> {
-        let of = self.of(partition_of(user, self.partitions));
-        &of[self.hasher.hash_one(user) as usize % of.len()]
+    /// Locks the shard of a user, and returns the user's hash.
+    fn shard(&self, user: &UserId) -> (MutexGuard<'_, Shard>, u64) {
+        let (of, hash) = (self.of(partition_of(user, self.partitions)), self.hasher.hash_one(user));
+        // A table uses the lowest and the highest bits.
+        (of[(hash >> 32) as usize % of.len()].lock(), hash)
     }
 
-    fn of(&self, partition: PartitionId) -> &[Mutex<HashMap<UserId, Arc<Subject>>>] {
+    fn of(&self, partition: PartitionId) -> &[Mutex<Shard>] {
         let each = self.shards.len() / usize::from(self.partitions);
         let from = each * usize::from(partition.0);
         &self.shards[from..from + each]
@@ -250,39 +262,44 @@ impl Subjects {
     /// The watched users of a partition.
     #[must_use]
     pub fn of_partition(&self, partition: PartitionId) -> Vec<Arc<Subject>> {
-        self.of(partition).iter().flat_map(|shard| shard.lock().values().cloned().collect::<Vec<_>>()).collect()
+        self.of(partition).iter().flat_map(|shard| shard.lock().subjects.iter().cloned().collect::<Vec<_>>()).collect()
     }
 
-    /// Calls `visit` for each watched user of a partition, while a shard is locked.
-    pub(super) fn for_each_user(&self, partition: PartitionId, mut visit: impl FnMut(&UserId)) {
-        self.of(partition).iter().for_each(|shard| shard.lock().keys().for_each(&mut visit));
+    /// The digest of a partition's watched users.
+    pub(super) fn digest(&self, partition: PartitionId) -> BucketDigest {
+        self.of(partition).iter().fold(BucketDigest::default(), |all, shard| all.difference(&shard.lock().digest))
     }
 
     /// The subject, if a connection of this node watches it.
     #[must_use]
     pub fn get(&self, user: &UserId) -> Option<Arc<Subject>> {
-        self.shard(user).lock().get(user).cloned()
+        let (shard, hash) = self.shard(user);
+        shard.subjects.find(hash, |subject| subject.user == *user).cloned()
     }
 
     /// Whether a connection of this node watches one of the partition's users.
     #[must_use]
     pub fn watches(&self, partition: PartitionId) -> bool {
-        self.of(partition).iter().any(|shard| !shard.lock().is_empty())
+        self.of(partition).iter().any(|shard| !shard.lock().subjects.is_empty())
     }
 
     /// Calls `then` if no connection of this node watches `user`. A watch that is added at the same time comes before or after the whole
     /// call.
     pub fn unless_watched(&self, user: &UserId, then: impl FnOnce()) {
-        let shard = self.shard(user).lock();
-        if !shard.contains_key(user) {
+        let (shard, hash) = self.shard(user);
+        if shard.subjects.find(hash, |subject| subject.user == *user).is_none() {
             then();
         }
     }
 
     /// Adds a watcher. `slot` creates its slot for the subject, and gets the watcher's position.
     pub fn add(&self, user: &UserId, outbox: &Arc<Outbox>, slot: impl FnOnce(Arc<Subject>, u32) -> u32) {
-        let mut shard = self.shard(user).lock();
-        let subject = shard.entry(user.clone()).or_insert_with(|| {
+        let (mut shard, hash) = self.shard(user);
+        let Shard { subjects, digest } = &mut *shard;
+        let entry =
+            subjects.entry(hash, |subject| subject.user == *user, |subject| self.hasher.hash_one(&subject.user));
+        let entry = entry.or_insert_with(|| {
+            digest.subject(user);
             Arc::new(Subject {
                 user: user.clone(),
                 watchers: Mutex::default(),
@@ -291,7 +308,13 @@ impl Subjects {
                 registration: AtomicU64::new(0),
             })
         });
+        let subject = entry.get();
         let mut watchers = subject.watchers.lock();
+        // Doubling would leave a third of all places unused.
+        if watchers.len() == watchers.capacity() {
+            let more = 2 + watchers.len() / 4;
+            watchers.reserve_exact(more);
+        }
         let position = u32::try_from(watchers.len()).unwrap_or(u32::MAX);
         let slot = slot(subject.clone(), position);
         watchers.push(Watcher { outbox: outbox.clone(), slot });
@@ -301,7 +324,7 @@ impl Subjects {
     /// Removes the watcher that `outbox` has in `slot`. If it was the last one, calls `forgotten`, before any new watch of the same user
     /// can be added.
     pub fn remove(&self, subject: &Arc<Subject>, outbox: &Outbox, slot: u32, forgotten: impl FnOnce(&UserId)) {
-        let mut shard = self.shard(&subject.user).lock();
+        let (mut shard, hash) = self.shard(&subject.user);
         let mut watchers = subject.watchers.lock();
         let Some(position) = outbox.position(slot) else { return };
         let position = position as usize;
@@ -313,8 +336,11 @@ impl Subjects {
         if let Some(moved) = watchers.get(position) {
             moved.outbox.moved(moved.slot, u32::try_from(position).unwrap_or(u32::MAX));
         }
-        if watchers.is_empty() {
-            shard.remove(&subject.user);
+        if watchers.is_empty()
+            && let Ok(entry) = shard.subjects.find_entry(hash, |other| Arc::ptr_eq(other, subject))
+        {
+            entry.remove();
+            shard.digest.subject(&subject.user);
             forgotten(&subject.user);
         }
     }
@@ -328,7 +354,7 @@ impl Subjects {
     /// How many users are watched.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.shards.iter().map(|s| s.lock().len()).sum()
+        self.shards.iter().map(|s| s.lock().subjects.len()).sum()
     }
 
     /// Whether no user is watched.

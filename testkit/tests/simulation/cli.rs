@@ -136,6 +136,9 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("group-list-only-adds", &["rosters-converge"], WHOLE_NODE_SEEDS),
     ("exits-not-held", &["no-false-exit"], WHOLE_NODE_SEEDS),
     ("stored-occupants-ignored", &["no-lost-exit"], WHOLE_NODE_SEEDS),
+    ("grace-does-not-pause", &["no-false-offline"], WHOLE_NODE_SEEDS),
+    ("grace-never-continues", &["no-ghosts"], WHOLE_NODE_SEEDS),
+    ("tracked-user-not-updated", &["invisible-members"], WHOLE_NODE_SEEDS),
 ];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [

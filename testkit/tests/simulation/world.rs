@@ -74,6 +74,8 @@ pub(crate) struct World {
     pub(crate) suspends: bool,
     /// Whether the users of whole nodes are in groups.
     pub(crate) has_groups: bool,
+    /// Whether whole nodes are overloaded before the faults begin.
+    pub(crate) has_overload: bool,
     /// The receiver of the room webhook, if whole nodes have one.
     pub(crate) room_receiver: Option<Mutex<RoomReceiver>>,
     /// The setting `limits.roster`.
@@ -149,6 +151,7 @@ impl World {
             cuts_links,
             suspends: seed.is_multiple_of(8),
             has_groups: has_groups(seed),
+            has_overload: seed % 5 == 2,
             room_receiver: (scope == Scope::WholeNodes && has_room_webhook(seed)).then(Mutex::default),
             roster_limit: ROSTER_LIMITS[usize::from(seed.is_multiple_of(5))],
             timeouts: Timeouts::of(seed),

@@ -198,7 +198,7 @@ impl Running<'_> {
     /// The time within which a dead user must be shown offline to every watcher.
     fn death(&self) -> Duration {
         let promises = self.members.recorder.look(|history| history.promises.clone());
-        Duration::from_micros(promises.death_us() + promises.delivery_us)
+        Duration::from_micros(promises.death_after_outage_us() + promises.delivery_us)
     }
 
     async fn passes(&mut self, kinds: &[super::FaultKind], users: &[String]) {

@@ -70,4 +70,10 @@ impl Promises {
     pub fn death_us(&self) -> Micros {
         2 * self.ttl_us.max(self.grace_us) + self.failover_us + self.batch_us
     }
+
+    /// The same from the end of a time without a majority: grace periods continue four periods after the cluster has recovered.
+    #[must_use]
+    pub fn death_after_outage_us(&self) -> Micros {
+        self.death_us().max(self.heal_us + 5 * self.grace_us + self.batch_us)
+    }
 }

@@ -1,11 +1,11 @@
 //! The dead are shown offline once.
 //!
 //! If a user falls silent, every watcher sees the user offline exactly once. This happens within two TTLs (or graces), a failover, and the
-//! batches that end sessions. The user stays offline until there is a new sign of life. After a power cut of all nodes, the silence counts
-//! anew: nobody is left who remembers it.
+//! batches that end sessions. The user stays offline until there is a new sign of life. After a fault that leaves no majority, the silence
+//! counts anew, and grace periods pause first.
 
 use super::{Verdict, watches};
-use crate::history::{History, KILL, Life, Micros, Presence, Sign};
+use crate::history::{CUT_ALL, History, Life, Micros, Presence, RESTART, Sign};
 use std::collections::BTreeMap;
 
 /// Judges every watcher of each user who fell silent or left early enough before the end.
@@ -35,9 +35,14 @@ pub fn the_dead_are_shown_offline_once(history: &History) -> Verdict {
 /// Until when a user who fell silent at `since` may be shown online.
 fn deadline(history: &History, since: Micros) -> Micros {
     let all = history.promises.nodes.len();
-    let cuts = history.faults.iter().filter(|fault| fault.kind == KILL && fault.nodes.len() == all);
+    let cuts = history
+        .faults
+        .iter()
+        .filter(|fault| fault.kind == CUT_ALL || (fault.kind != RESTART && 2 * fault.nodes.len() >= all));
     cuts.fold(since + history.promises.death_us(), |deadline, cut| match cut.end {
-        Some(end) if end > since && cut.start < deadline => deadline.max(end + history.promises.death_us()),
+        Some(end) if end > since && cut.start < deadline => {
+            deadline.max(end + history.promises.death_after_outage_us())
+        }
         _ => deadline,
     })
 }
@@ -154,15 +159,15 @@ mod tests {
         let (since, nodes) = (1_000_000, history.promises.nodes.clone());
         let usual = since + history.promises.death_us();
         let cut = |nodes: &[String]| Fault {
-            kind: KILL.into(),
+            kind: crate::history::KILL.into(),
             nodes: nodes.to_vec(),
             start: usual - 2,
             end: Some(usual - 1),
         };
-        history.faults = vec![cut(&nodes[1..])];
+        history.faults = vec![cut(&nodes[..1])];
         assert_eq!(deadline(&history, since), usual);
         history.faults = vec![cut(&nodes)];
-        assert_eq!(deadline(&history, since), usual - 1 + history.promises.death_us());
+        assert_eq!(deadline(&history, since), usual - 1 + history.promises.death_after_outage_us());
     }
 
     #[test]

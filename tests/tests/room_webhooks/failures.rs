@@ -4,7 +4,7 @@
 
 use super::{Backend, CALLS, PING_INTERVAL_MS, connect, enter, join, turn_invisible};
 use futures::future::join_all;
-use rollcall_tests::{ProcessCluster, Socket, eventually, room_events::RoomModel};
+use rollcall_tests::{DEADLINE, ProcessCluster, Socket, eventually, eventually_within, room_events::RoomModel};
 use std::time::{Duration, Instant};
 
 /// Covers a failover or a restart. If a loaded machine needs longer, the users who return late may be reported absent.
@@ -77,7 +77,8 @@ impl Scene {
     /// Waits until every grace period is over. The receiver must then hold the truth, and have seen no exit of `protected`.
     async fn assert_truth(&self, protected: &[&str]) {
         let service = self.cluster.service(0);
-        eventually("rooms are fresh", async || {
+        // After a cluster start, grace periods pause for four periods.
+        eventually_within(DEADLINE + 4 * GRACE, "rooms are fresh", async || {
             let reply = service.get("/v1/rooms").await;
             (reply.status == 200 && reply.json()["stale"] == false).then_some(())
         })

@@ -10,6 +10,7 @@ mod drain;
 mod events;
 mod failover;
 mod forming;
+mod grace;
 mod groups;
 mod joining;
 mod monitoring;

@@ -2,7 +2,7 @@
 //! effects.
 
 use super::{
-    messages::{Condition, Envelope, Heartbeat, LeaderMsg, PartitionMsg, UserMsg},
+    messages::{Condition, Envelope, Heartbeat, LeaderMsg, PartitionMsg, UserMsg, WatchChange},
     responder::Responder,
     user_actors::UserActors,
 };
@@ -116,11 +116,18 @@ impl Leader {
             }
             LeaderMsg::Watch { instance, subjects, reply, .. } => {
                 let has_place = self.with_state(|state, cx| state.watch(&instance, subjects, cx));
-                if let Some(reply) = reply {
-                    self.home.mailbox.set_watching_nodes(self.state.watching_nodes());
-                    let _ = reply.send(has_place); // the request may have been abandoned
-                }
+                self.home.mailbox.set_watching_nodes(self.state.watching_nodes());
+                let _ = reply.send(has_place); // the request may have been abandoned
             }
+            LeaderMsg::Watches(changes) => self.with_state(|state, cx| {
+                for WatchChange { instance, subjects, admitted } in changes {
+                    if admitted.is_some() {
+                        state.watch(&instance, subjects, cx);
+                    } else {
+                        state.unwatch(&instance, &subjects);
+                    }
+                }
+            }),
             LeaderMsg::Forward { user, message } => self.forward(&user, *message),
             LeaderMsg::Heartbeat { user, heartbeat, reply } => self.heartbeat(&user, *heartbeat, *reply),
             LeaderMsg::Follow { user, at, reply } => {
@@ -246,12 +253,12 @@ impl Leader {
     /// Links a session that was opened or resumed to its connection, and responds to the request.
     fn connected(&mut self, user: UserId, at: ConnectionRef, held: HeldSession, reply: Responder) {
         let Ok(record) = self.home.record(&user) else {
-            reply.send(Err(HomeError::OutcomeUnknown)); // the node then ends the session
+            reply.send(Err(HomeError::OutcomeUnknown)); // the node then reports the connection as lost
             return;
         };
         self.on(TermEvent::Connected { user: user.clone(), at: at.clone(), held, record });
         if !reply.finish() {
-            // The request was abandoned. The node treats the session as lost, and ends it by this connection.
+            // The request was abandoned, so the grace period begins.
             self.on(TermEvent::Disconnected { user, at });
         }
     }

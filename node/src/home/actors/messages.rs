@@ -74,7 +74,7 @@ impl AfterCommit {
     }
 
     /// Stores the result, in case the actor stops before it can respond. A session that has opened is the exception: without the actor it
-    /// is never linked to its connection, so the outcome stays unknown to the caller, which then ends the session.
+    /// is never linked to its connection, so the outcome stays unknown to the caller, which then reports the connection as lost.
     pub(crate) fn set_result(&mut self, result: &Result<Arc<Outcome>, ProposeError>) {
         match self {
             Self::Reply(reply) => reply.set_result(result),
@@ -87,6 +87,14 @@ impl AfterCommit {
 /// Reads or changes the state of a leader term. Returns the effects, and what sends the reply after them.
 pub(crate) type Query = Box<dyn FnOnce(&mut TermState, Context<'_>) -> (Vec<TermEffect>, Box<dyn FnOnce()>) + Send>;
 
+/// A node begins or ceases to watch users.
+pub(crate) struct WatchChange {
+    pub(crate) instance: NodeInstance,
+    pub(crate) subjects: Vec<UserId>,
+    /// `None` if it ceases.
+    pub(crate) admitted: Option<OwnedSemaphorePermit>,
+}
+
 /// The messages of a leader term.
 pub(crate) enum LeaderMsg {
     /// Something has happened.
@@ -97,9 +105,11 @@ pub(crate) enum LeaderMsg {
     Watch {
         instance: NodeInstance,
         subjects: Vec<UserId>,
-        reply: Option<oneshot::Sender<bool>>,
+        reply: oneshot::Sender<bool>,
         _admitted: OwnedSemaphorePermit,
     },
+    /// The same without replies, for nodes that have a place.
+    Watches(Vec<WatchChange>),
     /// Pass a request on to the user's actor.
     Forward { user: UserId, message: Box<UserMsg> },
     /// A heartbeat of an HTTP session.

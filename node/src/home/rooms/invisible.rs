@@ -1,15 +1,16 @@
-//! The members of a room that would be listed if their users were visible. They are in no list and no total, so a room's limit does not
+//! The members of a room whose users are invisible. They are in no list and no total, so a room's limit does not
 //! apply to them.
 
 use super::origin::ReportOrigin;
-use crate::messages::announcement::HeldSession;
+use crate::messages::{announcement::HeldSession, room::RoomMember};
 use rollcall_presence::{NodeInstance, SessionId, UserId};
 use std::collections::HashMap;
 
 /// The member of an invisible user.
 #[derive(Debug)]
 pub(super) struct InvisibleMember {
-    pub(super) user: UserId,
+    /// `None` if it is only counted.
+    pub(super) listed: Option<RoomMember>,
     pub(super) attachment: u32,
     pub(super) node: NodeInstance,
     order: u64,
@@ -17,6 +18,11 @@ pub(super) struct InvisibleMember {
 }
 
 impl InvisibleMember {
+    /// Its user, unless it is only counted.
+    pub(super) fn user(&self) -> Option<&UserId> {
+        self.listed.as_ref().map(|listed| &listed.user)
+    }
+
     /// Whether this was reported after the report `from`, which is about the connection of `session`.
     pub(super) fn is_newer_than(&self, from: ReportOrigin<'_>, session: &HeldSession) -> bool {
         self.attachment > session.attachment || (self.node == *from.instance && self.order > from.order)
@@ -27,7 +33,7 @@ impl InvisibleMember {
 #[derive(Debug, Default)]
 pub(super) struct InvisibleMembers {
     by_session: HashMap<SessionId, InvisibleMember>,
-    /// How many members each user has.
+    /// How many listed members each user has.
     users: HashMap<UserId, u32>,
 }
 
@@ -40,6 +46,10 @@ impl InvisibleMembers {
         self.by_session.get(session)
     }
 
+    pub(super) fn iter(&self) -> impl Iterator<Item = &InvisibleMember> {
+        self.by_session.values()
+    }
+
     pub(super) fn has_user(&self, user: &UserId) -> bool {
         self.users.contains_key(user)
     }
@@ -49,17 +59,19 @@ impl InvisibleMembers {
     }
 
     /// Adds or replaces the member of a session.
-    pub(super) fn insert(&mut self, from: ReportOrigin<'_>, session: HeldSession, user: UserId) {
+    pub(super) fn insert(&mut self, from: ReportOrigin<'_>, session: HeldSession, listed: Option<RoomMember>) {
         self.remove(&session.id);
-        *self.users.entry(user.clone()).or_default() += 1;
+        if let Some(listed) = &listed {
+            *self.users.entry(listed.user.clone()).or_default() += 1;
+        }
         let (node, ReportOrigin { order, announcement, .. }) = (from.instance.clone(), from);
         self.by_session
-            .insert(session.id, InvisibleMember { user, attachment: session.attachment, node, order, announcement });
+            .insert(session.id, InvisibleMember { listed, attachment: session.attachment, node, order, announcement });
     }
 
-    /// Removes the member of a session, and returns its user.
+    /// Removes the member of a session, and returns its user if it was listed.
     pub(super) fn remove(&mut self, session: &SessionId) -> Option<UserId> {
-        let InvisibleMember { user, .. } = self.by_session.remove(session)?;
+        let user = self.by_session.remove(session)?.listed?.user;
         match self.users.get_mut(&user) {
             Some(members @ 2..) => *members -= 1,
             _ => drop(self.users.remove(&user)),

@@ -3,7 +3,10 @@
 //! The stored occupants follow the members at the home. A new home may lack members that are in their grace period, so it holds back exits
 //! until it has all of them. Entries are never held back.
 
-use crate::injected_bugs::{self, InjectedBug};
+use crate::{
+    grace_clock::{Elapsed, Holder},
+    injected_bugs::{self, InjectedBug},
+};
 use rollcall_presence::{
     RoomId,
     occupancy::{NamedRooms, OCCUPANTS_PER_UPDATE, Occupant},
@@ -112,9 +115,10 @@ impl OccupancyTracker {
         &mut self,
         completeness: Completeness,
         now: u64,
+        elapsed: Elapsed<'_>,
         is_member: impl Fn(&Occupant) -> bool,
     ) -> Vec<(Occupant, bool)> {
-        self.update_trust(completeness, now);
+        self.update_trust(completeness, now, elapsed);
         if self.round.is_empty() {
             self.round = std::mem::take(&mut self.changed);
             self.trusted_rounds += u64::from(self.trust > Trust::None);
@@ -137,12 +141,13 @@ impl OccupancyTracker {
         changes
     }
 
-    fn update_trust(&mut self, completeness: Completeness, now: u64) {
+    fn update_trust(&mut self, completeness: Completeness, now: u64, elapsed: Elapsed<'_>) {
         if completeness != Completeness::Partial {
             self.announced_at.get_or_insert(now);
         }
-        let grace_periods = self.announced_at.map_or(0, |at| now.saturating_sub(at) / self.grace_ms.max(1));
         let is_fresh = completeness == Completeness::Fresh || self.trust > Trust::None;
+        let holder = if is_fresh { Holder::Current } else { Holder::Unknown };
+        let grace_periods = self.announced_at.map_or(0, |at| elapsed(at, holder) / self.grace_ms.max(1));
         let trust = match (is_fresh, grace_periods) {
             _ if injected_bugs::is_active(InjectedBug::ExitsNotHeld) => Trust::All,
             // A node that keeps restarting keeps reads stale. It must not hold back exits forever.
@@ -179,7 +184,8 @@ mod tests {
     }
 
     fn take(tracker: &mut OccupancyTracker, completeness: Completeness, now: u64, members: &[&str]) -> Vec<String> {
-        let changes = tracker.take(completeness, now, |occupant| members.contains(&&*occupant.to_string()));
+        let changes = tracker
+            .take(completeness, now, &|since, _| now - since, |occupant| members.contains(&&*occupant.to_string()));
         changes.iter().map(|(occupant, is_present)| format!("{occupant} {is_present}")).collect()
     }
 
@@ -211,9 +217,9 @@ mod tests {
     fn a_busy_room_does_not_overtake_the_rest_of_a_round() {
         let mut tracker = tracker(&[]);
         (0..=OCCUPANTS_PER_UPDATE).for_each(|number| tracker.note(occupant(&format!("call-2/{number:03}"))));
-        assert_eq!(tracker.take(Fresh, 0, |_| true).len(), OCCUPANTS_PER_UPDATE);
+        assert_eq!(tracker.take(Fresh, 0, &|_, _| 0, |_| true).len(), OCCUPANTS_PER_UPDATE);
         tracker.note(occupant("call-1/bob"));
-        assert_eq!(tracker.take(Fresh, 0, |_| true), [(occupant("call-2/400"), true)]);
-        assert_eq!(tracker.take(Fresh, 0, |_| true), [(occupant("call-1/bob"), true)]);
+        assert_eq!(tracker.take(Fresh, 0, &|_, _| 0, |_| true), [(occupant("call-2/400"), true)]);
+        assert_eq!(tracker.take(Fresh, 0, &|_, _| 0, |_| true), [(occupant("call-1/bob"), true)]);
     }
 }

@@ -6,15 +6,16 @@ use super::{
     room::{HomeRoom, JoinRejection, Orphan},
 };
 use crate::{
+    grace_clock::{Elapsed, Holder},
     injected_bugs::{self, InjectedBug},
     limits::{ROOM_NODE_SILENT_MS, ROOM_THROTTLE_MS, ROOMS_PER_MESSAGE_BYTES},
     messages::{
-        grace::UserSnapshot,
         leader_term::LeaderTerm,
         room::{
-            InvisibleAnnouncement, KnownRoom, MemberChange, RoomAnnouncement, RoomDelta, RoomReply, RoomReport,
-            RoomRequest, RoomSize, RoomUpdate, RoomVersion,
+            InvisibleSession, KnownRoom, MemberChange, RoomAnnouncement, RoomDelta, RoomReply, RoomReport, RoomRequest,
+            RoomSize, RoomUpdate, RoomVersion,
         },
+        user_state::UserSnapshot,
     },
 };
 use rollcall_presence::{
@@ -59,8 +60,8 @@ struct KnownNode {
     is_stopping: bool,
     /// Whether the cluster has declared it dead.
     is_dead: bool,
-    /// When its members are dropped, because it is dead or does not announce them.
-    dropped_at: Option<u64>,
+    /// When the grace period of its members begins, because it is dead or does not announce them.
+    lost_at: Option<u64>,
 }
 
 /// The rooms whose home is the partition's leader.
@@ -78,6 +79,8 @@ pub(crate) struct PartitionRooms {
     /// Rooms with a total that was not sent yet.
     unsent: BTreeSet<RoomId>,
     checked_at: u64,
+    /// Whether a room may have a member that its node does not know of.
+    has_abandoned: bool,
     /// The generation of the rooms that webhooks name, and their occupants. `None` without room webhooks.
     occupancy: Option<(u64, OccupancyTracker)>,
 }
@@ -95,6 +98,7 @@ impl PartitionRooms {
             waits_until,
             unsent,
             checked_at: 0,
+            has_abandoned: false,
             occupancy,
         }
     }
@@ -113,7 +117,7 @@ impl PartitionRooms {
 
     /// The listed members of all nodes that are not in `reachable`.
     pub(crate) fn orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
-        if self.nodes.keys().all(|node| reachable.contains(node))
+        if (!self.has_abandoned && self.nodes.keys().all(|node| reachable.contains(node)))
             || injected_bugs::is_active(InjectedBug::DeadStayInRooms)
         {
             return Vec::new();
@@ -157,10 +161,11 @@ impl PartitionRooms {
         &mut self,
         completeness: Completeness,
         now: Moment,
+        elapsed: Elapsed<'_>,
     ) -> Option<(Vec<(Occupant, bool)>, bool)> {
         let (_, tracker) = self.occupancy.as_mut()?;
         let is_member = |of: &Occupant| self.rooms.get(&of.room).is_some_and(|room| room.has_user(&of.user));
-        Some((tracker.take(completeness, now.monotonic_ms, is_member), tracker.is_idle()))
+        Some((tracker.take(completeness, now.monotonic_ms, elapsed, is_member), tracker.is_idle()))
     }
 
     /// Whether the store has had everyone who is in the named rooms of this generation, or in their grace period.
@@ -222,8 +227,8 @@ impl PartitionRooms {
         updates: &mut RoomUpdates,
     ) -> RoomReply {
         match request {
-            RoomRequest::Announce(announcement) => self.announced(announcement, now, updates),
-            RoomRequest::AnnounceInvisible(page) => self.announced_invisible(page, now, updates),
+            RoomRequest::Announce { page, invisible, order } => self.announced(page, invisible, order, now, updates),
+            RoomRequest::AnnounceVisible(_) | RoomRequest::AnnounceInvisible(..) => RoomReply::Outdated, // `upgrade` has replaced them
             RoomRequest::Stopping(instance) => {
                 self.rooms.values_mut().for_each(|room| room.exclude_counted(&instance, true));
                 self.nodes.entry(instance).or_default().is_stopping = true;
@@ -247,6 +252,12 @@ impl PartitionRooms {
                 let members = room.map(|room| room.page(after.as_ref(), limit as usize)).unwrap_or_default();
                 RoomReply::Members { total: room.map_or(0, HomeRoom::total), members }
             }
+            RoomRequest::AllMembers(room, after, limit) => {
+                let page =
+                    self.rooms.get(&room).map(|room| room.page_with_invisible(after.as_ref(), limit as usize, is_gone));
+                let (total, members) = page.unwrap_or_default();
+                RoomReply::AllMembers(total, members)
+            }
             RoomRequest::Largest { after, limit } => RoomReply::Sizes(self.largest(after.as_ref(), limit as usize)),
             RoomRequest::Totals(rooms) => {
                 RoomReply::Totals(rooms.iter().map(|id| self.rooms.get(id).map_or(0, HomeRoom::total)).collect())
@@ -265,7 +276,7 @@ impl PartitionRooms {
     /// its members restarts: it may be back before this home learns of that.
     fn record_contact(&mut self, instance: &NodeInstance) -> u64 {
         let node = self.nodes.entry(instance.clone()).or_default();
-        (node.has_announced, node.dropped_at) = (true, None);
+        (node.has_announced, node.lost_at) = (true, None);
         node.announcement
     }
 
@@ -299,7 +310,7 @@ impl PartitionRooms {
                 room.join_invisibly(from, joining);
                 None
             }
-            MemberChange::Nothing => None,
+            MemberChange::Nothing | MemberChange::Hides(..) => None,
         };
         room.count(from, counted);
         let known_total = room.total();
@@ -309,14 +320,21 @@ impl PartitionRooms {
         RoomReply::Reported { membership, delta, total: known_total }
     }
 
-    fn announced(&mut self, announcement: RoomAnnouncement, now: Moment, updates: &mut RoomUpdates) -> RoomReply {
+    fn announced(
+        &mut self,
+        announcement: RoomAnnouncement,
+        invisible: Vec<(RoomId, InvisibleSession)>,
+        order: u64,
+        now: Moment,
+        updates: &mut RoomUpdates,
+    ) -> RoomReply {
         let RoomAnnouncement { instance, leader_term, is_first, is_last, rooms } = announcement;
         if leader_term != self.leader_term {
             return RoomReply::Outdated;
         }
         let node = self.nodes.entry(instance.clone()).or_default();
         node.announcement += u64::from(is_first);
-        node.dropped_at = None;
+        node.lost_at = None;
         let (announcement, is_stopping) = (node.announcement, node.is_stopping);
         for mut announced in rooms {
             if is_stopping {
@@ -337,29 +355,18 @@ impl PartitionRooms {
             self.room(&id).announced(from, announced, |node| *node != instance && awaited.contains(node));
             self.publish_changes(&id, now, updates);
         }
+        for (id, joining) in invisible {
+            self.room(&id).join_invisibly(ReportOrigin { instance: &instance, order, announcement }, joining);
+            self.publish_changes(&id, now, updates);
+        }
         if is_last {
-            self.rooms.values_mut().for_each(|room| room.drop_unannounced(&instance, announcement));
+            for room in self.rooms.values_mut() {
+                self.has_abandoned |= room.keep_moved(&instance, announcement, now.monotonic_ms);
+                room.drop_unannounced(&instance, announcement);
+            }
             let node = self.nodes.entry(instance).or_default();
             (node.has_announced, node.is_complete) = (true, true);
             self.publish_all(now, updates);
-        }
-        RoomReply::Done
-    }
-
-    fn announced_invisible(
-        &mut self,
-        page: InvisibleAnnouncement,
-        now: Moment,
-        updates: &mut RoomUpdates,
-    ) -> RoomReply {
-        let InvisibleAnnouncement { instance, leader_term, order, members } = page;
-        let Some(node) = self.nodes.get(&instance).filter(|_| leader_term == self.leader_term) else {
-            return RoomReply::Outdated;
-        };
-        let from = ReportOrigin { instance: &instance, order, announcement: node.announcement };
-        for (id, joining) in members {
-            self.room(&id).join_invisibly(from, joining);
-            self.publish_changes(&id, now, updates);
         }
         RoomReply::Done
     }
@@ -405,6 +412,7 @@ impl PartitionRooms {
         grace_ms: u64,
         reachable: impl Fn() -> Vec<NodeInstance>,
         is_live: impl Fn(&NodeInstance) -> bool,
+        elapsed: Elapsed<'_>,
         updates: &mut RoomUpdates,
     ) {
         self.checked_at = now.monotonic_ms;
@@ -423,19 +431,28 @@ impl PartitionRooms {
                 has_changed = true;
             }
             let after = |ms: u64| Some(now.monotonic_ms.saturating_add(ms));
-            node.dropped_at = match node.is_dead {
+            node.lost_at = match node.is_dead {
                 // The grace of its sessions begins now, too.
-                true if !was_dead => after(grace_ms),
+                true if !was_dead => after(0),
                 // It has made contact since, and may still never be declared alive again.
-                true => node.dropped_at.or(after(grace_ms)),
+                true => node.lost_at.or(after(0)),
                 false if node.has_announced || !self.all_announced => None,
                 // It may be dead, and will soon be declared so. Else it has its members for itself.
-                false => node.dropped_at.or(after(grace_ms.saturating_add(ROOM_NODE_SILENT_MS))),
+                false => node.lost_at.or(after(ROOM_NODE_SILENT_MS)),
             };
         }
-        let is_over = |node: &KnownNode| node.dropped_at.is_some_and(|at| at <= now.monotonic_ms);
-        let is_over = |node: &KnownNode| is_over(node) && !injected_bugs::is_active(InjectedBug::DeadStayInRooms);
-        let dead: Vec<NodeInstance> = self.nodes.extract_if(|_, node| is_over(node)).map(|(node, _)| node).collect();
+        let is_over = |since: u64, node: &NodeInstance| {
+            elapsed(since, Holder::Node(node)) >= grace_ms && !injected_bugs::is_active(InjectedBug::DeadStayInRooms)
+        };
+        if std::mem::take(&mut self.has_abandoned) {
+            self.rooms.values_mut().for_each(|room| self.has_abandoned |= room.expire_abandoned(is_over));
+            has_changed = true;
+        }
+        let dead: Vec<NodeInstance> = self
+            .nodes
+            .extract_if(|instance, node| node.lost_at.is_some_and(|since| is_over(since, instance)))
+            .map(|(node, _)| node)
+            .collect();
         if has_changed || !dead.is_empty() {
             self.rooms.values_mut().for_each(|room| dead.iter().for_each(|node| room.drop_node(node)));
             self.publish_all(now, updates);

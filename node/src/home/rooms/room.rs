@@ -29,6 +29,17 @@ struct HomeMember {
     order: u64,
     /// The number of its node's announcement that had it last.
     announcement: u64,
+    claim: Claim,
+}
+
+/// Whether a member's node knows that it holds the member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Claim {
+    Held,
+    /// A join has moved it there, but the response may have been lost.
+    Moved,
+    /// It was lost: the node has announced its members without this one, at this time of the monotonic clock.
+    Abandoned(u64),
 }
 
 /// A node with clients in the room.
@@ -88,6 +99,10 @@ fn next_since(before: UnixMs, now: UnixMs) -> UnixMs {
 }
 
 impl HomeMember {
+    fn is_abandoned(&self) -> bool {
+        matches!(self.claim, Claim::Abandoned(_))
+    }
+
     /// Whether this is the member of `session`. Works even if only other nodes have reported the member.
     fn belongs_to(&self, session: &SessionId, room: &RoomId) -> bool {
         self.shown.belongs_to(session, room)
@@ -206,7 +221,9 @@ impl HomeRoom {
             }
             self.by_session.insert(session.id.clone(), member.clone());
             (held.session, held.order, held.announcement) = (Some(session), from.order, from.announcement);
-            held.shown.node = from.instance.clone();
+            if held.shown.node != *from.instance || held.claim != Claim::Held {
+                (held.shown.node, held.claim) = (from.instance.clone(), Claim::Moved);
+            }
             if held.shown.state != state {
                 held.shown.state = state;
                 self.changed.push(member.clone());
@@ -258,7 +275,7 @@ impl HomeRoom {
         }
         self.joined.push(member.clone());
         self.touch(&shown.user);
-        self.members.insert(member, HomeMember { shown, session, order, announcement });
+        self.members.insert(member, HomeMember { shown, session, order, announcement, claim: Claim::Held });
     }
 
     fn remove(&mut self, member: &MemberId) -> Option<HomeMember> {
@@ -339,6 +356,7 @@ impl HomeRoom {
                         session: Some(session),
                         order: from.order,
                         announcement: from.announcement,
+                        claim: Claim::Held,
                     };
                 }
                 None => self.insert(shown, Some(session), from.order, from.announcement),
@@ -370,8 +388,8 @@ impl HomeRoom {
 
     /// Removes the members of a user that are on nodes for which `is_gone` is true.
     pub(super) fn drop_user(&mut self, user: &UserId, is_gone: impl Fn(&NodeInstance) -> bool) {
-        self.remove_all(|held| held.shown.user == *user && is_gone(&held.shown.node));
-        self.remove_invisible(|held| held.user == *user && is_gone(&held.node));
+        self.remove_all(|held| held.shown.user == *user && (is_gone(&held.shown.node) || held.is_abandoned()));
+        self.remove_invisible(|held| held.user() == Some(user) && is_gone(&held.node));
     }
 
     /// Whether the total has changed since the last update.

@@ -73,7 +73,14 @@ impl Home {
         self.now += ms;
         let (now, live) = (self.moment(), self.live.clone());
         let mut updates = RoomUpdates::new();
-        self.rooms.check_nodes(now, GRACE_MS, || live.clone(), |node| live.contains(node), &mut updates);
+        self.rooms.check_nodes(
+            now,
+            GRACE_MS,
+            || live.clone(),
+            |node| live.contains(node),
+            &|since, _| self.now.saturating_sub(since),
+            &mut updates,
+        );
         self.rooms.send_totals(now, &mut updates);
         self.sent.extend(updates);
     }
@@ -85,7 +92,7 @@ impl Home {
         let rooms = vec![AnnouncedRoom { room: room(), order: self.order, counted: 0, own, others }];
         let (instance, leader_term) = (node(from), self.leader_term.clone());
         let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: true, rooms };
-        assert_eq!(self.send(RoomRequest::Announce(page)), RoomReply::Done);
+        assert_eq!(self.send(RoomRequest::Announce { page, invisible: Vec::new(), order: 0 }), RoomReply::Done);
         self.pass(0);
     }
 
@@ -334,15 +341,20 @@ fn another_device_is_another_stay() {
 
 #[test]
 fn an_occupant_stays_while_turning_invisible_or_moving_and_leaves_with_the_last_member() {
-    let (mut home, _) = with_two();
+    let (mut home, [_, bob]) = with_two();
     home.rooms.track_occupancy(1, ["r".into()].iter().collect(), Default::default(), GRACE_MS);
     let changes = |home: &mut Home| {
-        let (changes, _) = home.rooms.take_occupancy_changes(Completeness::Fresh, home.moment()).unwrap();
+        let (changes, _) = home
+            .rooms
+            .take_occupancy_changes(Completeness::Fresh, home.moment(), &|since, _| home.now - since)
+            .unwrap();
         changes.iter().map(|(of, is_present)| format!("{} {is_present}", of.user)).collect::<Vec<_>>()
     };
     let invisibly = |attachment| {
-        let user = UserId::new("bob").unwrap();
-        MemberChange::JoinsInvisibly(InvisibleSession { session: session("bob", attachment), user })
+        MemberChange::JoinsInvisibly(InvisibleSession {
+            session: session("bob", attachment),
+            listed: Some(bob.clone()),
+        })
     };
     assert_eq!(changes(&mut home), ["alice true", "bob true"]);
     home.report("n2", invisibly(1), 0);
@@ -363,4 +375,20 @@ fn an_occupant_stays_while_turning_invisible_or_moving_and_leaves_with_the_last_
     assert!(changes(&mut home).is_empty());
     home.pass(1);
     assert_eq!(changes(&mut home), ["bob false"]);
+}
+
+#[test]
+fn a_member_whose_join_on_another_node_got_no_response_stays_for_a_grace_period() {
+    for joins_again in [false, true] {
+        let (mut home, [alice, bob]) = with_two();
+        home.enter("n1", session("bob", 2));
+        home.announce("n1", vec![(session("alice", 1), alice)], Vec::new());
+        home.pass(GRACE_MS - 1);
+        assert_eq!(home.users(), ["alice", "bob"]);
+        if joins_again {
+            assert_eq!(home.enter("n1", session("bob", 2)).member, bob.member);
+        }
+        home.pass(1);
+        assert_eq!(home.users().contains(&"bob".into()), joins_again);
+    }
 }

@@ -1,6 +1,6 @@
 //! The connections of a partition's users, on any node. This is soft state: the nodes that hold the sockets announce it.
 
-use crate::messages::announcement::HeldSession;
+use crate::messages::{announcement::HeldSession, resume::BucketDigest};
 use rollcall_presence::{ConnectionRef, NodeInstance, UserId};
 use std::collections::{HashMap, HashSet};
 
@@ -13,16 +13,20 @@ pub(super) struct UserConnection {
     pub(super) session: Option<HeldSession>,
     /// Whether it is notified when the user's contacts change.
     pub(super) follows: bool,
-    /// Whether it is notified when the user's manual status changes.
-    pub(super) follows_status: bool,
+}
+
+impl UserConnection {
+    fn toggle_in(&self, digest: &mut BucketDigest) {
+        digest.connection(self.at.number, self.session.as_ref(), self.follows);
+    }
 }
 
 /// The connections of a partition's users.
 #[derive(Debug, Default)]
 pub(super) struct UserConnections {
     by_user: HashMap<UserId, Vec<UserConnection>>,
-    /// The users that have a connection on each node.
-    by_node: HashMap<NodeInstance, HashSet<UserId>>,
+    /// The users that have a connection on each node, and the digest of those connections.
+    by_node: HashMap<NodeInstance, (HashSet<UserId>, BucketDigest)>,
 }
 
 impl UserConnections {
@@ -40,12 +44,15 @@ impl UserConnections {
     pub(super) fn upsert(&mut self, user: &UserId, at: &ConnectionRef, change: impl FnOnce(&mut UserConnection)) {
         // Most users have one connection, and an empty list would grow to four places.
         let all = self.by_user.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1));
-        let index = all.iter().position(|c| c.at == *at).unwrap_or_else(|| {
-            self.by_node.entry(at.instance.clone()).or_default().insert(user.clone());
-            all.push(UserConnection { at: at.clone(), session: None, follows: false, follows_status: false });
+        let (users, digest) = self.by_node.entry(at.instance.clone()).or_default();
+        let known = all.iter().position(|c| c.at == *at).inspect(|index| all[*index].toggle_in(digest));
+        let index = known.unwrap_or_else(|| {
+            users.insert(user.clone());
+            all.push(UserConnection { at: at.clone(), session: None, follows: false });
             all.len() - 1
         });
         change(&mut all[index]);
+        all[index].toggle_in(digest);
     }
 
     /// Forgets a connection.
@@ -57,12 +64,11 @@ impl UserConnections {
     pub(super) fn take(&mut self, user: &UserId, mut gone: impl FnMut(&UserConnection) -> bool) -> Vec<UserConnection> {
         let Some(all) = self.by_user.get_mut(user) else { return Vec::new() };
         let taken: Vec<_> = all.extract_if(.., |c| gone(c)).collect();
-        for node in taken.iter().map(|c| &c.at.instance) {
-            if all.iter().all(|c| c.at.instance != *node)
-                && let Some(users) = self.by_node.get_mut(node)
-                && users.remove(user)
-                && users.is_empty()
-            {
+        for connection in &taken {
+            let node = &connection.at.instance;
+            let Some((users, digest)) = self.by_node.get_mut(node) else { continue };
+            connection.toggle_in(digest);
+            if all.iter().all(|c| c.at.instance != *node) && users.remove(user) && users.is_empty() {
                 self.by_node.remove(node);
             }
         }
@@ -82,12 +88,12 @@ impl UserConnections {
         }
     }
 
-    /// Calls `visit` for each connection of a node.
-    pub(super) fn for_each_of(&self, instance: &NodeInstance, visit: impl FnMut(&UserConnection)) {
-        self.users_of(instance).flat_map(|user| self.of(user)).filter(|c| c.at.instance == *instance).for_each(visit);
+    /// The digest of a node's connections.
+    pub(super) fn digest(&self, instance: &NodeInstance) -> BucketDigest {
+        self.by_node.get(instance).map(|(_, digest)| digest.clone()).unwrap_or_default()
     }
 
     fn users_of(&self, instance: &NodeInstance) -> impl Iterator<Item = &UserId> {
-        self.by_node.get(instance).into_iter().flatten()
+        self.by_node.get(instance).into_iter().flat_map(|(users, _)| users)
     }
 }

@@ -1,15 +1,16 @@
 //! What goes into the state of a leader term, and what comes out.
 
 use crate::{
+    grace_clock::Holder,
     home::{
         nodes::Nodes,
         rooms::{Moment, Orphan},
     },
     messages::{
         announcement::HeldSession,
-        grace::UserSnapshot,
         peer::{SessionSeen, UpdateBatch},
         request::{CheckedUser, Permission},
+        user_state::UserSnapshot,
     },
 };
 use rollcall_presence::{
@@ -23,6 +24,13 @@ pub(crate) struct Context<'a> {
     pub(crate) now: Moment,
     /// Only queried. Whatever must be sent is an effect.
     pub(crate) nodes: &'a dyn Nodes,
+}
+
+impl Context<'_> {
+    /// How much has passed of a grace period that began at `since`.
+    pub(crate) fn grace_elapsed(&self, since: u64, holder: Holder<'_>) -> u64 {
+        self.nodes.grace_elapsed(since, holder, self.now.monotonic_ms)
+    }
 }
 
 /// What a timer of a user is for.
@@ -68,16 +76,12 @@ pub(crate) enum TermEvent {
     ListsRead { user: UserId, changes: ListChanges },
     /// The effective visibility has changed, so earlier decisions may be wrong.
     VisibilityChanged,
-    /// A node no longer watches these users.
-    Unwatched { instance: NodeInstance, subjects: Vec<UserId> },
     /// A connection without a session has begun.
     Observing { user: UserId, at: ConnectionRef },
     /// A connection has opened or resumed a session.
     Connected { user: UserId, at: ConnectionRef, held: HeldSession, record: Arc<UserRecord> },
     /// A connection follows its user's contacts.
     FollowsContacts { user: UserId, at: ConnectionRef },
-    /// A connection follows its user's manual status.
-    FollowsStatus { user: UserId, at: ConnectionRef },
     /// A connection is gone.
     Disconnected { user: UserId, at: ConnectionRef },
     /// A node reports when it last saw a WebSocket session.
@@ -94,7 +98,7 @@ pub(crate) enum TermEvent {
     TimerFailed { user: UserId, timer: UserTimer },
     /// A user's actor has failed, and may have lost timers that had fired.
     ActorFailed { user: UserId, record: Arc<UserRecord> },
-    /// The live nodes have changed, or an announcement has ended, so there may be sessions that no node will end.
+    /// The live nodes have changed, or an announcement has ended, so there may be sessions without a connection.
     Sweep,
     /// All users were taken over from the previous home.
     Recovered,

@@ -15,6 +15,7 @@ mod session_tests;
 mod sessions;
 #[cfg(test)]
 mod tests;
+mod tracking;
 mod watch_table;
 
 pub(crate) use events::{AppliedCommand, Context, ListChanges, TermEffect, TermEvent, UserTimer};
@@ -26,13 +27,16 @@ use super::{
     rooms::{Moment, PartitionRooms, RoomUpdates},
 };
 use crate::{
+    injected_bugs::{self, InjectedBug},
     limits::ROOM_REJOIN_MS,
     messages::{
         announcement::{ConnectionEntry, ConnectionFix, HeldSession},
+        grace::LostConnection,
         leader_term::LeaderTerm,
         request::Update,
         resume::BucketDigest,
         room::{RoomReply, RoomRequest},
+        user_state::UserState,
     },
 };
 use connections::{UserConnection, UserConnections};
@@ -66,6 +70,7 @@ pub(crate) struct TermState {
     published: u64,
     watches: WatchTable,
     connections: UserConnections,
+    tracked: tracking::TrackedUsers,
     /// The nodes whose announcement has ended since the last sweep.
     unswept: Vec<NodeInstance>,
     pub(crate) sessions: Sessions,
@@ -93,6 +98,7 @@ impl TermState {
             published: revision,
             watches: WatchTable::default(),
             connections: UserConnections::default(),
+            tracked: Default::default(),
             unswept: Vec::new(),
             sessions: Sessions::new(config, now),
             changes: RecentChanges::new(revision),
@@ -114,12 +120,10 @@ impl TermState {
             TermEvent::Applied { commands, visibility } => self.applied(&commands, visibility, cx),
             TermEvent::ListsRead { user, changes } => self.publish_lists(&user, &changes, cx),
             TermEvent::VisibilityChanged => self.skip_batch_numbers(cx),
-            TermEvent::Unwatched { instance, subjects } => self.watches.remove(&instance, &subjects),
             TermEvent::Observing { user, at } => self.connections.upsert(&user, &at, |_| ()),
             TermEvent::Connected { user, at, held, record } => self.connected(&user, &at, &held, &record, cx),
             TermEvent::FollowsContacts { user, at } => self.connections.upsert(&user, &at, |c| c.follows = true),
-            TermEvent::FollowsStatus { user, at } => self.connections.upsert(&user, &at, |c| c.follows_status = true),
-            TermEvent::Disconnected { user, at } => self.connections.remove(&user, &at),
+            TermEvent::Disconnected { user, at } => self.disconnected(&user, &at, cx),
             TermEvent::Touched { user, session, at } => self.sessions.touch(&user, &session, at, cx.now),
             TermEvent::Found { user, session } => {
                 self.track(&user, &session, cx);
@@ -168,9 +172,14 @@ impl TermState {
         let intent = match &timer {
             UserTimer::ManualStatus => self.sessions.expire_status(&user, record, cx.now),
             UserTimer::Session(id) => record.session(id).and_then(|session| {
-                let is_websocket = session.kind == SessionKind::WebSocket;
-                let orphan = is_websocket.then(|| self.orphan_cause(&user, session.held_by.as_ref(), cx));
-                self.sessions.expire(&user, session, orphan.flatten())
+                // The store may be ahead, and have a resume already.
+                let (slot, has_moved) = self.sessions.upsert(&user, session, cx.now);
+                if has_moved {
+                    self.start_timer(slot, 0, cx);
+                    return None;
+                }
+                let orphan = self.orphan_cause(slot, cx).filter(|cause| !self.sessions.extend_grace(slot, *cause, cx));
+                self.sessions.expire(&user, session, orphan)
             }),
         };
         if let Some(intent) = intent {
@@ -178,14 +187,44 @@ impl TermState {
         }
     }
 
-    /// Why no node will end a WebSocket session: its node is dead, or has announced its connections without this one. `None` while a live
-    /// node may still hold the session, since that node times it.
-    fn orphan_cause(&self, user: &UserId, held_by: Option<&ConnectionRef>, cx: Context<'_>) -> Option<EndCause> {
-        let Some(at) = held_by else { return Some(EndCause::Expired) };
+    /// Why a WebSocket session has no connection: its node is dead, has reported the end, or has announced its connections without it.
+    fn orphan_cause(&self, slot: Slot, cx: Context<'_>) -> Option<EndCause> {
+        let live = self.sessions.table().get(slot).filter(|live| !live.is_http())?;
+        let Some(at) = live.held_by() else { return Some(EndCause::Expired) };
         if !cx.nodes.is_live(&at.instance) {
             return Some(EndCause::NodeLost);
         }
-        (self.watches.has_announced(at) && !self.connections.has(user, at)).then_some(EndCause::Expired)
+        let is_omitted = self.watches.has_announced(at) && !self.connections.has(&live.user, at);
+        (is_omitted || self.sessions.is_disconnected(slot)).then_some(EndCause::Expired)
+    }
+
+    /// Forgets a connection, and starts the grace period of its session.
+    fn disconnected(&mut self, user: &UserId, at: &ConnectionRef, cx: Context<'_>) {
+        for held in self.connections.take(user, |c| c.at == *at).into_iter().filter_map(|c| c.session) {
+            let table = self.sessions.table();
+            let is_held = |slot: &Slot| table.get(*slot).is_some_and(|live| live.held_by() == Some(at));
+            if let Some(slot) = table.find(user, &held.id).filter(is_held) {
+                self.sessions.disconnect(slot, cx.now.monotonic_ms);
+            }
+        }
+        self.tracked.forget_if_unused(user, self.connections.of(user));
+    }
+
+    /// The same for a connection that ended a grace period ago.
+    pub(crate) fn lost(
+        &mut self,
+        LostConnection { user, at, last_contact }: &LostConnection,
+        record: &UserRecord,
+        cx: Context<'_>,
+    ) {
+        let is_held =
+            |held_by: &ConnectionRef| held_by == at || injected_bugs::is_active(InjectedBug::AttachmentNumberIgnored);
+        if let Some(session) = record.sessions.iter().find(|session| session.held_by.as_ref().is_some_and(is_held)) {
+            let (slot, _) = self.sessions.upsert(user, session, cx.now);
+            self.sessions.touch(user, &session.id, *last_contact, cx.now);
+            self.sessions.disconnect(slot, cx.now.monotonic_ms.saturating_sub(self.config.grace_ms));
+        }
+        self.disconnected(user, at, cx);
     }
 
     /// Starts to track a live session, with a full timer, or updates it from its record.
@@ -195,11 +234,9 @@ impl TermState {
         }
     }
 
-    /// Sets the timer of a session that has been silent for `ago_ms`, or clears it if a node times the session.
+    /// Sets the timer of a session that has been silent for `ago_ms`, or clears it if the session has a connection.
     fn start_timer(&mut self, slot: Slot, ago_ms: u64, cx: Context<'_>) {
-        let websocket = self.sessions.table().get(slot).filter(|live| !live.is_http());
-        let orphan = websocket.and_then(|live| self.orphan_cause(&live.user, live.held_by(), cx));
-        self.sessions.schedule(slot, orphan, ago_ms, cx.now);
+        self.sessions.schedule(slot, self.orphan_cause(slot, cx), ago_ms, cx.now);
     }
 
     /// Takes over a user from the previous home, with what that home reported.
@@ -218,17 +255,15 @@ impl TermState {
         self.sessions.schedule_status(user, record);
     }
 
-    /// Starts the grace period of each session that no node will end, and cancels it where a node is back. It looks only at the sessions of
+    /// Starts the grace period of each session without a connection, and cancels it where a node is back. It looks only at the sessions of
     /// nodes that are dead, were dead at the last sweep, or have just announced. A session that is not recovered yet is checked when it is.
     fn sweep(&mut self, is_recovered: bool, cx: Context<'_>) {
         let (live, announced) = (cx.nodes.live(), std::mem::take(&mut self.unswept));
         let table = self.sessions.table();
         let is_settled = |node: &NodeInstance| cx.nodes.is_live(node) && self.sessions.was_live(node);
         let nodes = table.nodes().filter(|node| announced.contains(node) || !is_settled(node));
-        let is_orphan =
-            |slot| table.get(slot).is_some_and(|live| self.orphan_cause(&live.user, live.held_by(), cx).is_some());
         let mut changed: Vec<Slot> = nodes.flat_map(|node| table.of_node(node)).collect();
-        changed.retain(|slot| is_orphan(*slot) != self.sessions.has_timer(*slot));
+        changed.retain(|slot| self.orphan_cause(*slot, cx).is_some() != self.sessions.has_timer(*slot));
         changed.into_iter().for_each(|slot| self.start_timer(slot, 0, cx));
         if is_recovered {
             self.sessions.set_checked(live);
@@ -266,6 +301,22 @@ impl TermState {
     pub(crate) fn watch(&mut self, instance: &NodeInstance, subjects: Vec<UserId>, cx: Context<'_>) -> bool {
         self.watches.evict_if_full(instance, |other| !cx.nodes.is_member(other));
         self.watches.add(instance, subjects)
+    }
+
+    /// Removes watches of a node.
+    pub(crate) fn unwatch(&mut self, instance: &NodeInstance, subjects: &[UserId]) {
+        self.watches.remove(instance, subjects);
+    }
+
+    /// The current state of a user, read at `revision`. `instance` is sent its changes from now on.
+    pub(crate) fn track_user(
+        &mut self,
+        instance: &NodeInstance,
+        user: &UserId,
+        record: &UserRecord,
+        revision: u64,
+    ) -> UserState {
+        self.tracked.add(instance, user, record, revision, self.connections.of(user))
     }
 
     /// The nodes that have a place in the watch table.
@@ -328,6 +379,7 @@ impl TermState {
     pub(crate) fn end_announcement(&mut self, instance: &NodeInstance, below: u64) -> bool {
         let Some(named) = self.watches.end(instance, below) else { return false };
         self.connections.retain(instance, |c| c.at.number >= below || named.connections.contains(&c.at.number));
+        self.tracked.retain(|user| !self.connections.of(user).is_empty());
         if !self.unswept.contains(instance) {
             self.unswept.push(instance.clone());
         }
@@ -336,16 +388,14 @@ impl TermState {
 
     /// The digest of a node's connections and watches, and the number of the last batch sent to it.
     pub(crate) fn digest(&self, instance: &NodeInstance) -> (BucketDigest, u64) {
-        let mut known = BucketDigest::default();
-        self.connections.for_each_of(instance, |c| known.connection(c.at.number, c.session.as_ref(), c.follows));
-        self.watches.for_each_of(instance, |user| known.subject(user));
-        (known, self.watches.sent(instance))
+        (self.connections.digest(instance).difference(&self.watches.digest(instance)), self.watches.sent(instance))
     }
 
     /// Serves a request about rooms. The effects must be executed before the reply is sent.
     #[must_use]
     pub(crate) fn serve_room(&mut self, request: RoomRequest, cx: Context<'_>) -> (RoomReply, Vec<TermEffect>) {
-        let is_gone = |instance: &NodeInstance| !cx.nodes.reachable().contains(instance);
+        let reachable = std::cell::LazyCell::new(|| cx.nodes.reachable());
+        let is_gone = |instance: &NodeInstance| !reachable.contains(instance);
         let mut updates = RoomUpdates::new();
         let reply = self.rooms.serve(request, cx.now, self.config.room_members, is_gone, &mut updates);
         if matches!(reply, RoomReply::NotReady) {
@@ -365,6 +415,13 @@ impl TermState {
 
     fn check_room_nodes(&mut self, updates: &mut RoomUpdates, cx: Context<'_>) {
         let grace_ms = self.config.grace_ms + ROOM_REJOIN_MS;
-        self.rooms.check_nodes(cx.now, grace_ms, || cx.nodes.reachable(), |node| cx.nodes.is_live(node), updates);
+        self.rooms.check_nodes(
+            cx.now,
+            grace_ms,
+            || cx.nodes.reachable(),
+            |node| cx.nodes.is_live(node),
+            &|since, holder| cx.grace_elapsed(since, holder),
+            updates,
+        );
     }
 }

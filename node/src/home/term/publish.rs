@@ -3,9 +3,10 @@
 use super::{AppliedCommand, Context, ListChanges, TermEffect, TermState, connections::UserConnection};
 use crate::{
     home::rooms::RoomUpdates,
+    injected_bugs::{self, InjectedBug},
     messages::{peer::UpdateBatch, request::Update},
 };
-use rollcall_presence::{ChangedRow, CommandReply, ConnectionRef, EndCause, NodeInstance, Outcome, UserId, Visibility};
+use rollcall_presence::{ChangedRow, ConnectionRef, EndCause, NodeInstance, Outcome, UserId, Visibility};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The updates for each node.
@@ -16,17 +17,6 @@ fn add<T>(lists: &mut Vec<(NodeInstance, Vec<T>)>, node: &NodeInstance, items: i
         Some((_, held)) => held.extend(items),
         None => lists.push((node.clone(), items.into_iter().collect())),
     }
-}
-
-/// Whether an outcome may have changed the user's manual status. Each change has an entry in the history, and so has each correction of its
-/// time.
-fn may_change_manual_status(outcome: &Outcome) -> bool {
-    let is_of_setting = |row: &ChangedRow| match row {
-        ChangedRow::History(entry) => entry.reason.is_manual_status_change(),
-        ChangedRow::HistoryTimeCorrected(_) => true,
-        _ => false,
-    };
-    outcome.rows.iter().any(is_of_setting) || matches!(outcome.reply, Ok(CommandReply::Restored(_)))
 }
 
 /// The updates for the nodes that watch the user of a command. Decisions come before the presence that they apply to.
@@ -102,6 +92,7 @@ impl TermState {
             }
             if outcome.deleted || !outcome.ended.is_empty() {
                 self.close_ended(outcome, cx);
+                self.tracked.forget_if_unused(user, self.connections.of(user));
             }
         }
     }
@@ -120,7 +111,7 @@ impl TermState {
     }
 
     fn publish(&mut self, commands: &[AppliedCommand], visibility: Visibility, cx: Context<'_>) {
-        let mut batches = self.manual_status_updates(commands);
+        let mut batches = self.tracked_user_updates(commands);
         for command in commands {
             let mut nodes = self.watches.nodes(&command.outcome.user).peekable();
             let updates = if nodes.peek().is_some() { watcher_updates(command, visibility) } else { Vec::new() };
@@ -134,25 +125,18 @@ impl TermState {
         }
     }
 
-    /// The updates for connections that follow their user's manual status: one for each user and node, however often the entry has changed
-    /// the status. Peer messages have a size limit.
-    fn manual_status_updates(&self, commands: &[AppliedCommand]) -> Batches {
-        let changed = commands.iter().filter(|command| may_change_manual_status(&command.outcome));
-        let last: BTreeMap<&UserId, &AppliedCommand> =
-            changed.map(|command| (&command.outcome.user, command)).collect();
+    /// The updates for the nodes that track users: one for each user and node, however often the entry has changed the user.
+    fn tracked_user_updates(&mut self, commands: &[AppliedCommand]) -> Batches {
+        let changed = commands
+            .iter()
+            .filter_map(|command| Some((&command.outcome.user, (&command.outcome, command.record.as_ref()?))));
         let mut batches = Batches::new();
-        for (user, AppliedCommand { outcome, record, .. }) in last {
-            let Some(record) = record else { continue };
-            let mut followers = Vec::new();
-            for connection in self.connections.of(user).iter().filter(|connection| connection.follows_status) {
-                add(&mut followers, &connection.at.instance, [connection.at.number]);
-            }
-            for (node, numbers) in followers {
-                let update = Update::Setting { numbers, setting: record.setting.clone(), revision: outcome.revision };
-                add(&mut batches, &node, [update]);
+        for (user, (outcome, record)) in changed.collect::<BTreeMap<_, _>>() {
+            for (node, state) in self.tracked.changed(outcome, record, self.connections.of(user)) {
+                add(&mut batches, &node, [Update::User(Box::new(state))]);
             }
         }
-        batches
+        if injected_bugs::is_active(InjectedBug::TrackedUserNotUpdated) { Batches::new() } else { batches }
     }
 
     /// Closes the connections of sessions that have ended, and all of a deleted user.

@@ -109,7 +109,7 @@ fn a_sweep_after_an_announcement_looks_only_at_the_sessions_of_that_node() {
     };
     announce(&mut home, "n3");
     home.connect(at("n3", 1), 1, &record);
-    home.on(TermEvent::Disconnected { user: alice(), at: at("n3", 1) });
+    home.state.connections.remove(&alice(), &at("n3", 1));
     announce(&mut home, "n2");
     assert!(!home.state.sessions.has_timers());
     announce(&mut home, "n3");
@@ -150,7 +150,7 @@ fn a_node_that_dies_again_gives_its_sessions_a_new_grace_period() {
 fn the_remaining_grace_is_unknown_until_all_sessions_are_recovered() {
     let mut home = Home::new();
     home.on(TermEvent::Sweep);
-    assert_eq!(home.state.sessions.remaining_grace(&home.members.0, home.now), None);
+    assert_eq!(home.with(|state, cx| state.sessions.remaining_grace(&cx.nodes.live(), cx)), None);
     home.on(TermEvent::Recovered);
-    assert_eq!(home.state.sessions.remaining_grace(&home.members.0, home.now), Some(0));
+    assert_eq!(home.with(|state, cx| state.sessions.remaining_grace(&cx.nodes.live(), cx)), Some(0));
 }

@@ -4,11 +4,12 @@
 //! meantime. Session timers do not count pauses of this process, or time without a quorum.
 
 use super::{
-    events::UserTimer,
+    events::{Context, UserTimer},
     report_schedule::ReportSchedule,
     session_table::{LiveSession, SessionTable, Slot},
 };
 use crate::{
+    grace_clock::Holder,
     home::{last_seen::ReportedLastSeen, nodes::HomeConfig, rooms::Moment},
     injected_bugs::{self, InjectedBug},
     limits::{
@@ -21,6 +22,18 @@ use rollcall_presence::{
     Activity, EndCause, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs, UserId,
     UserRecord, deadline::Deadlines,
 };
+use std::collections::HashMap;
+
+/// The grace period of a session.
+#[derive(Debug, Clone, Copy)]
+struct Grace {
+    /// When it began, by the monotonic clock.
+    since: u64,
+    /// Whether the connection's node has reported its end. Otherwise that node may return with it.
+    is_reported: bool,
+    /// Whether that node is lost, and a pause has extended the period.
+    keeps_rooms_stale: bool,
+}
 
 fn seen(live: &LiveSession, ago_ms: u64) -> SessionSeen {
     SessionSeen { user: live.user.clone(), session: live.id.clone(), at: live.unix_ms, ago_ms }
@@ -32,6 +45,7 @@ pub(crate) struct Sessions {
     config: HomeConfig,
     table: SessionTable,
     timers: Deadlines<Slot>,
+    graces: HashMap<Slot, Grace>,
     /// When manual statuses expire. This uses the wall clock, as the API guarantees, so a pause of this process does not delay them.
     expiries: Deadlines<UserId>,
     reports: ReportSchedule,
@@ -42,8 +56,8 @@ pub(crate) struct Sessions {
     awaited_until: u64,
     /// The live nodes at the last sweep. `None` until all sessions are recovered.
     checked_against: Option<Vec<NodeInstance>>,
-    /// When the last session of a lost node must have joined its rooms again, ms of the monotonic clock.
-    lost_until: u64,
+    /// When the latest grace period of a lost node's session began, ms of the monotonic clock.
+    lost_since: Option<u64>,
 }
 
 impl Sessions {
@@ -55,10 +69,11 @@ impl Sessions {
             expiries: Deadlines::new(0, u64::MAX), // no tick counts as late
             reports: ReportSchedule::new(now.monotonic_ms),
             has_quorum: true,
+            graces: HashMap::new(),
             awaited: 0,
             awaited_until: 0,
             checked_against: None,
-            lost_until: 0,
+            lost_since: None,
         }
     }
 
@@ -78,7 +93,11 @@ impl Sessions {
     /// started anew: it is new, or another connection holds it.
     pub(super) fn upsert(&mut self, user: &UserId, session: &Session, now: Moment) -> (Slot, bool) {
         if let Some(slot) = self.table.find(user, &session.id) {
-            return (slot, self.table.update(slot, session));
+            let has_moved = self.table.update(slot, session);
+            if has_moved && self.graces.remove(&slot).is_some_and(|grace| grace.keeps_rooms_stale) {
+                self.lost_since = Some(now.monotonic_ms); // it has yet to join its rooms again
+            }
+            return (slot, has_moved);
         }
         let live = LiveSession::new(user, session, self.own_ms(now), session.last_contact.min(now.unix_ms));
         (self.table.insert(live), true)
@@ -113,6 +132,7 @@ impl Sessions {
     pub(super) fn remove(&mut self, user: &UserId, session: &SessionId) {
         let Some(slot) = self.table.find(user, session) else { return };
         self.timers.clear(&slot);
+        self.graces.remove(&slot);
         self.awaited -= usize::from(self.table.remove(slot).is_some_and(|live| live.is_awaited));
     }
 
@@ -155,18 +175,58 @@ impl Sessions {
     }
 
     /// Starts the timer of a session: what `ago_ms` of silence leave of the TTL for an HTTP session, and the full grace period for a
-    /// WebSocket session that is an `orphan`. Other WebSocket sessions are timed by their own node, and need no timer here.
+    /// WebSocket session that is an `orphan`. One with a connection needs no timer.
     pub(super) fn schedule(&mut self, slot: Slot, orphan: Option<EndCause>, ago_ms: u64, now: Moment) {
         if orphan == Some(EndCause::NodeLost) {
-            self.start_lost_node_grace(now);
+            self.lost_since = Some(now.monotonic_ms);
         }
         if self.table.get(slot).is_some_and(LiveSession::is_http) {
             self.timers.set(slot, now.monotonic_ms + self.config.session_ttl_ms.saturating_sub(ago_ms));
         } else if orphan.is_some() {
-            self.timers.set(slot, now.monotonic_ms + self.config.grace_ms);
+            let new = Grace { since: now.monotonic_ms, is_reported: false, keeps_rooms_stale: false };
+            self.timers.set(slot, self.graces.entry(slot).or_insert(new).since + self.config.grace_ms);
         } else {
+            self.graces.remove(&slot);
             self.timers.clear(&slot);
         }
+    }
+
+    /// Starts the grace period of a session whose connection ended at `since`, unless its node has reported that before.
+    pub(super) fn disconnect(&mut self, slot: Slot, since: u64) {
+        let grace = self.graces.entry(slot).or_insert(Grace { since, is_reported: false, keeps_rooms_stale: false });
+        if !std::mem::replace(&mut grace.is_reported, true) {
+            grace.since = since;
+            self.timers.set(slot, since + self.config.grace_ms);
+        }
+    }
+
+    pub(super) fn is_disconnected(&self, slot: Slot) -> bool {
+        self.graces.get(&slot).is_some_and(|grace| grace.is_reported)
+    }
+
+    /// How many sessions are in their grace period.
+    pub(crate) fn in_grace(&self) -> usize {
+        self.graces.len()
+    }
+
+    /// Sets the timer again if pauses have left some of a session's grace period. Returns whether they have.
+    pub(super) fn extend_grace(&mut self, slot: Slot, cause: EndCause, cx: Context<'_>) -> bool {
+        let Some(grace) = self.graces.get_mut(&slot) else { return false };
+        let holder = self
+            .table
+            .get(slot)
+            .and_then(LiveSession::held_by)
+            .map_or(Holder::Unknown, |at| Holder::Node(&at.instance));
+        let elapsed = cx.grace_elapsed(grace.since, holder);
+        if elapsed >= self.config.grace_ms {
+            return false;
+        }
+        let since = cx.now.monotonic_ms.saturating_sub(elapsed);
+        self.timers.set(slot, since + self.config.grace_ms);
+        if cause == EndCause::NodeLost {
+            (grace.keeps_rooms_stale, self.lost_since) = (true, self.lost_since.max(Some(since)));
+        }
+        true
     }
 
     pub(super) fn has_timer(&self, slot: Slot) -> bool {
@@ -231,7 +291,7 @@ impl Sessions {
     }
 
     /// The intent that ends a session whose timer has fired. There is none for a WebSocket session that is no longer an `orphan`: it was
-    /// resumed in the meantime, and its new node decides.
+    /// resumed in the meantime.
     pub(super) fn expire(&self, user: &UserId, session: &Session, orphan: Option<EndCause>) -> Option<Intent> {
         let (cause, attachment) = match session.kind {
             SessionKind::Http => (EndCause::Expired, None),
@@ -268,13 +328,10 @@ impl Sessions {
 
     pub(super) fn set_quorum(&mut self, has_quorum: bool, now: Moment) {
         self.has_quorum = has_quorum;
-        if !has_quorum && self.lost_until > now.monotonic_ms {
-            self.start_lost_node_grace(now); // the timers of those sessions are paused
+        let length = self.config.grace_ms + ROOM_REJOIN_MS;
+        if !has_quorum && self.lost_since.is_some_and(|since| since + length > now.monotonic_ms) {
+            self.lost_since = Some(now.monotonic_ms); // the timers of those sessions are paused
         }
-    }
-
-    fn start_lost_node_grace(&mut self, now: Moment) {
-        self.lost_until = now.monotonic_ms + self.config.grace_ms + ROOM_REJOIN_MS;
     }
 
     pub(super) fn is_recovered(&self) -> bool {
@@ -292,10 +349,12 @@ impl Sessions {
     }
 
     /// How much longer sessions of lost nodes are in their grace period, ms. `None` until all sessions were checked against `live`.
-    pub(crate) fn remaining_grace(&self, live: &[NodeInstance], now: Moment) -> Option<u64> {
+    pub(crate) fn remaining_grace(&self, live: &[NodeInstance], cx: Context<'_>) -> Option<u64> {
         let checked = self.checked_against.as_ref()?;
         let is_same = checked.len() == live.len() && live.iter().all(|node| checked.contains(node));
-        is_same.then(|| self.lost_until.saturating_sub(now.monotonic_ms))
+        let left =
+            |since| (self.config.grace_ms + ROOM_REJOIN_MS).saturating_sub(cx.grace_elapsed(since, Holder::Current));
+        is_same.then(|| self.lost_since.map_or(0, left))
     }
 
     /// Whether the partition counts as alive now: a user is online, and every session of the previous home was seen again or had its time

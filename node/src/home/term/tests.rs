@@ -202,7 +202,7 @@ fn an_entry_is_one_numbered_batch_per_watching_node_with_decisions_first() {
     let sent = batches(home.on(TermEvent::Applied { commands, visibility: Visibility::Contacts }));
     assert_eq!(sent, [(node("n1"), 0, updates.clone()), (node("n2"), 1, updates)]);
 
-    assert_eq!(home.on(TermEvent::Unwatched { instance: node("n1"), subjects: vec![alice()] }), []);
+    home.state.unwatch(&node("n1"), &[alice()]);
     assert_eq!(batches(home.apply(change(3), &online(None, 0))), [(node("n2"), 2, vec![presence(3)])]);
 }
 
@@ -221,10 +221,12 @@ fn an_announcement_keeps_only_what_it_names_and_what_was_added_during_it() {
         home.with(|state, cx| state.begin_announcement(&node("n2"), cx)).unwrap();
         during(home);
         assert!(home.state.end_announcement(&node("n2"), 8));
-        let (mut subjects, mut connections) = (0, 0);
-        home.state.watches.for_each_of(&node("n2"), |_| subjects += 1);
-        home.state.connections.for_each_of(&node("n2"), |_| connections += 1);
-        (subjects, connections)
+        let (subjects, connections) = (home.state.watches.nodes(&alice()).count(), home.state.connections.of(&alice()));
+        let mut digest = BucketDigest::default();
+        (0..subjects).for_each(|_| digest.subject(&alice()));
+        connections.iter().for_each(|c| digest.connection(c.at.number, None, false));
+        assert_eq!(home.state.digest(&node("n2")).0, digest);
+        (subjects, connections.len())
     };
     for number in [7, 8] {
         assert_eq!(home.on(TermEvent::Observing { user: alice(), at: at("n2", number) }), []);
@@ -375,4 +377,26 @@ fn a_manual_status_expires_by_the_wall_clock_only_while_that_is_trusted() {
     home.now.unix_ms = expires_at;
     assert_eq!(home.on(TermEvent::Tick { is_clock_trusted: false, may_end: DUE_PER_TICK }), []);
     assert_eq!(home.run(TTL_MS, &record), Some((TICK_MS, Intent::ExpireStatus { expires_at })));
+}
+
+#[test]
+fn a_disconnect_starts_the_grace_period_and_a_resume_cancels_it() {
+    let (first, resumed) = (online(Some(at("n2", 1)), 1), online(Some(at("n3", 1)), 2));
+    let lost = LostConnection { user: alice(), at: at("n2", 1), last_contact: EPOCH_MS };
+    let disconnected = || {
+        let mut home = Home::new();
+        home.connect(at("n2", 1), 1, &first);
+        home.on(TermEvent::Disconnected { user: alice(), at: at("n2", 1) });
+        home
+    };
+    assert_eq!(disconnected().end_of_session(&first), Some((GRACE_MS, EndCause::Expired)));
+    assert_eq!(disconnected().end_of_session(&resumed), None, "the store has the resume before the actor");
+    let mut home = disconnected();
+    home.connect(at("n3", 1), 2, &resumed);
+    home.with(|state, cx| state.lost(&lost, &resumed, cx));
+    assert_eq!((home.end_of_session(&resumed), home.state.sessions.in_grace()), (None, 0));
+
+    let mut next = Home::new();
+    next.with(|state, cx| state.lost(&lost, &first, cx));
+    assert_eq!(next.end_of_session(&first), Some((TICK_MS, EndCause::Expired)), "a new home does not start over");
 }

@@ -2,6 +2,7 @@
 //!
 //! This is soft state. Each node announces its watches to a new home, and watches that the announcement does not name are forgotten.
 
+use crate::messages::resume::BucketDigest;
 use rollcall_presence::{ConnectionRef, NodeInstance, UserId};
 use std::collections::{HashMap, HashSet};
 
@@ -17,11 +18,12 @@ struct WatchingNode {
     named: Option<AnnouncedEntries>,
     /// All its connections with a number below this were announced.
     announced: Option<u64>,
+    digest: BucketDigest,
 }
 
 impl WatchingNode {
     fn new(instance: &NodeInstance) -> Self {
-        Self { instance: instance.clone(), sent: 0, named: None, announced: None }
+        Self { instance: instance.clone(), sent: 0, named: None, announced: None, digest: BucketDigest::default() }
     }
 }
 
@@ -48,7 +50,11 @@ impl WatchTable {
             if let Some(named) = &mut self.nodes[index].named {
                 named.subjects.insert(user.clone());
             }
-            *self.by_user.entry(user).or_default() |= 1 << index;
+            let bits = self.by_user.entry(user.clone()).or_default();
+            if *bits & (1 << index) == 0 {
+                *bits |= 1 << index;
+                self.nodes[index].digest.subject(&user);
+            }
         }
         true
     }
@@ -68,7 +74,7 @@ impl WatchTable {
     pub(super) fn remove(&mut self, instance: &NodeInstance, users: &[UserId]) {
         let Some(index) = self.index(instance) else { return };
         for user in users {
-            self.clear_bits(user, 1 << index);
+            self.clear_bit(user, index);
             if let Some(named) = &mut self.nodes[index].named {
                 named.subjects.remove(user);
             }
@@ -129,6 +135,7 @@ impl WatchTable {
         self.by_user.retain(|user, bits| {
             if *bits & bit != 0 && !named.subjects.contains(user) {
                 *bits &= !bit;
+                self.nodes[index].digest.subject(user);
             }
             *bits != 0
         });
@@ -140,19 +147,19 @@ impl WatchTable {
         self.index(&at.instance).is_some_and(|i| self.nodes[i].announced.is_some_and(|below| at.number < below))
     }
 
-    /// Calls `visit` for every user that `instance` watches.
-    pub(super) fn for_each_of(&self, instance: &NodeInstance, visit: impl FnMut(&UserId)) {
-        let Some(index) = self.index(instance) else { return };
-        self.by_user.iter().filter(|(_, bits)| *bits & (1 << index) != 0).map(|(user, _)| user).for_each(visit);
+    /// The digest of the users that `instance` watches.
+    pub(super) fn digest(&self, instance: &NodeInstance) -> BucketDigest {
+        self.index(instance).map(|index| self.nodes[index].digest.clone()).unwrap_or_default()
     }
 
     fn index(&self, instance: &NodeInstance) -> Option<usize> {
         self.nodes.iter().position(|n| n.instance == *instance)
     }
 
-    fn clear_bits(&mut self, user: &UserId, which: u64) {
-        if let Some(bits) = self.by_user.get_mut(user) {
-            *bits &= !which;
+    fn clear_bit(&mut self, user: &UserId, index: usize) {
+        if let Some(bits) = self.by_user.get_mut(user).filter(|bits| **bits & (1 << index) != 0) {
+            *bits &= !(1 << index);
+            self.nodes[index].digest.subject(user);
             if *bits == 0 {
                 self.by_user.remove(user);
             }

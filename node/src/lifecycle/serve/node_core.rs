@@ -238,6 +238,9 @@ async fn assemble(
         alive_until: alive::read(&settings.node.data_dir.join(alive::FILE)),
     };
     let assembled = AssembledNode::new(parts).await?;
+    if identity.is_first_start {
+        assembled.node.grace.set_first_start();
+    }
     let present = cluster.clone();
     let keys = keys.with_warnings(assembled.node.warnings.clone());
     let keys = Arc::new(keys.with_clock(TokenClock::new(move || present.steady_unix_ms())));

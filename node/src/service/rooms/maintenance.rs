@@ -1,44 +1,24 @@
-//! Maintains the rooms of this node: changes that were missed, members of lost connections, and users who turned invisible.
+//! Maintains the rooms of this node: changes that were missed, members of lost connections, and empty rooms.
 
 use crate::{
+    grace_clock::Holder,
+    limits::ROOM_REJOIN_MS,
     messages::room::{KnownRoom, RoomReply, RoomRequest},
     node::Node,
-    subscriptions::rooms::room::LocalMember,
 };
-use futures::future::join_all;
 use rollcall_presence::PartitionId;
 use std::{collections::BTreeSet, sync::Arc};
 
 impl Node {
-    /// Shows or hides the members of connections whose users have turned visible or invisible. Call it often.
-    pub(crate) fn apply_visibility_changes(self: &Arc<Self>) {
-        for number in self.registry.rooms().take_visibility_changes() {
-            let Some(outbox) = self.registry.outbox(number) else { continue };
-            let node = self.clone();
-            tokio::spawn(async move {
-                let (node, outbox, rooms) = (&node, &outbox, node.registry.rooms().of_connection(number));
-                let showing = rooms.iter().map(|room| async move {
-                    let _changing = room.lock_member(number).await;
-                    let is_hidden = outbox.is_invisible();
-                    let differs = |local: &LocalMember| {
-                        local.outbox.is_some() && local.entry.is_some() && local.is_hidden != is_hidden
-                    };
-                    let wanted = room.local(number).filter(differs)?.hidden(is_hidden);
-                    Some(node.republish(&room.id, number, wanted).await)
-                });
-                if join_all(showing).await.iter().any(Option::is_some) {
-                    // One of them may have failed, and the user may have turned again meanwhile.
-                    node.registry.rooms().visibility_changed(number);
-                }
-            });
-        }
-    }
-
     /// Maintains the rooms of this node. Call it every [`ROOMS_CHECK_MS`](crate::limits::ROOMS_CHECK_MS).
     pub(crate) fn maintain_rooms(self: &Arc<Self>) {
         let mut behind: BTreeSet<PartitionId> = BTreeSet::new();
         let mut empty: BTreeSet<PartitionId> = BTreeSet::new();
-        for (room, work) in self.registry.rooms().check() {
+        // A member leaves when its session ends. This removes those whose sessions were resumed, but did not join again.
+        let (now, stays_ms) = (self.clock.monotonic_ms(), self.presence.grace_ms + ROOM_REJOIN_MS);
+        for (room, work) in
+            self.registry.rooms().check(|since| self.grace.elapsed(since, Holder::Current, now) >= stays_ms)
+        {
             if work.is_behind {
                 behind.insert(room.partition);
             }

@@ -1,23 +1,20 @@
 //! Adds connections to rooms and removes them.
 
-mod grace;
 mod group_guard;
 mod handover;
-mod invisible;
 mod maintenance;
 mod occupancy;
 mod queries;
 mod staleness;
+mod tracking;
 
 pub(super) use group_guard::GroupGuard;
 
 use crate::{
-    home_sync::manual_status::follow_manual_statuses,
-    limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS, ROOM_REJOIN_MS},
+    limits::{HOME_POLL_MS, HOME_WAIT_MS, RETRY_AFTER_MS},
     messages::{
         announcement::HeldSession,
         call::{self, Call, ReportResult},
-        grace::HIDDEN_DEVICE,
         peer::{PeerReply, PeerRequest},
         request::HomeError,
         room::{Membership, RoomReply, RoomRequest},
@@ -26,8 +23,7 @@ use crate::{
     peers::PeerError,
     subscriptions::{
         outbox::Outbox,
-        registry::ConnectionOutbox,
-        rooms::room::{Departure, LocalMember, LocalRoom},
+        rooms::room::{Departure, LocalMember, LocalRoom, Loss},
     },
 };
 use futures::future::join_all;
@@ -35,7 +31,7 @@ use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     service::ServiceError,
 };
-use rollcall_presence::{Audience, Device, MemberState, Meta, NodeName, RoomId, UserId};
+use rollcall_presence::{Device, MemberState, Meta, NodeName, RoomId, UserId};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::RwLockReadGuard, time::Instant};
 
@@ -79,9 +75,11 @@ impl Node {
         let mut wanted = LocalMember::new(of.outbox.clone(), of.session.cloned(), of.device.clone());
         wanted.changing = changing.clone();
         wanted.joined_at = joined_at.unwrap_or_else(|| self.clock.unix_ms());
+        let user = &of.outbox.viewer().user;
         if entry.is_some() {
-            wanted.device = self.shown_device(of).await?;
-            wanted.is_hidden = of.outbox.is_invisible();
+            wanted._tracking = Some(Arc::new(self.registry.tracked.add(user, (id.clone(), of.number))));
+            let snapshot = self.nodes.home_sync().track(std::slice::from_ref(user)).await?.pop().unwrap_or_default();
+            wanted = wanted.shown_as(&snapshot).ok_or(ServiceError::UnknownSession)?;
         }
         wanted.entry = entry;
         let taken = self.report_with_retry(&id, of.number, Some(&wanted)).await?;
@@ -90,46 +88,9 @@ impl Node {
         of.outbox.forget_removed(&id);
         self.registry.rooms().enter(of.number, room);
         // The user may have turned invisible while the request was in flight.
-        self.registry.rooms().visibility_changed(of.number);
+        self.registry.tracked.mark_changed(user);
         self.announce_moved_session(&id, of.session);
         Ok(list)
-    }
-
-    /// The device as others may see it. Also makes the node follow whether the user is invisible: from now on, and as it is now.
-    async fn shown_device(&self, of: JoiningConnection<'_>) -> Result<Device, ServiceError> {
-        of.outbox.track_manual_status();
-        let user = &of.outbox.viewer().user;
-        let own = [ConnectionOutbox { number: of.number, outbox: of.outbox.clone() }];
-        let settings = async { Ok(follow_manual_statuses(&self.homes, &self.registry, &own).await?) };
-        let ((), device) = futures::future::try_join(settings, self.permitted_device(user, of.device)).await?;
-        Ok(device)
-    }
-
-    /// The device as the user's privacy setting lets others see it.
-    async fn permitted_device(&self, user: &UserId, device: &Device) -> Result<Device, ServiceError> {
-        let privacy = self.homes.request(user, call::privacy(user.clone())).await?;
-        match privacy.devices {
-            Audience::Contacts => Ok(device.clone()),
-            Audience::Nobody => Device::new(HIDDEN_DEVICE).map_err(|_| ServiceError::Internal),
-        }
-    }
-
-    /// Shows or hides the devices of a user's members on this node, as the privacy setting is now.
-    pub(crate) async fn refresh_devices(self: &Arc<Self>, user: &UserId) {
-        for number in self.registry.rooms().connections() {
-            if self.registry.outbox(number).is_none_or(|outbox| outbox.viewer().user != *user) {
-                continue;
-            }
-            for room in self.registry.rooms().of_connection(number) {
-                let _changing = room.lock_member(number).await;
-                let Some(local) = room.local(number).filter(|local| local.entry.is_some()) else { continue };
-                let Ok(device) = self.permitted_device(user, &local.own_device).await else { continue };
-                if device != local.device {
-                    // If the home is unreachable, the device is shown as before until the member joins again.
-                    let _ = self.republish(&room.id, number, local.shown_with(device)).await;
-                }
-            }
-        }
     }
 
     /// Shows others a member in another way. Its connection may leave meanwhile.
@@ -142,18 +103,6 @@ impl Node {
             self.report_left(&room, session).await;
         }
         Ok(())
-    }
-
-    /// Shows or hides the devices of a user's members on every node.
-    pub(in crate::service) async fn refresh_devices_everywhere(self: &Arc<Self>, user: &UserId) {
-        self.refresh_devices(user).await;
-        let request = PeerRequest::RefreshRoomDevices(user.clone());
-        let others = self.homes.peers().live().into_iter().skip(1);
-        let requests = others.map(|other| {
-            let request = &request;
-            async move { self.homes.peers().request(&other.node, request, Duration::from_millis(HOME_WAIT_MS)).await }
-        });
-        join_all(requests).await;
     }
 
     /// Replaces the state of a member.
@@ -264,7 +213,11 @@ impl Node {
                 let report = room.report(self.registry.instance(), order, number, wanted);
                 let (counted, known) = (report.counted, report.known);
                 let Call { request, reply: expected } = call::room_report(report);
-                let reply = self.homes.request_room(partition, request).await?;
+                let reply = self.homes.request_room(partition, request).await.inspect_err(|error| {
+                    if *error != HomeError::Busy {
+                        self.nodes.home_sync().announce_soon(partition); // if the report took effect, an announcement undoes it
+                    }
+                })?;
                 if reply != RoomReply::NotReady {
                     return match expected.extract(reply)? {
                         ReportResult::Accepted { membership, delta, total } => {
@@ -288,15 +241,14 @@ impl Node {
     }
 
     /// The rooms of a connection that has ended: its members stay for the grace period if it was lost, and leave now otherwise.
-    pub(in crate::service) fn leave_all_rooms(self: &Arc<Self>, number: u64, is_lost: bool) {
+    pub(in crate::service) fn leave_all_rooms(self: &Arc<Self>, user: &UserId, number: u64, is_lost: bool) {
         let rooms = self.registry.rooms().take_connection(number);
         if rooms.is_empty() {
             return;
         }
         if is_lost {
-            let stays_ms = self.presence.grace_ms.saturating_add(ROOM_REJOIN_MS);
-            let leaves_at = std::time::Instant::now() + Duration::from_millis(stays_ms);
-            rooms.iter().for_each(|room| room.mark_lost(number, leaves_at));
+            rooms.iter().for_each(|room| room.mark_lost(number, Loss::Since(self.clock.monotonic_ms())));
+            self.registry.tracked.mark_changed(user);
         } else if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             let node = self.clone();
             runtime.spawn(async move {

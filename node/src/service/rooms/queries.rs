@@ -18,12 +18,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// The first `limit` of these members. Each comes with the value of its field `invisible`, if it has that field.
-pub(super) fn member_page(
-    mut members: Vec<(RoomMember, Option<bool>)>,
-    limit: usize,
-    total: u64,
-    stale: bool,
-) -> MemberPage {
+fn member_page(mut members: Vec<(RoomMember, Option<bool>)>, limit: usize, total: u64, stale: bool) -> MemberPage {
     let more = members.len() > limit;
     members.truncate(limit);
     let next = members.last().filter(|_| more).map(|(last, _)| last.member.clone());
@@ -36,7 +31,7 @@ pub(super) fn member_page(
 impl Node {
     /// Sends a request to a home, and waits while it does not know all members yet. Also returns whether the response is stale: it is
     /// fresh only if the home has the members of all nodes in `live`.
-    pub(super) async fn read_rooms<R>(
+    pub(crate) async fn read_rooms<R>(
         &self,
         partition: PartitionId,
         call: RoomCall<R>,
@@ -69,13 +64,26 @@ impl Node {
         id: &RoomId,
         after: Option<MemberId>,
         limit: usize,
+        with_invisible: bool,
     ) -> Result<MemberPage, ServiceError> {
         let one_more = u32::try_from(limit + 1).unwrap_or(u32::MAX);
-        let request = call::room_members(id.clone(), after, one_more);
-        let live = self.nodes_for_fresh_read();
-        let ((total, members), stale) =
-            self.read_rooms(self.registry.rooms().partition_of(id), request, live.as_deref()).await?;
-        Ok(member_page(members.into_iter().map(|member| (member, None)).collect(), limit, total, stale))
+        let (partition, live) = (self.registry.rooms().partition_of(id), self.nodes_for_fresh_read());
+        if !with_invisible {
+            let request = call::room_members(id.clone(), after, one_more);
+            let ((total, members), stale) = self.read_rooms(partition, request, live.as_deref()).await?;
+            return Ok(member_page(members.into_iter().map(|member| (member, None)).collect(), limit, total, stale));
+        }
+        let ((total, members), stale) = if self.homes.peers().runs_protocol_5() {
+            self.members_of_all_nodes(id, after, one_more, live).await?
+        } else {
+            self.read_rooms(partition, call::all_room_members(id.clone(), after, one_more), live.as_deref()).await?
+        };
+        Ok(member_page(
+            members.into_iter().map(|(member, is_invisible)| (member, Some(is_invisible))).collect(),
+            limit,
+            total,
+            stale,
+        ))
     }
 
     /// A page of all rooms, the largest first.

@@ -17,9 +17,9 @@ use crate::{
 use node_losses::NodeLosses;
 use parking_lot::Mutex;
 use rollcall_presence::{NodeInstance, PartitionId, RoomId, partition_of_room};
-use room::{LocalRoom, LostMember, RoomWork};
+use room::{LocalRoom, RoomWork};
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -40,8 +40,6 @@ pub(crate) struct LocalRooms {
     /// Whether a catch-up request to the home of a partition is in flight.
     catching_up: Vec<AtomicBool>,
     order: AtomicU64,
-    /// Connections whose users have turned invisible or visible.
-    visibility_changes: Mutex<BTreeSet<u64>>,
     /// Rooms that a home sent updates of although no one here is in them.
     unknown: Mutex<HashSet<RoomId>>,
     /// Whether members of lost nodes may be missing from rooms.
@@ -59,7 +57,6 @@ impl LocalRooms {
             report_locks: (0..partitions).map(|_| RwLock::default()).collect(),
             catching_up: (0..partitions).map(|_| AtomicBool::default()).collect(),
             order: AtomicU64::new(1),
-            visibility_changes: Mutex::default(),
             unknown: Mutex::default(),
             node_losses: Mutex::default(),
             is_stopping: AtomicBool::new(false),
@@ -76,10 +73,9 @@ impl LocalRooms {
         self.is_stopping.load(Ordering::Acquire)
     }
 
-    /// The members of lost connections in all rooms.
-    pub(crate) fn lost_members(&self) -> Vec<(Arc<LocalRoom>, LostMember)> {
-        let all = self.rooms.iter().flat_map(|of| of.lock().values().cloned().collect::<Vec<_>>());
-        all.flat_map(|room| room.lost_members().into_iter().map(move |member| (room.clone(), member))).collect()
+    /// All rooms.
+    pub(crate) fn all(&self) -> impl Iterator<Item = Arc<LocalRoom>> {
+        self.rooms.iter().flat_map(|of| of.lock().values().cloned().collect::<Vec<_>>())
     }
 
     /// The number of the next report.
@@ -143,11 +139,6 @@ impl LocalRooms {
         self.by_connection.lock().get(&number).into_iter().flat_map(BTreeMap::values).cloned().collect()
     }
 
-    /// The numbers of all connections that are in rooms.
-    pub(crate) fn connections(&self) -> Vec<u64> {
-        self.by_connection.lock().keys().copied().collect()
-    }
-
     /// Takes out the rooms of a connection that has ended.
     pub(crate) fn take_connection(&self, number: u64) -> Vec<Arc<LocalRoom>> {
         self.by_connection.lock().remove(&number).into_iter().flat_map(BTreeMap::into_values).collect()
@@ -168,18 +159,6 @@ impl LocalRooms {
             Some(room) => room.update(update),
             None => drop(self.unknown.lock().insert(update.room)),
         }
-    }
-
-    /// Notes that the user of a connection may have turned invisible or visible.
-    pub(crate) fn visibility_changed(&self, number: u64) {
-        if self.by_connection.lock().contains_key(&number) {
-            self.visibility_changes.lock().insert(number);
-        }
-    }
-
-    /// The connections whose users have turned invisible or visible since the last call.
-    pub(crate) fn take_visibility_changes(&self) -> BTreeSet<u64> {
-        std::mem::take(&mut self.visibility_changes.lock())
     }
 
     /// The rooms of a partition whose home must be queried for missed updates.
@@ -212,19 +191,24 @@ impl LocalRooms {
     }
 
     /// The invisible members in the rooms of a partition, each with its room.
-    pub(crate) fn invisible_members(&self, partition: PartitionId) -> Vec<(RoomId, InvisibleSession)> {
+    pub(crate) fn invisible_members(
+        &self,
+        partition: PartitionId,
+        instance: &NodeInstance,
+    ) -> Vec<(RoomId, InvisibleSession)> {
         let mut members = Vec::new();
         for room in self.of_partition(partition) {
-            members.extend(room.invisible_sessions().into_iter().map(|session| (room.id.clone(), session)));
+            members.extend(
+                room.map_members(|local| Some((room.id.clone(), local.invisible_session(&room.id, instance)?))),
+            );
         }
         members
     }
 
-    /// Checks all rooms. Returns those with something to do.
-    pub(crate) fn check(&self) -> Vec<(Arc<LocalRoom>, RoomWork)> {
+    /// Checks all rooms. `is_over` is given the start of a grace period. Returns those with something to do.
+    pub(crate) fn check(&self, is_over: impl Fn(u64) -> bool) -> Vec<(Arc<LocalRoom>, RoomWork)> {
         let empty_for = Duration::from_millis(ROOM_EMPTY_MS);
-        let all = self.rooms.iter().flat_map(|of| of.lock().values().cloned().collect::<Vec<_>>());
-        let worked = all.map(|room| (room.check(empty_for), room));
+        let worked = self.all().map(|room| (room.check(empty_for, &is_over), room));
         let has_work =
             |work: &RoomWork| work.is_behind || work.has_unsent_count || work.is_empty || !work.expired.is_empty();
         worked.filter(|(work, _)| has_work(work)).map(|(work, room)| (room, work)).collect()
@@ -233,7 +217,11 @@ impl LocalRooms {
     /// Takes out rooms of a partition that no one here has been in for a while. Call it while an announcement is held.
     pub(crate) fn take_empty(&self, partition: PartitionId) -> Vec<RoomId> {
         let empty_for = Duration::from_millis(ROOM_EMPTY_MS);
-        self.of(partition).lock().extract_if(|_, room| room.check(empty_for).is_empty).map(|(id, _)| id).collect()
+        self.of(partition)
+            .lock()
+            .extract_if(|_, room| room.check(empty_for, |_| false).is_empty)
+            .map(|(id, _)| id)
+            .collect()
     }
 
     /// The rooms that homes sent updates of although no one here is in them.

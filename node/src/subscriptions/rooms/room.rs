@@ -1,7 +1,5 @@
 //! One room on this node: the list that its home keeps, the node's own members, and which of them have something to be sent.
 
-mod listing;
-
 use super::mirror::{Changed, Mirror, Missed};
 use crate::{
     limits::{ROOM_THROTTLE_MS, ROOM_UNTHROTTLED_MAX},
@@ -10,10 +8,14 @@ use crate::{
         leader_term::LeaderTerm,
         room::{
             AnnouncedMember, AnnouncedRoom, InvisibleSession, JoiningSession, KnownRoom, MemberChange, Membership,
-            RoomDelta, RoomMember, RoomReport, RoomUpdate, RoomVersion,
+            RoomDelta, RoomMember, RoomReport, RoomUpdate, RoomVersion, member_id,
         },
+        user_state::UserSnapshot,
     },
-    subscriptions::outbox::{Outbox, Turn},
+    subscriptions::{
+        outbox::{Outbox, Turn},
+        tracked_users::Tracking,
+    },
 };
 use parking_lot::Mutex;
 use rollcall_api::{
@@ -39,8 +41,6 @@ pub(crate) struct LocalMember {
     pub(crate) user: UserId,
     /// The device that others are shown.
     pub(crate) device: Device,
-    /// The session's device.
-    pub(crate) own_device: Device,
     /// How it is in the room; `None` if it only watches.
     pub(crate) entry: Option<RoomEntry>,
     /// Whether the user is invisible, and so is in no list and no total.
@@ -49,8 +49,9 @@ pub(crate) struct LocalMember {
     pub(crate) outbox: Option<Arc<Outbox>>,
     /// When the connection joined. It is the `since` of an invisible member, which has no membership.
     pub(crate) joined_at: UnixMs,
-    /// When a lost member leaves.
-    pub(crate) leaves_at: Option<Instant>,
+    pub(crate) loss: Option<Loss>,
+    /// `None` if it only watches.
+    pub(crate) _tracking: Option<Arc<Tracking>>,
     /// Held while the member changes, which waits for the room's home. Two concurrent changes would overwrite each other.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     /// The membership of a listed member.
@@ -68,13 +69,13 @@ impl LocalMember {
         Self {
             session,
             user: outbox.viewer().user.clone(),
-            own_device: device.clone(),
+            _tracking: None,
             device,
             entry: None,
             is_hidden: false,
             outbox: Some(outbox),
             joined_at: 0,
-            leaves_at: None,
+            loss: None,
             changing: Arc::default(),
             membership: None,
             sent_revision: 0,
@@ -83,14 +84,10 @@ impl LocalMember {
         }
     }
 
-    /// The same member, for a user who is invisible or not.
-    pub(crate) fn hidden(self, is_hidden: bool) -> Self {
-        Self { is_hidden, ..self }
-    }
-
-    /// The same member, where others are shown this device.
-    pub(crate) fn shown_with(self, device: Device) -> Self {
-        Self { device, ..self }
+    /// The same member, as rooms show it for this user. `None` if its session has ended.
+    pub(crate) fn shown_as(self, user: &UserSnapshot) -> Option<Self> {
+        let session = user.sessions.iter().find(|live| self.session.as_ref().is_some_and(|held| held.id == live.id))?;
+        Some(Self { is_hidden: user.is_invisible, device: session.device.clone(), ..self })
     }
 
     fn is_present(&self) -> bool {
@@ -107,10 +104,25 @@ impl LocalMember {
         self.session.is_some() && self.entry.as_ref().is_some_and(|entry| entry.is_listed)
     }
 
-    /// Its session, if others are not shown it only because its user is invisible.
-    fn invisible_session(&self) -> Option<InvisibleSession> {
-        let session = self.session.as_ref().filter(|_| self.is_hidden && self.is_listed())?;
-        Some(InvisibleSession { session: session.clone(), user: self.user.clone() })
+    /// Whether the home knows it by its session, and not just as part of a count.
+    fn is_reported(&self) -> bool {
+        self.is_hidden || self.is_listed()
+    }
+
+    /// What the home knows of it if its user is invisible.
+    pub(super) fn invisible_session(&self, room: &RoomId, node: &NodeInstance) -> Option<InvisibleSession> {
+        let session = self.session.as_ref().filter(|_| self.is_hidden)?;
+        Some(InvisibleSession { session: session.clone(), listed: self.listed(room, node) })
+    }
+
+    /// `None` for a counted member or an observer.
+    pub(crate) fn listed(&self, room: &RoomId, node: &NodeInstance) -> Option<RoomMember> {
+        let (session, entry) = (self.session.as_ref()?, self.entry.as_ref().filter(|entry| entry.is_listed)?);
+        // An invisible member's id depends on its session alone, so it is the same on every node.
+        let invisible = || Membership { member: member_id(&session.id, room, 0), since: self.joined_at };
+        let Membership { member, since } = if self.is_hidden { invisible() } else { self.membership.clone()? };
+        let (user, device, state) = (self.user.clone(), self.device.clone(), entry.state.clone());
+        Some(RoomMember { member, user, device, state, since, node: node.clone() })
     }
 
     /// Whether it is counted only.
@@ -157,11 +169,11 @@ pub(crate) struct LocalRoom {
 pub(crate) enum Departure {
     /// It was not there.
     Absent,
-    /// It only watched, or was counted while its user was invisible.
+    /// It only watched.
     Watcher,
     /// It was only counted.
     Counted,
-    /// Others were shown its session, unless its user was invisible.
+    /// It was listed or invisible, so the home knows its session.
     Listed(HeldSession),
 }
 
@@ -178,11 +190,13 @@ pub(crate) struct RoomWork {
     pub(crate) expired: Vec<u64>,
 }
 
-/// The member of a lost connection.
-#[derive(Debug, Clone)]
-pub(crate) struct LostMember {
-    pub(crate) number: u64,
-    pub(crate) user: UserId,
+/// How a member has lost its connection.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Loss {
+    /// Its grace period began at this time of the monotonic clock.
+    Since(u64),
+    /// Its session has ended.
+    Revoked,
 }
 
 impl LocalRoom {
@@ -213,11 +227,9 @@ impl LocalRoom {
         Some(changing.lock_owned().await)
     }
 
-    /// The members of lost connections.
-    pub(super) fn lost_members(&self) -> Vec<LostMember> {
-        let state = self.state.lock();
-        let lost = state.locals.iter().filter(|(_, local)| local.leaves_at.is_some());
-        lost.map(|(number, local)| LostMember { number: *number, user: local.user.clone() }).collect()
+    /// Maps the members on this node.
+    pub(crate) fn map_members<T>(&self, map: impl FnMut(&LocalMember) -> Option<T>) -> Vec<T> {
+        self.state.lock().locals.values().filter_map(map).collect()
     }
 
     /// The number of a connection here that held `session` before it was resumed.
@@ -252,7 +264,7 @@ impl LocalRoom {
         // The session may be here already, under the number of a connection that was lost.
         let held = session.as_ref().and_then(|session| state.by_session.get(&session.id)).unwrap_or(&number);
         let held = state.locals.get(held);
-        let invisible = wanted.and_then(LocalMember::invisible_session);
+        let invisible = wanted.and_then(|wanted| wanted.invisible_session(&self.id, instance));
         let change = match (&session, wanted, invisible) {
             (_, _, Some(invisible)) => MemberChange::JoinsInvisibly(invisible),
             (Some(session), Some(wanted), _) if wanted.is_shown() => MemberChange::Joins(JoiningSession {
@@ -263,7 +275,7 @@ impl LocalRoom {
                 not_before: state.past_memberships.get(&session.id).map_or(0, |since| since + 1),
             }),
             // A resumed session may still be listed through the node that held it before.
-            (Some(session), ..) if held.map_or(session.is_resumed(), LocalMember::is_listed) => {
+            (Some(session), ..) if held.map_or(session.is_resumed(), LocalMember::is_reported) => {
                 MemberChange::Leaves(session.clone())
             }
             _ => MemberChange::Nothing,
@@ -332,10 +344,10 @@ impl LocalRoom {
     ) -> bool {
         let mut state = self.state.lock();
         // The connection may have been lost while the request was in flight.
-        let Some((outbox, leaves_at)) = state.locals.get(&number).map(|now| (now.outbox.clone(), now.leaves_at)) else {
+        let Some((outbox, loss)) = state.locals.get(&number).map(|now| (now.outbox.clone(), now.loss)) else {
             return false;
         };
-        state.upsert(number, LocalMember { outbox, leaves_at, ..wanted }, membership);
+        state.upsert(number, LocalMember { outbox, loss, ..wanted }, membership);
         if let Some(local) = state.locals.get_mut(&number) {
             local.needs_list = true;
             local.mark(self);
@@ -355,7 +367,7 @@ impl LocalRoom {
         match self.state.lock().remove(number) {
             None => Departure::Absent,
             Some(local) if local.is_counted() => Departure::Counted,
-            Some(local) if local.is_listed() => local.session.map_or(Departure::Watcher, Departure::Listed),
+            Some(local) if local.is_reported() => local.session.map_or(Departure::Watcher, Departure::Listed),
             Some(_) => Departure::Watcher,
         }
     }
@@ -368,12 +380,12 @@ impl LocalRoom {
         }
     }
 
-    /// The connection is lost. A member stays until `leaves_at`, so that its client can reconnect; others are gone at once.
-    pub(crate) fn mark_lost(&self, number: u64, leaves_at: Instant) {
+    /// The connection is lost. A member stays for the grace period, so that its client can reconnect; others are gone at once.
+    pub(crate) fn mark_lost(&self, number: u64, loss: Loss) {
         let mut state = self.state.lock();
         match state.locals.get_mut(&number) {
             Some(local) if local.entry.is_some() => {
-                (local.outbox, local.leaves_at, local.is_marked) = (None, Some(leaves_at), false);
+                (local.outbox, local.loss, local.is_marked) = (None, Some(loss), false);
             }
             _ => drop(state.remove(number)),
         }
@@ -429,16 +441,7 @@ impl LocalRoom {
         let is_new_home =
             known.is_some_and(|known| (known.term, known.leader_term) != (leader_term.term, leader_term.number));
         let own = state.locals.values().filter(|local| local.is_shown()).filter_map(|local| {
-            let (membership, session) = (local.membership.clone()?, local.session.clone()?);
-            let shown = RoomMember {
-                member: membership.member,
-                user: local.user.clone(),
-                device: local.device.clone(),
-                state: local.entry.as_ref()?.state.clone(),
-                since: membership.since,
-                node: instance.clone(),
-            };
-            Some(AnnouncedMember { session, shown })
+            Some(AnnouncedMember { session: local.session.clone()?, shown: local.listed(&self.id, instance)? })
         });
         AnnouncedRoom {
             room: self.id.clone(),
@@ -449,19 +452,17 @@ impl LocalRoom {
         }
     }
 
-    /// The sessions that would be listed if their users were visible.
-    pub(super) fn invisible_sessions(&self) -> Vec<InvisibleSession> {
-        self.state.lock().locals.values().filter_map(LocalMember::invisible_session).collect()
-    }
-
     /// Notifies connections of changes that had to wait, and returns the remaining work. Called once a second.
-    pub(crate) fn check(self: &Arc<Self>, empty_for: Duration) -> RoomWork {
+    pub(crate) fn check(self: &Arc<Self>, empty_for: Duration, is_over: impl Fn(u64) -> bool) -> RoomWork {
         let now = Instant::now();
         let mut state = self.state.lock();
         if std::mem::take(&mut state.is_due) {
             state.mark_all(self, now);
         }
-        let expired = state.locals.iter().filter(|(_, local)| local.leaves_at.is_some_and(|at| at <= now));
+        let expired = state.locals.iter().filter(|(_, local)| match local.loss {
+            Some(Loss::Since(since)) => is_over(since),
+            loss => loss.is_some(),
+        });
         RoomWork {
             is_behind: state.is_behind || state.mirror.has_gap(),
             has_unsent_count: state.counted != state.reported_count.counted,

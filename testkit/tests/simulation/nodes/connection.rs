@@ -15,7 +15,13 @@ use rollcall_api::{
     wire::EncodedPresence,
 };
 use rollcall_presence::{MemberId, Meta, RoomId, SessionId, UserId, occupancy::Occupant};
-use std::{collections::BTreeSet, future::poll_fn, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    future::poll_fn,
+    ops::Range,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 use tokio::time::{Instant, sleep_until, timeout};
 
 /// The pause between two operations, ms.
@@ -222,6 +228,9 @@ impl<'a> OpenConnection<'a> {
     async fn operate(&mut self) -> Option<Ending> {
         let (workload, user) = (Arc::clone(&self.workload), self.client.user.clone());
         let world = Arc::clone(&workload.world);
+        if workload.is_overloaded.load(Ordering::SeqCst) {
+            return Some(Ending::Lost);
+        }
         if world.has_groups && world.rng.percent(GROUP_PERCENT) {
             self.use_group().await;
             return None;

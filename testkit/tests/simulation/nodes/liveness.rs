@@ -25,6 +25,7 @@ const TAKEOVER_EFFECT_US: u64 = 2 * GRACE_MS * 1_000;
 /// The evidence that a session or a member is alive. Times are in microseconds.
 struct Evidence {
     limit_us: u64,
+    is_http: bool,
     latest: u64,
     /// The first time from which it might end: its client gave it up, or its evidence had a long gap.
     lapsed_at: Option<u64>,
@@ -34,7 +35,7 @@ struct Evidence {
 
 impl Evidence {
     fn new(limit_ms: u64, at: u64) -> Self {
-        Self { limit_us: limit_ms * 1_000 - TOLERANCE_US, latest: at, lapsed_at: None, holder: None }
+        Self { limit_us: limit_ms * 1_000 - TOLERANCE_US, is_http: false, latest: at, lapsed_at: None, holder: None }
     }
 
     /// Adds evidence that the cluster got at some time between `sent` and `acknowledged`.
@@ -91,7 +92,10 @@ pub(super) struct Liveness {
 impl Liveness {
     /// An HTTP session was opened, or its heartbeat was acknowledged.
     pub(super) fn heartbeat(&mut self, session: &SessionId, sent: u64, now: u64) {
-        self.sessions.entry(session.clone()).or_insert_with(|| Evidence::new(TTL_MS, sent)).add(sent, now);
+        self.sessions
+            .entry(session.clone())
+            .or_insert_with(|| Evidence { is_http: true, ..Evidence::new(TTL_MS, sent) })
+            .add(sent, now);
     }
 
     /// A connection to `node` has opened or resumed a session.
@@ -122,6 +126,14 @@ impl Liveness {
         let members = self.members.values_mut().filter(|member| member.session == *session);
         let members = members.map(|member| &mut member.evidence);
         members.chain(self.sessions.get_mut(session)).for_each(|evidence| evidence.holder = None);
+    }
+
+    /// Grace periods are paused, so no WebSocket session or member may end for at least another one.
+    pub(super) fn pause(&mut self, now: u64) {
+        let members = self.members.values_mut().map(|member| &mut member.evidence);
+        members
+            .chain(self.sessions.values_mut().filter(|evidence| !evidence.is_http))
+            .for_each(|evidence| evidence.add(now, now));
     }
 
     /// A session and its members may end from `at` on.

@@ -3,11 +3,12 @@
 //! The checks that concern replicas apply as in every run. These come on top, and an injected bug must be caught by the right one:
 //! - `no-false-offline`: a session ends only after its client closed it, or after a TTL or grace period without evidence of it. No client
 //!   is told to stay away, and no user is hidden from a viewer who was always allowed.
-//! - `no-ghosts`: soon after the last fault, the live sessions are exactly those that clients use.
+//! - `no-ghosts`: soon after the last fault and any pause of grace periods, the live sessions are exactly those that clients use.
 //! - `no-revived-view`: a viewer is never shown what a user wrote after revoking access, and a hidden user reappears only after a grant.
 //! - `watchers-converge`: soon after the last fault, every watcher has the committed presences, none of them stale, and gets new changes.
 //! - `members-stay`: a member leaves a room only on request, or after a grace period without evidence of it. [`liveness`] has the exception.
 //! - `room-lists`: changes fit a client's list. In the end, all lists and reads show exactly the connected members and their states.
+//! - `invisible-members`: after the faults, a room still hides and shows a member as its user turns invisible and visible.
 //! - `published-is-committed`, `versions-rise`, `linearizable`: clients see only committed presences, each watcher in order, and a fresh
 //!   read includes every acknowledged write.
 //!
@@ -25,8 +26,10 @@
 mod commits;
 mod connection;
 mod http_client;
+mod invisible;
 mod liveness;
 mod membership;
+mod overload;
 mod process;
 mod revocation;
 mod room_webhook;
@@ -57,6 +60,8 @@ use workload::{ClientState, Workload};
 const GRACE_MS: u64 = 15_000;
 /// The TTL of HTTP sessions. It is shorter than the default, so that sessions outlive it in every run.
 const TTL_MS: u64 = 15_000;
+/// The setting `limits.connects_in_flight`: more than the clients need, and few enough to overload a node.
+const CONNECTS_IN_FLIGHT: u32 = 16;
 /// How many users have a WebSocket session. The first one has two.
 const SOCKET_USERS: usize = 6;
 /// How many users have an HTTP session. One of them has both kinds.
@@ -80,6 +85,9 @@ pub(crate) async fn run(world: &Arc<World>) -> RunStats {
     let users = &workload.users;
     start_clients(&workload).await;
     sleep(WARM_UP).await;
+    if world.has_overload {
+        overload::storm(&workload).await;
+    }
     let faults = run::inject_faults(world).await;
     let healed_ms = run::heal(world).await;
     workload.set_quiet();
@@ -88,7 +96,7 @@ pub(crate) async fn run(world: &Arc<World>) -> RunStats {
     expect(&workload, "watchers-converge", CONVERGENCE_MAX, wrong_presence).await;
     expect(&workload, "rosters-converge", CONVERGENCE_MAX, wrong_roster).await;
     let has_ghosts = || find_ghost(&workload).is_some() || wrong_list(&workload).is_some();
-    within(GHOSTS_MAX, || !has_ghosts()).await;
+    within(GHOSTS_MAX + grace_pause(&workload).await, || !has_ghosts()).await;
     expect(&workload, "no-ghosts", Duration::ZERO, find_ghost).await;
     expect(&workload, "room-lists", Duration::ZERO, wrong_list).await;
     // A watch that its home has lost looks right until the user changes.
@@ -102,9 +110,11 @@ pub(crate) async fn run(world: &Arc<World>) -> RunStats {
         check_new_members(&workload).await;
     }
     check_reads(&workload).await;
+    invisible::check(&workload, MEMBERSHIP_MAX).await;
     // After another violation the rooms themselves may be wrong, and the long wait would add nothing.
     if lock(&world.seen).violations.is_empty() {
-        expect(&workload, "no-lost-exit", catch_up_max, room_webhook::wrong_occupants).await;
+        expect(&workload, "no-lost-exit", catch_up_max + grace_pause(&workload).await, room_webhook::wrong_occupants)
+            .await;
     }
     room_webhook::check_exits(&workload);
     check_endings(&workload);
@@ -133,6 +143,7 @@ async fn start_clients(workload: &Arc<Workload>) {
     if world.has_groups {
         tokio::spawn(Arc::clone(workload).change_members());
     }
+    tokio::spawn(invisible::run(Arc::clone(workload)));
     tokio::spawn(Arc::clone(workload).sample_liveness());
     for (number, user) in users[..SOCKET_USERS].iter().chain(&users[..1]).enumerate() {
         tokio::spawn(SocketClient::new(Arc::clone(workload), number, user.clone()).run());
@@ -140,6 +151,16 @@ async fn start_clients(workload: &Arc<Workload>) {
     for (number, user) in (SOCKET_USERS + 1..).zip(&users[users.len() - HTTP_USERS..]) {
         tokio::spawn(http_client::run(Arc::clone(workload), number, user.clone()));
     }
+}
+
+/// How much longer grace periods are paused according to the nodes, and at most as long as the contract allows.
+async fn grace_pause(workload: &Workload) -> Duration {
+    let mut longest_ms = 0;
+    for server in workload.servers() {
+        longest_ms =
+            longest_ms.max(server.service().cluster_status().await.grace_pause.map_or(0, |pause| pause.remaining_ms));
+    }
+    Duration::from_millis(longest_ms.min(4 * GRACE_MS))
 }
 
 /// Records a violation of `check` unless `difference` disappears in time.
@@ -216,7 +237,8 @@ async fn check_reads(workload: &Workload) {
             let expected = expected_members(views(&lock(&workload.clients)), id);
             let expected = Ok((expected.len() as u64, expected));
             // No client has seen whether the ghosts of an empty room have left, so they get their time here.
-            let deadline = Instant::now() + if matches!(expected, Ok((0, _))) { GHOSTS_MAX } else { DELIVERY_MAX };
+            let deadline = Instant::now()
+                + if matches!(expected, Ok((0, _))) { GHOSTS_MAX + grace_pause(workload).await } else { DELIVERY_MAX };
             loop {
                 let page = server.service().room_members(id, None, 100, false).await;
                 let found = page.map(|page| (page.total, members_of(&page.members)));

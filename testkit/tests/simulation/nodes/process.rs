@@ -1,6 +1,6 @@
 //! Starts a whole node in the simulation, with the code that starts the server's.
 
-use super::{GRACE_MS, TTL_MS, room_webhook};
+use super::{CONNECTS_IN_FLIGHT, GRACE_MS, TTL_MS, room_webhook};
 use crate::{incarnation::Incarnation, world::World};
 use rollcall_api::Keys;
 use rollcall_cluster::{Cluster, Environment, Observer, Options};
@@ -33,6 +33,7 @@ pub(crate) async fn start(
     settings.presence.grace_ms = GRACE_MS;
     settings.presence.session_ttl_ms = TTL_MS;
     settings.presence.heartbeat_ms = TTL_MS / 3;
+    settings.limits.connects_in_flight = CONNECTS_IN_FLIGHT;
     settings.limits.roster = world.roster_limit;
     let keys = Keys::load(&settings.auth, Some(SIGNING_KEY))?;
     let webhooks = room_webhook::webhooks(world, incarnation);

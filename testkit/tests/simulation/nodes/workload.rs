@@ -97,6 +97,8 @@ pub(super) struct Workload {
     acknowledged: Mutex<BTreeMap<UserId, u64>>,
     populated_at: OnceLock<u64>,
     is_quiet: AtomicBool,
+    /// While this is set, connections break.
+    pub(super) is_overloaded: AtomicBool,
     next_number: AtomicU64,
 }
 
@@ -115,6 +117,7 @@ impl Workload {
             acknowledged: Mutex::default(),
             populated_at: OnceLock::new(),
             is_quiet: AtomicBool::new(false),
+            is_overloaded: AtomicBool::new(false),
             next_number: AtomicU64::new(0),
         })
     }

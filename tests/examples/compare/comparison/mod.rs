@@ -61,12 +61,14 @@ pub(crate) enum Scenario {
     Reconnects,
     /// Onboarding, and rosters of small and large groups: time, disk space, memory and latency; runs only if named
     Groups,
+    /// All sockets drop and resume: lost sessions, waits of writes, and CPU time per connection; runs only if named
+    Storm,
 }
 
 impl Scenario {
     /// Whether it takes so long that it runs only if named.
     pub(crate) fn is_large(self) -> bool {
-        matches!(self, Self::Scale | Self::Failover | Self::Heartbeats | Self::Reconnects | Self::Groups)
+        matches!(self, Self::Scale | Self::Failover | Self::Heartbeats | Self::Reconnects | Self::Groups | Self::Storm)
     }
 }
 
@@ -150,6 +152,7 @@ pub(crate) async fn compare(plan: &Plan, scenarios: &[Scenario]) -> Table {
                 Scenario::Heartbeats => scale::heartbeats::measure(plan, &mut table.scale).await,
                 Scenario::Reconnects => scale::reconnects::measure(plan, &mut table.scale).await,
                 Scenario::Groups => scale::groups::measure(plan, &mut table.scale).await,
+                Scenario::Storm => scale::storm::measure(plan, &mut table.scale).await,
                 Scenario::Growth | Scenario::Kills => {}
             }
         }

@@ -1,11 +1,14 @@
-//! Who is in a room, for webhooks: the users of its listed members, and of those that would be listed if their users were visible.
+//! Who is in a room, for webhooks and services: the users of its listed members, and of those that would be listed if their users were visible.
 
 use super::HomeRoom;
 use crate::{
     home::rooms::{invisible::InvisibleMember, origin::ReportOrigin},
-    messages::{announcement::HeldSession, room::InvisibleSession},
+    messages::{
+        announcement::HeldSession,
+        room::{InvisibleSession, RoomMember},
+    },
 };
-use rollcall_presence::{UserId, occupancy::Occupant};
+use rollcall_presence::{MemberId, NodeInstance, UserId, occupancy::Occupant};
 
 impl HomeRoom {
     /// Sets whether a webhook names this room. If so, all its users count as touched.
@@ -36,19 +39,37 @@ impl HomeRoom {
 
     /// Makes a session an invisible member instead of a listed one, unless a later report has been applied.
     pub(in crate::home::rooms) fn join_invisibly(&mut self, from: ReportOrigin<'_>, joining: InvisibleSession) {
-        let InvisibleSession { session, user } = joining;
+        let InvisibleSession { session, listed } = joining;
         let known = self.invisible.get(&session.id);
         if self.has_left(from, &session) || known.is_some_and(|known| known.is_newer_than(from, &session)) {
             return;
         }
-        if known.is_none_or(|known| known.attachment < session.attachment) {
+        if known.is_none_or(|known| known.attachment < session.attachment || known.listed.is_some() != listed.is_some())
+        {
             self.leave(from, &session);
             if self.by_session.contains_key(&session.id) {
                 return; // its listed member is newer
             }
-            self.touch(&user);
+            listed.iter().for_each(|listed| self.touch(&listed.user));
         }
-        self.invisible.insert(from, session, user);
+        self.invisible.insert(from, session, listed);
+    }
+
+    /// The total and a page of members, each with whether it is invisible. Nothing updates the invisible members of a node that
+    /// `is_gone`, so they are left out.
+    pub(in crate::home::rooms) fn page_with_invisible(
+        &self,
+        after: Option<&MemberId>,
+        limit: usize,
+        is_gone: impl Fn(&NodeInstance) -> bool,
+    ) -> (u64, Vec<(RoomMember, bool)>) {
+        let invisible: Vec<_> = self.invisible.iter().filter(|member| !is_gone(&member.node)).collect();
+        let listed = invisible.iter().filter_map(|member| Some((member.listed.as_ref()?, true)));
+        let all = self.members.values().map(|held| (&held.shown, false)).chain(listed);
+        let mut page: Vec<_> = all.filter(|(shown, _)| Some(&shown.member) > after).collect();
+        page.sort_unstable_by_key(|(shown, _)| &shown.member);
+        let page = page.into_iter().take(limit).map(|(shown, is_invisible)| (shown.clone(), is_invisible));
+        (self.total() + invisible.len() as u64, page.collect())
     }
 
     /// Removes the invisible member of a session, unless it is newer than the report `from`.

@@ -1,7 +1,7 @@
-//! Applies changes of users to orphans: listed members whose node has stopped, died or become unreachable.
+//! Applies changes of users to orphans: listed members whose node has stopped, died, become unreachable or abandoned them.
 
-use super::{HomeMember, HomeRoom, member_id, next_since};
-use crate::messages::{grace::UserSnapshot, room::RoomMember};
+use super::{Claim, HomeMember, HomeRoom, member_id, next_since};
+use crate::messages::{room::RoomMember, user_state::UserSnapshot};
 use rollcall_presence::{MemberId, NodeInstance, RoomId, SessionId, UnixMs, UserId};
 
 /// A listed member that no reachable node holds.
@@ -16,8 +16,9 @@ pub(crate) struct Orphan {
 impl HomeRoom {
     /// The members, hidden or not, of all nodes that are not in `reachable`.
     pub(in crate::home::rooms) fn orphans(&self, reachable: &[NodeInstance]) -> Vec<Orphan> {
-        let all = self.members.values().chain(&self.hidden).map(|held| &held.shown);
-        all.filter(|shown| !reachable.contains(&shown.node))
+        let all = self.members.values().chain(&self.hidden);
+        all.filter(|held| held.is_abandoned() || !reachable.contains(&held.shown.node))
+            .map(|held| &held.shown)
             .map(|RoomMember { member, user, node, .. }| Orphan {
                 room: self.room.clone(),
                 user: user.clone(),
@@ -51,7 +52,7 @@ impl HomeRoom {
             Some(at) => Some(self.hidden.swap_remove(at)),
             None => self.remove(&orphan.member),
         };
-        let (Some(held), Some(session)) = (held, session) else { return };
+        let (Some(held), Some(session)) = (held.filter(|held| !held.is_abandoned()), session) else { return };
         if user.is_invisible {
             self.hidden.push(held);
             return;
@@ -60,6 +61,28 @@ impl HomeRoom {
         let member = member_id(&session.id, &self.room, since);
         let shown = RoomMember { member, since, device: session.device.clone(), ..held.shown };
         self.insert(shown, held.session, held.order, held.announcement);
+    }
+
+    /// Keeps the members that have moved to a node whose announcement lacks them: their clients will repeat the join. Returns whether
+    /// there are any.
+    pub(in crate::home::rooms) fn keep_moved(&mut self, node: &NodeInstance, announcement: u64, now: u64) -> bool {
+        for held in
+            self.members.values_mut().filter(|held| held.shown.node == *node && held.announcement < announcement)
+        {
+            if held.claim == Claim::Moved {
+                held.claim = Claim::Abandoned(now);
+            }
+            if held.is_abandoned() {
+                held.announcement = announcement;
+            }
+        }
+        self.members.values().any(HomeMember::is_abandoned)
+    }
+
+    /// Removes those of them whose grace period is over. Returns whether any are left.
+    pub(in crate::home::rooms) fn expire_abandoned(&mut self, is_over: impl Fn(u64, &NodeInstance) -> bool) -> bool {
+        self.remove_all(|held| matches!(held.claim, Claim::Abandoned(since) if is_over(since, &held.shown.node)));
+        self.members.values().any(HomeMember::is_abandoned)
     }
 
     /// Drops the hidden orphan of a session that a node holds again.

@@ -2,7 +2,7 @@
 //!
 //! Every wait has a deadline. A result that is not reached in time is reported as missed, and the run continues.
 //!
-//! The scenarios `failover`, `heartbeats`, `reconnects` and `groups` use the same cluster and results, but fail on such a timeout.
+//! The scenarios `failover`, `heartbeats`, `reconnects`, `groups` and `storm` use the same cluster and results, but fail on such a timeout.
 
 mod budget;
 mod catch_up;
@@ -19,6 +19,7 @@ pub(super) mod reconnects;
 mod results;
 mod sockets;
 mod storage;
+pub(super) mod storm;
 mod view;
 
 use super::Plan;
@@ -56,7 +57,9 @@ pub(crate) enum Part {
 
 // The parts and sizes of a run. Not a doc comment, which clap would show as the description of the whole command.
 #[derive(Debug, Parser)]
-#[command(next_help_heading = "Options of scale, some of which apply to failover, heartbeats, reconnects and groups")]
+#[command(
+    next_help_heading = "Options of scale, some of which apply to failover, heartbeats, reconnects, groups and storm"
+)]
 pub(crate) struct ScalePlan {
     /// The parts to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', default_value = "writes,restart,join,contacts,catch-up,history")]
@@ -103,7 +106,7 @@ pub(crate) struct ScalePlan {
     /// Time limit for a startup or a catch-up; adding a node gets five times as long
     #[arg(long, default_value_t = 180)]
     deadline_seconds: u64,
-    /// Keep the data directories, keys and node logs in this directory. `failover` and `reconnects` reuse the users of an earlier run
+    /// Keep the data directories, keys and node logs in this directory. `failover`, `reconnects` and `storm` reuse the users of an earlier run
     /// with the same sizes; for the other scenarios it must not hold an earlier run
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
@@ -116,9 +119,9 @@ pub(crate) struct ScalePlan {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Options of failover and reconnects")]
+#[command(next_help_heading = "Options of failover, reconnects and storm")]
 struct SocketOptions {
-    /// WebSocket clients [default: 12000 for failover, 15000 for reconnects]
+    /// WebSocket clients [default: 12000 for failover, 15000 for reconnects, 18000 for storm]
     #[arg(long)]
     sockets: Option<usize>,
     /// Contacts that each of them watches [default: 100 for failover, 15 for reconnects]
@@ -139,6 +142,24 @@ struct SocketOptions {
     /// The duration of `reconnects`
     #[arg(long, default_value_t = 600)]
     steady_seconds: u64,
+    /// Stored users of `storm`, who have 44 mutual contacts each
+    #[arg(long, default_value_t = 100_000, value_parser = value_parser!(u32).range(100..))]
+    storm_users: u32,
+    /// The storms, separated by commas
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "spread,at-once,one-core,outage")]
+    storms: Vec<StormKind>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum StormKind {
+    /// Clients wait up to 5 s before their first attempt
+    Spread,
+    /// They do not wait
+    AtOnce,
+    /// The same, with all nodes on one core
+    OneCore,
+    /// All nodes are killed, and started 30 s later
+    Outage,
 }
 
 #[derive(Debug, Args)]

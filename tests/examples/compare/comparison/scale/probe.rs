@@ -7,10 +7,11 @@ use rollcall_client::{HttpConnection, Server};
 use rollcall_presence::{UserId, partition_of};
 use rollcall_tests::{Roll, now_ms};
 use std::{
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{Arc, LazyLock, Mutex, MutexGuard},
     time::Duration,
 };
 use tokio::{
+    runtime::{Builder, Runtime},
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
@@ -21,6 +22,10 @@ const PAUSE: Duration = Duration::from_millis(250);
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// After this long without a response, the next node is tried. Longer than every target for a single write.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The probe has its own thread, so that it does not wait behind the generator's other clients.
+static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime"));
 
 /// The writes to one partition.
 #[derive(Default)]
@@ -59,7 +64,10 @@ impl Probe {
             let user = probe_user(partition, partitions);
             let waits = Arc::new(Mutex::default());
             let (node, offset) = (usize::from(partition), PAUSE * u32::from(partition) / u32::from(partitions));
-            tasks.spawn(Writer { nodes: nodes.clone(), node, connection: None, user }.run(offset, waits.clone()));
+            tasks.spawn_on(
+                Writer { nodes: nodes.clone(), node, connection: None, user }.run(offset, waits.clone()),
+                RUNTIME.handle(),
+            );
             waits
         };
         let partitions = (0..partitions).map(start).collect();

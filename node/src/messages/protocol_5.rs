@@ -1,8 +1,8 @@
-//! The request for the members that one node holds of a room. Only that node knows which of them are invisible.
+//! The contents of messages that only protocol 5 uses. The variants that carry them say "Protocol 5".
 
 use super::room::RoomMember;
 use bincode::{Decode, Encode};
-use rollcall_presence::{MemberId, NodeInstance, RoomId};
+use rollcall_presence::{MemberId, NodeInstance, RoomId, UserId};
 
 /// Selects a page of listed members, in the order of their ids.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -35,4 +35,13 @@ pub struct LocalMembers {
     pub invisible: u64,
     /// The requested page.
     pub page: Vec<ListedMember>,
+}
+
+/// A connection of a user.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ConnectedUser {
+    /// The user.
+    pub user: UserId,
+    /// The connection's number on its node.
+    pub number: u64,
 }
