@@ -69,7 +69,8 @@ struct State {
 
 impl State {
     fn reject(&mut self, priority: Priority) -> ServiceError {
-        let (now, is_resume) = (Instant::now(), priority == Priority::Resume);
+        // A rejected snapshot sends away a client that already has a session.
+        let (now, is_resume) = (Instant::now(), matches!(priority, Priority::Resume | Priority::Snapshot));
         self.rejected += 1;
         self.overloaded_at = is_resume.then_some(now).or(self.overloaded_at);
         let after_ms = self.schedule.next(is_resume, now).as_millis() as u64;
@@ -320,5 +321,14 @@ mod tests {
         gate.missed_homes.fetch_add(1, Ordering::Relaxed);
         assert!(!gate.is_overloaded());
         assert!(waiting.await.iter().all(Result::is_err));
+    }
+
+    #[test]
+    fn a_rejected_snapshot_is_overload() {
+        let gate = Gate::new(0, 1, Arc::default());
+        gate.reject(Priority::NewSession);
+        assert!(!gate.is_overloaded());
+        gate.reject(Priority::Snapshot);
+        assert!(gate.state.lock().overloaded_at.is_some());
     }
 }

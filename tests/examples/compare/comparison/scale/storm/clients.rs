@@ -13,12 +13,14 @@ use std::{
 };
 use tokio::{
     sync::{OwnedSemaphorePermit, watch},
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tokio_tungstenite::tungstenite::{Error, Message};
 
 /// The longest wait of a client without exponential backoff.
 pub(super) const JITTER: Duration = Duration::from_secs(5);
+/// Lost sessions that are explained on standard error.
+const LOSSES_SHOWN: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Shared {
@@ -35,6 +37,7 @@ pub(super) struct Client {
     pub(super) bearer: String,
     pub(super) shared: Arc<Shared>,
     pub(super) resume: Option<String>,
+    pub(super) failure: Option<(Instant, String)>,
 }
 
 impl Client {
@@ -66,6 +69,7 @@ impl Client {
                     }
                 }
                 Err(error) => {
+                    self.failure = Some((Instant::now(), error.to_string()));
                     self.shared.failed_attempts.fetch_add(1, Relaxed);
                     if let Some(Error::Http(response)) = error.downcast_ref() {
                         retry_after =
@@ -93,9 +97,14 @@ impl Client {
             let Message::Text(text) = socket.next().await.ok_or("closed before the snapshot")?? else { continue };
             if text.starts_with(r#"{"type":"welcome""#) {
                 let earlier = std::mem::replace(&mut self.resume, Frame::read(&text)?.resume);
-                self.shared
-                    .lost_sessions
-                    .fetch_add(usize::from(earlier.is_some() && !text.contains(r#""resumed":true"#)), Relaxed);
+                let is_lost = earlier.is_some() && !text.contains(r#""resumed":true"#);
+                if is_lost && self.shared.lost_sessions.fetch_add(1, Relaxed) < LOSSES_SHOWN {
+                    let failure = self.failure.as_ref().map(|(at, error)| (at.elapsed(), error));
+                    eprintln!(
+                        "  client {} lost its session; age and cause of its last failure: {failure:?}",
+                        self.index
+                    );
+                }
                 if subscribes {
                     socket.send(r#"{"type":"watch","id":1,"contacts":{}}"#.into()).await?;
                 }

@@ -89,9 +89,9 @@ async fn connect(cluster: &ScaleCluster<'_>, sockets: usize, results: &mut Resul
     for index in 0..sockets {
         let bearer = format!("Bearer {}", cluster.running.token(&id(index), "user"));
         let permit = permits.clone().acquire_owned().await.expect("an open semaphore");
-        clients.push(
-            tasks.spawn(Client { index, bearer, shared: shared.clone(), resume: None }.run(permit, cuts.subscribe())),
-        );
+        clients.push(tasks.spawn(
+            Client { index, bearer, shared: shared.clone(), resume: None, failure: None }.run(permit, cuts.subscribe()),
+        ));
     }
     let took = time_until(started, cluster.deadline(), async || shared.returned.load(Relaxed) == sockets)
         .await
