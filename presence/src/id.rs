@@ -109,6 +109,17 @@ macro_rules! identifier {
     };
 }
 
+/// A table, because the CPU cannot predict branches on the characters of random ids.
+static IS_USER_ID_BYTE: [bool; 256] = {
+    let (mut table, mut byte) = ([false; 256], 0u8);
+    while byte.is_ascii() {
+        table[byte as usize] = byte.is_ascii_alphanumeric()
+            || matches!(byte, b'.' | b'_' | b'~' | b':' | b'@' | b'+' | b'-' | b'|' | b'=');
+        byte += 1;
+    }
+    table
+};
+
 identifier!(
     /// A user: 1 to 128 bytes of `A-Z a-z 0-9 . _ ~ : @ + - | =`, except `.`, `..` and `me`.
     UserId,
@@ -117,7 +128,7 @@ identifier!(
     |text| {
         (1..=USER_ID_MAX_BYTES).contains(&text.len())
             && !matches!(text, "." | ".." | "me")
-            && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"._~:@+-|=".contains(&b))
+            && text.bytes().all(|b| IS_USER_ID_BYTE[usize::from(b)])
     }
 );
 identifier!(

@@ -16,7 +16,7 @@ pub(crate) const LOAD_PAUSE_MAX_MS: u64 = 100;
 /// How often replicas are checked for users to load or evict, ms. Until then, users are loaded on demand.
 pub(crate) const RESIDENT_CHECK_MS: u64 = 1_000;
 /// With a full budget, one in this many reads from the disk loads its user. Loading costs several reads, and evicts another user.
-pub(crate) const ADMIT_ONE_IN: u32 = 8;
+pub(crate) const ADMIT_ONE_IN: u32 = 16;
 /// Users among whom the least needed is evicted. If a tenth of all are offline and unwatched, 97% of the samples have one.
 pub(crate) const EVICTION_SAMPLE: usize = 32;
 /// Users that one change evicts at most: about a millisecond. The background task evicts the rest.

@@ -5,7 +5,10 @@
 
 use super::disk::{Batch, Bytes, Disk, Row, Scan, catch_panic, closed, guarded_scan};
 use crate::limits::{STATE_MEMTABLE_BYTES, STATE_MEMTABLE_ROW_BYTES, STATE_OPEN_FILES};
-use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode};
+use fjall::{
+    Database, Keyspace, KeyspaceCreateOptions, PersistMode,
+    config::{PartitioningPolicy, PinningPolicy},
+};
 use parking_lot::RwLock;
 use std::{
     error::Error,
@@ -39,6 +42,17 @@ fn io_error(error: fjall::Error) -> io::Error {
     }
 }
 
+fn options() -> KeyspaceCreateOptions {
+    KeyspaceCreateOptions::default()
+        // `apply` rotates the memtable. fjall would leave that to the worker, and let it grow without a limit during a compaction.
+        .max_memtable_size(u64::MAX)
+        // A table's whole index is nearly 1 MB. The cache holds few of those, so a read of one row would often load one.
+        .index_block_partitioning_policy(PartitioningPolicy::all(true))
+        // Filters take ten bits for each row, and spare most tables a read.
+        .filter_block_partitioning_policy(PartitioningPolicy::all(false))
+        .filter_block_pinning_policy(PinningPolicy::all(true))
+}
+
 fn to_row(guard: fjall::Guard) -> Row {
     guard.into_inner().map(|(key, value)| (Bytes::from(&*key), Bytes::from(&*value))).map_err(io_error)
 }
@@ -54,8 +68,6 @@ impl FjallDisk {
             let builder = Database::builder(path).worker_threads(1).manual_journal_persist(true);
             let db =
                 builder.cache_size(cache_bytes).max_cached_files(Some(STATE_OPEN_FILES)).open().map_err(io_error)?;
-            // `apply` rotates the memtable. fjall would leave that to the worker, and let it grow without a limit during a compaction.
-            let options = || KeyspaceCreateOptions::default().max_memtable_size(u64::MAX);
             let rows = db.keyspace("rows", options).map_err(io_error)?;
             let memtable_bytes = db.write_buffer_size().into();
             Ok(Self { open: RwLock::new(Some(OpenDatabase { rows, db })), memtable_bytes })

@@ -21,8 +21,8 @@ use tokio::{sync::mpsc, time::Instant};
 const HOPS_MAX: u32 = 2;
 
 /// After each page a backup pauses for as long as reading it took, so that it occupies the home at most half of the time. This is the
-/// longest pause: any more of that time was spent on the network.
-const PAGE_PAUSE_MAX: Duration = Duration::from_millis(20);
+/// longest pause: any more of that time was spent on the network, or waiting for a busy home.
+const PAGE_PAUSE_MAX: Duration = Duration::from_millis(2);
 
 /// Creates the backups of one node.
 #[derive(Default)]

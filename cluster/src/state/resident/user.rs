@@ -73,13 +73,12 @@ impl ResidentRow {
         if handles.is_empty() {
             return Some(rest.into());
         }
-        let entry =
-            |handle: &IdHandle| Some((ids.id(*handle)?, format::add_delta(&mut time, format::take(&mut rest).ok()?)));
-        Some(list::seal(&handles.iter().map(entry).collect::<Option<Vec<Listed>>>()?).into())
+        let entry = |id| Some((id, format::add_delta(&mut time, format::take(&mut rest).ok()?)));
+        Some(list::seal(&ids.ids(handles).into_iter().map(entry).collect::<Option<Vec<Listed>>>()?).into())
     }
 
     fn release(&self, ids: &IdTable) {
-        self.content().0.iter().for_each(|handle| ids.release(*handle));
+        ids.release(self.content().0);
     }
 }
 
@@ -87,18 +86,16 @@ impl ResidentRow {
 fn intern(sealed: &[u8], ids: &IdTable) -> Option<(Vec<IdHandle>, Vec<u8>)> {
     let chunk =
         ListRow::open(&[], sealed).ok().filter(|row| row.is_chunk() && (1..=u8::MAX.into()).contains(&row.len))?;
-    let (mut handles, mut times, mut time) = (Vec::with_capacity(chunk.len), Vec::with_capacity(2 * chunk.len), 0);
-    let failure = chunk.visit(|id, added| {
-        let Some(handle) = ids.acquire(id) else { return ControlFlow::Break(()) };
-        handles.push(handle);
+    let (mut text, mut ranges) = (Vec::with_capacity(sealed.len()), Vec::with_capacity(chunk.len));
+    let (mut times, mut time) = (Vec::with_capacity(2 * chunk.len), 0);
+    let collect = |id: &[u8], added| {
+        ranges.push(text.len()..text.len() + id.len());
+        text.extend_from_slice(id);
         codec::append(&mut times, &format::delta(&mut time, added));
-        ControlFlow::Continue(())
-    });
-    if failure == Ok(None) {
-        return Some((handles, times));
-    }
-    handles.into_iter().for_each(|handle| ids.release(handle));
-    None
+        ControlFlow::<()>::Continue(())
+    };
+    chunk.visit(collect).ok()?;
+    Some((ids.acquire(&ranges.into_iter().map(|range| &text[range]).collect::<Vec<_>>())?, times))
 }
 
 /// All resident rows of a user. The holder must [release](Self::release) it.
@@ -167,7 +164,7 @@ impl ResidentUser {
         let chunks = || self.rows_of(kind_of(list)).map(|row| row.content().0);
         chunks()
             .all(|handles| !handles.is_empty())
-            .then(|| chunks().flatten().take(limit).map(|handle| ids.id(*handle)).collect())?
+            .then(|| ids.ids(&chunks().flatten().take(limit).copied().collect::<Vec<_>>()))
     }
 
     pub(super) fn is_empty(&self) -> bool {
