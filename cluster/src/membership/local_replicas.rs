@@ -106,7 +106,9 @@ impl Controller {
                 self.heartbeat_now.notify_one();
                 continue;
             };
-            if !fresh.is_some_and(|fresh| fresh.sent_at > since && now.epoch >= fresh.epoch) {
+            if !fresh.is_some_and(|fresh| fresh.sent_at > since && now.epoch >= fresh.epoch)
+                || now.needs_former_replicas(*id)
+            {
                 continue;
             }
             match replica_set.drop_replica(*id).await {

@@ -67,7 +67,7 @@ impl Survey {
     /// Whether a survivor still has to drop a replica of the partition that the placement has taken from it.
     pub(crate) fn has_stray_replica(&self, id: PartitionId) -> bool {
         let is_host = |node| self.placement.assignment(id).is_some_and(|at| at.is_hosted_by(node));
-        self.replicas(id).iter().any(|replica| !is_host(replica.node))
+        !self.placement.needs_former_replicas(id) && self.replicas(id).iter().any(|replica| !is_host(replica.node))
     }
 
     /// The plan for the operator.
@@ -100,10 +100,11 @@ impl Survey {
             return None;
         }
         let mut replicas = self.replicas(partition);
-        replicas.retain(|replica| at.is_hosted_by(replica.node));
+        let uses_former = self.placement.needs_former_replicas(partition);
+        replicas.retain(|replica| uses_former || at.is_hosted_by(replica.node));
         let repair = |node: &NodeName, mode| PartitionRepair { partition, node: node.clone(), mode };
         let is_forced = injected::is_active(InjectedClusterBug::RepairOfEveryGroup) && !at.hosts().all(survives);
-        if let Some(leader) = electable(&replicas).filter(|_| !is_forced) {
+        if let Some(leader) = electable(&replicas).filter(|_| !is_forced && !uses_former) {
             let has_majority =
                 |voters: &[NodeName]| voters.iter().filter(|node| survives(node)).count() * 2 > voters.len();
             // The placement group may have lost the record of a change that the partition's group applied.

@@ -20,6 +20,8 @@ const FENCED_MAX: usize = 256;
 /// How far a repair advances the epoch. Survivors may have seen epochs that only lost nodes stored. On a gap, every node also makes
 /// clients whose sessions are missing reconnect.
 const EPOCH_GAP: u64 = 1_000;
+/// The first protocol version in which a repair may start from a replica that has been moved away.
+const PROTOCOL_WITH_FORMER_REPLICAS: u16 = 6;
 
 /// Where a repaired group resumes: above every term and revision that its lost replicas may have used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Encode, Decode)]
@@ -69,6 +71,14 @@ impl Placement {
     pub fn is_fenced(&self, raft_id: u64) -> bool {
         self.repairs.fenced.iter().any(|(fenced, _)| *fenced == raft_id)
     }
+
+    /// Whether all hosts of a partition are fenced. A replica that a former host has yet to drop is then the last copy.
+    #[must_use]
+    pub fn needs_former_replicas(&self, id: PartitionId) -> bool {
+        let is_lost = |name: &NodeName| self.members.get(name).is_some_and(|member| self.is_fenced(member.raft_id));
+        self.protocol_version >= PROTOCOL_WITH_FORMER_REPLICAS
+            && self.assignment(id).is_some_and(|at| at.hosts().all(is_lost))
+    }
 }
 
 /// Fences the members with these Raft ids and starts their removal. The proposer has checked that all others support repairs.
@@ -105,7 +115,9 @@ pub(super) fn repair(
     for PartitionRepair { partition, node, mode } in partitions {
         let survives = |name: &NodeName| placement.members.get(name).is_some_and(|it| !placement.is_fenced(it.raft_id));
         let Some(at) = placement.assignment(*partition) else { continue };
-        if !survives(node) || (*mode != RepairMode::Empty && !at.is_hosted_by(node)) {
+        if !survives(node)
+            || (*mode != RepairMode::Empty && !at.is_hosted_by(node) && !placement.needs_former_replicas(*partition))
+        {
             continue;
         }
         // The other survivors keep their replicas until the group has reported.
