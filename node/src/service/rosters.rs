@@ -65,7 +65,11 @@ pub(super) async fn load_group_watches(node: &Node, outbox: &Arc<Outbox>, users:
         }
         Ok(())
     };
-    let _corrected_later = Box::pin(bounded(loading)).await;
+    if Box::pin(bounded(loading)).await.is_err() {
+        // Without the viewer's groups, a denied user must not appear as certainly offline.
+        outbox.await_own_member();
+        outbox.abandon_own_member();
+    }
 }
 
 /// The state of a connection that concerns groups.

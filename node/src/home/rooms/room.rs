@@ -200,7 +200,7 @@ impl HomeRoom {
         max: u32,
     ) -> Result<Membership, JoinRejection> {
         let JoiningSession { session, user, device, state, not_before } = joining;
-        if self.has_left(from, &session) {
+        if self.is_outdated(from, &session) {
             return Err(JoinRejection::Outdated);
         }
         self.forget_hidden(&session.id);
@@ -220,7 +220,7 @@ impl HomeRoom {
                 return Ok(self.admit(from, JoiningSession { session, user, device, state, not_before }, since));
             }
             self.by_session.insert(session.id.clone(), member.clone());
-            (held.session, held.order, held.announcement) = (Some(session), from.order, from.announcement);
+            (held.session, held.order, held.announcement) = (Some(session.clone()), from.order, from.announcement);
             if held.shown.node != *from.instance || held.claim != Claim::Held {
                 (held.shown.node, held.claim) = (from.instance.clone(), Claim::Moved);
             }
@@ -228,7 +228,9 @@ impl HomeRoom {
                 held.shown.state = state;
                 self.changed.push(member.clone());
             }
-            return Ok(Membership { member, since: held.shown.since });
+            let since = held.shown.since;
+            self.forget_invisible(from, &session);
+            return Ok(Membership { member, since });
         }
         if self.members.len() >= max as usize {
             return Err(JoinRejection::Full);
@@ -238,12 +240,13 @@ impl HomeRoom {
         Ok(self.admit(from, JoiningSession { session, user, device, state, not_before }, since))
     }
 
-    /// Whether the session has left since the report `from`.
-    fn has_left(&self, from: ReportOrigin<'_>, session: &HeldSession) -> bool {
-        self.left.iter().any(|left| {
-            let is_later = left.instance == *from.instance && left.order > from.order;
-            left.session.id == session.id && (is_later || left.session.attachment > session.attachment)
-        })
+    /// Whether the session has left, or was reported as invisible, since the report `from`.
+    fn is_outdated(&self, from: ReportOrigin<'_>, session: &HeldSession) -> bool {
+        self.invisible.get(&session.id).is_some_and(|known| known.is_newer_than(from, session))
+            || self.left.iter().any(|left| {
+                let is_later = left.instance == *from.instance && left.order > from.order;
+                left.session.id == session.id && (is_later || left.session.attachment > session.attachment)
+            })
     }
 
     /// Begins a membership.
@@ -335,6 +338,9 @@ impl HomeRoom {
     ) {
         self.count(from, announced.counted);
         for AnnouncedMember { session, shown } in announced.own {
+            if self.is_outdated(from, &session) {
+                continue;
+            }
             self.forget_hidden(&session.id);
             self.forget_invisible(from, &session);
             let known = self.by_session.get(&session.id).and_then(|member| self.members.get(member));
@@ -363,7 +369,10 @@ impl HomeRoom {
             }
         }
         for other in announced.others {
-            if is_awaited(&other.node) && !self.members.contains_key(&other.member) {
+            if is_awaited(&other.node)
+                && !self.members.contains_key(&other.member)
+                && !self.invisible.has_user(&other.user)
+            {
                 self.insert(other, None, 0, 0);
             }
         }

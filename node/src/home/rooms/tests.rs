@@ -392,3 +392,17 @@ fn a_member_whose_join_on_another_node_got_no_response_stays_for_a_grace_period(
         assert_eq!(home.users().contains(&"bob".into()), joins_again);
     }
 }
+
+#[test]
+fn outdated_announcements_do_not_list_an_invisible_member() {
+    let (_, [_, bob]) = with_two();
+    let mut home = Home::new(2, &["n1", "n2", "n3"]);
+    let (instance, leader_term) = (node("n3"), home.leader_term.clone());
+    let page = RoomAnnouncement { instance, leader_term, is_first: true, is_last: true, rooms: Vec::new() };
+    let invisible = vec![(room(), InvisibleSession { session: session("bob", 2), listed: Some(bob.clone()) })];
+    home.send(RoomRequest::Announce { page, invisible, order: 0 });
+    home.announce("n1", Vec::new(), vec![bob.clone()]);
+    assert_eq!(home.rooms.counts().members, 0);
+    home.announce("n2", vec![(session("bob", 1), bob)], Vec::new());
+    assert!(home.users().is_empty());
+}

@@ -91,7 +91,7 @@ impl Outbox {
     }
 
     /// Stops that, because the viewer's home does not respond.
-    pub(super) fn abandon_own_member(&self) {
+    pub(crate) fn abandon_own_member(&self) {
         let mut inner = self.inner.lock();
         if let Some(groups) = inner.groups.as_mut().filter(|groups| groups.until_known == UntilKnown::Withheld) {
             groups.until_known = UntilKnown::Stale;

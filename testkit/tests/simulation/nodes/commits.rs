@@ -156,6 +156,12 @@ impl Commits {
         std::iter::once(*during.start()).chain(changed_at.filter(|at| during.contains(at))).map(allows).collect()
     }
 
+    /// Whether `user` has joined any group since `since`, or else left one.
+    pub(super) fn has_member_change(&self, user: &UserId, has_joined: bool, since: u64) -> bool {
+        let is_wanted = |change: &ListChange| change.is_listed == has_joined && change.at >= since;
+        self.groups.iter().any(|group| self.changes(&Entry::member(user, group)).any(is_wanted))
+    }
+
     /// How many changes since `since` removed a reason why `viewer` may not see `subject`.
     pub(super) fn grants(&self, viewer: &UserId, subject: &UserId, since: u64) -> usize {
         let grants = |entry: Entry| {

@@ -41,10 +41,12 @@ impl HomeRoom {
     pub(in crate::home::rooms) fn join_invisibly(&mut self, from: ReportOrigin<'_>, joining: InvisibleSession) {
         let InvisibleSession { session, listed } = joining;
         let known = self.invisible.get(&session.id);
-        if self.has_left(from, &session) || known.is_some_and(|known| known.is_newer_than(from, &session)) {
+        if self.is_outdated(from, &session) {
             return;
         }
-        if known.is_none_or(|known| known.attachment < session.attachment || known.listed.is_some() != listed.is_some())
+        if self.by_session.contains_key(&session.id)
+            || known
+                .is_none_or(|known| known.attachment < session.attachment || known.listed.is_some() != listed.is_some())
         {
             self.leave(from, &session);
             if self.by_session.contains_key(&session.id) {
