@@ -100,7 +100,7 @@ impl Survey {
             return None;
         }
         let mut replicas = self.replicas(partition);
-        let uses_former = self.placement.needs_former_replicas(partition);
+        let uses_former = self.placement.would_need_former_replicas(partition, |node| !survives(node));
         replicas.retain(|replica| uses_former || at.is_hosted_by(replica.node));
         let repair = |node: &NodeName, mode| PartitionRepair { partition, node: node.clone(), mode };
         let is_forced = injected::is_active(InjectedClusterBug::RepairOfEveryGroup) && !at.hosts().all(survives);

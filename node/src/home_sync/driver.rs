@@ -253,21 +253,15 @@ impl HomeSync {
         self.was_isolated.store(true, Ordering::Release);
     }
 
-    /// Whether the cluster has probably run without this node until a moment ago.
-    pub(super) fn has_just_returned(&self) -> bool {
-        self.check_declared_dead();
-        let resumed_at = self.resumed_at.load(Ordering::Relaxed);
-        resumed_at > 0 && self.clock.monotonic_ms() < resumed_at + PAUSE_RECOVERY_MS
-    }
-
     /// Checks whether this node was declared dead. Its own clocks cannot detect that.
-    fn check_declared_dead(&self) {
+    pub(super) fn check_declared_dead(&self) {
         let deaths = self.homes.peers().links().deaths();
         if self.deaths.swap(deaths, Ordering::AcqRel) != deaths {
             tracing::warn!(
                 "this node was declared dead; clients that lost their sessions will be instructed to reconnect"
             );
             self.mark_resumed(self.clock.monotonic_ms());
+            self.registry.rooms().set_outdated();
         }
     }
 

@@ -25,11 +25,8 @@ impl HomeSync {
         if rooms.is_stopping() {
             self.send_to_rooms(partition, RoomRequest::Stopping(instance.clone())).await?;
         }
-        let mut visible = rooms.announcement(partition, instance, leader_term);
-        if self.has_just_returned() {
-            // These lists would bring back members who have left meanwhile.
-            visible.iter_mut().flatten().for_each(|room| room.others.clear());
-        }
+        self.check_declared_dead();
+        let visible = rooms.announcement(partition, instance, leader_term);
         let mut pages: Vec<_> = visible.into_iter().map(|rooms| (rooms, Vec::new())).collect();
         let invisible = rooms.invisible_members(partition, instance);
         pages.extend(invisible.chunks(INVISIBLE_MEMBERS_PER_PAGE).map(|members| (Vec::new(), members.to_vec())));

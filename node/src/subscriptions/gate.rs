@@ -69,7 +69,7 @@ struct State {
 
 impl State {
     fn reject(&mut self, priority: Priority) -> ServiceError {
-        // A rejected snapshot sends away a client that already has a session.
+        // A rejected snapshot sends a client away after its session was opened, so it must resume.
         let (now, is_resume) = (Instant::now(), matches!(priority, Priority::Resume | Priority::Snapshot));
         self.rejected += 1;
         self.overloaded_at = is_resume.then_some(now).or(self.overloaded_at);

@@ -75,7 +75,14 @@ impl Placement {
     /// Whether all hosts of a partition are fenced. A replica that a former host has yet to drop is then the last copy.
     #[must_use]
     pub fn needs_former_replicas(&self, id: PartitionId) -> bool {
-        let is_lost = |name: &NodeName| self.members.get(name).is_some_and(|member| self.is_fenced(member.raft_id));
+        self.would_need_former_replicas(id, |name| {
+            self.members.get(name).is_some_and(|member| self.is_fenced(member.raft_id))
+        })
+    }
+
+    /// The same, once the lost nodes are fenced.
+    #[must_use]
+    pub fn would_need_former_replicas(&self, id: PartitionId, is_lost: impl Fn(&NodeName) -> bool) -> bool {
         self.protocol_version >= PROTOCOL_WITH_FORMER_REPLICAS
             && self.assignment(id).is_some_and(|at| at.hosts().all(is_lost))
     }

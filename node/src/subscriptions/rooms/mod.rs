@@ -153,6 +153,11 @@ impl LocalRooms {
         self.of(partition).lock().values().cloned().collect()
     }
 
+    /// Notes that the cluster has run without this node.
+    pub(crate) fn set_outdated(&self) {
+        self.all().for_each(|room| room.set_outdated());
+    }
+
     /// Applies an update from a room's home.
     pub(crate) fn update(&self, update: RoomUpdate) {
         match self.get(&update.room) {

@@ -150,6 +150,8 @@ struct RoomState {
     past_memberships: HashMap<SessionId, UnixMs>,
     /// Whether the home must be queried for missed updates.
     is_behind: bool,
+    /// Whether the list is too old to pass on to a new home. It would bring back members who have left.
+    is_outdated: bool,
     marked_at: Option<Instant>,
     /// Whether an update is waiting because of throttling.
     is_due: bool,
@@ -209,6 +211,7 @@ impl LocalRoom {
             reported_count: ReportedCount::default(),
             past_memberships: HashMap::new(),
             is_behind: false,
+            is_outdated: false,
             marked_at: None,
             is_due: false,
             empty_since: Some(Instant::now()),
@@ -323,6 +326,7 @@ impl LocalRoom {
     /// Applies what this node had missed.
     pub(crate) fn catch_up(self: &Arc<Self>, delta: RoomDelta) {
         let mut state = self.state.lock();
+        state.is_outdated = false;
         let changed = state.mirror.apply_delta(delta);
         state.mark(self, changed);
     }
@@ -420,6 +424,11 @@ impl LocalRoom {
         self.state.lock().is_behind = true;
     }
 
+    pub(super) fn set_outdated(&self) {
+        let mut state = self.state.lock();
+        (state.is_behind, state.is_outdated) = (true, true);
+    }
+
     /// Whether the home must be queried for missed updates.
     pub(super) fn is_behind(&self) -> bool {
         let state = self.state.lock();
@@ -448,7 +457,7 @@ impl LocalRoom {
             order,
             counted: state.counted,
             own: own.collect(),
-            others: if is_new_home { state.mirror.others(instance) } else { Vec::new() },
+            others: if is_new_home && !state.is_outdated { state.mirror.others(instance) } else { Vec::new() },
         }
     }
 
