@@ -2,6 +2,7 @@
 
 use super::{Replica, add, change_list, id, ids, open, put_status, replica::MemoryDisk};
 use crate::{
+    limits::ADMIT_ONE_IN,
     state::{resident::budget::ResidentStats, rows::Rows, view::View},
     store::metadata::StateHeader,
 };
@@ -69,10 +70,11 @@ fn a_state_that_changes_while_it_is_loaded_needs_no_disk_afterward() {
 #[test]
 fn offline_and_unwatched_users_are_evicted_first() {
     const BUDGET: u64 = 40_000;
+    let users = 375 * ADMIT_ONE_IN as usize;
     let (mut replica, online, watched) = (Replica::new(BUDGET), ids(0..10, 9), id("watched"));
     online.iter().for_each(|user| replica.run(5, user, open("a")));
     seen_and_offline(&mut replica, &watched);
-    for user in ids(0..3_000, 8) {
+    for user in ids(0..users, 8) {
         assert!(replica.state.read(|view| sees(view, &id("friend"), &watched)));
         replica.run(5, &user, add(0..3));
         assert!(stats(&replica).bytes <= BUDGET && is_resident(&replica, &watched));
@@ -81,7 +83,7 @@ fn offline_and_unwatched_users_are_evicted_first() {
 
     // With fewer users, all fit again.
     load(&replica);
-    ids(20..3_000, 8).iter().for_each(|user| replica.run(4, user, Intent::DeleteUser));
+    ids(20..users, 8).iter().for_each(|user| replica.run(4, user, Intent::DeleteUser));
     load(&replica);
     assert!(ids(0..20, 8).iter().all(|user| is_resident(&replica, user)));
 }
