@@ -73,8 +73,8 @@ pub use state::{
 };
 pub use stats::{ReplicaLag, ReplicationStats};
 pub use store::paced::{BatchPhase, DiskPace};
-pub use store::rewrite::{AfterStep, CompactionStep};
 pub use store::space::{FileSystemSpace, database_bytes};
+pub use store::{replacement::CompactionStep, rewrite::AfterStep};
 pub use store::{start_error::StartError, writer::OnFatal};
 pub use ticks::{aligned_interval, aligned_sleep};
 

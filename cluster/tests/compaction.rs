@@ -123,6 +123,8 @@ async fn a_kill_at_any_step_leaves_one_whole_store() {
 
     let steps = steps.lock().unwrap().clone();
     assert_eq!(steps, ["Half", "Copied", "Checked", "Unindexed", "Replaced"]);
+    // Without its index, sled may find the old database empty.
+    File::create(killed.join("Unindexed/store/db")).unwrap();
     for step in steps {
         let mut options = bench.options();
         (options.data_dir, options.compaction_ms) = (killed.join(&step), Some(0));

@@ -64,7 +64,7 @@ async fn a_migration_that_is_killed_at_any_step_continues_with_its_copy() {
     use CompactionStep::{Checked, Copied, Replaced, Unindexed};
     for step in [Copied, Checked, Unindexed, Replaced] {
         let data_dir = killed.join(format!("{step:?}"));
-        assert_eq!(has_states_in_sled(&data_dir), step != Replaced);
+        assert!(step > Checked || has_states_in_sled(&data_dir));
         let of_copy = File::open(state_dirs(&data_dir)[0].join("version")).unwrap();
         assert_migrates(&bench, &data_dir, &everything).await;
         assert_eq!(of_copy.metadata().unwrap().nlink(), 1, "{step:?}: the copy was discarded");

@@ -230,8 +230,8 @@ fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
 mod tests {
     use super::*;
     use crate::store::{
-        data_dir::indexes,
         disk::{Batch, Disk},
+        layout::indexes,
         sled_disk::SledDisk,
     };
     use std::collections::BTreeMap;

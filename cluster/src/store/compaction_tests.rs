@@ -12,7 +12,7 @@ use crate::{
         disk::{Batch, Disk},
         fjall_disk::FjallDisk,
         layout::{COPY_DIR, Engines},
-        rewrite::CompactionStep,
+        replacement::CompactionStep,
         space::RowTotals,
     },
 };

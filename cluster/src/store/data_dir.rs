@@ -10,10 +10,11 @@ use super::{
     checks::{self, ExpectedNode},
     disk::{Disk, Disks, OpenDisk},
     key,
-    layout::{self, Engines, Layout, STATE_DIR},
+    layout::{self, Engines, Layout, STATE_DIR, indexes},
     lock::DirectoryLock,
     metadata::{BatchRow, MetadataRow, StateHeader, StoredIdentity, metadata_digest},
     page_cache::sync_and_evict,
+    replacement,
     sled_disk::SledDisk,
     space::RowTotals,
     start_error::{DUPLICATE, REMOVED, StartError},
@@ -192,6 +193,7 @@ fn open_files(
         return Err(corrupt("the database is missing".into()));
     }
     create_private_dir(&store_path).map_err(io(&store_path))?;
+    replacement::finish(&store_path, drop).map_err(io(&store_path))?;
     remove_unfinished_indexes(&store_path).map_err(io(&store_path))?;
     let disk = open_database(path, &store_path, open_disk)?;
     if SledDisk::blobs(&store_path).is_ok_and(|files| !files.is_empty()) {
@@ -348,32 +350,18 @@ fn remove_unfinished_indexes(store_path: &Path) -> io::Result<()> {
     indexes(store_path)?.into_iter().filter(unfinished).try_for_each(std::fs::remove_file)
 }
 
-/// sled's indexes of the pages of a database. Without one, sled reads all pages.
-///
-/// # Errors
-/// When the directory cannot be read.
-pub(super) fn indexes(store_path: &Path) -> io::Result<Vec<PathBuf>> {
-    let files = match std::fs::read_dir(store_path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        files => files?,
-    };
-    let paths = files.map(|file| Ok(file?.path())).collect::<io::Result<Vec<PathBuf>>>()?;
-    Ok(paths.into_iter().filter(|path| is_index(path)).collect())
-}
-
-/// A hint for the error message if sled's page index exists: perhaps only the index is corrupt. Without an index, sled reads all pages, and
-/// the digests still cover every row.
+/// A hint for the error message if sled's page index exists: perhaps only the index is corrupt. Without an index, sled reads all pages,
+/// which [can fail](super::replacement). The digests still cover every row.
 fn index_hint(store_path: &Path) -> String {
     let indexes: Vec<String> =
         indexes(store_path).unwrap_or_default().iter().map(|path| path.display().to_string()).collect();
     match indexes.is_empty() {
         true => String::new(),
-        false => format!(" (only the page index may be corrupt: move {} away and start again)", indexes.join(", ")),
+        false => format!(
+            " (only the page index may be corrupt: copy the directory, move {} away and start again)",
+            indexes.join(", ")
+        ),
     }
-}
-
-fn is_index(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("snap."))
 }
 
 /// What the checks found in a database.

@@ -92,3 +92,20 @@ pub(super) fn remove_dir(path: &Path) -> io::Result<()> {
         removed => removed,
     }
 }
+
+/// sled's indexes of the pages of a database.
+///
+/// # Errors
+/// When the directory cannot be read.
+pub(super) fn indexes(store_path: &Path) -> io::Result<Vec<PathBuf>> {
+    let files = match fs::read_dir(store_path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        files => files?,
+    };
+    let paths = files.map(|file| Ok(file?.path())).collect::<io::Result<Vec<PathBuf>>>()?;
+    Ok(paths.into_iter().filter(|path| is_index(path)).collect())
+}
+
+fn is_index(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("snap."))
+}

@@ -27,6 +27,7 @@ mod page_cache;
 mod queue;
 mod range_deletes;
 mod read_sync;
+pub(crate) mod replacement;
 pub(crate) mod rewrite;
 pub(crate) mod sled_disk;
 pub(crate) mod space;

@@ -1,7 +1,7 @@
 //! Copies the live rows of a directory into new stores, with either [layout](super::layout). That compacts, migrates or downgrades it.
 //!
-//! The copies are made inside the store's directory, so they are on the same file system. Only after they were read back intact does one
-//! rename replace sled's file, which names its state store. A kill or a power cut at any point leaves the old stores or the new ones.
+//! The copies are made inside the store's directory, so they are on the same file system. Only after they were read back intact do they
+//! [replace](super::replacement) the old stores. A kill or a power cut at any point leaves the old stores or the new ones.
 
 use super::{
     bulk_load,
@@ -13,10 +13,10 @@ use super::{
     metadata::{BatchRow, MetadataRow, StateHeader, metadata_digest},
     packed_disk,
     page_cache::sync_and_evict,
+    replacement::{self, CompactionStep},
     sled_disk::SledDisk,
     space::{Extent, FileSystemSpace, Measurement, RowTotals, allocated_bytes, database_bytes},
     start_error::StartError,
-    wal_disk,
 };
 use crate::limits::{
     COMPACTION_CHECK_BYTES, COMPACTION_ESTIMATE_AFTER_MS, COMPACTION_SPARE_BYTES, REWRITE_PROGRESS_MS,
@@ -32,19 +32,6 @@ use std::{
     time::{Duration, Instant},
 };
 use thiserror::Error;
-
-/// A step of a compaction or a migration that is done.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum CompactionStep {
-    /// All rows are in the copy, which is synced.
-    Copied,
-    /// The copy was read from the disk, and is intact.
-    Checked,
-    /// The old database has no page index anymore. The index would not fit the copy.
-    Unindexed,
-    /// The copy has taken the place of the old database.
-    Replaced,
-}
 
 /// Called after each step of a compaction or a migration.
 pub type AfterStep = Arc<dyn Fn(CompactionStep) + Send + Sync>;
@@ -124,10 +111,10 @@ impl Rewrite {
             }
         };
         opened.disks.close();
-        let replaced = self.replace(&store).map_err(RewriteError::from);
+        let replaced = replacement::commit(&store).and_then(|()| replacement::finish(&store, |step| self.done(step)));
         let reopened = data_dir::open_locked(path, opened.lock, Engines::new(self.cache_bytes), None, 0)?;
         Measurement { live, extent: Extent::of(path, reopened.states.values()) }.save(path);
-        Ok((OpenedDir { live: Some(live), times: opened.times, ..reopened }, replaced))
+        Ok((OpenedDir { live: Some(live), times: opened.times, ..reopened }, replaced.map_err(RewriteError::from)))
     }
 
     /// Makes the copies, and checks them. Returns the rows that they have.
@@ -198,27 +185,6 @@ impl Rewrite {
         let expected = Duration::from_millis(u64::try_from(expected).unwrap_or(u64::MAX));
         if elapsed >= Duration::from_millis(COMPACTION_ESTIMATE_AFTER_MS) && expected > self.time_limit {
             return Err(RewriteError::TooSlow { expected, time_limit: self.time_limit });
-        }
-        Ok(())
-    }
-
-    /// Replaces the old database with the copy. Both must be closed.
-    fn replace(&self, store: &Path) -> io::Result<()> {
-        // sled would trust an index that belongs to the other file. Without one it reads all pages.
-        data_dir::indexes(store)?.iter().try_for_each(fs::remove_file)?;
-        // The database has all records of the WAL, which may hold deleted data.
-        wal_disk::FILES.iter().try_for_each(|name| fs::remove_file(store.join(name)))?;
-        File::open(store)?.sync_all()?;
-        self.done(CompactionStep::Unindexed);
-        let copy = store.join(COPY_DIR);
-        fs::rename(copy.join("db"), store.join("db"))?;
-        File::open(store)?.sync_all()?;
-        self.done(CompactionStep::Replaced);
-        // The check made an index of the copy. With it, sled opens the database much sooner.
-        for index in data_dir::indexes(&copy)? {
-            if let Some(name) = index.file_name() {
-                fs::rename(&index, store.join(name))?;
-            }
         }
         Ok(())
     }
