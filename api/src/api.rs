@@ -2,7 +2,7 @@
 
 use crate::{
     audit::AuditLog,
-    auth::{keys::Keys, synced_groups::SyncedGroups, token::Identity},
+    auth::{keys::Keys, synced_claims::SyncedClaims, token::Identity},
     http::{
         certificates::Certificates,
         cors::Cors,
@@ -19,7 +19,7 @@ use crate::{
 use bytes::Bytes;
 use ipnet::IpNet;
 use rollcall_config::{Http, Limits, Presence, table::network};
-use rollcall_presence::groups::ActiveGroups;
+use rollcall_presence::{Intent, groups::ActiveGroups};
 use std::{
     fmt,
     sync::OnceLock,
@@ -27,7 +27,12 @@ use std::{
         Arc,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
+use tokio::time::timeout;
+
+/// How long a request waits for its token to set the profile: many commits, but less than a failover.
+const PROFILE_WAIT: Duration = Duration::from_millis(500);
 
 /// Everything that a node passes to its API.
 #[derive(Clone)]
@@ -101,7 +106,8 @@ struct Shared {
     shutdown: Shutdown,
     failures: FailureLog,
     audit: Arc<AuditLog>,
-    synced_groups: SyncedGroups,
+    synced_groups: SyncedClaims,
+    synced_profiles: SyncedClaims,
 }
 
 impl Api {
@@ -124,7 +130,8 @@ impl Api {
             shutdown: Shutdown::default(),
             failures: FailureLog::default(),
             audit: Arc::default(),
-            synced_groups: SyncedGroups::default(),
+            synced_groups: SyncedClaims::default(),
+            synced_profiles: SyncedClaims::default(),
         }))
     }
 
@@ -196,11 +203,27 @@ impl Api {
         self.0.document.get_or_init(make).clone()
     }
 
+    /// Stores what the token claims about its user.
+    pub(crate) async fn sync_claims(&self, identity: &Identity) -> Result<(), Problem> {
+        self.sync_groups(identity).await?;
+        let (user, synced) = (&identity.user, &self.0.synced_profiles);
+        if let Some(claim) = identity.profile.as_deref().filter(|claim| !synced.contains(user, claim.issued_at_s))
+            && self.rates().user(identity, Cost::default()).is_ok()
+        {
+            let (service, owner, intent) =
+                (self.options().service.clone(), user.clone(), Intent::ClaimProfile(claim.clone()));
+            // The request is served either way. After a failure, a request tries again once the entry has expired.
+            let _ = timeout(PROFILE_WAIT, tokio::spawn(async move { service.write(&owner, intent, None).await })).await;
+            synced.insert(user, claim.issued_at_s, None);
+        }
+        Ok(())
+    }
+
     /// Stores the groups that the token claims, if it claims any and this node has not just done so.
     ///
     /// # Errors
     /// 429, and 503 if a needed change cannot be committed.
-    pub(crate) async fn sync_groups(&self, identity: &Identity) -> Result<(), Problem> {
+    async fn sync_groups(&self, identity: &Identity) -> Result<(), Problem> {
         let (user, synced) = (&identity.user, &self.0.synced_groups);
         let Some(claimed) = identity.groups.as_ref().filter(|claimed| !synced.contains(user, claimed.digest)) else {
             return Ok(());

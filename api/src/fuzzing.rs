@@ -25,6 +25,13 @@ pub fn client_frame(bytes: &[u8]) {
     }
 }
 
+/// Decodes a frame of a gateway, with the frames of its streams.
+pub fn gateway_frame(bytes: &[u8]) {
+    if let Ok(text) = std::str::from_utf8(bytes) {
+        let _ = websocket::gateway::inbound::parse(text, limits::ROOMS_MAX);
+    }
+}
+
 /// Decodes and verifies a token, as it comes in a header, a subprotocol or a frame.
 pub fn token(bytes: &[u8]) {
     static KEYS: OnceLock<Option<Keys>> = OnceLock::new();
@@ -87,7 +94,8 @@ mod tests {
 
     #[test]
     fn every_kept_input_is_read_without_a_panic() {
-        let targets: [(&str, Read); 4] = [
+        let targets: [(&str, Read); 5] = [
+            ("gateway_frame", super::gateway_frame),
             ("client_frame", super::client_frame),
             ("token", super::token),
             ("cursor", super::cursor),

@@ -104,6 +104,8 @@ pub(crate) fn table() -> Vec<Route> {
     all.extend([
         post("/v1/presence/query", presence::query, descriptions::query),
         get("/v1/connect", websocket::connect, descriptions::connect),
+        get("/v1/gateway", websocket::gateway::connect, openapi::gateway::connect),
+        post("/v1/profiles/query", profile::query, descriptions::query_profiles),
         get("/v1/events", sse::events, descriptions::events),
         get("/v1/rooms", rooms::list, descriptions::rooms),
         post("/v1/rooms/query", rooms::query, descriptions::query_rooms),

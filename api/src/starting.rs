@@ -7,7 +7,7 @@ use crate::{
         certificates::Certificates,
         client_stream::ClientStream,
         cors::Cors,
-        envelope::WEBSOCKET_PATH,
+        envelope::WEBSOCKET_PATHS,
         path_normalization,
         request_id::{self, X_REQUEST_ID},
     },
@@ -96,7 +96,7 @@ async fn respond(
     let id = request_id::of(request.headers());
     let origin = request.headers().get(header::ORIGIN).cloned();
     let uri = path_normalization::plain(request.uri()).unwrap_or_else(|| request.uri().clone());
-    let (versioned, connects) = (uri.path().starts_with("/v1/"), uri.path() == WEBSOCKET_PATH);
+    let (versioned, connects) = (uri.path().starts_with("/v1/"), WEBSOCKET_PATHS.contains(&uri.path()));
     let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
     let mut response = if is_read && uri.path() == "/healthz" {
         health::live().await.into_response()

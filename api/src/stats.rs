@@ -89,6 +89,10 @@ pub struct NodeStats {
     pub grace_pause_ms: u64,
     /// Whether resumes are being rejected or delayed.
     pub is_overloaded: bool,
+    /// Connected gateways.
+    pub gateways: u64,
+    /// Their open streams.
+    pub gateway_streams: u64,
     /// Connections that wait for admission.
     pub admission_waiting: u64,
     /// Connections and watches that were not admitted.

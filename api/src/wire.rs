@@ -20,7 +20,7 @@ pub struct PresenceJson<'a> {
     status: Status,
     /// The status text. It is null while the user is offline.
     text: Option<&'a str>,
-    /// The metadata of the manual status. It is empty while the user is offline.
+    /// The metadata of the manual status and of the live sessions. It is empty while the user is offline.
     #[schema(value_type = refs::Meta)]
     meta: &'a RawValue,
     /// When this status began, in Unix milliseconds.
@@ -219,6 +219,21 @@ pub struct NodeStatus {
     pub replica_lag_ms: Option<u64>,
     /// The number of committed log entries that the node lacks.
     pub replica_lag_entries: Option<u64>,
+    /// The gateways that are connected to the node. Each counts as one connection.
+    pub gateways: Option<Vec<GatewayStatus>>,
+}
+
+/// A connected gateway.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
+pub struct GatewayStatus {
+    /// The label that it has chosen.
+    #[schema(value_type = Option<String>)]
+    pub name: Option<NodeName>,
+    /// The number of its open streams.
+    pub streams: u64,
+    /// When it connected, in Unix milliseconds.
+    #[schema(value_type = u64)]
+    pub since: UnixMs,
 }
 
 /// The state of a node. `unknown` means that the responding node cannot determine it.

@@ -196,6 +196,9 @@ pub(crate) struct StatusOptions {
     /// Exit with 0 if the cluster is healthy, 3 if it is degraded, 4 if it is down, and 1 if the request fails
     #[arg(long)]
     pub(crate) check: bool,
+    /// Exit as with --check, and count any warning as degraded; --wait also waits for the warnings to clear
+    #[arg(long, conflicts_with = "watch")]
+    pub(crate) strict: bool,
     /// Wait up to this long (such as 30s or 5m) for the cluster to become healthy and its replicas to catch up, then exit as with --check
     #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "watch")]
     pub(crate) wait: Option<Duration>,

@@ -71,7 +71,7 @@ pub(crate) async fn run(options: &StatusOptions) -> Result<(), Failure> {
                     continue;
                 }
                 let progress = catch_up.observe(&cluster);
-                let shortage = options.expect_nodes.and_then(|expected| cluster.node_shortage(expected));
+                let shortage = options.shortage(&cluster);
                 if ends || (progress == Progress::Done && shortage.is_none()) {
                     print(options, &text, &cluster)?;
                     if !options.watch {
@@ -126,6 +126,13 @@ impl CatchUp {
 }
 
 impl StatusOptions {
+    /// How the cluster falls short of `--expect-nodes` or `--strict`.
+    fn shortage(&self, cluster: &ClusterHealth) -> Option<String> {
+        let warned = (self.strict && !cluster.warnings.is_empty())
+            .then(|| "the cluster has warnings, and --strict is set".into());
+        self.expect_nodes.and_then(|expected| cluster.node_shortage(expected)).or(warned)
+    }
+
     /// The outcome of an interrupted command. With `--wait` it is a failure.
     fn stopped(&self) -> Result<(), Failure> {
         if self.wait.is_some() { Err(Failure { code: FAILED, message: None }) } else { Ok(()) }
@@ -139,7 +146,7 @@ impl StatusOptions {
         }
     }
 
-    /// With `--check`, `--wait` or `--expect-nodes`, the exit code reports the cluster's health. A `shortage` of nodes counts as
+    /// With `--check`, `--wait` or `--expect-nodes`, the exit code reports the cluster's health. A `shortage` counts as
     /// degraded. For `--wait`, so does a replica that is behind.
     fn verdict(&self, health: Health, progress: Progress, shortage: Option<String>) -> Result<(), Failure> {
         if shortage.is_some() {
@@ -149,7 +156,7 @@ impl StatusOptions {
             note("the cluster is healthy, but a replica is still catching up");
             return Err(Failure { code: Health::Degraded.code(), message: None });
         }
-        let reports_health = self.check || self.wait.is_some() || self.expect_nodes.is_some();
+        let reports_health = self.check || self.strict || self.wait.is_some() || self.expect_nodes.is_some();
         if reports_health && health != Health::Healthy {
             Err(Failure { code: health.code(), message: None })
         } else {

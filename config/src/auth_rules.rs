@@ -19,6 +19,8 @@ const PREFIX_MAX_BYTES: usize = 32;
 const CONDITIONS_MAX: usize = 64;
 /// The most entries in `groups_allow`. Each claimed group is compared with all of them.
 const GROUPS_ALLOW_MAX: usize = 1_000;
+/// The most `profile_claims`: more than the standard claims of OpenID Connect. Each is read from every token.
+const PROFILE_CLAIMS_MAX: usize = 32;
 /// The longest `groups_keep_s`: ten years. A larger value is probably in the wrong unit.
 const GROUPS_KEEP_MAX_S: u64 = 315_360_000;
 /// The claims that can name the recipient of a token.
@@ -123,6 +125,12 @@ fn bad_token_rules(of: &TokenRules) -> Vec<String> {
         rules.push(format!(
             "groups_allow must list at most {GROUPS_ALLOW_MAX} non-empty names or prefixes, such as \"ws-*\""
         ));
+    }
+    if of.name_claim.as_deref() == Some("") {
+        rules.push("name_claim (\"\") must be the name of a claim".into());
+    }
+    if of.profile_claims.len() > PROFILE_CLAIMS_MAX || of.profile_claims.iter().any(String::is_empty) {
+        rules.push(format!("profile_claims must list at most {PROFILE_CLAIMS_MAX} names of claims"));
     }
     if let Some(keep_s) = of.groups_keep_s.filter(|keep_s| !(1..=GROUPS_KEEP_MAX_S).contains(keep_s)) {
         rules.push(format!("groups_keep_s ({keep_s}) must be 1 to {GROUPS_KEEP_MAX_S} s"));

@@ -75,7 +75,9 @@ fn normalize_key(given: Value) -> Value {
             }
             ("groups_mode", given) => normalize(&Constraint::OneOf(&["all", "active"]), given),
             ("groups_keep_s", given) => normalize(&Constraint::Integer { min: 0, max: u64::MAX, unit: "s" }, given),
-            ("audience" | "rooms" | "groups_allow", one @ Value::String(..)) => Value::from(vec![one]),
+            ("audience" | "rooms" | "groups_allow" | "profile_claims", one @ Value::String(..)) => {
+                Value::from(vec![one])
+            }
             ("scopes", Value::Array(tag, scopes)) => {
                 Value::Array(tag, scopes.into_iter().map(|scope| normalize(&SCOPES, scope)).collect())
             }

@@ -66,6 +66,8 @@ const PROVIDERS: &str = "\
 #   groups_mode     all (the default) if the claim lists all groups, or active if it names only those in use.
 #   groups_keep_s   In the mode active, how long a group is kept after a token last named it: a day by default.
 #   rooms_claim     The claim that grants rooms: rooms by default. If it is empty, no claim does.
+#   name_claim      Optional. The claim that sets the name in the user's profile.
+#   profile_claims  Optional. The claims that are copied into the meta of the user's profile.
 #   rooms           Optional. Like `auth.rooms`, for this provider.
 #   prefix          Precedes the provider's user and group ids. Required if there are several providers.
 #   ca_file         Optional. A PEM file with more certificates to trust for this provider.

@@ -216,6 +216,8 @@ impl AuthKey {
             groups_keep_s: None,
             rooms: Vec::new(),
             rooms_claim: None,
+            name_claim: None,
+            profile_claims: Vec::new(),
         }
     }
 }
@@ -396,6 +398,9 @@ section! {
         /// Whether users can edit their own contacts. If `false`, that requires the scope `service`. Users can always block.
         users_edit_contacts: bool = true, Constraint::Flag { recommended: None },
             "Turn it off when groups decide visibility, so that users cannot show themselves to outsiders";
+        /// Whether users can edit their own profiles. If `false`, only services and the claims of tokens set them.
+        users_edit_profiles: bool = true, Constraint::Flag { recommended: None },
+            "Turn it off when names come from tokens, so that users cannot pose as someone else";
     }
 }
 
@@ -466,6 +471,9 @@ section! {
         /// Maximum WebSockets and event streams per node, capped by the open file limit. Further connections get 503.
         connections: u32 = 1_000_000, Constraint::Integer { min: 1, max: 10_000_000, unit: "" },
             "Each connection uses up to 30 KiB of memory when it watches 44 users";
+        /// Maximum streams per gateway connection. They do not count toward `limits.connections`.
+        gateway_streams: u32 = 200_000, Constraint::Integer { min: 1, max: 10_000_000, unit: "" },
+            "One task serves a gateway, and all its streams move to the same node after a failure";
         /// Maximum explicit watches per connection.
         watches: u32 = limits::WATCHES_MAX, Constraint::Integer { min: 1, max: 100_000, unit: "" },
             "A connection holds one pending update per watch";

@@ -41,6 +41,11 @@ macro_rules! with_token_rules {
             pub rooms: Vec<String>,
             /// The claim that grants rooms. Defaults to `rooms`; no claim does if it is empty.
             pub rooms_claim: Option<String>,
+            /// The claim that sets the name in the user's profile.
+            pub name_claim: Option<String>,
+            /// The claims that are copied into the `meta` of the user's profile.
+            #[serde(default)]
+            pub profile_claims: Vec<String>,
         }
 
         impl $name {
@@ -58,6 +63,8 @@ macro_rules! with_token_rules {
                     groups_keep_s: self.groups_keep_s,
                     rooms: self.rooms.clone(),
                     rooms_claim: self.rooms_claim.clone(),
+                    name_claim: self.name_claim.clone(),
+                    profile_claims: self.profile_claims.clone(),
                 }
             }
         }

@@ -39,10 +39,14 @@ pub enum InjectedBug {
     GraceNeverContinues,
     /// A home does not send the changes of tracked users.
     TrackedUserNotUpdated,
+    /// A stream sees what its gateway's token may see.
+    StreamSeesAll,
+    /// The close of a replaced gateway connection ends the gateway's sessions.
+    ReplacedGatewayEndsSessions,
 }
 
 /// All bugs by name.
-pub const ALL: [(&str, InjectedBug); 16] = [
+pub const ALL: [(&str, InjectedBug); 18] = [
     ("ttl-not-restarted-at-takeover", InjectedBug::TtlNotRestartedAtTakeover),
     ("re-announce-dropped", InjectedBug::ReAnnounceDropped),
     ("late-frame-after-revoke", InjectedBug::LateFrameAfterRevoke),
@@ -59,6 +63,8 @@ pub const ALL: [(&str, InjectedBug); 16] = [
     ("grace-does-not-pause", InjectedBug::GraceDoesNotPause),
     ("grace-never-continues", InjectedBug::GraceNeverContinues),
     ("tracked-user-not-updated", InjectedBug::TrackedUserNotUpdated),
+    ("stream-sees-all", InjectedBug::StreamSeesAll),
+    ("replaced-gateway-ends-sessions", InjectedBug::ReplacedGatewayEndsSessions),
 ];
 
 /// Whether bugs can be injected in this build.

@@ -105,6 +105,7 @@ impl PresenceLane for LaneServer {
                         parts.node.clock.monotonic_ms(),
                     ))
                 }
+                PeerRequest::Gateways => PeerReply::Gateways(parts.node.gateways.lock().values().cloned().collect()),
                 PeerRequest::Warnings => PeerReply::Warnings(report::warnings(&parts.node)),
                 PeerRequest::LaggingReplicas => PeerReply::LaggingReplicas(replica_lag::lagging(parts.homes.peers())),
                 PeerRequest::Settings(exchange) => {

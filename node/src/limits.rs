@@ -290,3 +290,9 @@ pub const CHANGES_STEP_USERS: usize = 64;
 /// Pages of the change feed that are buffered for a client. Until it reads them, the homes are not polled, so its changes are
 /// conflated there.
 pub const CHANGES_AHEAD: usize = 4;
+/// Streams in one page of a gateway's list: about 140 bytes each with the longest ids, and a millisecond of work.
+pub const STREAMS_PER_PAGE: usize = 2_000;
+/// How often a node with room members of a disconnected gateway checks whether that gateway has named its members again, ms.
+pub const LEASE_POLL_MS: u64 = 250;
+/// Profiles that one query reads concurrently, at about 4 KiB each.
+pub const PROFILE_READ_CONCURRENCY: usize = 64;

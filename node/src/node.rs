@@ -13,6 +13,7 @@ use crate::{
         call::{self, AtRevision},
         grace::LostConnection,
         request::{CheckedUser, HomeError},
+        stats::GatewayReport,
     },
     routing::homes::Homes,
     stats_history::StatsHistory,
@@ -31,9 +32,11 @@ use crate::{
 };
 use parking_lot::Mutex;
 use rollcall_api::{service::ServiceError, warnings::Warnings, wire::EncodedPresence};
-use rollcall_presence::{GroupId, PartitionId, Rejection, UserId, Viewer, visibility::viewer_allows};
+use rollcall_presence::{
+    GatewayId, GroupId, OLDEST_PEER_PROTOCOL, PartitionId, Rejection, UserId, Viewer, visibility::viewer_allows,
+};
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     sync::{Arc, OnceLock},
 };
 
@@ -81,6 +84,8 @@ pub struct Node {
     pub(crate) stats_sources: OnceLock<StatsSources>,
     /// The conditions that this node reports to operators.
     pub warnings: Warnings,
+    /// The connected gateways, by id and epoch.
+    pub(crate) gateways: Mutex<BTreeMap<(GatewayId, u32), GatewayReport>>,
 }
 
 /// A watch that waits for the decision of the subject's home.
@@ -110,6 +115,15 @@ fn partition_subjects(watches: &[PendingWatch]) -> PartitionSubjects {
 }
 
 impl Node {
+    /// Rejects a request that needs a newer protocol version than the cluster runs.
+    pub(crate) fn require_protocol(&self, version: u16) -> Result<(), ServiceError> {
+        if version <= OLDEST_PEER_PROTOCOL || version <= self.homes.peers().protocol_version() {
+            return Ok(());
+        }
+        let why = "this request needs a newer protocol version; finish the upgrade of the cluster";
+        Err(ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS })
+    }
+
     /// Checks with the viewer's home which of the subjects the viewer blocks.
     ///
     /// # Errors

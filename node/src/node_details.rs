@@ -5,14 +5,14 @@ use crate::{
     limits::REPORT_DEADLINE_MS,
     messages::{
         peer::{PeerReply, PeerRequest},
-        stats::{NodeDetails, NodeLag},
+        stats::{GatewayReport, NodeDetails, NodeLag},
     },
     node::Node,
     replica_lag,
     report::Reports,
 };
 use futures::future::{join, join_all};
-use rollcall_api::wire::WebhookStatus;
+use rollcall_api::wire::{GatewayStatus, WebhookStatus};
 use rollcall_presence::NodeName;
 use std::{collections::BTreeMap, time::Duration};
 
@@ -31,6 +31,29 @@ pub(crate) async fn of(node: &Node) -> NodeDetails {
         replica_lag: lags.collect(),
         webhooks_behind_s: webhooks.map(|(name, stats)| (name, stats.behind_s)).collect(),
     }
+}
+
+/// The gateways of this node, and of the live nodes that respond in time.
+pub(crate) async fn gateways(node: &Node) -> BTreeMap<NodeName, Vec<GatewayStatus>> {
+    let peers = node.homes.peers();
+    let requests = peers.live().into_iter().map(|other| async move {
+        // Before protocol version 6, no node has any.
+        let reports = if other == *peers.this() || peers.runs_protocol_5() {
+            node.gateways.lock().values().cloned().collect()
+        } else {
+            let reply =
+                peers.request(&other.node, &PeerRequest::Gateways, Duration::from_millis(REPORT_DEADLINE_MS)).await;
+            let Ok(PeerReply::Gateways(reports)) = reply else { return None };
+            reports
+        };
+        let mut gateways: Vec<_> = reports
+            .into_iter()
+            .map(|GatewayReport { name, streams, since }| GatewayStatus { name, streams, since })
+            .collect();
+        gateways.sort();
+        Some((other.node, gateways))
+    });
+    join_all(requests).await.into_iter().flatten().collect()
 }
 
 /// The details of several nodes.

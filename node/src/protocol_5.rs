@@ -129,7 +129,7 @@ impl RoomRequest {
 
 impl HomePartition {
     pub(crate) async fn serve_protocol_5(self: &Arc<Self>, request: HomeRequest) -> Result<HomeReply, HomeError> {
-        let open = |user, at, wanted| self.open(Open { user, at, wanted, follow: false, track: false });
+        let open = |user, at, wanted| self.open(Open { user, at, wanted, follow: false, track: false, intent: None });
         match request {
             HomeRequest::Connect { user, at, wanted } => {
                 let Opened { session, resumed, .. } = open(user, at, wanted).await?;

@@ -78,11 +78,14 @@ pub(crate) async fn all_stats(node: &Node, started: Instant, reports: &Reports) 
     let replication = peers.links().replication_stats();
     let snapshots = |SnapshotCounts { completed, failed, bytes }| SnapshotStats { completed, failed, bytes };
     let in_grace = join_all(node.homes.partitions().iter().map(|home| home.sessions_in_grace())).await;
+    let streams: Vec<u64> = node.gateways.lock().values().map(|gateway| gateway.streams).collect();
     let (admission_waiting, admission_rejections) = node.gate.counts();
     NodeStats {
         sessions_in_grace: in_grace.iter().sum::<usize>() as u64,
         grace_pause_ms: grace_pause(node).map_or(0, |pause| pause.remaining_ms),
         is_overloaded: node.gate.is_overloaded(),
+        gateways: streams.len() as u64,
+        gateway_streams: streams.iter().sum(),
         admission_waiting,
         admission_rejections,
         partitions_led: led_here.len() as u64,

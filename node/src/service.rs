@@ -3,12 +3,15 @@
 mod change_feed;
 pub mod connection;
 mod contacts;
+mod gateway;
+mod gateway_link;
 mod groups;
 mod lost;
 mod opening;
 mod reads;
 mod rooms;
 mod rosters;
+mod streams;
 
 use crate::{
     admin::Admin,
@@ -34,17 +37,17 @@ use rollcall_api::{
     repair::RepairStatus,
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, Connection, GroupPage, GroupScope, HistoryQuery, LiveSession, Page, PresenceService,
-        RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
+        ConnectRequest, ConnectedGateway, Connection, GatewayRequest, GroupPage, GroupScope, HistoryQuery, LiveSession,
+        Page, PresenceService, RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
     },
     stats::NodeStats,
     wire::{ClusterEvents, ClusterFigures, ClusterStatus, GroupSize, Located},
 };
 use rollcall_cluster::Role;
 use rollcall_presence::{
-    Activity, CommandReply, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName, Privacy, Profile,
-    PublicPresence, RequestKey, RoomId, SessionId, SessionStatus, StatusSetting, UnixMs, UserId, Viewer,
-    groups::ActiveGroups,
+    CommandReply, GroupId, HistoryEntry, Intent, ListKind, MemberId, MemberState, NodeName, PROTOCOL_WITH_SESSION_META,
+    Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionUpdate, StatusSetting, UnixMs, UserId,
+    Viewer, groups::ActiveGroups,
 };
 use std::sync::Arc;
 
@@ -107,6 +110,7 @@ impl PresenceService for NodeService {
         key: Option<RequestKey>,
     ) -> Result<CommandReply, ServiceError> {
         tracing::trace!(target: "rollcall::path", hop = "NodeService::write");
+        self.node.require_protocol(intent.min_protocol_version())?;
         let is_privacy = matches!(intent, Intent::PutPrivacy(_));
         let response = self.request(user, call::write(user.clone(), intent, key)).await?;
         if is_privacy {
@@ -119,11 +123,13 @@ impl PresenceService for NodeService {
         &self,
         user: &UserId,
         session: &SessionId,
-        activity: Option<Activity>,
-        session_status: Option<SessionStatus>,
+        update: SessionUpdate,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
-        let heartbeat = call::heartbeat(user.clone(), session.clone(), activity, session_status, key);
+        if update.meta.is_some() {
+            self.node.require_protocol(PROTOCOL_WITH_SESSION_META)?;
+        }
+        let heartbeat = call::heartbeat(user.clone(), session.clone(), update, key);
         match self.request(user, heartbeat).await {
             Err(ServiceError::UnknownSession) if Box::pin(self.is_deleted(user)).await? => {
                 Err(ServiceError::UserDeleted)
@@ -135,6 +141,7 @@ impl PresenceService for NodeService {
     async fn sessions(&self, user: &UserId) -> Result<Vec<LiveSession>, ServiceError> {
         let sessions = self.request(user, call::sessions(user.clone())).await?;
         let live = |ListedSession { session, last_seen }| LiveSession {
+            meta: session.meta(),
             session: session.id,
             device: session.device,
             activity: session.activity,
@@ -170,8 +177,13 @@ impl PresenceService for NodeService {
         self.request(user, call::privacy(user.clone())).await
     }
 
-    async fn profile(&self, viewer: &Viewer, scope: &GroupScope, user: &UserId) -> Result<Profile, ServiceError> {
-        self.read_profile(viewer, scope, user).await
+    async fn profiles(
+        &self,
+        viewer: &Viewer,
+        scope: &GroupScope,
+        users: &[UserId],
+    ) -> Result<Vec<Profile>, ServiceError> {
+        self.read_profiles(viewer, scope, users).await
     }
 
     async fn presences(
@@ -258,6 +270,10 @@ impl PresenceService for NodeService {
 
     async fn connect(&self, request: ConnectRequest) -> Result<(Welcome, Box<dyn Connection>), ServiceError> {
         opening::connect(&self.node, request).await
+    }
+
+    async fn connect_gateway(&self, request: GatewayRequest) -> Result<ConnectedGateway, ServiceError> {
+        gateway::connect(&self.node, request).await
     }
 
     async fn room_members(
@@ -376,5 +392,9 @@ impl PresenceService for NodeService {
         // help.
         let led = homes.partitions().iter().any(|p| !matches!(p.role(), Role::Follower { leader: None }));
         if led { Ok(()) } else { Err("no partition has a leader") }
+    }
+
+    async fn has_caught_up(&self) -> bool {
+        self.view.has_caught_up(&self.node).await
     }
 }

@@ -9,12 +9,12 @@ use crate::{
     limits::REPORT_DEADLINE_MS,
     messages::peer::{LeaderReport, PeerReply, PeerRequest, ReportedWarning},
     node::Node,
-    node_details::ClusterDetails,
+    node_details::{self, ClusterDetails},
     replica_lag,
     report::{self, Reports},
     routing::homes::Homes,
 };
-use futures::future::{join, join_all, join3};
+use futures::future::{join, join_all, join3, join4};
 use rollcall_api::wire::{ClusterStatus, Located, MoveStatus, NodeState, NodeStatus, PartitionStatus, RingStatus};
 use rollcall_api::{
     release,
@@ -25,6 +25,7 @@ use rollcall_cluster::Role;
 use rollcall_presence::{IncomingReplica, Member, MemberState, NodeName, PartitionId, Placement, UserId};
 use sha2::{Digest as _, Sha256};
 use std::{
+    collections::BTreeMap,
     path::PathBuf,
     time::{Duration, Instant},
 };
@@ -39,13 +40,23 @@ pub struct ClusterView {
     started: Instant,
     /// The reports for the latest request of `/metrics`, and when they were requested.
     scraped: Mutex<Option<(Instant, Reports)>>,
+    /// The log index that each replica must reach to have caught up. `None` once all have.
+    catch_up: Mutex<Option<BTreeMap<PartitionId, u64>>>,
 }
 
 impl ClusterView {
     /// The view of a node that listens for clients on `http` and for other nodes on `peer`.
     #[must_use]
     pub fn new(cluster_id: String, http: String, peer: String) -> Self {
-        Self { cluster_id, http, peer, data_dir: None, started: Instant::now(), scraped: Mutex::default() }
+        Self {
+            cluster_id,
+            http,
+            peer,
+            data_dir: None,
+            started: Instant::now(),
+            scraped: Mutex::default(),
+            catch_up: Mutex::new(Some(BTreeMap::new())),
+        }
     }
 
     /// The view of a node that keeps its data in `directory`.
@@ -97,6 +108,34 @@ impl ClusterView {
         }
     }
 
+    /// Whether every replica of this node has once applied what its leader had committed when this node asked.
+    pub(crate) async fn has_caught_up(&self, node: &Node) -> bool {
+        if self.catch_up.lock().await.is_none() {
+            return true;
+        }
+        let (reports, mut state) = (self.shared_reports(node).await, self.catch_up.lock().await);
+        let Some(targets) = &mut *state else { return true };
+        let (placement, this) = (node.homes.peers().placement(), &node.homes.peers().this().node);
+        let assigned = node
+            .homes
+            .partitions()
+            .iter()
+            .filter(|home| placement.replicas_of(home.id()).any(|replica| replica == this));
+        let behind = assigned.filter(|home| {
+            // The target stays, because under load a follower is always a few entries behind.
+            if let Some(committed) = led(&reports, home.id()).and_then(|(_, report)| report.committed) {
+                targets.entry(home.id()).or_insert(committed);
+            }
+            targets
+                .get(&home.id())
+                .is_none_or(|target| home.group().status().and_then(|status| status.applied) < Some(*target))
+        });
+        if behind.count() == 0 {
+            *state = None;
+        }
+        state.is_none()
+    }
+
     /// A number that distinguishes this cluster from others.
     pub(crate) fn cluster_hash(&self) -> u64 {
         let hash = Sha256::digest(self.cluster_id.as_bytes());
@@ -108,9 +147,15 @@ impl ClusterView {
         let homes = &node.homes;
         let placement = homes.peers().placement();
         let has_placement_leader = homes.peers().links().has_placement_leader();
-        let (reports, mut warnings, details) =
-            join3(self.reports(node), warnings(node, &placement), ClusterDetails::collect(node)).await;
-        let nodes = self.nodes(node, &placement, has_placement_leader, &reports, &details);
+        let (reports, mut warnings, details, mut gateways) = join4(
+            self.reports(node),
+            warnings(node, &placement),
+            ClusterDetails::collect(node),
+            node_details::gateways(node),
+        )
+        .await;
+        let mut nodes = self.nodes(node, &placement, has_placement_leader, &reports, &details);
+        nodes.iter_mut().for_each(|node| node.gateways = gateways.remove(&node.name));
         // Without a quorum, a dead node cannot be declared so. Its replicas are missing, not catching up.
         for unknown in nodes.iter().filter(|node| node.state == NodeState::Unknown) {
             replica_lag::drop_warning(&mut warnings, &unknown.name);
@@ -197,6 +242,7 @@ impl ClusterView {
                 uptime_s: report.map(|r| r.uptime_s),
                 sessions: report.map(|r| r.sessions),
                 connections: report.map(|r| r.connections),
+                gateways: None,
                 user_actors: report.map(|r| r.user_actors),
                 partitions_led: report.map(|r| r.partitions_led),
                 partitions_held: report.map(|r| r.partitions_held),

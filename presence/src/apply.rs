@@ -3,24 +3,28 @@
 //! The result depends only on the arguments, so it is the same on every replica. A rejected command changes nothing. The version
 //! increases exactly when the bytes of the public presence change.
 
+pub(crate) mod gateway;
 mod groups;
 mod history_entries;
 mod lists;
+mod profile;
 mod restore;
+mod sessions;
 mod time_correction;
 
 use crate::{
     UnixMs,
     command::{Command, EndCause, Intent, ListKind, Policy},
+    gateway::Lease,
     groups::UserGroups,
     history::HistoryEntry,
-    id::{SessionId, UserId},
+    id::{GatewayId, SessionId, UserId},
     idempotency::{KeyLookup, KeyTable},
     ledger::Ledger,
     limits::HISTORY_DROP_MAX,
-    outcome::{Capacity, ChangedRow, CommandReply, Outcome, Rejection},
+    outcome::{ChangedRow, CommandReply, Outcome, Rejection},
     public::{self, PublicPresence},
-    record::{Activity, Session, SessionKind, SessionStatus, StatusSetting, UserRecord},
+    record::{Profile, SessionUpdate, StatusSetting, UserRecord},
     restored::{RestorePart, RestoreProgress},
     status::{ManualStatus, Status},
 };
@@ -54,6 +58,10 @@ pub trait Relations {
 
     /// A part of that restore, if it has been stored.
     fn part(&self, part: u32) -> Option<RestorePart>;
+    /// The user's profile.
+    fn profile(&self) -> Option<Profile>;
+    /// The lease of a gateway in the user's partition.
+    fn lease(&self, gateway: GatewayId) -> Option<Lease>;
 }
 
 /// Applies `command`, committed in an entry of `term`, to its user.
@@ -237,21 +245,18 @@ impl<R: Relations> Transaction<'_, R> {
     /// Executes the intent on the record. On `Err`, nothing has changed.
     fn execute(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
         match intent {
-            Intent::OpenSession { .. } | Intent::OpenSessionWithStatus { .. } => self.open(intent),
-            Intent::AttachSession { session, resume_hash, held_by } => {
-                let now = self.now;
-                let session = self.live_session(session)?;
-                if session.resume_hash != Some(*resume_hash) {
-                    return Err(Rejection::UnknownSession);
-                }
-                session.attachment += 1;
-                session.held_by = Some(held_by.clone());
-                session.last_contact = now;
-                Ok(CommandReply::Session(session.clone()))
+            Intent::OpenSession { .. } | Intent::OpenSessionWithStatus { .. } | Intent::OpenSessionWithMeta(..) => {
+                self.open(intent)
             }
-            Intent::SetActivity { session, activity } => self.change_session(session, Some(*activity), None),
+            Intent::Stream(stream, command) => self.execute_for_stream(*stream, (**command).clone()),
+            Intent::UpdateSession(session, update) => self.change_session(session, (**update).clone()),
+            Intent::AttachSession { session, resume_hash, held_by } => self.attach(session, *resume_hash, held_by),
+            Intent::SetActivity { session, activity } => {
+                self.change_session(session, SessionUpdate { activity: Some(*activity), ..Default::default() })
+            }
             Intent::SetSessionStatus { session, activity, session_status } => {
-                self.change_session(session, *activity, Some(session_status))
+                let session_status = Some(session_status.clone());
+                self.change_session(session, SessionUpdate { activity: *activity, session_status, meta: None })
             }
             Intent::EndSession { session, attachment, cause, last_contact } => {
                 self.end(session, *attachment, *cause, *last_contact)
@@ -279,6 +284,7 @@ impl<R: Relations> Transaction<'_, R> {
             Intent::ExpireStatus { .. }
             | Intent::SaveWebhookProgress { .. }
             | Intent::UpdateWebhook { .. }
+            | Intent::Lease(_)
             | Intent::UpdateOccupancy(_)
             | Intent::ConvertRows { .. } => Ok(CommandReply::Done),
             Intent::ChangeList(changes) => self.change_list(changes),
@@ -290,20 +296,11 @@ impl<R: Relations> Transaction<'_, R> {
                 self.record.privacy = *privacy;
                 Ok(CommandReply::Privacy(*privacy))
             }
-            Intent::PutProfile(profile) => {
-                self.record.has_profile = true;
-                self.rows.push(ChangedRow::Profile(Some(profile.clone())));
-                Ok(CommandReply::Profile(profile.clone()))
-            }
+            Intent::PutProfile(profile) => Ok(self.set_profile(Some(profile.clone()), self.now / 1_000)),
+            Intent::DeleteProfile => Ok(self.set_profile(None, self.now / 1_000)),
+            Intent::ClaimProfile(claim) => Ok(self.claim_profile(claim)),
             Intent::DropExpired => Ok(self.drop_expired()),
             Intent::Restore(part) => self.restore(part),
-            Intent::DeleteProfile => {
-                if self.record.has_profile {
-                    self.record.has_profile = false;
-                    self.rows.push(ChangedRow::Profile(None));
-                }
-                Ok(CommandReply::Done)
-            }
         }
     }
 
@@ -312,103 +309,6 @@ impl<R: Relations> Transaction<'_, R> {
         self.drop_history_before(self.first_kept(kept, HISTORY_DROP_MAX));
         self.drop_expired_groups();
         CommandReply::Done
-    }
-
-    fn live_session(&mut self, id: &SessionId) -> Result<&mut Session, Rejection> {
-        self.record.sessions.iter_mut().find(|s| s.id == *id).ok_or(Rejection::UnknownSession)
-    }
-
-    fn open(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
-        let Some(opened) = self.new_session(intent) else { return Ok(CommandReply::Done) };
-        if let Some(open) = self.record.session(&opened.id) {
-            return Ok(CommandReply::Session(open.clone())); // a node retried the request because it got no response
-        }
-        let max = self.policy.sessions_max;
-        if self.record.sessions.len() >= max as usize {
-            return Err(Rejection::LimitExceeded { what: Capacity::Sessions, max });
-        }
-        self.record.sessions.push(opened.clone());
-        Ok(CommandReply::Session(opened))
-    }
-
-    /// The session that an intent opens.
-    fn new_session(&self, intent: &Intent) -> Option<Session> {
-        let (id, device, activity) = match intent {
-            Intent::OpenSession { session, device, activity, .. }
-            | Intent::OpenSessionWithStatus { session, device, activity, .. } => {
-                (session.clone(), device.clone(), *activity)
-            }
-            _ => return None,
-        };
-        let opened = Session {
-            id,
-            device,
-            activity,
-            session_status: SessionStatus::default(),
-            kind: SessionKind::Http,
-            opened_at: self.now,
-            last_contact: self.now,
-            attachment: 0,
-            held_by: None,
-            resume_hash: None,
-        };
-        Some(match intent {
-            Intent::OpenSession { kind, held_by, resume_hash, .. } => {
-                let (attachment, held_by) = (u32::from(*kind == SessionKind::WebSocket), held_by.clone());
-                Session { kind: *kind, attachment, held_by, resume_hash: *resume_hash, ..opened }
-            }
-            Intent::OpenSessionWithStatus { session_status, .. } => {
-                Session { session_status: session_status.clone(), ..opened }
-            }
-            _ => opened,
-        })
-    }
-
-    /// Replaces a session's activity and session status. `None` leaves a value unchanged.
-    fn change_session(
-        &mut self,
-        id: &SessionId,
-        activity: Option<Activity>,
-        session_status: Option<&SessionStatus>,
-    ) -> Result<CommandReply, Rejection> {
-        let now = self.now;
-        let session = self.live_session(id)?;
-        let activity = activity.unwrap_or(session.activity);
-        let session_status = session_status.unwrap_or(&session.session_status);
-        if session.activity != activity || session.session_status != *session_status {
-            (session.activity, session.session_status, session.last_contact) = (activity, session_status.clone(), now);
-        }
-        Ok(CommandReply::Done)
-    }
-
-    fn end(
-        &mut self,
-        id: &SessionId,
-        attachment: Option<u32>,
-        cause: EndCause,
-        last_contact: UnixMs,
-    ) -> Result<CommandReply, Rejection> {
-        let Some(at) = self.record.sessions.iter().position(|s| s.id == *id) else {
-            return Ok(CommandReply::Done); // the session has ended already
-        };
-        if attachment.is_some_and(|a| a != self.record.sessions[at].attachment) {
-            return Err(Rejection::OldAttachment);
-        }
-        let session = self.record.sessions.remove(at);
-        let heard = match cause {
-            EndCause::Closed => self.now,
-            EndCause::Expired | EndCause::NodeLost => last_contact.max(session.last_contact).min(self.now),
-        };
-        self.update_last_seen(heard);
-        self.ended.push(session.id);
-        Ok(CommandReply::Done)
-    }
-
-    /// Updates `last_seen`, unless the user is invisible.
-    fn update_last_seen(&mut self, last_contact: UnixMs) {
-        if self.record.setting.status != ManualStatus::Invisible {
-            self.record.shown.last_seen = self.record.shown.last_seen.max(Some(last_contact));
-        }
     }
 
     fn set_manual_status(&mut self, setting: StatusSetting) -> Result<CommandReply, Rejection> {

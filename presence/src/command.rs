@@ -4,13 +4,17 @@
 //! [`ENTRY_MAX_COMMANDS`](crate::limits::ENTRY_MAX_COMMANDS) commands and the limits that apply to them.
 
 use crate::{
-    PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_HISTORY_AGE,
-    PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_RESTORE, PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_SESSION_STATUS, UnixMs,
+    PROTOCOL_WITH_CORRECTION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GATEWAYS, PROTOCOL_WITH_GROUPS,
+    PROTOCOL_WITH_HISTORY_AGE, PROTOCOL_WITH_PACKED_ROWS, PROTOCOL_WITH_PROFILE_CLAIMS, PROTOCOL_WITH_RESTORE,
+    PROTOCOL_WITH_ROOM_EVENTS, PROTOCOL_WITH_SESSION_META, PROTOCOL_WITH_SESSION_STATUS, UnixMs,
+    gateway::{LeaseCommand, StreamCommand, StreamRef},
     groups::{ActiveGroups, PROTOCOL_WITH_GROUP_TIMES},
     id::{Device, GroupId, SessionId, UserId},
     limits,
+    meta::Meta,
     occupancy::OccupancyUpdate,
-    record::{Activity, ConnectionRef, Meta, Privacy, Profile, SessionKind, SessionStatus},
+    profile_claim::ProfileClaim,
+    record::{Activity, ConnectionRef, Privacy, Profile, SessionKind, SessionStatus, SessionUpdate},
     restored::RestorePart,
     status::ManualStatus,
     webhook::{PROTOCOL_WITH_WEBHOOK_STATE, WebhookUpdate},
@@ -325,21 +329,28 @@ pub enum Intent {
         /// Maximum groups per user.
         max: u32,
     },
+    /// Opens an HTTP session with metadata.
+    OpenSessionWithMeta(SessionId, Device, Box<SessionUpdate>),
+    /// Changes a session, including its metadata.
+    UpdateSession(SessionId, Box<SessionUpdate>),
+    /// Sets parts of the profile from a token.
+    ClaimProfile(ProfileClaim),
+    /// Changes the lease of a gateway. Its user is the [lease holder](crate::GatewayId::lease_holder).
+    Lease(LeaseCommand),
+    /// Acts for a stream, unless its connection was replaced.
+    Stream(StreamRef, Box<StreamCommand>),
 }
 
 impl Intent {
-    /// The intent for a client's update of its live session. `None` leaves the activity or the session status unchanged. There is no
-    /// intent if both are `None`.
+    /// The oldest intent that expresses a client's update of its live session. There is none for an empty update.
     #[must_use]
-    pub fn for_session_update(
-        session: SessionId,
-        activity: Option<Activity>,
-        session_status: Option<SessionStatus>,
-    ) -> Option<Self> {
-        match (activity, session_status) {
-            (activity, Some(session_status)) => Some(Self::SetSessionStatus { session, activity, session_status }),
-            (Some(activity), None) => Some(Self::SetActivity { session, activity }),
-            (None, None) => None,
+    pub fn for_session_update(session: SessionId, update: SessionUpdate) -> Option<Self> {
+        match update {
+            SessionUpdate { meta: Some(_), .. } => Some(Self::UpdateSession(session, Box::new(update))),
+            SessionUpdate { activity, session_status: Some(session_status), .. } => {
+                Some(Self::SetSessionStatus { session, activity, session_status })
+            }
+            SessionUpdate { activity, .. } => activity.map(|activity| Self::SetActivity { session, activity }),
         }
     }
 
@@ -358,6 +369,9 @@ impl Intent {
             Self::ConvertRows { .. } => PROTOCOL_WITH_PACKED_ROWS,
             Self::ChangeGroups { .. } | Self::SetGroups { .. } => PROTOCOL_WITH_GROUPS,
             Self::UpdateOccupancy(_) => PROTOCOL_WITH_ROOM_EVENTS,
+            Self::OpenSessionWithMeta(..) | Self::UpdateSession(..) => PROTOCOL_WITH_SESSION_META,
+            Self::ClaimProfile(_) => PROTOCOL_WITH_PROFILE_CLAIMS,
+            Self::Lease(_) | Self::Stream(..) => PROTOCOL_WITH_GATEWAYS,
             _ => 1,
         }
     }

@@ -21,7 +21,7 @@ pub struct InvalidId {
 }
 
 macro_rules! identifier {
-    ($(#[$doc:meta])* $name:ident, $what:literal, $rule:literal, $valid:expr) => {
+    ($(#[$doc:meta])* $name:ident, $what:literal, $rule:literal, $valid:expr $(, internal: $internal:expr)?) => {
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name(Arc<str>);
@@ -84,6 +84,9 @@ macro_rules! identifier {
         impl<C> Decode<C> for $name {
             fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
                 let text = String::decode(decoder)?;
+                $(if $internal(&text).is_some() {
+                    return Ok(Self(text.into()));
+                })?
                 Self::new(&text).map_err(|_| DecodeError::Other($what))
             }
         }
@@ -129,7 +132,8 @@ identifier!(
         (1..=USER_ID_MAX_BYTES).contains(&text.len())
             && !matches!(text, "." | ".." | "me")
             && text.bytes().all(|b| IS_USER_ID_BYTE[usize::from(b)])
-    }
+    },
+    internal: parse_lease_holder
 );
 identifier!(
     /// A group: like a user id, but without `:`, which ends a group's id in the id of a room.
@@ -197,6 +201,75 @@ impl MemberId {
     #[must_use]
     pub fn from_hash(hash: [u8; 12]) -> Self {
         Self(hash.iter().map(|byte| alloc::format!("{byte:02x}")).collect::<String>().into())
+    }
+}
+
+/// A gateway, for as long as it can be resumed. The ids of its leases and sessions contain it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
+pub struct GatewayId(pub u64);
+
+/// Random session ids are shorter than this and a gateway's id together, so they are never mistaken for a stream's.
+const GATEWAY_SESSION_PREFIX: &str = "gateway-";
+const GATEWAY_ID_DIGITS: usize = 16;
+
+impl GatewayId {
+    /// The internal user whose only session is the gateway's lease in this partition. [`UserId::new`] rejects it, so no client can name it.
+    #[must_use]
+    pub fn lease_holder(self, partition: u16) -> UserId {
+        UserId(alloc::format!("#{self}{partition}").into())
+    }
+
+    /// The session id of its leases.
+    #[must_use]
+    pub fn lease_id(self) -> SessionId {
+        SessionId(alloc::format!("{GATEWAY_SESSION_PREFIX}{self}").into())
+    }
+
+    /// The id for a new session of one of its streams.
+    #[must_use]
+    pub fn session_id(self, random: &SessionId) -> SessionId {
+        SessionId(alloc::format!("{GATEWAY_SESSION_PREFIX}{self}{random:.22}", random = random.as_str()).into())
+    }
+
+    /// The id at the start of `text`, and the rest.
+    fn split(text: &str) -> Option<(Self, &str)> {
+        let (id, rest) = text.split_at_checked(GATEWAY_ID_DIGITS)?;
+        Some((Self(u64::from_str_radix(id, 16).ok()?), rest))
+    }
+}
+
+impl fmt::Display for GatewayId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:0GATEWAY_ID_DIGITS$x}", self.0)
+    }
+}
+
+fn parse_lease_holder(text: &str) -> Option<(GatewayId, u16)> {
+    let (gateway, partition) = GatewayId::split(text.strip_prefix('#')?)?;
+    Some((gateway, partition.parse().ok()?))
+}
+
+impl UserId {
+    /// The gateway and the partition, if this is a [lease holder](GatewayId::lease_holder).
+    #[must_use]
+    pub fn as_lease_holder(&self) -> Option<(GatewayId, u16)> {
+        parse_lease_holder(self)
+    }
+}
+
+impl SessionId {
+    /// The gateway, if this is a lease or the session of a stream.
+    #[must_use]
+    pub fn gateway(&self) -> Option<GatewayId> {
+        Some(GatewayId::split(self.strip_prefix(GATEWAY_SESSION_PREFIX)?)?.0)
+    }
+}
+
+impl Device {
+    /// The device of a session whose client has named none.
+    #[must_use]
+    pub fn unknown() -> Self {
+        Self("unknown".into())
     }
 }
 

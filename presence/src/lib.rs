@@ -12,15 +12,18 @@ pub mod apply;
 pub mod codec;
 pub mod command;
 pub mod deadline;
+pub mod gateway;
 pub mod groups;
 pub mod history;
 pub mod id;
 pub mod idempotency;
 pub mod ledger;
 pub mod limits;
+mod meta;
 pub mod occupancy;
 pub mod outcome;
 pub mod placement;
+pub mod profile_claim;
 pub mod public;
 pub mod record;
 pub mod release;
@@ -30,13 +33,14 @@ pub mod status;
 pub mod visibility;
 pub mod webhook;
 
-pub use apply::{Relations, apply};
+pub use apply::{Relations, apply, gateway::apply_to_lease};
 pub use command::{Command, Correction, EndCause, Entry, Intent, ListChanges, ListKind, Policy, RequestKey};
 pub use groups::{GroupMark, UserGroups};
 pub use history::{HistoryEntry, Reason};
-pub use id::{Device, GroupId, InvalidId, MemberId, NodeName, RoomId, SessionId, UserId, ZoneName};
+pub use id::{Device, GatewayId, GroupId, InvalidId, MemberId, NodeName, RoomId, SessionId, UserId, ZoneName};
 pub use idempotency::KeyTable;
 pub use ledger::Ledger;
+pub use meta::Meta;
 pub use outcome::{ChangedRow, CommandReply, Outcome, Rejection};
 pub use placement::{
     Applied, Assignment, ClusterEvent, EventDetail, EventReport, EventSummary, IncomingReplica, JoiningNode, Member,
@@ -46,8 +50,8 @@ pub use placement::{
 };
 pub use public::PublicPresence;
 pub use record::{
-    Activity, Audience, ConnectionRef, Meta, NodeInstance, Privacy, Profile, Session, SessionKind, SessionStatus,
-    StatusSetting, UserRecord,
+    Activity, Audience, ConnectionRef, NodeInstance, Privacy, Profile, Session, SessionKind, SessionStatus,
+    SessionUpdate, StatusSetting, UserRecord,
 };
 pub use release::Release;
 pub use restored::{BackupRecord, RestoreOutcome, RestorePart, RestoreProgress};
@@ -63,7 +67,8 @@ pub type UnixMs = u64;
 ///
 /// 1: the initial version. 2: history has a maximum age, and [`Intent::DropExpired`] drops older entries. 3: [`Intent::Restore`] restores
 /// a user from a backup. 4: user ids may contain `|` and `=`, time corrections, session status, zones and rooms. 5: quorum repair,
-/// stored webhook state, packed rows and groups, among others. 6: group memberships that expire, and recent removals from groups.
+/// stored webhook state, packed rows and groups, among others. 6: group memberships that expire, gateways, session metadata
+/// and profiles from claims.
 /// Each addition has a constant with the version that introduced it.
 pub const PROTOCOL_VERSION: u16 = 6;
 
@@ -102,3 +107,9 @@ pub const PROTOCOL_WITH_UNDRAIN: u16 = 5;
 
 /// The first protocol version that supports groups.
 pub const PROTOCOL_WITH_GROUPS: u16 = 5;
+/// The first protocol version that supports gateways.
+pub const PROTOCOL_WITH_GATEWAYS: u16 = 6;
+/// The first protocol version in which a session has metadata.
+pub const PROTOCOL_WITH_SESSION_META: u16 = 6;
+/// The first protocol version in which tokens set profiles.
+pub const PROTOCOL_WITH_PROFILE_CLAIMS: u16 = 6;

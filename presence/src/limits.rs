@@ -15,6 +15,8 @@ pub const NODE_NAME_MAX_BYTES: usize = 64;
 pub const TEXT_MAX_BYTES: usize = 512;
 /// Largest `meta` of a status, bytes of compact JSON.
 pub const STATUS_META_MAX_BYTES: usize = 2_048;
+/// Largest `meta` of a session, bytes of compact JSON: half of the public `meta`, which it shares with others.
+pub const SESSION_META_MAX_BYTES: usize = 1_024;
 /// Longest profile name, bytes.
 pub const PROFILE_NAME_MAX_BYTES: usize = 128;
 /// Largest `meta` of a profile, bytes of compact JSON.
@@ -27,6 +29,8 @@ pub const LIST_CHANGE_MAX_IDS: usize = 1_000;
 pub const QUERY_MAX_IDS: usize = 500;
 /// Maximum users in one watch frame, and presences in one snapshot frame.
 pub const WATCH_FRAME_MAX_IDS: usize = 500;
+/// Maximum entries in a list of a gateway's frame: a few milliseconds of work, during which its other streams wait.
+pub const GATEWAY_FRAME_MAX_ENTRIES: usize = 500;
 /// Maximum explicit watches per connection.
 pub const WATCHES_MAX: u32 = 5_000;
 /// Largest `limit` of a list.

@@ -5,7 +5,9 @@
 use crate::{
     UnixMs,
     id::{Device, UserId},
-    record::{Activity, Audience, Meta, Session, UserRecord},
+    limits::STATUS_META_MAX_BYTES,
+    meta::Meta,
+    record::{Activity, Audience, Session, UserRecord},
     status::{ManualStatus, SessionStatusKind, Status, TrueStatus},
 };
 use alloc::{boxed::Box, vec::Vec};
@@ -60,7 +62,7 @@ impl PublicPresence {
             user: user.clone(),
             status: shown.status,
             text: if offline { None } else { text(record).map(Into::into) },
-            meta: if offline { Meta::empty() } else { record.setting.meta.clone() },
+            meta: if offline { Meta::empty() } else { meta(record) },
             since: if offline && seen_hidden { None } else { shown.since },
             last_seen: if offline && !seen_hidden { shown.last_seen } else { None },
             devices: if offline || devices_hidden { Vec::new() } else { devices(record) },
@@ -79,6 +81,19 @@ impl PublicPresence {
             && self.last_seen == other.last_seen
             && self.devices == other.devices
     }
+}
+
+/// The metadata of the manual status, and then of as many sessions as fit, from the one that changed it last. The first to have a key wins.
+fn meta(record: &UserRecord) -> Meta {
+    let mut sessions: Vec<_> = record.sessions.iter().filter_map(|session| session.meta.as_ref()).collect();
+    sessions.sort_unstable_by_key(|meta| meta.order);
+    let mut union = record.setting.meta.clone();
+    for older in sessions.iter().rev() {
+        let members = older.object.members().into_iter().chain(union.members());
+        let Some(extended) = Meta::from_members(members, STATUS_META_MAX_BYTES) else { break };
+        union = extended;
+    }
+    union
 }
 
 /// The distinct devices of the live sessions, sorted.

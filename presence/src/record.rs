@@ -5,12 +5,12 @@
 
 use crate::{
     UnixMs,
-    codec::ExtendedFlag,
     id::{Device, NodeName, SessionId},
     limits::{PROFILE_META_MAX_BYTES, STATUS_META_MAX_BYTES},
+    meta::Meta,
     status::{ManualStatus, SessionStatusKind, Status},
 };
-use alloc::{boxed::Box, string::String, vec::Vec};
+use alloc::{boxed::Box, vec::Vec};
 use bincode::{
     Decode, Encode,
     de::Decoder,
@@ -18,31 +18,6 @@ use bincode::{
     error::{DecodeError, EncodeError},
 };
 use serde::{Deserialize, Serialize};
-
-/// A JSON object in compact form. It is opaque to the state machine.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct Meta(Box<str>);
-
-impl Meta {
-    /// The empty object.
-    #[must_use]
-    pub fn empty() -> Self {
-        Self(Box::from("{}"))
-    }
-
-    /// Wraps an object in compact JSON that the caller has parsed. `None` when it is longer than `max` bytes or not an
-    /// object.
-    #[must_use]
-    pub fn from_compact_json(json: String, max: usize) -> Option<Self> {
-        (json.len() <= max && json.starts_with('{') && json.ends_with('}')).then(|| Self(json.into_boxed_str()))
-    }
-
-    /// The object as compact JSON.
-    #[must_use]
-    pub fn as_json(&self) -> &str {
-        &self.0
-    }
-}
 
 const _: () = assert!(STATUS_META_MAX_BYTES < PROFILE_META_MAX_BYTES);
 
@@ -94,6 +69,8 @@ pub enum SessionKind {
     Http = 0,
     /// By its connection, which the node that holds the socket monitors.
     WebSocket = 1,
+    /// By the lease of its gateway.
+    Gateway = 2,
 }
 
 /// One incarnation of a node. After a restart, the node is a new instance with a higher generation.
@@ -115,7 +92,7 @@ pub struct ConnectionRef {
     pub number: u64,
 }
 
-/// A live session: one device of the user. Without a session status, its encoding is that of older protocol versions.
+/// A live session: one device of the user. Without newer fields, its encoding is that of older protocol versions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Session {
     /// Its id.
@@ -138,6 +115,89 @@ pub struct Session {
     pub held_by: Option<ConnectionRef>,
     /// SHA-256 of the resume token (WebSocket only).
     pub resume_hash: Option<[u8; 32]>,
+    /// What the session adds to the public `meta`.
+    pub meta: Option<Box<SessionMeta>>,
+    /// Its stream, if a gateway has opened it.
+    pub stream: Option<SessionStream>,
+}
+
+impl Session {
+    /// A session that opens `now`, without a connection.
+    pub(crate) fn new(id: SessionId, device: Device, kind: SessionKind, now: UnixMs) -> Self {
+        Self {
+            id,
+            device,
+            activity: Activity::Active,
+            session_status: SessionStatus::default(),
+            kind,
+            opened_at: now,
+            last_contact: now,
+            attachment: 0,
+            held_by: None,
+            resume_hash: None,
+            meta: None,
+            stream: None,
+        }
+    }
+
+    /// Its metadata, which may be empty.
+    #[must_use]
+    pub fn meta(&self) -> Meta {
+        self.meta.as_ref().map_or_else(Meta::empty, |meta| meta.object.clone())
+    }
+}
+
+/// The metadata of a session.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct SessionMeta {
+    /// A JSON object that is not empty.
+    pub object: Meta,
+    /// Among the sessions of a user, the one that changed its metadata last has the highest.
+    pub order: u64,
+}
+
+/// The stream of a session. The session's id names the gateway.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct SessionStream {
+    /// The number that the gateway has chosen.
+    pub number: i64,
+    /// Whether the gateway has closed the stream, so that the session is in its grace period.
+    pub is_closed: bool,
+}
+
+/// A client's change of its session. `None` leaves a value as it is.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct SessionUpdate {
+    /// The activity.
+    pub activity: Option<Activity>,
+    /// The session status with its text.
+    pub session_status: Option<SessionStatus>,
+    /// The metadata.
+    pub meta: Option<Meta>,
+}
+
+impl SessionUpdate {
+    /// Whether it has no value.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Whether any of its values differs from that of `session`.
+    #[must_use]
+    pub fn changes(&self, session: &Session) -> bool {
+        self.activity.is_some_and(|activity| activity != session.activity)
+            || self.session_status.as_ref().is_some_and(|status| *status != session.session_status)
+            || self.meta.as_ref().is_some_and(|meta| *meta != session.meta())
+    }
+}
+
+/// The encoded form of a session's kind and its newer fields. The first two values are those of [`SessionKind`].
+#[derive(Encode, Decode)]
+enum EncodedKind {
+    Http,
+    WebSocket,
+    Extended(SessionKind, Option<Box<SessionMeta>>, Option<SessionStream>),
 }
 
 /// The encoded form of a session's activity and session status. The first two values are those of
@@ -173,6 +233,11 @@ impl EncodedActivity {
 impl Encode for Session {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         let Self { id, device, kind, opened_at, last_contact, attachment, held_by, resume_hash, .. } = self;
+        let kind = match (kind, &self.meta) {
+            (SessionKind::Http, None) => EncodedKind::Http,
+            (SessionKind::WebSocket, None) => EncodedKind::WebSocket,
+            _ => EncodedKind::Extended(*kind, self.meta.clone(), self.stream),
+        };
         (id, device, EncodedActivity::of(self), kind, opened_at, last_contact, attachment, held_by, resume_hash)
             .encode(encoder)
     }
@@ -183,6 +248,11 @@ impl<C> Decode<C> for Session {
         let (id, device) = Decode::decode(decoder)?;
         let (activity, session_status) = EncodedActivity::decode(decoder)?.parts();
         let (kind, opened_at, last_contact, attachment, held_by, resume_hash) = Decode::decode(decoder)?;
+        let (kind, meta, stream) = match kind {
+            EncodedKind::Http => (SessionKind::Http, None, None),
+            EncodedKind::WebSocket => (SessionKind::WebSocket, None, None),
+            EncodedKind::Extended(kind, meta, stream) => (kind, meta, stream),
+        };
         Ok(Self {
             id,
             device,
@@ -194,6 +264,8 @@ impl<C> Decode<C> for Session {
             attachment,
             held_by,
             resume_hash,
+            meta,
+            stream,
         })
     }
 }
@@ -279,13 +351,20 @@ pub struct UserRecord {
     pub has_profile: bool,
     /// How many groups the user is in. Since [`PROTOCOL_WITH_GROUPS`](crate::PROTOCOL_WITH_GROUPS).
     pub groups: u32,
+    /// Only a token that was issued after this second may set the profile.
+    pub profile_mark_s: u64,
 }
 
 impl Encode for UserRecord {
     fn encode<E: Encoder>(&self, encoder: &mut E) -> Result<(), EncodeError> {
         let Self { setting, sessions, privacy, shown, contacts, blocks, history_first, history_next, .. } = self;
         (setting, sessions, privacy, shown, contacts, blocks, history_first, history_next).encode(encoder)?;
-        ExtendedFlag(self.has_profile, (self.groups > 0).then_some(self.groups)).encode(encoder)
+        let flags = u8::from(self.has_profile);
+        match (self.groups, self.profile_mark_s) {
+            (0, 0) => flags.encode(encoder),
+            (groups, 0) => (flags + 2, groups).encode(encoder),
+            both => (flags + 4, both).encode(encoder),
+        }
     }
 }
 
@@ -293,8 +372,14 @@ impl<C> Decode<C> for UserRecord {
     fn decode<D: Decoder<Context = C>>(decoder: &mut D) -> Result<Self, DecodeError> {
         let (setting, sessions, privacy, shown, contacts, blocks, history_first, history_next) =
             Decode::decode(decoder)?;
-        let ExtendedFlag(has_profile, groups) = ExtendedFlag::<u32>::decode(decoder)?;
-        let groups = groups.unwrap_or_default();
+        // The byte of `has_profile` also says which newer fields follow.
+        let flags = u8::decode(decoder)?;
+        let (groups, profile_mark_s) = match flags / 2 {
+            0 => (0, 0),
+            1 => (Decode::decode(decoder)?, 0),
+            2 => Decode::decode(decoder)?,
+            _ => return Err(DecodeError::Other("flags")),
+        };
         Ok(Self {
             setting,
             sessions,
@@ -304,8 +389,9 @@ impl<C> Decode<C> for UserRecord {
             blocks,
             history_first,
             history_next,
-            has_profile,
+            has_profile: flags % 2 == 1,
             groups,
+            profile_mark_s,
         })
     }
 }
@@ -327,6 +413,7 @@ impl UserRecord {
             history_next: 0,
             has_profile: false,
             groups: 0,
+            profile_mark_s: 0,
         }
     }
 

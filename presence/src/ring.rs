@@ -40,6 +40,9 @@ pub fn fingerprint(user: &UserId) -> u64 {
 /// The partition of `user` in a cluster with `partitions` partitions. It never changes.
 #[must_use]
 pub fn partition_of(user: &UserId, partitions: u16) -> PartitionId {
+    if let Some((_, partition)) = user.as_lease_holder() {
+        return PartitionId(partition % partitions.max(1));
+    }
     // Less than `partitions`, so it fits.
     PartitionId((hash(1, user.as_bytes(), 0) % u64::from(partitions.max(1))) as u16)
 }

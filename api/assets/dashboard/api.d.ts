@@ -9,6 +9,7 @@ export interface NodeStatus {
   uptime_s: number | null;
   sessions: number | null;
   connections: number | null;
+  gateways?: { streams: number }[] | null;
   partitions_led: number | null;
   partitions_held: number | null;
   rss_bytes: number | null;

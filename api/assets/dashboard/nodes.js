@@ -51,13 +51,20 @@ function cells(node, status) {
     element('th', [element('div', node.name), element('small', address)], '', { scope: 'row' }),
     cell('State', state, since(node), 'state'),
     cell('Sessions', format.count(node.sessions), ''),
-    cell('Connections', format.count(node.connections), ''),
+    cell('Connections', format.count(node.connections), gatewayDetail(node)),
     cell('Leaders', format.count(node.partitions_led), held === null ? '' : `of ${format.plural(held, 'replica')}`),
     cell('Replica lag', lag, entries ? `${format.count(entries)} ${entries === 1 ? 'entry' : 'entries'}` : ''),
     cell('Memory', format.bytes(node.rss_bytes), ''),
     diskCell(node, status),
     cell('Version', node.version ?? format.UNKNOWN, release, 'metric release'),
   ];
+}
+
+/** @param {NodeStatus} node */
+function gatewayDetail({ gateways }) {
+  if (!gateways?.length) return '';
+  const streams = gateways.reduce((sum, gateway) => sum + gateway.streams, 0);
+  return `${format.plural(gateways.length, 'gateway')} · ${format.plural(streams, 'stream')}`;
 }
 
 /** @param {NodeStatus} node */

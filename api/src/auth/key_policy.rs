@@ -1,6 +1,8 @@
 //! What the settings grant to the tokens of one key, or of all keys of one identity provider.
 
-use super::{conditions::Conditions, groups_claim::GroupRules, provider_claims::ProviderRules};
+use super::{
+    conditions::Conditions, groups_claim::GroupRules, profile_claims::ProfileRules, provider_claims::ProviderRules,
+};
 use rollcall_config::{AuthProvider, Scope, room_patterns::KeyRooms, token_rules::TokenRules};
 
 /// The settings of a key that apply once a token's signature is valid.
@@ -13,6 +15,7 @@ pub(crate) struct KeyPolicy {
     /// The claim that grants more rooms.
     pub(super) rooms_claim: Option<String>,
     pub(super) groups: GroupRules,
+    pub(super) profile: ProfileRules,
     pub(super) conditions: Conditions,
     /// `None` for a key from a file.
     pub(super) provider: Option<ProviderRules>,
@@ -27,6 +30,7 @@ impl KeyPolicy {
             rooms,
             rooms_claim: rules.effective_rooms_claim().map(str::to_owned),
             groups: GroupRules::new(rules),
+            profile: ProfileRules::new(rules),
             conditions: Conditions::new(rules),
             provider: None,
         }

@@ -294,6 +294,7 @@ mod tests {
             key: fingerprint,
             policy: Arc::clone(&keys.active.read().set.find(Some("a")).unwrap().policy),
             groups: None,
+            profile: None,
             group_scope: crate::service::GroupScope::All,
         };
         let trusts = |auth: Auth| keys.reload(&auth, None).map(|()| keys.trusts(&identity)).unwrap();

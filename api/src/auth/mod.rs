@@ -14,13 +14,14 @@ mod key_set;
 pub mod keys;
 pub(crate) mod loaded_keys;
 pub(crate) mod permitted_rooms;
+mod profile_claims;
 mod provider_claims;
 #[cfg(test)]
 mod provider_tests;
 pub(crate) mod rejection_log;
 mod remote_key_set;
 mod signature_cache;
-pub(crate) mod synced_groups;
+pub(crate) mod synced_claims;
 pub(crate) mod token;
 pub(crate) mod token_cache;
 

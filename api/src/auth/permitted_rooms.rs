@@ -66,7 +66,7 @@ pub(crate) enum PermittedRooms {
 
 impl PermittedRooms {
     /// Parses the claim. `rooms_limit` is `limits.rooms`.
-    pub(super) fn parse(claim: &Value, rooms_limit: u32) -> Result<Self, RoomsClaimError> {
+    pub(crate) fn parse(claim: &Value, rooms_limit: u32) -> Result<Self, RoomsClaimError> {
         let entries = claim.as_array().ok_or(RoomsClaimError::NotAnArray)?;
         let limit = ENTRIES_ALWAYS_ALLOWED.max(rooms_limit as usize);
         if entries.len() > limit {

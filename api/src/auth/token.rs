@@ -17,7 +17,7 @@ use super::{
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{DecodingKey, EncodingKey, Header, crypto, encode};
 use rollcall_config::{Limits, Scope};
-use rollcall_presence::{GroupId, RoomId, UnixMs, UserId, Viewer};
+use rollcall_presence::{GroupId, RoomId, UnixMs, UserId, Viewer, profile_claim::ProfileClaim};
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::{sync::Arc, time::Duration};
 
@@ -98,12 +98,19 @@ pub(crate) struct Identity {
     pub(crate) groups: Option<Arc<ClaimedGroups>>,
     /// Which of the user's stored groups the token may use.
     pub(crate) group_scope: GroupScope,
+    /// What the token sets in its user's profile.
+    pub(crate) profile: Option<Arc<ProfileClaim>>,
 }
 
 impl Identity {
     /// The identity as a viewer, for the permission checks at the homes.
     pub(crate) fn viewer(&self) -> Viewer {
         Viewer { user: self.user.clone(), service: self.service }
+    }
+
+    /// The identity of a stream of the gateway that has this one: only the scope `user`, with the rooms of the gateway's key.
+    pub(crate) fn of_stream(&self, user: UserId, rooms: PermittedRooms) -> Arc<Self> {
+        Arc::new(Self { user, rooms, service: false, admin: false, monitor: false, ..self.clone() })
     }
 
     /// Whether the token's user may join a room, whatever their groups are. A service may join every one.
@@ -286,9 +293,22 @@ pub(super) fn verify(
         groups.map_err(TokenError::Claim)?;
     let dropped_scopes = dropped(&requested, scopes, policy.provider.is_some());
     let rooms = policy.rooms_claim.as_ref().map_or(PermittedRooms::Disabled, |claim| claims.rooms(claim, limits.rooms));
+    let profile = (own && !service).then(|| policy.profile.read(&claims)).flatten().map(Arc::new);
     let (until, policy) = (claimed.until, policy.clone());
-    let identity =
-        Identity { user: claimed.user, own, service, admin, monitor, rooms, until, key, policy, groups, group_scope };
+    let identity = Identity {
+        user: claimed.user,
+        own,
+        service,
+        admin,
+        monitor,
+        rooms,
+        until,
+        key,
+        policy,
+        groups,
+        group_scope,
+        profile,
+    };
     Ok(VerifiedToken { identity, dropped_scopes, ignored_groups })
 }
 

@@ -79,6 +79,7 @@ mod tests {
             key: Arc::default(),
             policy: Arc::default(),
             groups: None,
+            profile: None,
             group_scope: Default::default(),
         })
     }

@@ -33,7 +33,7 @@ use tower::ServiceExt;
 pub(crate) const RATE_LIMITED_DELAY: Duration = Duration::from_millis(100);
 
 /// The path of the WebSocket.
-pub(crate) const WEBSOCKET_PATH: &str = "/v1/connect";
+pub(crate) const WEBSOCKET_PATHS: [&str; 2] = ["/v1/connect", "/v1/gateway"];
 
 /// Where a request for a WebSocket comes from. Its route needs this, because a browser can read a rejection only in a frame.
 #[derive(Debug, Clone)]
@@ -141,7 +141,7 @@ pub(crate) async fn respond(
 fn charge(api: &Api, address: IpAddr, request: &mut Request<Body>) -> Result<(), Problem> {
     let charged = api.rates().request(address);
     let path = request.uri().path();
-    if path == WEBSOCKET_PATH && matches!(*request.method(), Method::GET | Method::HEAD) {
+    if WEBSOCKET_PATHS.contains(&path) && matches!(*request.method(), Method::GET | Method::HEAD) {
         request.extensions_mut().insert(Caller { address, limited: charged.err() });
         return Ok(());
     }

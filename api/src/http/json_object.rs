@@ -44,7 +44,7 @@ impl<'a> ObjectMembers<'a> {
     }
 
     /// The member's JSON; `None` if it is absent or `null`.
-    fn raw(&mut self, name: &str) -> Option<&'a str> {
+    pub(crate) fn raw(&mut self, name: &str) -> Option<&'a str> {
         let at = self.0.iter().position(|(n, _)| n == name)?;
         let (_, value) = self.0.swap_remove(at);
         (value.get() != "null").then(|| value.get())
@@ -86,16 +86,17 @@ impl<'a> ObjectMembers<'a> {
 
     /// An integer that the server only returns to the client.
     pub(crate) fn echo(&mut self, name: &str) -> Result<Option<i64>, Problem> {
-        let rule = "must be an integer below 2^53";
-        let Some(json) = self.raw(name) else { return Ok(None) };
-        // A zero fraction is accepted, as for other integers. The sign is handled separately.
-        let (sign, digits) = json.strip_prefix('-').map_or((1, json), |digits| (-1, digits));
-        let number = serde_json::from_str::<i64>(json).ok();
-        let number = number.or_else(|| parse_whole_float(digits).and_then(|n| i64::try_from(n).ok()).map(|n| sign * n));
-        match number {
-            Some(n) if n.unsigned_abs() <= INTEGER_MAX => Ok(Some(n)),
-            _ => Err(Problem::invalid(name, rule)),
-        }
+        self.raw(name).map(|json| signed_integer(name, json)).transpose()
+    }
+
+    /// The elements of a required array of at most `max`, unparsed.
+    pub(crate) fn elements(&mut self, name: &str, max: usize) -> Result<Vec<&'a RawValue>, Problem> {
+        let elements =
+            serde_json::from_str::<Vec<_>>(self.raw(name).ok_or_else(|| Problem::invalid(name, "is required"))?);
+        elements
+            .ok()
+            .filter(|all| all.len() <= max)
+            .ok_or_else(|| Problem::invalid(name, format_args!("must be an array of at most {max} entries")))
     }
 
     /// A free-form object of at most `max` bytes. An absent one is empty.
@@ -197,6 +198,19 @@ fn parse_whole_float(json: &str) -> Option<u64> {
     let exact = number.fract() == 0.0 && (0.0..=INTEGER_MAX as f64).contains(&number);
     // Integers below 2^53 are exact in an `f64`.
     exact.then_some(number as u64)
+}
+
+/// Parses the value of `name` as an integer of either sign.
+pub(crate) fn signed_integer(name: &str, json: &str) -> Result<i64, Problem> {
+    let rule = "must be an integer below 2^53";
+    // A zero fraction is accepted, as for other integers. The sign is handled separately.
+    let (sign, digits) = json.strip_prefix('-').map_or((1, json), |digits| (-1, digits));
+    let number = serde_json::from_str::<i64>(json).ok();
+    let number = number.or_else(|| parse_whole_float(digits).and_then(|n| i64::try_from(n).ok()).map(|n| sign * n));
+    match number {
+        Some(n) if n.unsigned_abs() <= INTEGER_MAX => Ok(n),
+        _ => Err(Problem::invalid(name, rule)),
+    }
 }
 
 /// The problem with the member `name`, which breaks `rule`.

@@ -167,7 +167,12 @@ impl RateLimits {
         if identity.service || identity.admin {
             return Ok(());
         }
-        let key = self.names.hash_one(&*identity.user);
+        self.charge_user(&identity.user, cost)
+    }
+
+    /// The same for a user without a token: that of a gateway's stream.
+    pub(crate) fn charge_user(&self, user: &str, cost: Cost) -> Result<(), Problem> {
+        let key = self.names.hash_one(user);
         let contacts = if cost.contacts { self.contacts.lock().get(&key).copied().unwrap_or(0) } else { 0 };
         for (buckets, count, why) in [
             (&self.requests, 1, "rate limit exceeded: too many requests from this user"),
@@ -266,6 +271,7 @@ mod tests {
             key: std::sync::Arc::default(),
             policy: std::sync::Arc::default(),
             groups: None,
+            profile: None,
             group_scope: crate::service::GroupScope::All,
         }
     }

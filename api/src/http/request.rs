@@ -312,7 +312,7 @@ async fn admit(
     if let Some(typed) = typed {
         typed(parts)?;
     }
-    api.sync_groups(&identity).await?;
+    api.sync_claims(&identity).await?;
     Ok(identity)
 }
 

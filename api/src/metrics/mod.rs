@@ -180,6 +180,8 @@ impl Collector for StatsCollector {
         let gauge = |n: u64| ConstGauge::new(n);
         put("rollcall_uptime_seconds", "Time since the node started", &gauge(stats.uptime_s))?;
         put("rollcall_connections", "Open WebSockets and event streams", &gauge(connections))?;
+        put("rollcall_gateways", "Gateways connected to this node", &gauge(stats.gateways))?;
+        put("rollcall_gateway_streams", "Open streams of those gateways", &gauge(stats.gateway_streams))?;
         put("rollcall_sessions", "Live sessions of the users homed on this node", &gauge(stats.sessions))?;
         put("rollcall_rooms", "Rooms homed on this node", &gauge(stats.rooms))?;
         put("rollcall_room_members", "Members of the rooms homed on this node", &gauge(stats.room_members))?;

@@ -27,6 +27,7 @@ use utoipa::{
     routes::presence::Presences<'_>,
     routes::privacy::PrivacyJson,
     routes::profile::ProfileJson<'_>,
+    routes::profile::Profiles<'_>,
     routes::rooms::Members<'_>,
     routes::rooms::RoomTotals,
     routes::rooms::Rooms,
@@ -88,6 +89,7 @@ fn adjust_field(shape: &mut Shape) {
                 union.description = Some(std::mem::take(&mut reference.description));
             }
         }
+        RefOr::T(Schema::Array(list)) => join_lines(&mut list.description),
         _ => {}
     }
 }
@@ -100,6 +102,9 @@ fn join_lines(description: &mut Option<String>) {
 fn is_nullable(shape: &Shape) -> bool {
     match shape {
         RefOr::T(Schema::Object(field)) => has_type(field, &Type::Null),
+        RefOr::T(Schema::Array(list)) => {
+            matches!(&list.schema_type, SchemaType::Array(kinds) if kinds.contains(&Type::Null))
+        }
         RefOr::T(Schema::OneOf(union)) => union.items.iter().any(is_nullable),
         _ => false,
     }

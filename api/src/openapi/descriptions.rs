@@ -153,6 +153,13 @@ pub(crate) fn profile() -> RouteDescription {
         .responses(200, "The profile.", Json("Profile"))
 }
 
+pub(crate) fn query_profiles() -> RouteDescription {
+    call(Token, "settings", "queryProfiles", "Get the profiles of multiple users")
+        .text("A profile is empty if the caller is not allowed to see the user's presence.")
+        .body("PresenceQuery", true)
+        .responses(200, "The profiles, in request order.", Json("Profiles"))
+}
+
 pub(crate) fn put_profile() -> RouteDescription {
     call(Own, "settings", "putProfile", "Set a user's profile").body("ProfileWish", false).idempotent().responses(
         200,
@@ -228,12 +235,31 @@ pub(crate) fn remove_block() -> RouteDescription {
     remove_from_list("removeBlock", "Unblock a user")
 }
 
-pub(crate) fn connect() -> RouteDescription {
+/// Adds the handshake of a WebSocket.
+pub(super) fn websocket(description: RouteDescription) -> RouteDescription {
     // `openapi-python-client` does not support constants as header schemas.
     let literal = |literal: &str| {
         pattern(&format!("^{literal}$"), literal.len(), literal.len(), "Part of every WebSocket handshake.")
     };
-    call(Own, "presence", "connect", "Connect a WebSocket")
+    description
+        .required_parameter(ParameterIn::Header, "Connection", literal("Upgrade"))
+        .required_parameter(ParameterIn::Header, "Upgrade", literal("websocket"))
+        .required_parameter(ParameterIn::Header, "Sec-WebSocket-Version", literal("13"))
+        .required_parameter(
+            ParameterIn::Header,
+            "Sec-WebSocket-Key",
+            pattern("^[A-Za-z0-9+/]{21}[AQgw]==$", 24, 24, "16 random bytes in base64."),
+        )
+        .response_with_headers(
+            101,
+            "The connection is open.",
+            Nothing,
+            &["Upgrade", "Connection", "Sec-WebSocket-Accept", "Sec-WebSocket-Protocol"],
+        )
+}
+
+pub(crate) fn connect() -> RouteDescription {
+    websocket(call(Own, "presence", "connect", "Connect a WebSocket"))
         .text(
             "Opens a session and streams presence changes. Each text frame holds one JSON object: the server \
              sends `ServerFrame`, and the client sends `ClientFrame`.\n\nBrowsers cannot set headers on a \
@@ -242,14 +268,6 @@ pub(crate) fn connect() -> RouteDescription {
              closes with 4000 plus the HTTP status.\n\nClose codes: 4000 `drain`, 4001 `token_expired`, 4002 \
              `replaced`, 4003 `revoked`, 4004 `slow`, 4005 `shutdown`, 4006 `isolated`, 1008 after ten \
              consecutive malformed frames, 1009 for a frame over 128 KiB.",
-        )
-        .required_parameter(ParameterIn::Header, "Connection", literal("Upgrade"))
-        .required_parameter(ParameterIn::Header, "Upgrade", literal("websocket"))
-        .required_parameter(ParameterIn::Header, "Sec-WebSocket-Version", literal("13"))
-        .required_parameter(
-            ParameterIn::Header,
-            "Sec-WebSocket-Key",
-            pattern("^[A-Za-z0-9+/]{21}[AQgw]==$", 24, 24, "16 random bytes in base64."),
         )
         .query("device", named("Device"))
         .query("watch", named("FirstWatch"))
@@ -260,12 +278,6 @@ pub(crate) fn connect() -> RouteDescription {
         )
         .query("resume", string("The resume token of the session to continue. An unknown token opens a new session."))
         .fails_with(Code::LimitExceeded)
-        .response_with_headers(
-            101,
-            "The connection is open.",
-            Nothing,
-            &["Upgrade", "Connection", "Sec-WebSocket-Accept", "Sec-WebSocket-Protocol"],
-        )
 }
 
 pub(crate) fn events() -> RouteDescription {
@@ -459,7 +471,13 @@ pub(crate) fn liveness() -> RouteDescription {
 }
 
 pub(crate) fn readiness() -> RouteDescription {
-    page("ready", "Readiness check").fails_with(Code::Unavailable).responses(200, "The node is ready.", Json("Health"))
+    page("ready", "Readiness check")
+        .query(
+            "synced",
+            string("With `true`, the node is ready only once its replicas have caught up after its start."),
+        )
+        .fails_with(Code::Unavailable)
+        .responses(200, "The node is ready.", Json("Health"))
 }
 
 pub(crate) fn metrics() -> RouteDescription {

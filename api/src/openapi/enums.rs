@@ -59,7 +59,10 @@ fn others() -> Vec<(&'static str, Shape)> {
         ("Activity", string_enum("Whether the device is in use.", &["active", "idle"])),
         (
             "SessionKind",
-            string_enum("How the session is kept alive: by heartbeats or by a WebSocket.", &["http", "websocket"]),
+            string_enum(
+                "How the session is kept alive: by heartbeats, a WebSocket or a gateway.",
+                &["http", "websocket", "gateway"],
+            ),
         ),
         (
             "Audience",

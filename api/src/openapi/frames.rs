@@ -4,8 +4,8 @@
 
 use super::{
     schema::{
-        Shape, boolean, constant, examples, frame_id, integer, list_of_at_most, map, named, named_as, one_of, request,
-        response, string, tagged, text_or_null,
+        Shape, boolean, constant, examples, frame_id, integer, list_of_at_most, map, meta_or_null, named, named_as,
+        one_of, request, response, string, tagged, text_or_null,
     },
     shapes::status_fields,
 };
@@ -148,7 +148,7 @@ fn watch() -> Shape {
 
 fn activity() -> Shape {
     let frame = request(
-        "Updates this connection's session. Requires `state`, `status` or both.",
+        "Updates this connection's session. Requires `state`, `status` or `meta`.",
         &["type"],
         [
             ("type", constant("activity")),
@@ -156,6 +156,7 @@ fn activity() -> Shape {
             ("state", named("Activity")),
             ("status", named_as("SessionStatus", "Replaces the session's status and text.")),
             ("text", text_or_null(limits::TEXT_MAX_BYTES)),
+            ("meta", meta_or_null(limits::SESSION_META_MAX_BYTES)),
         ],
     );
     let samples = [

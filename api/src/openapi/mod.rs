@@ -7,6 +7,7 @@ mod derived;
 pub(crate) mod descriptions;
 mod enums;
 mod frames;
+pub(crate) mod gateway;
 pub(crate) mod groups;
 mod operation;
 pub(crate) mod refs;
@@ -64,9 +65,10 @@ pub(crate) fn json(routes: Vec<(&'static str, Method, RouteDescription)>) -> Byt
     let mut components = ComponentsBuilder::new()
         .schemas_from_iter(derived::all())
         .security_scheme(operation::BEARER, SecurityScheme::Http(bearer));
-    for (name, shape) in [shapes::all(), enums::all(), frames::all(), groups::all(), rooms::all(), roster_frames::all()]
-        .into_iter()
-        .flatten()
+    for (name, shape) in
+        [shapes::all(), enums::all(), frames::all(), gateway::all(), groups::all(), rooms::all(), roster_frames::all()]
+            .into_iter()
+            .flatten()
     {
         components = components.schema(name, shape);
     }

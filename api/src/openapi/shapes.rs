@@ -49,16 +49,17 @@ fn identifiers() -> Vec<(&'static str, Shape)> {
 }
 
 /// The request fields that set a session's activity and status.
-fn session_fields() -> [(&'static str, Shape); 3] {
+fn session_fields() -> [(&'static str, Shape); 4] {
     [
         ("activity", named_or_null("Activity", "The activity of the device.")),
-        ("status", named_or_null("SessionStatus", "The session status.")),
+        ("status", named_or_null("SessionStatus", "The session status. Its `text` is shown only with dnd.")),
         ("text", text_or_null(limits::TEXT_MAX_BYTES)),
+        ("meta", meta_or_null(limits::SESSION_META_MAX_BYTES)),
     ]
 }
 
 fn sessions() -> Vec<(&'static str, Shape)> {
-    let [activity, status, text] = session_fields();
+    let [activity, status, text, meta] = session_fields();
     vec![
         (
             "OpenSession",
@@ -66,7 +67,7 @@ fn sessions() -> Vec<(&'static str, Shape)> {
                 "The session to open. All fields are optional. With the status dnd, the user is shown as dnd for \
                  the lifetime of the session, unless a manual status overrides it.",
                 &[],
-                [("device", named_or_null("Device", "The kind of device.")), activity, status, text],
+                [("device", named_or_null("Device", "The kind of device.")), activity, status, text, meta],
             ),
         ),
         (

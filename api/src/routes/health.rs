@@ -6,7 +6,7 @@ use crate::{
     problem::{Code, Problem},
 };
 use axum::extract::State;
-use http::StatusCode;
+use http::{StatusCode, Uri};
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -22,11 +22,16 @@ pub(crate) async fn live() -> HandlerResult {
 }
 
 /// `GET /readyz`
-pub(crate) async fn ready(State(api): State<Api>) -> HandlerResult {
+pub(crate) async fn ready(State(api): State<Api>, uri: Uri) -> HandlerResult {
     api.shutdown().watch();
     if api.shutdown().is_announced() {
         return Err(Problem::new(Code::Unavailable, "this node is shutting down"));
     }
     api.service().ready().await.map_err(|why| Problem::new(Code::Unavailable, why))?;
+    // Other parameters are ignored, because load balancers add their own.
+    let wants_synced = uri.query().is_some_and(|query| query.split('&').any(|pair| pair == "synced=true"));
+    if wants_synced && !api.service().has_caught_up().await {
+        return Err(Problem::new(Code::Unavailable, "the replicas on this node have not caught up yet"));
+    }
     json(StatusCode::OK, &OK)
 }

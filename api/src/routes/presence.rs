@@ -14,7 +14,7 @@ use crate::{
 };
 use axum::extract::{Request, State};
 use http::StatusCode;
-use rollcall_presence::{HistoryEntry, Intent, Reason, TrueStatus, UnixMs, limits};
+use rollcall_presence::{HistoryEntry, Intent, Reason, TrueStatus, UnixMs, UserId, limits};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -68,14 +68,20 @@ pub(crate) async fn presence(State(api): State<Api>, request: Request) -> Handle
     }
 }
 
-/// `POST /v1/presence/query`
-pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerResult {
-    let call = Call::write(api, request, Permission::Token).await?;
+/// Reads the users of a query, and charges for them.
+pub(super) fn queried_users(call: &Call) -> Result<Vec<UserId>, Problem> {
     let mut body = call.members()?;
     let users = body.users("users")?.ok_or_else(|| Problem::invalid("users", "is required"))?;
     body.finish()?;
     check_id_count("users", users.len(), limits::QUERY_MAX_IDS)?;
     call.charge(users.len())?;
+    Ok(users)
+}
+
+/// `POST /v1/presence/query`
+pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Token).await?;
+    let users = queried_users(&call)?;
     let seen = call.service().presences(&call.viewer(), call.group_scope(), &users).await?;
     let presences = seen.iter().map(|s| PresenceJson::new(&s.presence, s.stale)).collect();
     json(StatusCode::OK, &Presences { presences })

@@ -1,9 +1,11 @@
 //! Reads and sets a user's profile: durable metadata that is separate from the presence.
 
+use super::presence::queried_users;
 use crate::{
     api::Api,
     http::request::{Call, HandlerResult, Permission, json, no_content, unexpected},
     openapi::refs,
+    problem::Problem,
     wire::raw,
 };
 use axum::extract::{Request, State};
@@ -23,6 +25,23 @@ pub(crate) struct ProfileJson<'a> {
     meta: &'a RawValue,
 }
 
+/// A user's profile, with the user's ID.
+#[derive(Serialize, ToSchema)]
+struct UserProfile<'a> {
+    #[schema(value_type = refs::UserId)]
+    user: &'a str,
+    /// The display name.
+    name: Option<&'a str>,
+    #[schema(value_type = refs::Meta)]
+    meta: &'a RawValue,
+}
+
+/// Profiles in request order, including duplicates.
+#[derive(Serialize, ToSchema)]
+pub(crate) struct Profiles<'a> {
+    profiles: Vec<UserProfile<'a>>,
+}
+
 fn respond(profile: &Profile) -> HandlerResult {
     json(StatusCode::OK, &ProfileJson { name: profile.name.as_deref(), meta: raw(profile.meta.as_json()) })
 }
@@ -33,12 +52,31 @@ pub(crate) async fn get(State(api): State<Api>, request: Request) -> HandlerResu
     let user = call.user()?;
     call.query(&[])?;
     call.charge(1)?;
-    respond(&call.service().profile(&call.viewer(), call.group_scope(), &user).await?)
+    let mut profiles = call.service().profiles(&call.viewer(), call.group_scope(), &[user]).await?;
+    respond(&profiles.pop().unwrap_or_else(Profile::empty))
+}
+
+/// `POST /v1/profiles/query`
+pub(crate) async fn query(State(api): State<Api>, request: Request) -> HandlerResult {
+    let call = Call::write(api, request, Permission::Token).await?;
+    let users = queried_users(&call)?;
+    let seen = call.service().profiles(&call.viewer(), call.group_scope(), &users).await?;
+    let profiles = users.iter().zip(&seen).map(|(user, Profile { name, meta })| UserProfile {
+        user,
+        name: name.as_deref(),
+        meta: raw(meta.as_json()),
+    });
+    json(StatusCode::OK, &Profiles { profiles: profiles.collect() })
+}
+
+async fn admit_write(api: Api, request: Request) -> Result<Call, Problem> {
+    let permission = if api.options().presence.users_edit_profiles { Permission::Own } else { Permission::Service };
+    Call::write(api, request, permission).await
 }
 
 /// `PUT /v1/users/{user}/profile`
 pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResult {
-    let call = Call::write(api, request, Permission::Own).await?;
+    let call = admit_write(api, request).await?;
     let user = call.user()?;
     let mut body = call.members()?;
     let profile = Profile {
@@ -56,7 +94,7 @@ pub(crate) async fn put(State(api): State<Api>, request: Request) -> HandlerResu
 
 /// `DELETE /v1/users/{user}/profile`
 pub(crate) async fn delete(State(api): State<Api>, request: Request) -> HandlerResult {
-    let call = Call::write(api, request, Permission::Own).await?;
+    let call = admit_write(api, request).await?;
     let user = call.user()?;
     call.expect_empty()?;
     let key = call.key()?;

@@ -10,22 +10,22 @@ use crate::{
     openapi::refs,
     problem::{Code, Problem},
     service::{LiveSession, ServiceError},
+    wire::raw,
 };
 use axum::extract::{Request, State};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use http::{HeaderValue, StatusCode, header};
 use rollcall_presence::{
-    Activity, CommandReply, Device, EndCause, Intent, SessionId, SessionKind, SessionStatus, SessionStatusKind, UnixMs,
-    limits,
+    Activity, CommandReply, Device, EndCause, Intent, SessionId, SessionKind, SessionStatus, SessionStatusKind,
+    SessionUpdate, UnixMs, limits,
 };
 use serde::Serialize;
+use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
 /// The number of random bytes in a session id. This makes ids unguessable.
 const ID_BYTES: usize = 16;
-/// The device if the client does not name one.
-const UNKNOWN_DEVICE: &str = "unknown";
-const ACTIVITIES: &str = "must be \"active\" or \"idle\"";
+pub(crate) const ACTIVITIES: &str = "must be \"active\" or \"idle\"";
 
 /// The session that was opened. It ends if no heartbeat arrives within ttl_ms.
 #[derive(Serialize, ToSchema)]
@@ -57,6 +57,9 @@ struct Session {
     status: SessionStatusKind,
     /// Shown with the session's dnd status if the manual status has no text.
     text: Option<Box<str>>,
+    /// What the session adds to the `meta` of the presence.
+    #[schema(value_type = refs::Meta)]
+    meta: Box<RawValue>,
     #[schema(value_type = refs::SessionKind)]
     kind: SessionKind,
     /// When the session was opened, in Unix milliseconds.
@@ -69,21 +72,40 @@ struct Session {
 
 impl From<LiveSession> for Session {
     fn from(live: LiveSession) -> Self {
-        let LiveSession { session, device, activity, session_status, kind, opened, last_heartbeat } = live;
+        let LiveSession { session, device, activity, session_status, kind, opened, last_heartbeat, meta } = live;
         let SessionStatus { status, text } = session_status;
-        Self { session, device, activity, status, text, kind, opened, last_heartbeat }
+        Self {
+            session,
+            device,
+            activity,
+            status,
+            text,
+            meta: raw(meta.as_json()).to_owned(),
+            kind,
+            opened,
+            last_heartbeat,
+        }
     }
 }
 
 /// Reads the session status and its text. `absent` is the status if the client sends none; if both are missing, the session status
 /// is unchanged.
-pub(crate) fn session_status(
+fn session_status(
     members: &mut ObjectMembers<'_>,
     absent: Option<SessionStatusKind>,
 ) -> Result<Option<SessionStatus>, Problem> {
     let status = members.keyword("status", "must be \"online\" or \"dnd\"")?.or(absent);
     let text = members.single_line("text", limits::TEXT_MAX_BYTES)?;
     Ok(status.map(|status| SessionStatus { status, text }))
+}
+
+/// Reads the values of a heartbeat or an `activity` frame, which has the activity under another name.
+pub(crate) fn session_update(members: &mut ObjectMembers<'_>, activity: &str) -> Result<SessionUpdate, Problem> {
+    Ok(SessionUpdate {
+        activity: members.keyword(activity, ACTIVITIES)?,
+        session_status: session_status(members, None)?,
+        meta: members.optional_meta("meta", limits::SESSION_META_MAX_BYTES)?,
+    })
 }
 
 /// Creates an unguessable session id.
@@ -93,23 +115,24 @@ fn generate_id() -> Result<SessionId, Problem> {
     random.ok_or_else(|| Problem::new(Code::Internal, "cannot generate a random session id"))
 }
 
-/// The device if the client does not name one.
-pub(crate) fn unknown_device() -> Result<Device, Problem> {
-    Device::new(UNKNOWN_DEVICE).map_err(|e| Problem::invalid("device", e.rule))
-}
-
 /// `POST /v1/users/{user}/sessions`
 pub(crate) async fn open(State(api): State<Api>, request: Request) -> HandlerResult {
     let call = Call::write(api, request, Permission::Own).await?;
     let user = call.user()?;
     let mut body = call.members()?;
-    let device = body.id("device", Device::new)?.map_or_else(unknown_device, Ok)?;
+    let device = body.id("device", Device::new)?.unwrap_or_else(Device::unknown);
     let activity = body.keyword("activity", ACTIVITIES)?.unwrap_or(Activity::Active);
     let session_status = session_status(&mut body, Some(SessionStatusKind::Online))?
         .filter(|session_status| *session_status != SessionStatus::default());
+    let meta = body.optional_meta("meta", limits::SESSION_META_MAX_BYTES)?.filter(|meta| !meta.is_empty());
     body.finish()?;
     let session = generate_id()?;
     let intent = match session_status {
+        _ if meta.is_some() => Intent::OpenSessionWithMeta(
+            session,
+            device,
+            Box::new(SessionUpdate { activity: Some(activity), session_status, meta }),
+        ),
         Some(session_status) => Intent::OpenSessionWithStatus { session, device, activity, session_status },
         None => {
             let kind = SessionKind::Http;
@@ -139,14 +162,13 @@ pub(crate) async fn heartbeat(State(api): State<Api>, request: Request) -> Handl
     let call = Call::write(api, request, Permission::Own).await?;
     let (user, session) = (call.user()?, call.session()?);
     let mut body = call.members()?;
-    let activity = body.keyword("activity", ACTIVITIES)?;
-    let session_status = session_status(&mut body, None)?;
+    let update = session_update(&mut body, "activity")?;
     body.finish()?;
     let key = call.key()?;
     let session = session.ok_or(ServiceError::UnknownSession)?;
     // A heartbeat that changes nothing is never written to disk.
-    if activity.is_some() || session_status.is_some() { call.charge_write(0) } else { call.charge(0) }?;
-    call.service().heartbeat(&user, &session, activity, session_status, key).await?;
+    if update.is_empty() { call.charge(0) } else { call.charge_write(0) }?;
+    call.service().heartbeat(&user, &session, update, key).await?;
     no_content()
 }
 

@@ -5,7 +5,7 @@ use crate::{
     problem::{Code, Problem},
     service::GoodbyeReason,
 };
-use std::{io, task::Poll};
+use std::{io, task::Poll, time::Duration};
 use tokio_tungstenite::tungstenite::{
     Error,
     error::{CapacityError, ProtocolError},
@@ -14,6 +14,12 @@ use tokio_tungstenite::tungstenite::{
 const TOO_BIG: u16 = 1_009;
 const BAD_PROTOCOL: u16 = 1_002;
 const BAD_TEXT: u16 = 1_007;
+/// How long a slow client may take to read the reason for the closing, once it reads again.
+pub(super) const SLOW_GOODBYE_MAX: Duration = Duration::from_secs(10);
+/// How long a closing waits for the session to end. The session's home may be slow or unreachable.
+pub(super) const CLOSING_MAX: Duration = Duration::from_secs(2);
+/// How long a slow client should wait before it reconnects, ms.
+pub(super) const SLOW_AFTER_MS: u64 = 5_000;
 
 /// How a connection ends.
 #[derive(Debug)]

@@ -1,18 +1,23 @@
 //! Parses frames from the client, as strictly as request bodies.
 
+use super::close_cause::CloseCause;
 use crate::{
     http::{
         json_object::{ObjectMembers, check_id_count, truncate_name},
         rates::Cost,
     },
-    problem::Problem,
+    problem::{Code, Problem},
     routes::{sessions, status},
 };
 use rollcall_presence::{
-    Activity, GroupId, Intent, Meta, RoomId, SessionStatus, UserId,
+    GroupId, Intent, Meta, RoomId, SessionUpdate, UserId,
     limits::{ROOM_STATE_MAX_BYTES, WATCH_FRAME_MAX_IDS},
 };
 use std::collections::BTreeSet;
+
+/// How many malformed frames in a row end a connection.
+const MALFORMED_MAX: u8 = 10;
+const POLICY: u16 = 1_008;
 
 /// A request from the client.
 #[derive(Debug)]
@@ -21,7 +26,7 @@ pub(crate) enum ClientRequest {
     WatchContacts(KnownContacts),
     TrackContacts,
     Unwatch(Vec<UserId>),
-    Activity(Option<Activity>, Option<SessionStatus>),
+    Activity(SessionUpdate),
     Write(Intent),
     Token(String),
     Join(RoomId, JoinOptions),
@@ -83,33 +88,58 @@ pub(crate) struct RejectedFrame {
     pub(crate) malformed: bool,
 }
 
+impl RejectedFrame {
+    pub(super) fn binary() -> Self {
+        let problem = Problem::new(Code::InvalidRequest, "binary frames are not supported; send JSON in text frames");
+        Self { id: None, problem, malformed: true }
+    }
+
+    /// Counts it among the `malformed` frames in a row, too many of which end the connection.
+    pub(super) fn count(&self, malformed: &mut u8) -> Result<(), CloseCause> {
+        *malformed = if self.malformed { *malformed + 1 } else { 0 };
+        if *malformed < MALFORMED_MAX { Ok(()) } else { Err(CloseCause::Rejected(POLICY, "too many malformed frames")) }
+    }
+}
+
 /// Parses a text frame into its id and request.
 pub(crate) fn parse(text: &str) -> Result<(Option<i64>, ClientRequest), RejectedFrame> {
+    parse_with(text, request)
+}
+
+/// The same for another set of frames. `request` reads a frame of the given type, unless it does not know that type.
+pub(super) fn parse_with<'a, R>(
+    text: &'a str,
+    request: impl FnOnce(&str, Option<i64>, &mut ObjectMembers<'a>) -> Option<Result<R, Problem>>,
+) -> Result<(Option<i64>, R), RejectedFrame> {
     let malformed = |problem| RejectedFrame { id: None, problem, malformed: true };
     let mut frame = ObjectMembers::parse(text.as_bytes(), "frame").map_err(malformed)?;
     let id = frame.echo("id").map_err(malformed)?;
     let kind = frame.text("type").map_err(|problem| RejectedFrame { id, ..malformed(problem) })?;
-    let request = match kind.as_deref() {
-        Some("watch") => watch(&mut frame, id),
-        Some("track_contacts") => Ok(ClientRequest::TrackContacts),
-        Some("unwatch") => unwatch(&mut frame),
-        Some("activity") => activity(&mut frame),
-        Some("status") => status::read_status(&mut frame).map(ClientRequest::Write),
-        Some("clear_status") => Ok(ClientRequest::Write(Intent::ClearStatus)),
-        Some("token") => token(&mut frame),
-        Some("join") => join(&mut frame),
-        Some("state") => state(&mut frame),
-        Some("leave") => room(&mut frame).map(ClientRequest::Leave),
-        Some("follow") => group(&mut frame).map(ClientRequest::Follow),
-        Some("unfollow") => group(&mut frame).map(ClientRequest::Unfollow),
-        Some("ping") => Ok(ClientRequest::Ping),
-        other => {
-            let rule = other.map_or("is required".into(), |kind| format!("unknown frame type {}", truncate_name(kind)));
-            return Err(RejectedFrame { id, ..malformed(Problem::invalid("type", rule)) });
-        }
+    let Some(request) = kind.as_ref().and_then(|kind| request(kind, id, &mut frame)) else {
+        let rule = kind.map_or("is required".into(), |kind| format!("unknown frame type {}", truncate_name(&kind)));
+        return Err(RejectedFrame { id, ..malformed(Problem::invalid("type", rule)) });
     };
     let request = request.and_then(|request| frame.finish().map(|()| request));
     request.map(|request| (id, request)).map_err(|problem| RejectedFrame { id, problem, malformed: false })
+}
+
+fn request(kind: &str, id: Option<i64>, frame: &mut ObjectMembers<'_>) -> Option<Result<ClientRequest, Problem>> {
+    Some(match kind {
+        "watch" => watch(frame, id),
+        "track_contacts" => Ok(ClientRequest::TrackContacts),
+        "unwatch" => unwatch(frame),
+        "activity" => activity(frame),
+        "status" => status::read_status(frame).map(ClientRequest::Write),
+        "clear_status" => Ok(ClientRequest::Write(Intent::ClearStatus)),
+        "token" => token(frame),
+        "join" => join(frame),
+        "state" => state(frame),
+        "leave" => room(frame).map(ClientRequest::Leave),
+        "follow" => group(frame).map(ClientRequest::Follow),
+        "unfollow" => group(frame).map(ClientRequest::Unfollow),
+        "ping" => Ok(ClientRequest::Ping),
+        _ => return None,
+    })
 }
 
 fn watch(frame: &mut ObjectMembers<'_>, id: Option<i64>) -> Result<ClientRequest, Problem> {
@@ -132,12 +162,11 @@ fn unwatch(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
 }
 
 fn activity(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {
-    let state = frame.keyword("state", "must be \"active\" or \"idle\"")?;
-    let session_status = sessions::session_status(frame, None)?;
-    if state.is_none() && session_status.is_none() {
+    let update = sessions::session_update(frame, "state")?;
+    if update.is_empty() {
         return Err(Problem::invalid("state", "is required"));
     }
-    Ok(ClientRequest::Activity(state, session_status))
+    Ok(ClientRequest::Activity(update))
 }
 
 fn token(frame: &mut ObjectMembers<'_>) -> Result<ClientRequest, Problem> {

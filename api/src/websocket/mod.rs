@@ -4,13 +4,16 @@
 //! cannot read a rejected handshake. It then receives the reason in a frame.
 
 mod backpressure;
+mod client;
 mod close_cause;
 mod connection_handle;
+pub(crate) mod gateway;
 mod group_frames;
 mod handler;
 pub(crate) mod handshake;
 mod inbound;
 pub(crate) mod outbound;
+mod renewal;
 pub(crate) mod room_frames;
 mod room_states;
 mod socket;
@@ -29,10 +32,9 @@ use crate::{
         failed_home::spawn_detached,
         query::Query,
         rates::Cost,
-        request::{HandlerResult, require_user_scope},
+        request::{HandlerResult, Permission, require_user_scope},
     },
     problem::{Code, Problem},
-    routes::sessions::unknown_device,
     service::{ConnectRequest, Connection, NewSession, ServiceError, Welcome},
 };
 use axum::extract::{Request, State};
@@ -76,6 +78,21 @@ struct Admitted {
 
 /// `GET /v1/connect`
 pub(crate) async fn connect(State(api): State<Api>, request: Request) -> HandlerResult {
+    accept(api, request, Permission::Token, admit, serve_socket).await
+}
+
+/// Performs a handshake. `admit` opens the connection, given the caller's identity and the query, and `serve` runs as its task.
+async fn accept<T, A, S>(
+    api: Api,
+    request: Request,
+    permission: Permission,
+    admit: impl FnOnce(Api, Arc<Identity>, Option<String>) -> A,
+    serve: impl FnOnce(Api, OnUpgrade, T, Option<ConnectionPermit>) -> S,
+) -> HandlerResult
+where
+    A: Future<Output = Result<T, Problem>>,
+    S: Future<Output = ()> + Send + 'static,
+{
     let mut request = request.map(drop);
     let handshake_response = handshake::upgrade_response(&request);
     let upgrade = hyper::upgrade::on(&mut request);
@@ -85,11 +102,14 @@ pub(crate) async fn connect(State(api): State<Api>, request: Request) -> Handler
     let reachable = api.cors().allows_socket(request.headers()) && offers_our_subprotocol(request.headers());
     let admitted = match caller.limited {
         Some(limited) => Err(limited),
-        None => admitted(&api, &request, handshake_response.is_some()).await,
+        None => match check_handshake(&api, &request, permission, handshake_response.is_some()).await {
+            Ok(identity) => admit(api.clone(), identity, request.uri().query().map(str::to_owned)).await,
+            Err(problem) => Err(problem),
+        },
     };
     match (admitted, handshake_response) {
         (Ok(admitted), Some(response)) => {
-            tokio::spawn(serve_socket(api, upgrade, admitted, slot));
+            tokio::spawn(serve(api, upgrade, admitted, slot));
             Ok(response)
         }
         (Err(mut problem), Some(mut response)) if !can_read_http_errors && reachable => {
@@ -122,8 +142,13 @@ pub(crate) fn origin_not_allowed() -> Problem {
     Problem::new(Code::Forbidden, "this origin is not allowed; add it to http.allowed_origins")
 }
 
-/// Performs all checks of a handshake in the documented order, then opens the connection.
-async fn admitted(api: &Api, request: &Request<()>, handshake_response: bool) -> Result<Admitted, Problem> {
+/// Performs all checks of a handshake in the documented order.
+async fn check_handshake(
+    api: &Api,
+    request: &Request<()>,
+    permission: Permission,
+    handshake_response: bool,
+) -> Result<Arc<Identity>, Problem> {
     let headers = request.headers();
     let identity = match auth::offered_token(headers) {
         Some(token) if !headers.contains_key(header::AUTHORIZATION) => api.options().keys.verify_or_fetch(token).await,
@@ -140,15 +165,23 @@ async fn admitted(api: &Api, request: &Request<()>, handshake_response: bool) ->
         }
     };
     require_user_scope(&identity)?;
+    if permission == Permission::Service && !identity.service {
+        return Err(Problem::new(Code::Forbidden, "insufficient scope: this call requires `service`"));
+    }
     if !handshake_response {
         return Err(no_upgrade());
     }
     if !offers_our_subprotocol(headers) {
         return Err(Problem::invalid("Sec-WebSocket-Protocol", "must include rollcall.v1"));
     }
-    let request = connect_request(&identity, request.uri().query())?;
+    Ok(identity)
+}
+
+/// Opens a user's connection.
+async fn admit(api: Api, identity: Arc<Identity>, query: Option<String>) -> Result<Admitted, Problem> {
+    let request = connect_request(&identity, query.as_deref())?;
     api.rates().user(&identity, Cost { contacts: request.watch_contacts, ..Cost::write(0) })?;
-    api.sync_groups(&identity).await?;
+    api.sync_claims(&identity).await?;
     let service = api.options().service.clone();
     let connect_request = request.clone();
     // This runs in a separate task, because a client that disconnects now must not stop the opening halfway.
@@ -170,7 +203,7 @@ fn connect_request(identity: &Identity, query: Option<&str>) -> Result<ConnectRe
     let resume = query.get("resume").filter(|r| r.len() <= RESUME_MAX_BYTES).map(str::to_owned);
     let watch_contacts = one_of("watch", "contacts", "none")?;
     let session = if one_of("session", "true", "false")? {
-        Some(NewSession { device: device.map_or_else(unknown_device, Ok)?, resume })
+        Some(NewSession { device: device.unwrap_or_else(Device::unknown), resume })
     } else {
         None
     };
@@ -199,7 +232,7 @@ async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Admitted, slot: Op
         handle.clone().into(),
         handle.backpressure(),
     ));
-    let greeted = Box::pin(handler.send_welcome(&welcome, request.watch_contacts)).await;
+    let greeted = Box::pin(handler.send_welcome(&welcome)).await;
     drop((request, welcome));
     let ended = match greeted {
         Ok(()) => handler.run(&handle).await,

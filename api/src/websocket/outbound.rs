@@ -48,6 +48,11 @@ pub(super) fn frame(capacity: usize, write: impl FnOnce(&mut Vec<u8>)) -> Frame 
     frame
 }
 
+/// The JSON of a frame.
+pub(super) fn payload(frame: &Frame) -> &[u8] {
+    frame.get_ref().get(HEADER_MAX_BYTES..).unwrap_or_default()
+}
+
 pub(super) fn object(body: &impl Serialize) -> Frame {
     // A struct of strings and numbers always serializes.
     frame(128, |bytes| serde_json::to_writer(bytes, body).unwrap_or_default())

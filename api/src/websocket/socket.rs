@@ -4,7 +4,12 @@
 //! tungstenite's write buffer never shrinks: every idle connection would keep a buffer as large as its first snapshot.
 //! Data frames therefore bypass it, after tungstenite has flushed its own frames.
 
-use super::outbound::Frame;
+use super::{
+    client::FrameSink,
+    close_cause::{CloseCause, SLOW_AFTER_MS, SLOW_GOODBYE_MAX, from_write_error},
+    outbound::{self, Frame},
+};
+use crate::{api::Api, service::GoodbyeReason};
 use bytes::Buf as _;
 use futures::{Sink as _, SinkExt, Stream, StreamExt};
 use hyper::upgrade::Upgraded;
@@ -29,7 +34,7 @@ use tokio_tungstenite::{
 };
 
 /// The largest frame and message from a client, bytes.
-const CLIENT_FRAME_MAX_BYTES: usize = 128 * 1_024;
+pub(super) const CLIENT_FRAME_MAX_BYTES: usize = 128 * 1_024;
 /// The read buffer of a socket, bytes.
 const READ_BUFFER_BYTES: usize = 1_024;
 /// The limit for tungstenite's write buffer, bytes. tungstenite writes only pings, pongs and closes itself.
@@ -47,12 +52,21 @@ pub(crate) struct ServedSocket {
 
 impl ServedSocket {
     pub(crate) async fn new(upgraded: Upgraded) -> Self {
+        Self::with_limits(upgraded, CLIENT_FRAME_MAX_BYTES, READ_BUFFER_BYTES, WRITE_BUFFER_MAX_BYTES).await
+    }
+
+    pub(super) async fn with_limits(
+        upgraded: Upgraded,
+        frame_max_bytes: usize,
+        read_buffer_bytes: usize,
+        write_buffer_max_bytes: usize,
+    ) -> Self {
         let config = WebSocketConfig::default()
-            .read_buffer_size(READ_BUFFER_BYTES)
+            .read_buffer_size(read_buffer_bytes)
             .write_buffer_size(0)
-            .max_write_buffer_size(WRITE_BUFFER_MAX_BYTES)
-            .max_message_size(Some(CLIENT_FRAME_MAX_BYTES))
-            .max_frame_size(Some(CLIENT_FRAME_MAX_BYTES));
+            .max_write_buffer_size(write_buffer_max_bytes)
+            .max_message_size(Some(frame_max_bytes))
+            .max_frame_size(Some(frame_max_bytes));
         let frames = WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
         Self { frames, has_unsent: false }
     }
@@ -118,6 +132,58 @@ impl ServedSocket {
             while stream.read(&mut rest).await.is_ok_and(|n| n > 0) {}
         };
         let _ = timeout(LINGER_MAX, Box::pin(closing)).await;
+    }
+
+    /// Closes the socket in the way that `end` requires.
+    pub(super) async fn close_for(&mut self, end: CloseCause, api: &Api) {
+        match end {
+            CloseCause::Closed | CloseCause::Gone => {}
+            CloseCause::Goodbye(reason, after_ms) => self.send_goodbye(api, reason, after_ms).await,
+            CloseCause::Rejected(code, detail) => self.close(code, detail).await,
+            CloseCause::Slow(mut frame) => {
+                let send_goodbye = async {
+                    if self.send(&mut frame).await.is_ok() {
+                        self.send_goodbye(api, GoodbyeReason::Slow, SLOW_AFTER_MS).await;
+                    }
+                };
+                let _ = timeout(SLOW_GOODBYE_MAX, send_goodbye).await;
+            }
+        }
+    }
+
+    async fn send_goodbye(&mut self, api: &Api, reason: GoodbyeReason, after_ms: u64) {
+        api.metrics().goodbye(reason);
+        if self.send(&mut outbound::goodbye(reason, after_ms)).await.is_ok() {
+            self.close(reason as u16, reason.name()).await;
+        }
+    }
+
+    /// Like `send`, with the end of the connection as its error.
+    pub(super) async fn send_rest(&mut self, mut frame: Frame) -> Result<(), CloseCause> {
+        let result = self.send(&mut frame).await;
+        result.map_err(|error| from_write_error(&error, frame))
+    }
+
+    /// Sends messages through tungstenite's buffer. Unlike with `poll_send`, the socket may be read while this is pending.
+    pub(super) fn poll_send_all(
+        &mut self,
+        cx: &mut Context<'_>,
+        mut next: impl FnMut() -> Option<Message>,
+    ) -> Poll<io::Result<()>> {
+        loop {
+            ready!(self.frames.poll_ready_unpin(cx)).map_err(to_io_error)?;
+            ready!(self.frames.poll_flush_unpin(cx)).map_err(to_io_error)?;
+            let Some(message) = next() else { return Poll::Ready(Ok(())) };
+            self.has_unsent = true;
+            self.frames.start_send_unpin(message).map_err(to_io_error)?;
+        }
+    }
+}
+
+impl FrameSink for ServedSocket {
+    async fn send_frame(&mut self, api: &Api, frame: Frame) -> Result<(), CloseCause> {
+        api.metrics().frames_out.inc();
+        self.send_rest(frame).await
     }
 }
 

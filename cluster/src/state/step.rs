@@ -19,9 +19,10 @@ use crate::{
     store::key::{self, UserRowKind},
 };
 use rollcall_presence::{
-    ChangedRow, Command, CommandReply, Entry, HistoryEntry, Intent, KeyTable, ListKind, Outcome, PROTOCOL_VERSION,
-    PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_PACKED_ROWS, Relations, RestorePart, RestoreProgress,
-    UnixMs, UserGroups, UserId, UserRecord, apply, webhook::PROTOCOL_WITH_WEBHOOK_STATE,
+    ChangedRow, Command, CommandReply, Entry, GatewayId, HistoryEntry, Intent, KeyTable, ListKind, Outcome,
+    PROTOCOL_VERSION, PROTOCOL_WITH_DELETIONS, PROTOCOL_WITH_GROUPS, PROTOCOL_WITH_PACKED_ROWS, Profile, Relations,
+    RestorePart, RestoreProgress, UnixMs, UserGroups, UserId, UserRecord, apply, apply_to_lease, gateway::Lease,
+    webhook::PROTOCOL_WITH_WEBHOOK_STATE,
 };
 use std::{cell::RefCell, io, sync::Arc};
 
@@ -56,6 +57,10 @@ pub(crate) fn apply_entry(state: &mut State, term: u64, entry: &Entry) -> io::Re
             continue;
         }
         let term = if injected::is_active(InjectedClusterBug::NoTermFence) { command.term } else { term };
+        if let Some((gateway, _)) = command.user.as_lease_holder() {
+            outcomes.push(Arc::new(apply_lease_command(state, term, gateway, command)?));
+            continue;
+        }
         let outcome = apply_command(state, term, entry, command)?;
         if entry.protocol_version >= PROTOCOL_WITH_DELETIONS {
             record_deletion(state, command, &outcome)?;
@@ -141,6 +146,14 @@ impl Relations for Lists<'_, '_> {
     fn part(&self, part: u32) -> Option<RestorePart> {
         self.unless_failed(self.state.rows.get_long(&key::part(self.user, part)))
     }
+
+    fn profile(&self) -> Option<Profile> {
+        self.unless_failed(self.state.rows.get_long(&key::user_row(self.user, UserRowKind::Profile)))
+    }
+
+    fn lease(&self, gateway: GatewayId) -> Option<Lease> {
+        self.unless_failed(self.state.rows.get(&key::lease(gateway)))
+    }
 }
 
 fn apply_command(state: &mut State, term: u64, entry: &Entry, command: &Command) -> Result<Outcome, ReadError> {
@@ -204,6 +217,23 @@ fn apply_command(state: &mut State, term: u64, entry: &Entry, command: &Command)
         }
         (Some(record), None) => rows.store_record(user, &before.pieces, &record, None),
         (Some(record), Some(packed)) => packed.store(rows, &before.pieces, &record)?,
+    }
+    Ok(outcome)
+}
+
+fn apply_lease_command(
+    state: &mut State,
+    term: u64,
+    gateway: GatewayId,
+    command: &Command,
+) -> Result<Outcome, ReadError> {
+    let key = key::lease(gateway);
+    let mut lease = state.rows.get(&key)?;
+    let outcome = apply_to_lease(&mut state.ledger, term, gateway, &mut lease, command);
+    match lease {
+        _ if !outcome.record_changed => {}
+        Some(lease) => state.rows.set(&key, &lease)?,
+        None => state.rows.remove(&key)?,
     }
     Ok(outcome)
 }

@@ -15,7 +15,9 @@ use crate::{
     store::key::{self, UserRowKind},
 };
 use rollcall_presence::{
-    GroupId, HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserGroups, UserId, UserRecord,
+    GatewayId, GroupId, HistoryEntry, KeyTable, Ledger, ListKind, Profile, PublicPresence, UnixMs, UserGroups, UserId,
+    UserRecord,
+    gateway::Lease,
     occupancy::{Occupancy, Occupant, RoomEvent},
     webhook::{RejectedUser, WebhookState},
 };
@@ -72,6 +74,9 @@ impl<'a> View<'a> {
     /// # Errors
     /// When it cannot be read.
     pub fn record(&self, user: &UserId) -> Result<Option<UserRecord>, ReadError> {
+        if let Some((gateway, _)) = user.as_lease_holder() {
+            return Ok(self.lease(gateway)?.as_ref().map(Lease::as_record));
+        }
         Ok(self.state.rows.record_from(Source::Any, user)?.record.map(Arc::unwrap_or_clone))
     }
 
@@ -80,6 +85,9 @@ impl<'a> View<'a> {
     /// # Errors
     /// When it cannot be read.
     pub fn resident_record(&self, user: &UserId) -> Result<Option<Arc<UserRecord>>, ReadError> {
+        if user.as_lease_holder().is_some() {
+            return Ok(self.record(user)?.map(Arc::new));
+        }
         Ok(self.state.rows.record(user)?.record)
     }
 
@@ -400,6 +408,23 @@ impl<'a> View<'a> {
     /// When it cannot be read.
     pub fn profile(&self, user: &UserId) -> Result<Option<Profile>, ReadError> {
         self.state.rows.get_long(&key::user_row(user, UserRowKind::Profile))
+    }
+
+    /// The lease of a gateway, if it has one.
+    ///
+    /// # Errors
+    /// When it cannot be read.
+    pub fn lease(&self, gateway: GatewayId) -> Result<Option<Lease>, ReadError> {
+        self.state.rows.get(&key::lease(gateway))
+    }
+
+    /// The leases of all gateways.
+    ///
+    /// # Errors
+    /// When they cannot be read.
+    pub fn leases(&self) -> Result<Vec<Lease>, ReadError> {
+        let (rows, from, to) = (&self.state.rows, key::leases(), key::after(&key::leases()));
+        rows.scan(&from, &to).map(|row| rows.decode(&row?.1)).collect()
     }
 
     /// At most `limit` users after `after`, in byte order, that have a live session or a manual status that expires. A new home has to

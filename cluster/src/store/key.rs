@@ -3,7 +3,7 @@
 //! Numbers are big-endian, so that byte order is numeric order. The tags are on disk and must not change. A zero byte
 //! ends a user id, which never contains one, so that the rows of two users never mix.
 
-use rollcall_presence::{GroupId, ListKind, PartitionId, RoomId, UserId, occupancy::Occupant};
+use rollcall_presence::{GatewayId, GroupId, ListKind, PartitionId, RoomId, UserId, occupancy::Occupant};
 
 const TAG_META: u8 = 0;
 const TAG_LOG: u8 = 1;
@@ -150,6 +150,7 @@ const FAMILY_OCCUPANCY: u8 = 14;
 const FAMILY_ROOM: u8 = 15;
 const FAMILY_OCCUPANT: u8 = 16;
 const FAMILY_ROOM_EVENT: u8 = 17;
+const FAMILY_LEASE: u8 = 18;
 
 /// The kinds of a user's rows. The numbers are on disk and must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -296,6 +297,19 @@ pub(crate) fn room_events(webhook: &str) -> Vec<u8> {
 #[must_use]
 pub(crate) fn with_occupant(prefix: &[u8], occupant: &Occupant) -> Vec<u8> {
     [prefix, occupant.room.as_bytes(), &[0], occupant.user.as_bytes()].concat()
+}
+
+/// The prefix of the leases of gateways.
+#[must_use]
+pub(crate) fn leases() -> Vec<u8> {
+    let [a, b] = APP_MAIN.to_be_bytes();
+    vec![a, b, FAMILY_LEASE]
+}
+
+/// The lease of a gateway.
+#[must_use]
+pub(crate) fn lease(gateway: GatewayId) -> Vec<u8> {
+    [&leases()[..], &gateway.0.to_be_bytes()].concat()
 }
 
 /// The revision in the key of a deletion's row.

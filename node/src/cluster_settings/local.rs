@@ -123,7 +123,7 @@ fn add_token_rules(
 }
 
 /// The effective value of each rule. Every field is named, so that a new field does not compile until it is compared.
-fn rule_values(rules: &TokenRules) -> [(&'static str, String); 10] {
+fn rule_values(rules: &TokenRules) -> [(&'static str, String); 12] {
     let TokenRules {
         require,
         reject,
@@ -135,6 +135,8 @@ fn rule_values(rules: &TokenRules) -> [(&'static str, String); 10] {
         groups_keep_s: _,
         rooms,
         rooms_claim: _,
+        name_claim,
+        profile_claims,
     } = rules;
     [
         ("require", condition_list(require)),
@@ -146,6 +148,8 @@ fn rule_values(rules: &TokenRules) -> [(&'static str, String); 10] {
         ("groups_mode", format!("{groups_mode:?}").to_lowercase()),
         ("groups_keep_s", rules.effective_groups_keep_s().to_string()),
         ("rooms", sorted(rooms.iter().cloned())),
+        ("name_claim", optional(name_claim.as_deref())),
+        ("profile_claims", sorted(profile_claims.iter().cloned())),
         ("rooms_claim", optional(rules.effective_rooms_claim())),
     ]
 }

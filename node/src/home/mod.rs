@@ -13,6 +13,7 @@ pub(crate) mod conversion;
 pub mod effective_settings;
 pub mod expiry;
 pub mod fanout;
+mod gateways;
 pub mod group;
 mod group_members;
 mod last_seen;

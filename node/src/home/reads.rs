@@ -7,6 +7,7 @@ use rollcall_cluster::{NotHosted, ReadError, Subject, View, Viewed};
 use rollcall_presence::{
     ChangedRow, ListKind, Outcome, PublicPresence, UserId, UserRecord, Viewer,
     limits::CONTACTS_MAX,
+    profile_claim::ProfileClaim,
     visibility::{Visibility, shares_group, subject_allows, viewer_allows},
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -142,6 +143,14 @@ impl HomePartition {
     ) -> Result<HomeReply, HomeError> {
         let read = |subject: &Subject<'_>| allows(subject)?.then(|| subject.profile()).transpose();
         Ok(HomeReply::Profile(self.group.read(|view| view.as_viewer(viewer, user, read))??.permitted.flatten()))
+    }
+
+    /// Whether a token's claim would change the user's profile.
+    pub(super) fn changes_profile(&self, user: &UserId, claim: &ProfileClaim) -> Result<bool, HomeError> {
+        self.group.read(|view| {
+            let (record, mark) = (view.resident_record(user)?, view.user_groups(user)?.mark);
+            Ok(claim.applied_to(view.profile(user)?, record.as_deref(), mark, self.clock.unix_ms()).is_some())
+        })?
     }
 
     /// The subject's half of the decision: whether the subject allows the viewer apart from groups. A rejection takes the same reads as an
@@ -281,6 +290,7 @@ fn read_own_data(view: &View<'_>, request: &HomeRequest, stale: bool) -> Result<
         HomeRequest::List { user, list, after, limit } => {
             HomeReply::List(view.list(user, *list, after.as_ref(), *limit as usize)?)
         }
+        HomeRequest::Lease(gateway) => HomeReply::Lease(view.lease(*gateway)?),
         _ => HomeReply::Done,
     })
 }

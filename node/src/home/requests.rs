@@ -17,7 +17,7 @@ use crate::{
     },
 };
 use futures::TryFutureExt as _;
-use rollcall_presence::{NodeInstance, UserId, UserRecord};
+use rollcall_presence::{CommandReply, Intent, NodeInstance, RequestKey, SessionUpdate, UserId, UserRecord};
 use std::{sync::Arc, time::Duration};
 use tokio::task::JoinSet;
 
@@ -38,16 +38,22 @@ impl HomePartition {
             return Err(HomeError::NoHome);
         }
         match request {
-            HomeRequest::Write { user, intent, key } => {
-                self.call(|reply| LeaderMsg::Forward { user, message: Box::new(UserMsg::Write { intent, key, reply }) })
-                    .await
-            }
+            HomeRequest::Write { user, intent, key } => self.write(user, intent, key).await,
             HomeRequest::Heartbeat { user, session, activity, key } => {
-                self.heartbeat(user, Heartbeat { session, activity, session_status: None, key }).await
+                self.heartbeat(
+                    user,
+                    Heartbeat { session, update: SessionUpdate { activity, ..Default::default() }, key },
+                )
+                .await
             }
             HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key } => {
-                self.heartbeat(user, Heartbeat { session, activity, session_status: Some(session_status), key }).await
+                let update = SessionUpdate { activity, session_status: Some(session_status), meta: None };
+                self.heartbeat(user, Heartbeat { session, update, key }).await
             }
+            HomeRequest::HeartbeatWithMeta(user, session, update, key) => {
+                self.heartbeat(user, Heartbeat { session, update: *update, key }).await
+            }
+            HomeRequest::Streams(gateway, from) => self.streams(gateway, from).await,
             HomeRequest::Open(open) => Ok(HomeReply::Opened(Box::new(self.open(*open).await?))),
             HomeRequest::Track { instance, users } => self.track(instance, users).await.map(HomeReply::Tracked),
             HomeRequest::Lost(connections) => self.lost(connections).await,
@@ -114,6 +120,15 @@ impl HomePartition {
         }
     }
 
+    pub(super) async fn write(&self, user: UserId, intent: Intent, key: Option<RequestKey>) -> HomeResult {
+        if let Intent::ClaimProfile(claim) = &intent
+            && !self.changes_profile(&user, claim)?
+        {
+            return Ok(HomeReply::Written(CommandReply::Done)); // nearly every token repeats what is stored
+        }
+        self.call(|reply| LeaderMsg::Forward { user, message: Box::new(UserMsg::Write { intent, key, reply }) }).await
+    }
+
     async fn heartbeat(&self, user: UserId, heartbeat: Heartbeat) -> HomeResult {
         // A heartbeat usually proposes nothing, so nothing else would reveal that this home is cut off. It would accept heartbeats while
         // another home ends the session.
@@ -124,10 +139,12 @@ impl HomePartition {
     /// Remembers a connection, opens its session, and reads what it needs first.
     pub(crate) async fn open(
         self: &Arc<Self>,
-        Open { user, at, wanted, follow, track }: Open,
+        Open { user, at, wanted, follow, track, intent }: Open,
     ) -> Result<Opened, HomeError> {
         let mut opened = Opened { session: None, resumed: false, contacts: None, state: None };
-        if let Some(wanted) = wanted {
+        if let Some(intent) = intent {
+            opened.session = Some(Box::pin(self.open_for_gateway(&user, &at, intent)).await?);
+        } else if let Some(wanted) = wanted {
             let message = |reply| Box::new(UserMsg::Connect { at: at.clone(), wanted, reply });
             let reply = self.call(|reply| LeaderMsg::Forward { user: user.clone(), message: message(reply) }).await?;
             let HomeReply::Connected { session, resumed } = reply else { return Err(HomeError::OutcomeUnknown) };

@@ -140,6 +140,7 @@ impl AssembledNode {
             gate: Gate::new(turns, limits.connects_in_flight, homes.missed.clone()),
             grace,
             lost: Mutex::default(),
+            gateways: Mutex::default(),
             teardown: Mutex::default(),
             stats_history: StatsHistory::default(),
             stats_sources: OnceLock::new(),

@@ -12,9 +12,9 @@ use super::{
     user_state::UserState,
 };
 use rollcall_presence::{
-    Activity, CommandReply, ConnectionRef, GroupId, HistoryEntry, Intent, ListKind, MemberId, NodeInstance, Privacy,
-    Profile, PublicPresence, RequestKey, RestoreOutcome, RoomId, SessionId, SessionStatus, Status, StatusSetting,
-    UnixMs, UserId, Viewer, groups::ActiveGroups,
+    CommandReply, ConnectionRef, GatewayId, GroupId, HistoryEntry, Intent, ListKind, MemberId, NodeInstance, Privacy,
+    Profile, PublicPresence, RequestKey, RestoreOutcome, RoomId, SessionId, SessionUpdate, Status, StatusSetting,
+    UnixMs, UserId, Viewer, gateway::Lease, groups::ActiveGroups,
 };
 
 /// A request whose reply is an `R`.
@@ -88,18 +88,25 @@ pub(crate) fn restore(user: UserId, intent: Intent) -> Call<RestoreOutcome> {
 }
 
 /// A heartbeat of an HTTP session.
-pub(crate) fn heartbeat(
-    user: UserId,
-    session: SessionId,
-    activity: Option<Activity>,
-    session_status: Option<SessionStatus>,
-    key: Option<RequestKey>,
-) -> Call<()> {
-    let request = match session_status {
-        Some(session_status) => HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key },
-        None => HomeRequest::Heartbeat { user, session, activity, key },
+pub(crate) fn heartbeat(user: UserId, session: SessionId, update: SessionUpdate, key: Option<RequestKey>) -> Call<()> {
+    let request = match update {
+        SessionUpdate { meta: Some(_), .. } => HomeRequest::HeartbeatWithMeta(user, session, Box::new(update), key),
+        SessionUpdate { activity, session_status: Some(session_status), .. } => {
+            HomeRequest::HeartbeatWithStatus { user, session, activity, session_status, key }
+        }
+        SessionUpdate { activity, .. } => HomeRequest::Heartbeat { user, session, activity, key },
     };
     call!(request, HomeReply::Done | HomeReply::Written(_) => ())
+}
+
+/// The lease of a gateway.
+pub(crate) fn lease(gateway: GatewayId) -> Call<Option<Lease>> {
+    call!(HomeRequest::Lease(gateway), HomeReply::Lease(lease) => lease)
+}
+
+/// A page of a gateway's open streams.
+pub(crate) fn streams(gateway: GatewayId, from: i64) -> Call<Vec<(i64, UserId)>> {
+    call!(HomeRequest::Streams(gateway, from), HomeReply::Streams(streams) => streams)
 }
 
 /// Opens a connection.

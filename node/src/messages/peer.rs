@@ -13,7 +13,7 @@ use super::{
     resume::{HomeDigest, PageChanges, ResumePage},
     retired::Retired,
     settings::SettingsExchange,
-    stats::{HistoryRequest, NodeDetails, PointsByNode},
+    stats::{GatewayReport, HistoryRequest, NodeDetails, PointsByNode},
 };
 use bincode::{Decode, Encode};
 use rollcall_cluster::backup::BackupPage;
@@ -115,6 +115,8 @@ pub enum PeerRequest {
         /// Whether the sender is overloaded, which pauses them.
         is_overloaded: bool,
     },
+    /// The gateways that are connected to the node.
+    Gateways,
 }
 
 impl PeerRequest {
@@ -242,6 +244,8 @@ pub enum PeerReply {
     LocalMembers(LocalMembers),
     /// To `Pauses`.
     Pauses(PauseReport),
+    /// To `Gateways`.
+    Gateways(Vec<GatewayReport>),
 }
 
 /// What a node reports about itself.

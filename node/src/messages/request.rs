@@ -14,9 +14,9 @@ use super::{
 };
 use bincode::{Decode, Encode};
 use rollcall_presence::{
-    Activity, CommandReply, ConnectionRef, Device, GroupId, HistoryEntry, Intent, ListKind, NodeInstance, Privacy,
-    Profile, PublicPresence, Rejection, RequestKey, Session, SessionId, SessionStatus, Status, StatusSetting, UnixMs,
-    UserId, Viewer,
+    Activity, CommandReply, ConnectionRef, Device, GatewayId, GroupId, HistoryEntry, Intent, ListKind, NodeInstance,
+    Privacy, Profile, PublicPresence, Rejection, RequestKey, Session, SessionId, SessionStatus, SessionUpdate, Status,
+    StatusSetting, UnixMs, UserId, Viewer, gateway::Lease,
 };
 
 /// A user, and whether the viewer blocks it.
@@ -72,6 +72,8 @@ pub struct Open {
     pub follow: bool,
     /// Whether to execute [`HomeRequest::Track`] too.
     pub track: bool,
+    /// For a lease or a stream of a gateway: what opens its session, in place of `wanted`.
+    pub intent: Option<Intent>,
 }
 
 /// The response to an [`Open`]. The node must request separately what is missing in it.
@@ -280,6 +282,12 @@ pub enum HomeRequest {
     },
     /// Repeats `Disconnect` for these connections, in case that message was lost or went to an earlier home.
     Lost(Vec<LostConnection>),
+    /// A heartbeat of an HTTP session that sets its metadata.
+    HeartbeatWithMeta(UserId, SessionId, Box<SessionUpdate>, Option<RequestKey>),
+    /// The lease of a gateway.
+    Lease(GatewayId),
+    /// A page of a gateway's open streams, from this number on.
+    Streams(GatewayId, i64),
 }
 
 /// The response of a subject's home about one subject.
@@ -395,6 +403,10 @@ pub enum HomeReply {
     Opened(Box<Opened>),
     /// To `Track`, in request order.
     Tracked(Vec<UserState>),
+    /// To `Lease`.
+    Lease(Option<Lease>),
+    /// To `Streams`, in the order of their numbers.
+    Streams(Vec<(i64, UserId)>),
 }
 
 /// Why a home did not execute a request.

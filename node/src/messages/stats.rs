@@ -77,3 +77,14 @@ pub struct NodeLag {
     /// The committed entries that they lack.
     pub entries: u64,
 }
+
+/// A gateway that is connected to a node.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct GatewayReport {
+    /// Its label.
+    pub name: Option<NodeName>,
+    /// Its open streams.
+    pub streams: u64,
+    /// When it connected.
+    pub since: UnixMs,
+}

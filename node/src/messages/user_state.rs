@@ -28,7 +28,7 @@ impl UserSnapshot {
     /// The snapshot of a user with this record.
     #[must_use]
     pub fn new(UserRecord { setting, privacy, sessions, .. }: &UserRecord) -> Self {
-        let shown = sessions.iter().filter(|session| session.kind == SessionKind::WebSocket).filter_map(|session| {
+        let shown = sessions.iter().filter(|session| session.kind != SessionKind::Http).filter_map(|session| {
             let device = match privacy.devices {
                 Audience::Contacts => session.device.clone(),
                 Audience::Nobody => Device::new(HIDDEN_DEVICE).ok()?,

@@ -411,6 +411,7 @@ impl Homes {
             PeerRequest::Report
             | PeerRequest::History(_)
             | PeerRequest::Details
+            | PeerRequest::Gateways
             | PeerRequest::Pauses { .. }
             | PeerRequest::Warnings
             | PeerRequest::LaggingReplicas
@@ -500,6 +501,7 @@ fn is_idempotent(request: &HomeRequest) -> bool {
         HomeRequest::Write { key: None, .. }
             | HomeRequest::Heartbeat { activity: Some(_), key: None, .. }
             | HomeRequest::HeartbeatWithStatus { key: None, .. }
+            | HomeRequest::HeartbeatWithMeta(.., None)
             | HomeRequest::Connect { .. }
             | HomeRequest::Open(_)
     )

@@ -4,10 +4,12 @@
 //! dropped without `close` counts as lost at that moment.
 
 use super::{
+    gateway_link::StreamLink,
     rooms::{GroupGuard, JoiningConnection},
     rosters::{ConnectionGroups, change_group_scope, load_group_watches},
 };
 use crate::{
+    injected_bugs::{self, InjectedBug},
     limits::{END_RETRY_MS, SNAPSHOT_PHASE_MS, WATCH_WITHOUT_TURN_MAX},
     messages::{
         announcement::HeldSession,
@@ -29,11 +31,12 @@ use futures::future::BoxFuture;
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
-    service::{Connection, Delivery, Disconnect, GroupScope, ServiceError, WatchedContacts},
+    service::{Connection, Delivery, Disconnect, GroupScope, ServiceError, StreamRequest, WatchedContacts},
     wire::EncodedPresence,
 };
 use rollcall_presence::{
-    Activity, ConnectionRef, Device, EndCause, GroupId, Intent, Meta, RoomId, SessionStatus, UnixMs, UserId,
+    ConnectionRef, Device, EndCause, GroupId, Intent, Meta, RoomId, Session, SessionUpdate, UnixMs, UserId,
+    gateway::StreamCommand,
 };
 use std::{
     collections::BTreeMap,
@@ -51,14 +54,16 @@ pub struct LiveConnection {
     pub(super) node: Arc<Node>,
     pub(super) at: ConnectionRef,
     pub(super) outbox: Arc<Outbox>,
-    session: Option<HeldSession>,
+    pub(super) session: Option<HeldSession>,
+    /// `None` unless it is a stream of a gateway.
+    pub(super) stream: Option<StreamLink>,
     /// The device of the session.
     device: Option<Device>,
     reported_at: UnixMs,
     /// When the client was last seen, by the cluster's clock. The API goes by this machine's, which may be wrong.
     last_contact: UnixMs,
-    following: Option<BoxFuture<'static, ()>>,
-    groups: ConnectionGroups,
+    pub(super) following: Option<BoxFuture<'static, ()>>,
+    pub(super) groups: ConnectionGroups,
     /// Set once a room has depended on a group.
     group_guard: Option<GroupGuard>,
     /// Held until the contacts are watched, if the connection was opened to watch them.
@@ -72,13 +77,7 @@ pub struct LiveConnection {
 
 impl LiveConnection {
     /// The connection at `at`, which the home has accepted.
-    pub(crate) fn new(
-        node: Arc<Node>,
-        at: ConnectionRef,
-        outbox: Arc<Outbox>,
-        session: Option<HeldSession>,
-        device: Option<Device>,
-    ) -> Self {
+    pub(super) fn new(node: Arc<Node>, at: ConnectionRef, outbox: Arc<Outbox>, stream: Option<StreamLink>) -> Self {
         let reported_at = node.clock.unix_ms();
         Self {
             opened_at: node.clock.monotonic_ms(),
@@ -86,8 +85,9 @@ impl LiveConnection {
             node,
             at,
             outbox,
-            session,
-            device,
+            stream,
+            session: None,
+            device: None,
             reported_at,
             last_contact: reported_at,
             following: None,
@@ -100,6 +100,21 @@ impl LiveConnection {
 
     pub(super) fn user(&self) -> &UserId {
         &self.outbox.viewer().user
+    }
+
+    /// Makes `session` that of this connection.
+    pub(super) fn hold(&mut self, Session { id, attachment, device, .. }: Session) {
+        let held = HeldSession { id, attachment: self.stream.as_ref().map_or(attachment, |stream| stream.at().epoch) };
+        self.node.registry.set_session(self.at.number, held.clone());
+        (self.session, self.device) = (Some(held), Some(device));
+    }
+
+    /// Reads the user's manual status into the outbox.
+    pub(super) async fn track_user(&mut self) {
+        let (sync, user) = (self.node.nodes.home_sync(), &self.outbox.viewer().user);
+        if sync.track(std::slice::from_ref(user)).await.is_err() {
+            sync.announce_soon(self.node.homes.partition_of(user)); // the next announcement tracks the user
+        }
     }
 
     /// The priority of a large watch.
@@ -127,6 +142,10 @@ impl LiveConnection {
         }
         self.following = None;
         self.groups.close(&self.node, &self.outbox);
+        if let Some(stream) = self.stream.take() {
+            self.session = None; // it lives as long as the lease, unless the gateway closes the stream
+            stream.hold_members_if_disconnected(self.user(), self.at.number);
+        }
         self.node.leave_all_rooms(self.user(), self.at.number, matches!(ending, Disconnect::Lost { .. }));
         let user = self.user().clone();
         let closing = matches!(ending, Disconnect::Closed).then(|| self.node.registry.closing());
@@ -154,7 +173,9 @@ impl LiveConnection {
             self.node.record_lost(LostConnection { user, at: self.at.clone(), last_contact });
             return None;
         }
-        let (attachment, last_contact) = (Some(attachment), self.node.clock.unix_ms());
+        let attachment = Some(attachment)
+            .filter(|_| !injected_bugs::is_active(InjectedBug::ReplacedGatewayEndsSessions) || id.gateway().is_none());
+        let last_contact = self.node.clock.unix_ms();
         let intent = Intent::EndSession { session: id, attachment, cause: EndCause::Closed, last_contact };
         let runtime = tokio::runtime::Handle::try_current().ok()?;
         let node = self.node.clone();
@@ -302,21 +323,24 @@ impl Connection for LiveConnection {
         Ok(())
     }
 
-    async fn activity(
-        &mut self,
-        activity: Option<Activity>,
-        session_status: Option<SessionStatus>,
-    ) -> Result<(), ServiceError> {
+    async fn update_session(&mut self, update: SessionUpdate) -> Result<(), ServiceError> {
         let Some(held) = &self.session else { return Err(ServiceError::UnknownSession) };
         let user = self.user().clone();
-        let Some(intent) = Intent::for_session_update(held.id.clone(), activity, session_status) else { return Ok(()) };
+        if let Some(stream) = &self.stream {
+            return stream.write(&user, StreamCommand::Update(update)).await.map(drop);
+        }
+        let Some(intent) = Intent::for_session_update(held.id.clone(), update) else { return Ok(()) };
+        self.node.require_protocol(intent.min_protocol_version())?;
         self.node.homes.request(&user, call::write(user.clone(), intent, None)).await?;
         Ok(())
     }
 
+    async fn reopen(&mut self, request: StreamRequest) -> Result<bool, ServiceError> {
+        self.reopen_stream(request).await
+    }
+
     async fn join_room(&mut self, room: RoomId, entry: Option<RoomEntry>) -> Result<RoomList, ServiceError> {
-        let device = self.device.clone().map_or_else(|| Device::new("unknown"), Ok);
-        let device = device.map_err(|_| ServiceError::Internal)?;
+        let device = self.device.clone().unwrap_or_else(Device::unknown);
         let (number, outbox, session) = (self.at.number, &self.outbox, self.session.as_ref());
         self.node.join_room(JoiningConnection { number, outbox, session, device: &device }, room, entry).await
     }

@@ -1,10 +1,12 @@
 //! Opens a connection: admits it, and opens or resumes its session at the user's home.
 
-use super::connection::LiveConnection;
+use super::{
+    connection::LiveConnection,
+    gateway_link::{REPLACED, StreamLink},
+};
 use crate::{
     limits::RETRY_AFTER_MS,
     messages::{
-        announcement::HeldSession,
         call,
         grace::LostConnection,
         request::{HomeError, HomeRequest, Open, Opened, RequestedSession},
@@ -20,31 +22,76 @@ use rollcall_api::{
     service::{ConnectRequest, Connection, ServiceError, Welcome},
     spawn_detached,
 };
-use rollcall_presence::{ConnectionRef, UserId};
+use rollcall_presence::{ConnectionRef, Intent, Rejection, UserId, Viewer};
 use std::sync::Arc;
 
 type Connected = Result<(Welcome, Box<dyn Connection>), ServiceError>;
 
 /// The place of a connection in the node's table. Dropping it frees the place, so that a failed connect never leaves an entry behind.
-struct ConnectionGuard {
+pub(super) struct ConnectionGuard {
     node: Arc<Node>,
-    user: UserId,
-    at: Option<ConnectionRef>,
+    outbox: Arc<Outbox>,
+    pub(super) at: ConnectionRef,
+    is_open: bool,
 }
 
 impl ConnectionGuard {
-    fn new(node: Arc<Node>, outbox: &Arc<Outbox>) -> Result<Self, ServiceError> {
-        let at = Some(node.registry.admit(outbox, node.clock.unix_ms())?);
-        Ok(Self { node, user: outbox.viewer().user.clone(), at })
+    pub(super) fn new(node: &Arc<Node>, viewer: Viewer, is_socket: bool) -> Result<Self, ServiceError> {
+        let outbox = Outbox::new(viewer);
+        let at = node.registry.admit_as(&outbox, node.clock.unix_ms(), is_socket)?;
+        Ok(Self { node: node.clone(), outbox, at, is_open: false })
+    }
+
+    /// The request that opens the connection as an observer.
+    pub(super) fn request(&self) -> Open {
+        Open {
+            user: self.outbox.viewer().user.clone(),
+            at: self.at.clone(),
+            wanted: None,
+            follow: false,
+            track: false,
+            intent: None,
+        }
+    }
+
+    /// Opens the connection at its user's home. Also returns whether the session that it `wanted` was resumed.
+    pub(super) async fn open(
+        mut self,
+        request: Open,
+        priority: Priority,
+        stream: Option<StreamLink>,
+    ) -> Result<(LiveConnection, bool), ServiceError> {
+        let (node, track) = (self.node.clone(), request.track);
+        if track {
+            self.outbox.follow_manual_status();
+        }
+        // Before the request, so that a home that takes over in the meantime learns it from the announcement.
+        node.registry.record_followed(self.at.number, request.follow);
+        let epoch = node.nodes.home_sync().settled_epoch(&request.user);
+        let Opened { session, resumed, contacts, state } =
+            request_session(&node, &self.outbox, request, priority).await?;
+        self.is_open = true;
+        let mut connection = LiveConnection::new(node.clone(), self.at.clone(), self.outbox.clone(), stream);
+        connection.contacts = contacts.zip(epoch);
+        if let Some(session) = session {
+            connection.hold(session);
+        }
+        if let Some(state) = state {
+            node.registry.set_user_state(state);
+        } else if track {
+            Box::pin(connection.track_user()).await;
+        }
+        Ok((connection, resumed))
     }
 }
 
 impl Drop for ConnectionGuard {
     fn drop(&mut self) {
-        if let Some(at) = self.at.take() {
-            self.node.registry.forget(at.number);
+        if !self.is_open {
+            self.node.registry.forget(self.at.number);
             // The home may know the connection already, from the request or from an announcement of this node.
-            self.node.homes.send(&self.user, HomeRequest::Disconnect { user: self.user.clone(), at });
+            let user = &self.outbox.viewer().user;
+            self.node.homes.send(user, HomeRequest::Disconnect { user: user.clone(), at: self.at.clone() });
         }
     }
 }
@@ -76,17 +123,12 @@ async fn open(node: Arc<Node>, request: ConnectRequest, opening: Opening, priori
     let turn = node.gate.turn(priority).await?;
     node.admission.admit_connection()?;
     let ConnectRequest { viewer, group_scope, session, watch_contacts: follow, setting: track } = request;
-    let (user, outbox) = (viewer.user.clone(), Outbox::new(viewer));
-    outbox.set_group_scope(group_scope);
-    if track {
-        outbox.follow_manual_status();
-    }
-    let mut admitted = ConnectionGuard::new(node.clone(), &outbox).inspect_err(|error| {
+    let admitted = ConnectionGuard::new(&node, viewer, true).inspect_err(|error| {
         if matches!(error, ServiceError::Unavailable { .. }) {
             node.gate.reject(priority); // a full node is overloaded too
         }
     })?;
-    let at = admitted.at.clone().ok_or(ServiceError::Internal)?;
+    admitted.outbox.set_group_scope(group_scope);
     let minted = token::generate().map_err(|_| ServiceError::Internal)?;
     let offered = session.as_ref().and_then(|new| new.resume.clone());
     let wanted = session.map(|new| RequestedSession {
@@ -95,27 +137,11 @@ async fn open(node: Arc<Node>, request: ConnectRequest, opening: Opening, priori
         resume_hash: token::hash(&minted.resume),
         resume: new.resume.as_deref().map(token::hash),
     });
-    // Before the request, so that a home that takes over in the meantime learns it from the announcement.
-    node.registry.record_followed(at.number, follow);
-    let epoch = node.nodes.home_sync().settled_epoch(&user);
-    let request = Open { user: user.clone(), at: at.clone(), wanted, follow, track };
-    let Opened { session, resumed, contacts, state } =
-        turn.run(request_session(&node, &outbox, request, priority)).await?;
+    let request = Open { wanted, follow, track, ..admitted.request() };
+    let (mut connection, resumed) = turn.run(admitted.open(request, priority, None)).await?;
     opening.note_welcome();
-    let device = session.as_ref().map(|session| session.device.clone());
-    let held = session.map(|s| HeldSession { id: s.id, attachment: s.attachment });
-    if let Some(held) = held.clone() {
-        node.registry.set_session(at.number, held);
-    }
-    admitted.at = None;
-    let mut connection = LiveConnection::new(node.clone(), at, outbox, held.clone(), device);
-    (connection.opening, connection.contacts) = (follow.then_some(opening), contacts.zip(epoch));
-    if let Some(state) = state {
-        node.registry.set_user_state(state);
-    } else if track && Box::pin(node.nodes.home_sync().track(std::slice::from_ref(&user))).await.is_err() {
-        node.nodes.home_sync().announce_soon(node.homes.partition_of(&user)); // the next announcement tracks the user
-    }
-    let session = held.map(|held| held.id);
+    connection.opening = follow.then_some(opening);
+    let session = connection.session.as_ref().map(|held| held.id.clone());
     // A session keeps its first resume token for life. The home stores only the hash, so after a resume the client's own token is
     // returned.
     let resume = session.as_ref().and(if resumed { offered } else { Some(minted.resume) });
@@ -129,7 +155,11 @@ async fn request_session(
     request: Open,
     priority: Priority,
 ) -> Result<Opened, ServiceError> {
-    let (user, at, has_session) = (request.user.clone(), request.at.clone(), request.wanted.is_some());
+    let (user, at, has_session) = (
+        request.user.clone(),
+        request.at.clone(),
+        request.wanted.is_some() || matches!(request.intent, Some(Intent::Lease(_))),
+    );
     if request.follow && !node.registry.has_watch_capacity(outbox, node.limits.contacts) {
         // Near the limit, the contacts are counted first, so that a client that is rejected is not shown online.
         let (contacts, _) = node.homes.request(&user, call::follow(user.clone(), at.clone())).await?;
@@ -148,6 +178,7 @@ async fn request_session(
             ServiceError::Unavailable { why, after_ms: RETRY_AFTER_MS }
         }
         HomeError::Busy => node.gate.reject(priority),
+        HomeError::Rejected(Rejection::OldAttachment) => REPLACED,
         error => error.into(),
     })
 }

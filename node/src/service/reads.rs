@@ -5,17 +5,17 @@
 
 use super::NodeService;
 use crate::{
-    limits::SUBJECTS_PER_REQUEST,
+    limits::{PROFILE_READ_CONCURRENCY, SUBJECTS_PER_REQUEST},
     messages::{
         call::{self, Call},
-        request::{GroupViewer, HomeError},
+        request::{CheckedUser, GroupViewer, HomeError},
     },
     subscriptions::groups::member::Times,
 };
 use futures::future::{try_join, try_join_all};
 use rollcall_api::service::{GroupScope, ServiceError, VisiblePresence};
 use rollcall_presence::{PartitionId, Profile, PublicPresence, UserId, Viewer, visibility::viewer_allows};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A request for presences at one home. Its response says whether they are stale.
 type PresenceCall = Call<(Vec<PublicPresence>, bool)>;
@@ -38,27 +38,41 @@ impl NodeService {
         Ok(of.groups.iter().all(|group| current.iter().any(|(other, _)| other == group)))
     }
 
-    pub(super) async fn read_profile(
+    pub(super) async fn read_profiles(
         &self,
         viewer: &Viewer,
         scope: &GroupScope,
-        user: &UserId,
-    ) -> Result<Profile, ServiceError> {
+        users: &[UserId],
+    ) -> Result<Vec<Profile>, ServiceError> {
         let began = Times::now(&*self.node.clock);
-        let mut checked = self.node.check_blocks(viewer, vec![user.clone()]).await?;
+        // Each user is read only once. Otherwise a query that repeats a user would multiply any difference in time.
+        let distinct: BTreeSet<UserId> = users.iter().cloned().collect();
+        let mut checked = self.node.check_blocks(viewer, distinct.into_iter().collect()).await?;
         checked.groups.retain(|group| scope.includes(group));
         if checked.stale {
             return Err(HomeError::NoHome.into());
         }
-        let is_allowed = viewer_allows(user, viewer, checked.subjects.first().is_none_or(|subject| subject.blocked));
-        let mut profile = self.request(user, call::profile(viewer.clone(), user.clone())).await?.filter(|_| is_allowed);
-        if profile.is_none() && !checked.groups.is_empty() {
-            let viewer = GroupViewer { viewer: viewer.clone(), groups: checked.groups };
-            profile =
-                self.request(user, call::group_profile(viewer.clone(), user.clone())).await?.filter(|_| is_allowed);
-            if !Box::pin(self.has_groups(&viewer, Some(began))).await? {
-                return Err(HomeError::NoHome.into());
-            }
+        let (member, mut profiles) = (GroupViewer { viewer: viewer.clone(), groups: checked.groups }, BTreeMap::new());
+        for batch in checked.subjects.chunks(PROFILE_READ_CONCURRENCY) {
+            let read = try_join_all(batch.iter().map(|subject| self.read_profile(&member, subject))).await?;
+            profiles.extend(batch.iter().map(|subject| &subject.user).zip(read));
+        }
+        if !member.groups.is_empty() && !Box::pin(self.has_groups(&member, Some(began))).await? {
+            return Err(HomeError::NoHome.into());
+        }
+        Ok(users.iter().map(|user| profiles[user].clone()).collect())
+    }
+
+    async fn read_profile(
+        &self,
+        of: &GroupViewer,
+        CheckedUser { user, blocked }: &CheckedUser,
+    ) -> Result<Profile, ServiceError> {
+        let is_allowed = viewer_allows(user, &of.viewer, *blocked);
+        let mut profile =
+            self.request(user, call::profile(of.viewer.clone(), user.clone())).await?.filter(|_| is_allowed);
+        if profile.is_none() && !of.groups.is_empty() {
+            profile = self.request(user, call::group_profile(of.clone(), user.clone())).await?.filter(|_| is_allowed);
         }
         Ok(profile.unwrap_or_else(Profile::empty))
     }

@@ -118,6 +118,12 @@ impl ConnectionGroups {
         }
     }
 
+    pub(super) fn unfollow_all(&mut self, node: &Node, outbox: &Arc<Outbox>) {
+        for group in self.rosters.keys().cloned().collect::<Vec<_>>() {
+            self.unfollow(node, outbox, &group);
+        }
+    }
+
     /// The user's groups.
     pub(super) async fn of_user(node: &Node, outbox: &Arc<Outbox>) -> Result<Arc<[GroupId]>, ServiceError> {
         bounded(load_groups(node, outbox)).await

@@ -178,6 +178,14 @@ impl Outbox {
         self.inner.lock().setting.get_or_insert_default();
     }
 
+    /// Forgets what the client was sent about its user, and what is pending.
+    pub(crate) fn restart_own_user(&self, follows_manual_status: bool) {
+        self.drop_contacts();
+        let mut inner = self.inner.lock();
+        (inner.unwatched, inner.unsent_contacts) = Default::default();
+        inner.setting = follows_manual_status.then(Box::default);
+    }
+
     /// Whether the client is sent its user's manual status.
     #[must_use]
     pub fn follows_manual_status(&self) -> bool {

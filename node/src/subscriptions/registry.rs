@@ -53,6 +53,8 @@ pub struct RegisteredConnection {
     pub follows: bool,
     /// When it was last seen, as reported to its home.
     pub last_contact: UnixMs,
+    /// `false` if it is only a part of a gateway's socket.
+    is_socket: bool,
 }
 
 /// The connections of a partition's users.
@@ -70,6 +72,7 @@ struct ConnectionTable {
     by_user: HashMap<UserId, Vec<u64>>,
     by_partition: HashMap<PartitionId, HashSet<u64>>,
     digests: HashMap<PartitionId, BucketDigest>,
+    sockets: usize,
 }
 
 /// All connections of this node and all users that they watch.
@@ -150,8 +153,18 @@ impl ConnectionRegistry {
     /// # Errors
     /// `LimitExceeded` when the user has too many connections, `Unavailable` when the node has. Nothing has changed then.
     pub fn admit(&self, outbox: &Arc<Outbox>, now: UnixMs) -> Result<ConnectionRef, ServiceError> {
+        self.admit_as(outbox, now, true)
+    }
+
+    /// The same for a part of a gateway. Only one of them `is_socket`: it counts toward the node's limit, and gets the node's goodbye.
+    pub(crate) fn admit_as(
+        &self,
+        outbox: &Arc<Outbox>,
+        now: UnixMs,
+        is_socket: bool,
+    ) -> Result<ConnectionRef, ServiceError> {
         let mut table = self.table.lock();
-        if table.by_number.len() >= self.limits.node as usize {
+        if is_socket && table.sockets >= self.limits.node as usize {
             let reason = "this node has reached its connection limit (limits.connections)";
             return Err(ServiceError::Unavailable { why: reason, after_ms: RETRY_AFTER_MS });
         }
@@ -161,10 +174,17 @@ impl ConnectionRegistry {
             return Err(ServiceError::LimitExceeded { what: "connections", max: u64::from(max) });
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed); // while the table is locked, see `of_partition`
-        table.by_user.entry(user.clone()).or_default().push(number);
+        table.by_user.entry(user.clone()).or_insert_with(|| Vec::with_capacity(1)).push(number);
         table.by_partition.entry(partition_of(user, self.partitions)).or_default().insert(number);
-        let admitted =
-            RegisteredConnection { number, outbox: outbox.clone(), session: None, follows: false, last_contact: now };
+        let admitted = RegisteredConnection {
+            number,
+            outbox: outbox.clone(),
+            session: None,
+            follows: false,
+            last_contact: now,
+            is_socket,
+        };
+        table.sockets += usize::from(is_socket);
         self.toggle(&mut table.digests, &admitted);
         table.by_number.insert(number, admitted);
         Ok(ConnectionRef { instance: self.instance.clone(), number })
@@ -280,6 +300,7 @@ impl ConnectionRegistry {
         let mut table = self.table.lock();
         let Some(gone) = table.by_number.remove(&number) else { return };
         self.toggle(&mut table.digests, &gone);
+        table.sockets -= usize::from(gone.is_socket);
         let user = &gone.outbox.viewer().user;
         if let Some(of) = table.by_partition.get_mut(&partition_of(user, self.partitions)) {
             of.remove(&number);
@@ -327,10 +348,10 @@ impl ConnectionRegistry {
         self.table.lock().by_partition.get(&partition).is_some_and(|of| !of.is_empty())
     }
 
-    /// How many connections there are.
+    /// How many sockets there are.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.table.lock().by_number.len()
+        self.table.lock().sockets
     }
 
     /// Whether there are no connections, and no client waits for the end of its session.
@@ -346,10 +367,10 @@ impl ConnectionRegistry {
         }
     }
 
-    /// The outboxes of all connections.
+    /// One outbox for each socket.
     #[must_use]
     pub fn outboxes(&self) -> Vec<Arc<Outbox>> {
-        self.table.lock().by_number.values().map(|r| r.outbox.clone()).collect()
+        self.table.lock().by_number.values().filter(|r| r.is_socket).map(|r| r.outbox.clone()).collect()
     }
 
     /// The outbox of the connection with this number.

@@ -253,7 +253,7 @@ async fn replicas_know_when_sessions_were_last_heard() {
     let opened = stage.nodes[0].service.sessions(&alice).await.unwrap()[0].opened;
     let heard = async || stage.nodes[2].service.sessions(&alice).await.unwrap()[0].last_heartbeat;
     while heard().await <= opened {
-        stage.nodes[2].service.heartbeat(&alice, &session, None, None, None).await.unwrap();
+        stage.nodes[2].service.heartbeat(&alice, &session, Default::default(), None).await.unwrap();
     }
     let last = heard().await;
     stage.nodes[0].assembled.node.homes.replicate_last_seen().await;

@@ -8,7 +8,9 @@ use super::{
 use rollcall_api::service::{GroupScope, PresenceService, ServiceError};
 use rollcall_cluster::Role;
 use rollcall_node::home::group::RaftGroup;
-use rollcall_presence::{Activity, Device, Intent, SessionId, SessionKind, UserId, Viewer, partition_of};
+use rollcall_presence::{
+    Activity, Device, Intent, SessionId, SessionKind, SessionUpdate, UserId, Viewer, partition_of,
+};
 use std::sync::atomic::Ordering;
 
 /// A user with an active HTTP session.
@@ -139,9 +141,9 @@ async fn a_write_whose_answer_is_lost_is_not_sent_again() {
 async fn a_home_that_cannot_confirm_itself_acknowledges_no_heartbeat() {
     let stage = Stage::new().await;
     let (user, session) = http_session(&stage).await;
-    stage.nodes[2].service.heartbeat(&user, &session, None, None, None).await.unwrap();
+    stage.nodes[2].service.heartbeat(&user, &session, Default::default(), None).await.unwrap();
     stage.group(0, &user).confirms.store(false, Ordering::Relaxed);
-    let rejected = stage.nodes[2].service.heartbeat(&user, &session, None, None, None).await.map(|_| ());
+    let rejected = stage.nodes[2].service.heartbeat(&user, &session, Default::default(), None).await.map(|_| ());
     assert!(matches!(rejected, Err(ServiceError::Unavailable { .. })), "{rejected:?}");
     stage.end().await;
 }
@@ -153,7 +155,14 @@ async fn a_heartbeat_undoes_a_change_in_flight_and_writes_nothing_without_one() 
     let group = stage.group(0, &user);
     let before = group.proposed.load(Ordering::Relaxed);
     let proposed = |count| move || group.proposed.load(Ordering::Relaxed) == before + count;
-    let heartbeat = |activity| stage.nodes[0].service.heartbeat(&user, &session, Some(activity), None, None);
+    let heartbeat = |activity| {
+        stage.nodes[0].service.heartbeat(
+            &user,
+            &session,
+            SessionUpdate { activity: Some(activity), ..Default::default() },
+            None,
+        )
+    };
     let held = group.proposals.lock().await;
     let undone = async {
         stage.until("the change is in flight", proposed(1)).await;

@@ -7,6 +7,7 @@ use super::{Relations, Transaction};
 use crate::{
     UnixMs,
     command::{EndCause, HISTORY_AGE_NEVER, Intent, Policy},
+    gateway::StreamCommand,
     history::{HistoryEntry, Reason},
     id::Device,
     limits::HISTORY_DROP_WITH_ENTRY,
@@ -29,6 +30,7 @@ impl<R: Relations> Transaction<'_, R> {
         } else {
             Some(match intent {
                 Intent::ClearStatus => Reason::StatusCleared,
+                Intent::Stream(_, command) if **command == StreamCommand::ClearStatus => Reason::StatusCleared,
                 Intent::ExpireStatus { .. } => Reason::StatusExpired,
                 _ => Reason::StatusSet,
             })

@@ -108,10 +108,7 @@ impl<R: Relations> Transaction<'_, R> {
         }
         shown.last_seen = shown.last_seen.max(seen);
         self.record.privacy = kept.privacy;
-        if self.record.has_profile || kept.profile.is_some() {
-            self.record.has_profile = kept.profile.is_some();
-            self.rows.push(ChangedRow::Profile(kept.profile.clone()));
-        }
+        self.set_profile(kept.profile.clone(), self.now / 1_000);
         let is_expired = kept.setting.expires_at.is_some_and(|at| at <= self.now);
         self.record.setting = if is_expired { StatusSetting::automatic() } else { kept.setting.clone() };
         if !self.record.sessions.is_empty() {

@@ -23,6 +23,7 @@ impl<R: Relations> Transaction<'_, R> {
         let record = &mut self.record;
         let clamp = |at: &mut UnixMs| *at = now.min(*at);
         record.shown.since.iter_mut().chain(&mut record.shown.last_seen).for_each(clamp);
+        record.profile_mark_s = record.profile_mark_s.min(now / 1_000);
         for session in &mut record.sessions {
             clamp(&mut session.opened_at);
             clamp(&mut session.last_contact);

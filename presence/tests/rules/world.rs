@@ -86,6 +86,14 @@ impl Relations for Lists<'_> {
     fn part(&self, part: u32) -> Option<RestorePart> {
         self.0.parts.get(&part).cloned()
     }
+
+    fn profile(&self) -> Option<rollcall_presence::Profile> {
+        None
+    }
+
+    fn lease(&self, _: rollcall_presence::GatewayId) -> Option<rollcall_presence::gateway::Lease> {
+        None
+    }
 }
 
 /// A partition with a few users.

@@ -6,7 +6,7 @@ use super::{
     backlog::{Backlog, Received},
 };
 use crate::websocket::close_cause::CloseCause;
-use rollcall_presence::{Activity, SessionStatus};
+use rollcall_presence::SessionUpdate;
 use std::{
     future::poll_fn,
     task::{Context, Poll},
@@ -14,19 +14,14 @@ use std::{
 use tokio_tungstenite::tungstenite::Message;
 
 impl ConnectionHandler {
-    pub(super) async fn set_activity(
-        &mut self,
-        id: Option<i64>,
-        activity: Option<Activity>,
-        session_status: Option<SessionStatus>,
-    ) -> Result<(), CloseCause> {
-        let Some(connection) = &mut self.connection else { return Err(CloseCause::Gone) };
-        let wanted = (activity, session_status);
+    pub(super) async fn set_activity(&mut self, id: Option<i64>, wanted: SessionUpdate) -> Result<(), CloseCause> {
+        let Some(connection) = &mut self.client.connection else { return Err(CloseCause::Gone) };
+
         let is_repeated = self.backlog.take().is_some_and(|backlog| backlog.committed == wanted);
-        let result = if is_repeated { Ok(()) } else { connection.activity(activity, wanted.1.clone()).await };
+        let result = if is_repeated { Ok(()) } else { connection.update_session(wanted.clone()).await };
         // Peek before the response is sent. A client that waits for each response then never has a backlog.
         if result.is_ok()
-            && let Poll::Ready(next) = poll_fn(|cx| Poll::Ready(self.socket.poll_message(cx))).await
+            && let Poll::Ready(next) = poll_fn(|cx| Poll::Ready(self.client.sink.poll_message(cx))).await
         {
             // Nothing may be sent after the reply to a close frame, which the socket has queued by now.
             let is_closing = matches!(next, Some(Ok(Message::Close(_))));
@@ -35,7 +30,7 @@ impl ConnectionHandler {
                 return Ok(());
             }
         }
-        self.respond(id, result).await
+        self.client.respond(id, result).await
     }
 
     /// Returns the client's next message.
@@ -43,7 +38,7 @@ impl ConnectionHandler {
         if let Some(peeked) = self.backlog.as_mut().and_then(|backlog| backlog.peeked.take()) {
             return Poll::Ready(peeked);
         }
-        let message = self.socket.poll_message(cx);
+        let message = self.client.sink.poll_message(cx);
         if message.is_pending() {
             self.backlog = None;
         }

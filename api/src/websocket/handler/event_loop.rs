@@ -13,14 +13,16 @@ impl ConnectionHandler {
             let done = match event {
                 HandlerEvent::Due => self.handle_timer().await,
                 HandlerEvent::Unsent(frame) => {
-                    let sent = self.send_rest(frame).await;
+                    let sent = self.client.sink.send_rest(frame).await;
                     self.timers.sent_under(&self.backpressure);
                     sent
                 }
-                HandlerEvent::Delivery(delivery) => self.deliver(delivery).await,
+                HandlerEvent::Delivery(delivery) => {
+                    self.client.deliver(delivery).await.map(|()| self.timers.sent_under(&self.backpressure))
+                }
                 HandlerEvent::Message(message) => Box::pin(self.handle_message(message)).await,
                 HandlerEvent::Completed(id, completed) => self.complete(id, completed).await,
-                HandlerEvent::StateCompleted(completed) => Box::pin(self.respond_to_state(completed)).await,
+                HandlerEvent::StateCompleted(completed) => Box::pin(self.client.respond_to_state(completed)).await,
             };
             if let Err(end) = done {
                 return Some((self, end));

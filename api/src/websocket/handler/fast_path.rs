@@ -17,7 +17,7 @@ impl ConnectionHandler {
         if self.unsent.is_some() {
             return false; // the connection's task has not finished the last handoff yet
         }
-        let Some(connection) = &mut self.connection else { return false };
+        let Some(connection) = &mut self.client.connection else { return false };
         let mut writer_cx = Context::from_waker(&self.writer_waker);
         let changed = match connection.poll_delivery(&mut writer_cx) {
             Poll::Pending => return true,
@@ -28,9 +28,9 @@ impl ConnectionHandler {
             }
         };
         let (mut frame, _) = outbound::presences(&changed);
-        self.api.metrics().frames_out.inc();
-        self.api.metrics().delivered.inc_by(changed.len() as u64);
-        if !matches!(self.socket.poll_send(cx, &mut frame), Poll::Ready(Ok(()))) {
+        self.client.api.metrics().frames_out.inc();
+        self.client.api.metrics().delivered.inc_by(changed.len() as u64);
+        if !matches!(self.client.sink.poll_send(cx, &mut frame), Poll::Ready(Ok(()))) {
             // The connection's task retries and handles the error.
             self.unsent = Some(Unsent::Frame(frame));
             return false;

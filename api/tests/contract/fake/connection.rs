@@ -6,10 +6,12 @@ use futures::future::BoxFuture;
 use rollcall_api::{
     rooms::{RoomEntry, RoomList},
     roster::RosterList,
-    service::{Connection, Delivery, Disconnect, GoodbyeReason, GroupScope, ServiceError, WatchedContacts},
+    service::{
+        Connection, Delivery, Disconnect, GoodbyeReason, GroupScope, ServiceError, StreamRequest, WatchedContacts,
+    },
     wire::EncodedPresence,
 };
-use rollcall_presence::{Activity, GroupId, Intent, Meta, RoomId, SessionId, SessionStatus, UnixMs, UserId};
+use rollcall_presence::{GroupId, Intent, Meta, RoomId, SessionId, SessionUpdate, UnixMs, UserId};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -137,14 +139,14 @@ impl Connection for FakeConnection {
         Ok(())
     }
 
-    async fn activity(
-        &mut self,
-        activity: Option<Activity>,
-        session_status: Option<SessionStatus>,
-    ) -> Result<(), ServiceError> {
+    async fn reopen(&mut self, _: StreamRequest) -> Result<bool, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn update_session(&mut self, update: SessionUpdate) -> Result<(), ServiceError> {
         drop(self.fake.gate.lock().await);
         let (user, session) = self.with(|outbox| (outbox.user.clone(), outbox.session.clone()));
-        let intent = Intent::for_session_update(session.ok_or(ServiceError::UnknownSession)?, activity, session_status);
+        let intent = Intent::for_session_update(session.ok_or(ServiceError::UnknownSession)?, update);
         intent.map_or(Ok(()), |intent| self.fake.write_now(&user, intent, None).map(drop))
     }
 

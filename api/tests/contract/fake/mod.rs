@@ -13,8 +13,9 @@ use rollcall_api::{
     change_feed::{FeedStart, FeedUpdate},
     rooms::{MemberPage, RoomPage, RoomSummary, RoomTotal},
     service::{
-        ConnectRequest, Connection, Disconnect, GoodbyeReason, GroupPage, GroupScope, HistoryQuery, LiveSession, Page,
-        PresenceService, RestoreCounts, ServiceError, StatusQuery, UserPosition, VisiblePresence, Welcome,
+        ConnectRequest, ConnectedGateway, Connection, Disconnect, GatewayRequest, GoodbyeReason, GroupPage, GroupScope,
+        HistoryQuery, LiveSession, Page, PresenceService, RestoreCounts, ServiceError, StatusQuery, UserPosition,
+        VisiblePresence, Welcome,
     },
     stats::NodeStats,
     wire::{ClusterFigures, ClusterStatus, GroupSize, Located},
@@ -22,7 +23,7 @@ use rollcall_api::{
 use rollcall_presence::{
     Activity, CommandReply, Device, GroupId, HistoryEntry, Intent, ListKind, ManualStatus, MemberId, Meta, NodeName,
     PROTOCOL_VERSION, PartitionId, Privacy, Profile, PublicPresence, RequestKey, RoomId, SessionId, SessionKind,
-    SessionStatus, StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups,
+    SessionUpdate, StatusSetting, UnixMs, UserId, Viewer, groups::ActiveGroups,
 };
 use std::{
     collections::BTreeMap,
@@ -184,11 +185,10 @@ impl PresenceService for Fake {
         &self,
         user: &UserId,
         session: &SessionId,
-        activity: Option<Activity>,
-        session_status: Option<SessionStatus>,
+        update: SessionUpdate,
         key: Option<RequestKey>,
     ) -> Result<(), ServiceError> {
-        match Intent::for_session_update(session.clone(), activity, session_status) {
+        match Intent::for_session_update(session.clone(), update) {
             Some(intent) => self.write_now(user, intent, key).map(drop),
             None => self.allowed(),
         }
@@ -218,7 +218,15 @@ impl PresenceService for Fake {
         unreachable!("{NOT_REQUESTED}")
     }
 
-    async fn profile(&self, _: &Viewer, _: &GroupScope, _: &UserId) -> Result<Profile, ServiceError> {
+    async fn has_caught_up(&self) -> bool {
+        false
+    }
+
+    async fn connect_gateway(&self, _: GatewayRequest) -> Result<ConnectedGateway, ServiceError> {
+        unreachable!("{NOT_REQUESTED}")
+    }
+
+    async fn profiles(&self, _: &Viewer, _: &GroupScope, _: &[UserId]) -> Result<Vec<Profile>, ServiceError> {
         unreachable!("{NOT_REQUESTED}")
     }
 

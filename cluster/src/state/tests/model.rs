@@ -58,6 +58,14 @@ impl Relations for User {
     fn part(&self, _: u32) -> Option<RestorePart> {
         None
     }
+
+    fn profile(&self) -> Option<rollcall_presence::Profile> {
+        None
+    }
+
+    fn lease(&self, _: rollcall_presence::GatewayId) -> Option<rollcall_presence::gateway::Lease> {
+        None
+    }
 }
 
 impl User {

@@ -67,7 +67,7 @@ impl Leader {
         let leader_term = home.next_leader_term(nodes.this())?;
         // Before the store is read: an entry is either in the store by then, or is sent to this term.
         home.mailbox.set_leader_term(Some(leader_term.clone()));
-        let Ok(revision) = home.revision() else {
+        let (Ok(revision), Ok(Ok(leases))) = (home.revision(), home.group.read(|view| view.leases())) else {
             home.mailbox.set_leader_term(None);
             return None;
         };
@@ -81,6 +81,11 @@ impl Leader {
             recovered_up_to: None,
             ending: Arc::new(Semaphore::new(DUE_PER_TICK)),
         };
+        // Before any user, because a stream without a lease ends at once.
+        for lease in leases {
+            let (holder, record) = (lease.gateway.lease_holder(home.id().0), lease.as_record());
+            leader.with_state(|state, cx| state.recover(&holder, &record, &mut home.reported.lock(), cx));
+        }
         nodes.term_started(home.id(), &leader_term);
         leader.continue_recovery();
         Some(leader)
@@ -226,7 +231,7 @@ impl Leader {
 
     /// Records a heartbeat. The user's actor gets it only if it may change something.
     fn heartbeat(&mut self, user: &UserId, heartbeat: Heartbeat, reply: Responder) {
-        let Heartbeat { session, activity, session_status, key } = &heartbeat;
+        let Heartbeat { session, update, key } = &heartbeat;
         if !self.state.sessions.heartbeat(user, session, self.home.now()) {
             // The session may not be recovered yet.
             match self.home.record(user).map(|record| record.session(session).cloned()) {
@@ -241,9 +246,8 @@ impl Leader {
             }
         }
         // Repeated values may undo a change that the user's actor has in flight. With a key, the response to them must be stored.
-        let has_values = activity.is_some() || session_status.is_some();
-        let needs_actor = has_values && (key.is_some() || self.users.contains(user));
-        if !needs_actor && self.state.sessions.has(user, session, *activity, session_status.as_ref()) {
+        let needs_actor = !update.is_empty() && (update.meta.is_some() || key.is_some() || self.users.contains(user));
+        if !needs_actor && self.state.sessions.has(user, session, update.activity, update.session_status.as_ref()) {
             reply.send(Ok(HomeReply::Done));
         } else {
             self.forward(user, UserMsg::Heartbeat { heartbeat, reply });

@@ -11,8 +11,7 @@ use crate::{
 use ractor::ActorId;
 use rollcall_cluster::ProposeError;
 use rollcall_presence::{
-    Activity, ConnectionRef, Intent, NodeInstance, Outcome, PartitionId, RequestKey, SessionId, SessionStatus, UnixMs,
-    UserId,
+    ConnectionRef, Intent, NodeInstance, Outcome, PartitionId, RequestKey, SessionId, SessionUpdate, UnixMs, UserId,
 };
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -21,8 +20,7 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 #[derive(Debug)]
 pub(crate) struct Heartbeat {
     pub(crate) session: SessionId,
-    pub(crate) activity: Option<Activity>,
-    pub(crate) session_status: Option<SessionStatus>,
+    pub(crate) update: SessionUpdate,
     pub(crate) key: Option<RequestKey>,
 }
 

@@ -18,8 +18,8 @@ use crate::{
 use ractor::{Actor, ActorProcessingErr, ActorRef, MessagingErr};
 use rollcall_cluster::ProposeError;
 use rollcall_presence::{
-    Activity, Command, CommandReply, ConnectionRef, Intent, Outcome, Rejection, RequestKey, Session, SessionId,
-    SessionKind, UserId, UserRecord,
+    Activity, Command, CommandReply, ConnectionRef, Intent, Outcome, Rejection, RequestKey, SessionId, SessionKind,
+    UserId, UserRecord,
 };
 use std::sync::{
     Arc,
@@ -121,7 +121,9 @@ impl UserState {
             return self.respond(&Err(ProposeError::NotLeader { leader: None }), then);
         }
         tracing::trace!(target: "rollcall::path", hop = "UserState::propose");
-        if let Intent::SetActivity { session, .. } | Intent::SetSessionStatus { session, .. } = &intent
+        if let Intent::SetActivity { session, .. }
+        | Intent::SetSessionStatus { session, .. }
+        | Intent::UpdateSession(session, _) = &intent
             && !self.changing.contains(session)
         {
             self.changing.push(session.clone());
@@ -179,14 +181,11 @@ impl UserState {
     }
 
     /// Applies the change that came with a heartbeat, if it is one.
-    fn heartbeat(&mut self, Heartbeat { session, activity, session_status, key }: Heartbeat, reply: Responder) {
+    fn heartbeat(&mut self, Heartbeat { session, update, key }: Heartbeat, reply: Responder) {
         let live = self.record.session(&session);
-        let change = Intent::for_session_update(session.clone(), activity, session_status);
         // What the record has already may still undo a change that is in flight.
-        let is_new = live.is_some_and(|live| {
-            change.as_ref().is_some_and(|change| self.changing.contains(&session) || changes(live, change))
-        });
-        match change {
+        let is_new = live.is_some_and(|live| self.changing.contains(&session) || update.changes(live));
+        match Intent::for_session_update(session, update) {
             // With a key, the response must be remembered, a rejection too, and only committed responses are remembered.
             Some(change) if is_new || key.is_some() => self.propose(change, key, AfterCommit::Reply(reply)),
             _ => {
@@ -218,15 +217,4 @@ impl UserState {
 
 fn changes_record(result: &Result<Arc<Outcome>, ProposeError>) -> bool {
     result.as_ref().is_ok_and(|outcome| outcome.record_changed || outcome.deleted)
-}
-
-/// Whether an intent changes what is known of its session.
-fn changes(live: &Session, intent: &Intent) -> bool {
-    match intent {
-        Intent::SetActivity { activity, .. } => *activity != live.activity,
-        Intent::SetSessionStatus { activity, session_status, .. } => {
-            *session_status != live.session_status || activity.is_some_and(|activity| activity != live.activity)
-        }
-        _ => true,
-    }
 }

@@ -136,6 +136,9 @@ impl PartitionRooms {
     ) {
         if let Some(room) = self.rooms.get_mut(&orphan.room) {
             room.update_orphan(orphan, user, now.unix_ms, max);
+            if self.nodes.get(&orphan.node).is_none_or(|node| node.is_dead) {
+                self.has_abandoned |= room.keep_for_gateway(orphan, user, now.monotonic_ms);
+            }
             self.publish_changes(&orphan.room, now, updates);
         }
     }

@@ -38,7 +38,7 @@ enum Claim {
     Held,
     /// A join has moved it there, but the response may have been lost.
     Moved,
-    /// It was lost: the node has announced its members without this one, at this time of the monotonic clock.
+    /// No node holds it, and its grace period began at this time of the monotonic clock.
     Abandoned(u64),
 }
 
@@ -380,12 +380,14 @@ impl HomeRoom {
 
     /// Removes everything of a node that was not part of this announcement.
     pub(super) fn drop_unannounced(&mut self, instance: &NodeInstance, announcement: u64) {
-        self.remove_all(|held| held.shown.node == *instance && held.announcement < announcement);
+        self.remove_all(|held| {
+            held.shown.node == *instance && held.announcement < announcement && !held.is_abandoned()
+        });
         self.remove_invisible(|held| held.node == *instance && held.announcement < announcement);
         self.nodes.retain(|node| node.instance != *instance || node.announcement >= announcement);
     }
 
-    /// Removes everything of a node.
+    /// Removes everything of a node, except members with a grace period of their own.
     pub(super) fn drop_node(&mut self, instance: &NodeInstance) {
         self.drop_unannounced(instance, u64::MAX);
     }

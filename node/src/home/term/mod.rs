@@ -190,6 +190,9 @@ impl TermState {
     /// Why a WebSocket session has no connection: its node is dead, has reported the end, or has announced its connections without it.
     fn orphan_cause(&self, slot: Slot, cx: Context<'_>) -> Option<EndCause> {
         let live = self.sessions.table().get(slot).filter(|live| !live.is_http())?;
+        if let Some(gateway) = self.sessions.table().gateway_of(live) {
+            return gateway.lease.is_none().then(|| gateway.ended.map_or(EndCause::Expired, |(cause, _)| cause));
+        }
         let Some(at) = live.held_by() else { return Some(EndCause::Expired) };
         if !cx.nodes.is_live(&at.instance) {
             return Some(EndCause::NodeLost);
@@ -282,6 +285,11 @@ impl TermState {
     ) {
         self.connections.upsert(user, at, |c| c.session = Some(held.clone()));
         let live = record.session(&held.id);
+        if live.is_some_and(|live| live.kind == SessionKind::Gateway) {
+            // The lease has closed the gateway's older connections, each with all its streams.
+            let is_older = |other: &HeldSession| other.id == held.id && other.attachment < held.attachment;
+            return drop(self.connections.take(user, |c| c.session.as_ref().is_some_and(is_older)));
+        }
         let is_older = |c: &UserConnection| {
             let other = c.session.as_ref().filter(|other| other.id == held.id);
             other.is_some_and(|other| live.is_none_or(|live| other.attachment < live.attachment))
@@ -351,7 +359,7 @@ impl TermState {
         });
         let Some(held) = &entry.session else { return (Verdict::Keep, Vec::new()) };
         let verdict = match record.and_then(|record| record.session(&held.id)) {
-            Some(live) if stale || live.attachment <= held.attachment => {
+            Some(live) if stale || live.kind == SessionKind::Gateway || live.attachment <= held.attachment => {
                 if live.kind == SessionKind::WebSocket {
                     self.track(&entry.user, live, cx);
                     self.sessions.touch(&entry.user, &live.id, entry.last_contact, cx.now);

@@ -81,7 +81,7 @@ impl TermState {
         self.published = commands.last().map_or(self.published, |command| command.outcome.revision);
         for AppliedCommand { outcome, record, .. } in commands {
             let user = &outcome.user;
-            outcome.ended.iter().for_each(|session| self.sessions.remove(user, session));
+            outcome.ended.iter().for_each(|session| self.sessions.remove(user, session, outcome.end_cause, cx.now));
             if let Some(record) = record {
                 record.sessions.iter().for_each(|session| self.track(user, session, cx));
                 self.sessions.schedule_status(user, record);

@@ -5,7 +5,8 @@
 
 use hashbrown::HashTable;
 use rollcall_presence::{
-    Activity, ConnectionRef, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs, UserId,
+    Activity, ConnectionRef, EndCause, GatewayId, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs,
+    UserId,
 };
 use std::{
     collections::{BTreeSet, HashMap},
@@ -27,17 +28,25 @@ enum Kind {
         attachment: u32,
         held_by: Option<Box<ConnectionRef>>,
     },
+    /// An open stream. Once it is closed, it is like a WebSocket session without a connection.
+    Stream {
+        attachment: u32,
+        number: i64,
+    },
 }
 
 impl Kind {
     fn of(session: &Session) -> Self {
+        if let Some(stream) = session.stream.filter(|stream| !stream.is_closed) {
+            return Self::Stream { attachment: session.attachment, number: stream.number };
+        }
         match session.kind {
             SessionKind::Http => {
                 let is_set = session.session_status != SessionStatus::default();
                 let session_status = is_set.then(|| Box::new(session.session_status.clone()));
                 Self::Http { activity: session.activity, session_status }
             }
-            SessionKind::WebSocket => {
+            SessionKind::WebSocket | SessionKind::Gateway => {
                 Self::WebSocket { attachment: session.attachment, held_by: session.held_by.clone().map(Box::new) }
             }
         }
@@ -73,11 +82,16 @@ impl LiveSession {
         matches!(self.kind, Kind::Http { .. })
     }
 
+    /// Whether this is an open stream, which only its gateway's lease keeps alive.
+    pub(super) fn is_stream(&self) -> bool {
+        matches!(self.kind, Kind::Stream { .. })
+    }
+
     /// The connection of a WebSocket session.
     pub(super) fn held_by(&self) -> Option<&ConnectionRef> {
         match &self.kind {
             Kind::WebSocket { held_by, .. } => held_by.as_deref(),
-            Kind::Http { .. } => None,
+            Kind::Http { .. } | Kind::Stream { .. } => None,
         }
     }
 
@@ -90,6 +104,16 @@ impl LiveSession {
     }
 }
 
+/// The lease of a gateway and its open streams.
+#[derive(Debug, Default)]
+pub(super) struct GatewaySessions {
+    pub(super) lease: Option<Slot>,
+    /// Each with its number.
+    pub(super) streams: BTreeSet<(i64, Slot)>,
+    /// Why the lease has ended in this leader term, and when it was last seen.
+    pub(super) ended: Option<(EndCause, UnixMs)>,
+}
+
 /// The live sessions of a partition.
 #[derive(Debug, Default)]
 pub(super) struct SessionTable {
@@ -99,6 +123,7 @@ pub(super) struct SessionTable {
     hasher: RandomState,
     /// The WebSocket sessions of each node.
     by_node: HashMap<NodeInstance, BTreeSet<Slot>>,
+    pub(super) by_gateway: HashMap<GatewayId, GatewaySessions>,
 }
 
 impl SessionTable {
@@ -139,7 +164,7 @@ impl SessionTable {
             self.slots[*slot as usize].as_ref().map_or(0, |live| self.hasher.hash_one((&live.user, &live.id)))
         };
         self.by_id.insert_unique(hash(&slot), slot, hash);
-        self.index_node(slot);
+        self.index(slot);
         slot
     }
 
@@ -147,20 +172,24 @@ impl SessionTable {
     pub(super) fn update(&mut self, slot: Slot, session: &Session) -> bool {
         let has_moved = match self.get(slot).map(|live| &live.kind) {
             // A log entry can be older than an earlier read of the store.
-            Some(Kind::WebSocket { attachment, .. }) if *attachment >= session.attachment => return false,
-            Some(Kind::WebSocket { .. }) => true,
+            Some(Kind::WebSocket { attachment, .. } | Kind::Stream { attachment, .. })
+                if *attachment >= session.attachment =>
+            {
+                return false;
+            }
+            Some(Kind::WebSocket { .. } | Kind::Stream { .. }) => true,
             Some(Kind::Http { .. }) | None => session.kind == SessionKind::WebSocket,
         };
-        self.unindex_node(slot);
+        self.unindex(slot);
         if let Some(live) = self.get_mut(slot) {
             live.kind = Kind::of(session);
         }
-        self.index_node(slot);
+        self.index(slot);
         has_moved
     }
 
     pub(super) fn remove(&mut self, slot: Slot) -> Option<LiveSession> {
-        self.unindex_node(slot);
+        self.unindex(slot);
         let live = self.slots.get_mut(slot as usize)?.take()?;
         if let Ok(entry) = self.by_id.find_entry(self.hasher.hash_one((&live.user, &live.id)), |other| *other == slot) {
             entry.remove();
@@ -179,17 +208,45 @@ impl SessionTable {
         self.by_node.get(node).into_iter().flatten().copied()
     }
 
+    /// The gateway of an open stream.
+    pub(super) fn gateway_of(&self, live: &LiveSession) -> Option<&GatewaySessions> {
+        self.by_gateway.get(&live.id.gateway().filter(|_| live.is_stream())?)
+    }
+
     fn node_of(&self, slot: Slot) -> Option<NodeInstance> {
         Some(self.get(slot)?.held_by()?.instance.clone())
     }
 
-    fn index_node(&mut self, slot: Slot) {
+    fn index(&mut self, slot: Slot) {
+        if let Some(live) = self.slots[slot as usize].as_ref()
+            && let Some(gateway) = live.id.gateway()
+        {
+            match live.kind {
+                Kind::Stream { number, .. } => {
+                    self.by_gateway.entry(gateway).or_default().streams.insert((number, slot));
+                }
+                _ if live.held_by().is_some() => self.by_gateway.entry(gateway).or_default().lease = Some(slot),
+                _ => {}
+            }
+        }
         if let Some(node) = self.node_of(slot) {
             self.by_node.entry(node).or_default().insert(slot);
         }
     }
 
-    fn unindex_node(&mut self, slot: Slot) {
+    fn unindex(&mut self, slot: Slot) {
+        if let Some(Some(live)) = self.slots.get(slot as usize)
+            && let Some(gateway) = live.id.gateway()
+            && let Some(of) = self.by_gateway.get_mut(&gateway)
+        {
+            if let Kind::Stream { number, .. } = live.kind {
+                of.streams.remove(&(number, slot));
+            }
+            of.lease.take_if(|lease| *lease == slot);
+            if of.lease.is_none() && of.streams.is_empty() {
+                self.by_gateway.remove(&gateway);
+            }
+        }
         if let Some(node) = self.node_of(slot)
             && let Some(slots) = self.by_node.get_mut(&node)
             && slots.remove(&slot)

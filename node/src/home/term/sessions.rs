@@ -13,14 +13,14 @@ use crate::{
     home::{last_seen::ReportedLastSeen, nodes::HomeConfig, rooms::Moment},
     injected_bugs::{self, InjectedBug},
     limits::{
-        DUE_PER_TICK, LAST_SEEN_PER_MESSAGE, ROOM_REJOIN_MS, SESSION_WAIT_MS, TICK_MS, TIMER_RETRY_MS,
-        TIMERS_CHECKED_PER_TICK,
+        DUE_PER_TICK, LAST_SEEN_PER_MESSAGE, ROOM_REJOIN_MS, SESSION_WAIT_MS, STREAMS_PER_PAGE, TICK_MS,
+        TIMER_RETRY_MS, TIMERS_CHECKED_PER_TICK,
     },
     messages::{peer::SessionSeen, request::ListedSession},
 };
 use rollcall_presence::{
-    Activity, EndCause, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs, UserId,
-    UserRecord, deadline::Deadlines,
+    Activity, EndCause, GatewayId, Intent, NodeInstance, Session, SessionId, SessionKind, SessionStatus, UnixMs,
+    UserId, UserRecord, deadline::Deadlines,
 };
 use std::collections::HashMap;
 
@@ -122,15 +122,20 @@ impl Sessions {
             return None;
         }
         let mut live = LiveSession::new(user, session, self.own_ms(now).saturating_sub(ago_ms), unix_ms);
-        live.is_awaited = true;
-        self.awaited += 1;
+        live.is_awaited = !live.is_stream();
+        self.awaited += usize::from(live.is_awaited);
         self.awaited_until = self.awaited_until.max(live.own_ms + SESSION_WAIT_MS);
         Some((self.table.insert(live), ago_ms))
     }
 
-    /// Forgets a session that has ended.
-    pub(super) fn remove(&mut self, user: &UserId, session: &SessionId) {
+    /// Forgets a session that has ended. If it is a gateway's lease, the timers of the streams fire next.
+    pub(super) fn remove(&mut self, user: &UserId, session: &SessionId, cause: EndCause, now: Moment) {
         let Some(slot) = self.table.find(user, session) else { return };
+        let last_seen = self.table.get(slot).map_or(0, |live| live.unix_ms);
+        if let Some(gateway) = user.as_lease_holder().and_then(|(gateway, _)| self.table.by_gateway.get_mut(&gateway)) {
+            gateway.ended = Some((cause, last_seen));
+            gateway.streams.iter().for_each(|(_, stream)| self.timers.set(*stream, now.monotonic_ms));
+        }
         self.timers.clear(&slot);
         self.graces.remove(&slot);
         self.awaited -= usize::from(self.table.remove(slot).is_some_and(|live| live.is_awaited));
@@ -182,6 +187,8 @@ impl Sessions {
         }
         if self.table.get(slot).is_some_and(LiveSession::is_http) {
             self.timers.set(slot, now.monotonic_ms + self.config.session_ttl_ms.saturating_sub(ago_ms));
+        } else if orphan.is_some() && self.table.get(slot).is_some_and(LiveSession::is_stream) {
+            self.timers.set(slot, now.monotonic_ms); // its lease had the grace period
         } else if orphan.is_some() {
             let new = Grace { since: now.monotonic_ms, is_reported: false, keeps_rooms_stale: false };
             self.timers.set(slot, self.graces.entry(slot).or_insert(new).since + self.config.grace_ms);
@@ -295,7 +302,7 @@ impl Sessions {
     pub(super) fn expire(&self, user: &UserId, session: &Session, orphan: Option<EndCause>) -> Option<Intent> {
         let (cause, attachment) = match session.kind {
             SessionKind::Http => (EndCause::Expired, None),
-            SessionKind::WebSocket => (orphan?, Some(session.attachment)),
+            SessionKind::WebSocket | SessionKind::Gateway => (orphan?, Some(session.attachment)),
         };
         Some(Intent::EndSession {
             session: session.id.clone(),
@@ -315,7 +322,12 @@ impl Sessions {
     }
 
     fn last_contact(&self, user: &UserId, session: &Session) -> UnixMs {
-        self.get(user, &session.id).map_or(0, |live| live.unix_ms).max(session.last_contact)
+        let Some(live) = self.get(user, &session.id) else { return session.last_contact };
+        let of_gateway = self.table.gateway_of(live).and_then(|gateway| match gateway.lease {
+            Some(lease) => self.table.get(lease).map(|lease| lease.unix_ms),
+            None => gateway.ended.map(|(_, last_seen)| last_seen),
+        });
+        of_gateway.unwrap_or(live.unix_ms).max(session.last_contact)
     }
 
     /// The sessions of a user with this record, and when each was last seen.
@@ -324,6 +336,13 @@ impl Sessions {
         let listed =
             |s: &Session| ListedSession { session: s.clone(), last_seen: self.last_contact(user, s).min(now.unix_ms) };
         record.sessions.iter().map(listed).collect()
+    }
+
+    /// A page of a gateway's open streams, from the number `from` on. `None` until all sessions are recovered.
+    pub(crate) fn streams(&self, gateway: GatewayId, from: i64) -> Option<Vec<(i64, UserId)>> {
+        let streams = self.table.by_gateway.get(&gateway).into_iter().flat_map(|of| of.streams.range((from, 0)..));
+        let with_users = streams.filter_map(|(number, slot)| Some((*number, self.table.get(*slot)?.user.clone())));
+        self.is_recovered().then(|| with_users.take(STREAMS_PER_PAGE).collect())
     }
 
     pub(super) fn set_quorum(&mut self, has_quorum: bool, now: Moment) {
@@ -369,7 +388,9 @@ impl Sessions {
         let alive_until = if self.is_alive(now) { now.unix_ms } else { 0 };
         let mut parts: Vec<Vec<SessionSeen>> = Vec::new();
         for slot in self.reports.due(self.table.end(), now.monotonic_ms) {
-            let Some(live) = self.table.get_mut(slot).filter(|live| !live.is_replicated) else { continue };
+            let Some(live) = self.table.get_mut(slot).filter(|live| !live.is_replicated && !live.is_stream()) else {
+                continue;
+            };
             live.is_replicated = true;
             let entry = seen(live, alive_until.saturating_sub(live.unix_ms));
             match parts.last_mut().filter(|part| part.len() < LAST_SEEN_PER_MESSAGE) {
@@ -388,13 +409,13 @@ impl Sessions {
     /// A page of all sessions that fits a message, with how long ago each was seen, and where the next page begins. The first begins at 0.
     pub(crate) fn page(&self, from: u32, now: Moment) -> (Vec<SessionSeen>, Option<u32>) {
         let (own_ms, to) = (self.own_ms(now), self.table.end().min(from + LAST_SEEN_PER_MESSAGE as u32));
-        let sessions = (from..to).filter_map(|slot| self.table.get(slot));
+        let sessions = (from..to).filter_map(|slot| self.table.get(slot)).filter(|live| !live.is_stream());
         let page = sessions.map(|live| seen(live, own_ms.saturating_sub(live.own_ms))).collect();
         (page, (to < self.table.end()).then_some(to))
     }
 
     /// Leaves what was seen with this node's replica: the node may be the home again before another one has reported anything.
     pub(crate) fn hand_over(&self, reported: &mut ReportedLastSeen) {
-        self.table.iter().for_each(|live| reported.keep(&live.id, live.unix_ms));
+        self.table.iter().filter(|live| !live.is_stream()).for_each(|live| reported.keep(&live.id, live.unix_ms));
     }
 }

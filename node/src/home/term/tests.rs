@@ -38,6 +38,8 @@ pub(super) fn id() -> SessionId {
 /// Alice's record with one session: a WebSocket session if a connection holds it.
 pub(super) fn online(held_by: Option<ConnectionRef>, attachment: u32) -> Arc<UserRecord> {
     let session = Session {
+        meta: None,
+        stream: None,
         id: id(),
         device: Device::new("web").unwrap(),
         activity: Activity::Active,

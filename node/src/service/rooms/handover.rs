@@ -3,13 +3,13 @@
 //! A room's home knows counted members only as one number per node, so the previous node must give the session up.
 
 use crate::{
-    limits::ROOM_STOPPING_MS,
+    limits::{DRAIN_BATCH, LEASE_POLL_MS, ROOM_STOPPING_MS},
     messages::{announcement::HeldSession, peer::PeerMessage, room::RoomRequest},
     node::Node,
-    subscriptions::rooms::room::{Departure, LocalRoom},
+    subscriptions::rooms::room::{Departure, LocalRoom, Loss},
 };
 use futures::future::join_all;
-use rollcall_presence::{NodeInstance, RoomId};
+use rollcall_presence::{GatewayId, NodeInstance, RoomId, UserId, gateway::Lease};
 use std::{sync::Arc, time::Duration};
 
 impl Node {
@@ -54,5 +54,29 @@ impl Node {
             partitions.map(|id| self.homes.request_room(id, RoomRequest::Stopping(self.registry.instance().clone())));
         // A home that does not respond stops counting them when this node is declared dead.
         let _ = tokio::time::timeout(Duration::from_millis(ROOM_STOPPING_MS), join_all(requests)).await;
+    }
+
+    /// Keeps the members of a stream whose gateway was disconnected, and returns their rooms.
+    pub(in crate::service) fn hold_members(&self, user: &UserId, number: u64) -> Vec<Arc<LocalRoom>> {
+        let rooms = self.registry.rooms().take_connection(number);
+        rooms.iter().for_each(|room| room.mark_lost(number, Loss::Gateway));
+        self.registry.tracked.mark_changed(user);
+        rooms
+    }
+
+    /// Discards what is left of such members once their gateway has ended, or has named its members on a connection after `epoch`.
+    pub(in crate::service) async fn release_members(
+        self: Arc<Self>,
+        gateway: GatewayId,
+        epoch: u32,
+        members: Vec<(Arc<LocalRoom>, u64)>,
+    ) {
+        let is_synced = |lease: Lease| lease.epoch > epoch && lease.unsynced_since.is_none();
+        while !self.lease(gateway).await.is_ok_and(|lease| lease.is_none_or(is_synced)) {
+            tokio::time::sleep(Duration::from_millis(LEASE_POLL_MS)).await;
+        }
+        for batch in members.chunks(DRAIN_BATCH) {
+            join_all(batch.iter().map(|(room, number)| self.discard_member(room, *number))).await;
+        }
     }
 }

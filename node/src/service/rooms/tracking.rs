@@ -5,7 +5,11 @@ use futures::future::join_all;
 use rollcall_api::service::ServiceError;
 use rollcall_cluster::aligned_sleep;
 use rollcall_presence::{PartitionId, UserId};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::task::JoinHandle;
 
 /// Users to read, each with its orphans in the rooms that this node is the home of.
@@ -87,10 +91,22 @@ impl Node {
         let Ok(snapshots) = self.nodes.home_sync().track(&users).await else {
             return users.iter().for_each(|user| self.registry.tracked.mark_outdated(user));
         };
+        let mut synced_on = BTreeMap::new();
         for (orphans, snapshot) in due.into_values().zip(snapshots) {
             for orphan in orphans {
+                for gateway in snapshot.sessions.iter().filter_map(|session| session.id.gateway()) {
+                    if let Entry::Vacant(entry) = synced_on.entry(gateway) {
+                        let lease =
+                            self.lease(gateway).await.ok().flatten().filter(|lease| lease.unsynced_since.is_none());
+                        entry.insert(lease.map(|lease| lease.held_by.instance));
+                    }
+                }
+                // A gateway that has named all its members on another node has given up this one.
+                let has_moved = |gateway| matches!(synced_on.get(&gateway), Some(Some(node)) if *node != orphan.node);
+                let mut snapshot = snapshot.clone();
+                snapshot.sessions.retain(|session| !session.id.gateway().is_some_and(has_moved));
                 if let Some(home) = self.homes.partition(self.homes.partition_of_room(&orphan.room)) {
-                    home.update_room_orphan(orphan, snapshot.clone());
+                    home.update_room_orphan(orphan, snapshot);
                 }
             }
         }

@@ -199,6 +199,8 @@ pub(crate) enum Loss {
     Since(u64),
     /// Its session has ended.
     Revoked,
+    /// Its gateway was disconnected. It stays until the gateway has named its members again.
+    Gateway,
 }
 
 impl LocalRoom {
@@ -470,7 +472,8 @@ impl LocalRoom {
         }
         let expired = state.locals.iter().filter(|(_, local)| match local.loss {
             Some(Loss::Since(since)) => is_over(since),
-            loss => loss.is_some(),
+            Some(Loss::Revoked) => true,
+            Some(Loss::Gateway) | None => false,
         });
         RoomWork {
             is_behind: state.is_behind || state.mirror.has_gap(),

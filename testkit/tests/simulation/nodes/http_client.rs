@@ -57,7 +57,7 @@ async fn keep_alive(workload: &Arc<Workload>, user: &UserId, session: &SessionId
         }
         let sent = world.now();
         let response = match workload.any_server() {
-            Some(server) => server.call(server.service().heartbeat(user, session, None, None, None)).await,
+            Some(server) => server.call(server.service().heartbeat(user, session, Default::default(), None)).await,
             None => None,
         };
         world.note(format_args!("{user} sent a heartbeat of {session} at {sent} µs: {response:?}"));

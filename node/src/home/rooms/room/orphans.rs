@@ -10,7 +10,7 @@ pub(crate) struct Orphan {
     pub(crate) room: RoomId,
     pub(crate) user: UserId,
     member: MemberId,
-    node: NodeInstance,
+    pub(crate) node: NodeInstance,
 }
 
 impl HomeRoom {
@@ -61,6 +61,22 @@ impl HomeRoom {
         let member = member_id(&session.id, &self.room, since);
         let shown = RoomMember { member, since, device: session.device.clone(), ..held.shown };
         self.insert(shown, held.session, held.order, held.announcement);
+    }
+
+    /// Restarts the grace period of an orphan that belongs to a stream of `user`, whose gateway may take longer to join again. Returns whether
+    /// it does.
+    pub(in crate::home::rooms) fn keep_for_gateway(&mut self, orphan: &Orphan, user: &UserSnapshot, now: u64) -> bool {
+        let Some(held) = self.members.get_mut(&orphan.member).filter(|held| held.shown.node == orphan.node) else {
+            return false;
+        };
+        let is_stream = user
+            .sessions
+            .iter()
+            .any(|session| session.id.gateway().is_some() && held.belongs_to(&session.id, &self.room));
+        if is_stream {
+            held.claim = Claim::Abandoned(now);
+        }
+        is_stream
     }
 
     /// Keeps the members that have moved to a node whose announcement lacks them: their clients will repeat the join. Returns whether

@@ -1,11 +1,11 @@
 //! Joins and leaves rooms, as far as the connection's token permits.
 
-use super::ConnectionHandler;
+use super::{Client, FrameSink};
 use crate::{
     problem::{Code, Problem},
     rooms::{RoomChanges, RoomEntry, RoomList},
     websocket::{
-        close_cause::CloseCause,
+        close_cause::{CLOSING_MAX, CloseCause},
         inbound::JoinOptions,
         room_frames::{self, Sent},
         room_states::CompletedState,
@@ -16,8 +16,9 @@ use std::{
     future::poll_fn,
     task::{Context, Poll},
 };
+use tokio::time::timeout;
 
-impl ConnectionHandler {
+impl<S: FrameSink> Client<S> {
     pub(super) async fn join_room(
         &mut self,
         id: Option<i64>,
@@ -85,7 +86,7 @@ impl ConnectionHandler {
     }
 
     /// Leaves the rooms that a new token does not permit, unless a group may.
-    pub(super) async fn leave_forbidden_rooms(&mut self) -> Result<(), CloseCause> {
+    pub(in crate::websocket) async fn leave_forbidden_rooms(&mut self) -> Result<(), CloseCause> {
         self.require_groups();
         let mut forbidden = self.connection.as_ref().ok_or(CloseCause::Gone)?.rooms();
         forbidden.retain(|room| !self.identity.may_join(room));
@@ -112,7 +113,11 @@ impl ConnectionHandler {
     }
 
     /// Returns the next completed state update of `room`, or of any room. `None` if none is in flight.
-    pub(super) fn poll_state(&mut self, cx: &mut Context<'_>, room: Option<&RoomId>) -> Poll<Option<CompletedState>> {
+    pub(in crate::websocket) fn poll_state(
+        &mut self,
+        cx: &mut Context<'_>,
+        room: Option<&RoomId>,
+    ) -> Poll<Option<CompletedState>> {
         let Some(connection) = &self.connection else { return Poll::Ready(None) };
         self.states.poll_completed(cx, &**connection, room)
     }
@@ -126,7 +131,7 @@ impl ConnectionHandler {
     }
 
     /// Responds to each frame of an update. If none has an id, an error is still sent once.
-    pub(super) async fn respond_to_state(
+    pub(in crate::websocket) async fn respond_to_state(
         &mut self,
         CompletedState { ids, result }: CompletedState,
     ) -> Result<(), CloseCause> {
@@ -157,5 +162,17 @@ impl ConnectionHandler {
             sent = next;
         }
         Ok(())
+    }
+
+    /// Completes the pending state updates. The member stays for the grace period, and must show the last state that its client sent.
+    pub(in crate::websocket) async fn complete_states(&mut self) -> Vec<CompletedState> {
+        let mut states = Vec::new();
+        let completing = async {
+            while let Some(completed) = poll_fn(|cx| self.poll_state(cx, None)).await {
+                states.push(completed);
+            }
+        };
+        let _ = timeout(CLOSING_MAX, completing).await;
+        states
     }
 }

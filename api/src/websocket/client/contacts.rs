@@ -1,6 +1,6 @@
 //! Watches the contacts for a client that already knows some of them, and reports changes of the contact list.
 
-use super::ConnectionHandler;
+use super::{Client, FrameSink};
 use crate::{
     problem::{Code, Problem},
     service::ServiceError,
@@ -11,7 +11,7 @@ use rollcall_presence::{
     limits::{CONTACTS_MAX, WATCH_FRAME_MAX_IDS},
 };
 
-impl ConnectionHandler {
+impl<S: FrameSink> Client<S> {
     pub(super) async fn send_contact_changes(&mut self, changes: Vec<(UserId, bool)>) -> Result<(), CloseCause> {
         for part in changes.chunks(WATCH_FRAME_MAX_IDS) {
             self.send(outbound::contacts(part)).await?;

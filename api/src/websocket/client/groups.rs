@@ -1,13 +1,13 @@
 //! Follows groups, and sends their rosters.
 
-use super::ConnectionHandler;
+use super::{Client, FrameSink};
 use crate::{
     roster::{RosterChanges, RosterList},
     websocket::{close_cause::CloseCause, group_frames},
 };
 use rollcall_presence::GroupId;
 
-impl ConnectionHandler {
+impl<S: FrameSink> Client<S> {
     pub(super) async fn follow_group(&mut self, id: Option<i64>, group: GroupId) -> Result<(), CloseCause> {
         let Some(connection) = &mut self.connection else { return Err(CloseCause::Gone) };
         match connection.follow_group(group).await {

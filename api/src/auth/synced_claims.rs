@@ -1,5 +1,5 @@
-//! Remembers whose groups this node has just synchronized with which token, so that a busy client does not cause a read at its home with
-//! every request.
+//! Remembers whose groups or profile this node has just synchronized with which token, so that a busy client does not cause a read at its
+//! home with every request.
 //!
 //! A token whose list changed nothing does not move the user's mark. An older token can then still change the list on another node, and
 //! this one has to set it again. Entries therefore expire.
@@ -16,9 +16,9 @@ const USERS_MAX: usize = 28_672;
 
 /// For each user, the digest of the last claim that was synchronized, and until when that counts.
 #[derive(Debug, Default)]
-pub(crate) struct SyncedGroups(Mutex<HashMap<UserId, (u64, Instant)>>);
+pub(crate) struct SyncedClaims(Mutex<HashMap<UserId, (u64, Instant)>>);
 
-impl SyncedGroups {
+impl SyncedClaims {
     pub(crate) fn contains(&self, user: &UserId, digest: u64) -> bool {
         self.0.lock().get(user).is_some_and(|(synced, until)| *synced == digest && Instant::now() < *until)
     }
@@ -45,7 +45,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_entry_lasts_until_it_expires_or_another_token_replaces_it() {
-        let (synced, alice) = (SyncedGroups::default(), UserId::new("alice").unwrap());
+        let (synced, alice) = (SyncedClaims::default(), UserId::new("alice").unwrap());
         synced.insert(&alice, 1, None);
         assert!(synced.contains(&alice, 1) && !synced.contains(&alice, 2));
         synced.insert(&alice, 2, Some(86_400));

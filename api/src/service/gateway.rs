@@ -1,0 +1,74 @@
+//! The interface of a gateway: one connection that carries the streams of many users.
+
+use super::{
+    connection::{Connection, Disconnect, GoodbyeReason, StreamRequest},
+    error::ServiceError,
+};
+use async_trait::async_trait;
+use rollcall_presence::{GatewayId, NodeName, UnixMs, UserId, gateway::StreamCommand};
+use std::{
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+/// A request to serve a gateway.
+#[derive(Debug, Clone)]
+pub struct GatewayRequest {
+    /// The `sub` of its token.
+    pub subject: UserId,
+    /// A label for operators.
+    pub name: Option<NodeName>,
+    /// The resume token of an earlier connection.
+    pub resume: Option<String>,
+}
+
+/// A gateway that the service has accepted.
+pub struct ConnectedGateway {
+    /// Its id.
+    pub gateway: GatewayId,
+    /// Whether it has the sessions of an earlier connection.
+    pub resumed: bool,
+    /// The token that resumes it.
+    pub resume: String,
+    /// The node that serves it.
+    pub node: NodeName,
+    /// The streams of earlier connections that still have a session. The caller must open or end each of them.
+    pub kept: Vec<(i64, UserId)>,
+    /// The time since the first resume that no [`GatewayStreams::mark_synced`] has followed.
+    pub unsynced_for: Option<Duration>,
+    /// Keeps its sessions alive.
+    pub lease: Box<dyn GatewayLease>,
+    /// Opens and closes its streams.
+    pub streams: Arc<dyn GatewayStreams>,
+}
+
+/// Keeps the sessions of a gateway alive. Dropping it starts their grace period. It must end before the connections of the streams do.
+#[async_trait]
+pub trait GatewayLease: Send {
+    /// Ready when the server closes the connection, with the delay before a reconnect, ms.
+    fn poll_goodbye(&mut self, cx: &mut Context<'_>) -> Poll<(GoodbyeReason, u64)>;
+
+    /// Like [`Connection::record_contact`], for all streams.
+    fn record_contact(&mut self, at: UnixMs);
+
+    /// Like [`Connection::close`], for all sessions.
+    async fn close(self: Box<Self>, ending: Disconnect);
+}
+
+/// The streams of a gateway's connection. Every call fails with `Unavailable` once a newer connection has replaced it.
+#[async_trait]
+pub trait GatewayStreams: Send + Sync {
+    /// Opens a stream, and says whether its session is new. The end of the returned connection does not end that session.
+    async fn open(
+        self: Arc<Self>,
+        number: i64,
+        request: StreamRequest,
+    ) -> Result<(Box<dyn Connection>, bool), ServiceError>;
+
+    /// Executes a write for a stream, which need not be open on this connection.
+    async fn execute(&self, number: i64, user: &UserId, command: StreamCommand) -> Result<(), ServiceError>;
+
+    /// Records that the gateway has named everything again, which ends the other room members of its earlier connections.
+    async fn mark_synced(&self) -> Result<(), ServiceError>;
+}

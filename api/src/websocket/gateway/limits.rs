@@ -1,0 +1,36 @@
+//! The limits of one gateway connection, each with its reason.
+
+use std::time::Duration;
+
+/// The largest frame in either direction, bytes: the default limit of many WebSocket libraries.
+pub(super) const FRAME_MAX_BYTES: usize = 1 << 20;
+/// The socket's read buffer, bytes: a full `open` frame.
+pub(super) const READ_BUFFER_BYTES: usize = 32 << 10;
+/// Unanswered `open` frames. This paces a gateway to the speed at which sessions are committed.
+pub(super) const OPEN_FRAMES_MAX: usize = 4;
+/// Streams that are opened at once, and likewise closed: enough to fill log entries, and few enough to be admitted without waiting long.
+pub(super) const BULK_CONCURRENCY: usize = 128;
+/// Requests of streams that run at once: a second of requests for an unavailable partition does not block the others.
+pub(super) const REQUEST_CONCURRENCY: usize = 1_024;
+/// The size of the frames that wait on one stream, bytes: a client can restore all its watches and rooms at once.
+pub(super) const STREAM_BACKLOG_MAX_BYTES: usize = 1 << 20;
+/// The same for all streams: a small frame for each of the default maximum of streams.
+pub(super) const BACKLOG_MAX_BYTES: usize = 64 << 20;
+/// What a waiting operation takes in addition to the text of its frame, bytes.
+pub(super) const OPERATION_BYTES: usize = 256;
+/// Unsent bytes from which no request starts, and changes stay in the outboxes, where newer ones replace them.
+pub(super) const OUTPUT_BUSY_BYTES: usize = 256 << 10;
+/// Unsent bytes from which the gateway is not read, because even errors and pongs would accumulate.
+pub(super) const OUTPUT_MAX_BYTES: usize = 8 << 20;
+/// How long changes are collected, so that one entry names all streams that get the same change, and one write carries several changes.
+pub(super) const COALESCE: Duration = Duration::from_millis(5);
+/// Streams that are served before the socket and other tasks get a turn: about a millisecond.
+pub(super) const STREAMS_PER_TURN: usize = 1_024;
+/// The same for streams that are dropped with their watches.
+pub(super) const DROPS_PER_TURN: usize = 16;
+/// The pause before a failed close is repeated. The attempt itself has waited for a home.
+pub(super) const RETRY_AFTER: Duration = Duration::from_millis(100);
+/// How long after the last `open` the sessions without a stream end. A gateway that forgets `synced` must not leave users online.
+pub(super) const UNNAMED_IDLE: Duration = Duration::from_secs(600);
+/// When they end even though the gateway keeps opening other streams, or keeps reconnecting.
+pub(super) const UNNAMED_MAX: Duration = Duration::from_secs(3_600);

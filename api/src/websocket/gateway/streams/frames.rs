@@ -1,0 +1,143 @@
+//! Turns the frames of a gateway into operations on its streams, within the limits of the connection and of each user.
+
+use super::{NO_TICKET, Streams};
+use crate::{
+    auth::token::Identity,
+    http::rates::Cost,
+    problem::{Code, Problem},
+    service::ServiceError,
+    websocket::{
+        gateway::{
+            inbound::{InnerFrame, StreamOptions},
+            limits::{BACKLOG_MAX_BYTES, OPEN_FRAMES_MAX, STREAM_BACKLOG_MAX_BYTES},
+            operation::{Operation, StreamState},
+            requests::{RequestKind, Ticket},
+        },
+        inbound::ClientRequest,
+        outbound,
+    },
+};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+};
+use tokio::time::Instant;
+
+fn backlog_error() -> Problem {
+    Problem::new(Code::RateLimited, "too many frames are waiting; wait for their responses")
+}
+
+impl Streams {
+    fn check_backlog(&self) -> Result<(), Problem> {
+        if self.queued_bytes + self.requests.bytes() < BACKLOG_MAX_BYTES { Ok(()) } else { Err(backlog_error()) }
+    }
+
+    pub(crate) fn open(
+        &mut self,
+        id: Option<i64>,
+        entries: Vec<(i64, Result<StreamOptions, Problem>)>,
+    ) -> Result<(), Problem> {
+        if !self.requests.may_open() {
+            return Err(Problem::new(
+                Code::RateLimited,
+                format!("at most {OPEN_FRAMES_MAX} open frames may be unanswered; wait for `opened`"),
+            ));
+        }
+        self.last_open = Instant::now();
+        let (ticket, max, mut named) = (
+            self.requests.begin(id, RequestKind::Open),
+            self.executor.api.options().limits.gateway_streams,
+            HashSet::new(),
+        );
+        for (number, options) in entries {
+            let admitted = options.and_then(|options| {
+                if !named.insert(number) {
+                    return Err(Problem::new(
+                        Code::Conflict,
+                        "this stream appears twice in the frame; only its first entry counts",
+                    ));
+                }
+                if !self.table.contains_key(&number) {
+                    if self.table.len() >= max as usize {
+                        return Err(ServiceError::LimitExceeded {
+                            what: "streams per gateway connection",
+                            max: max.into(),
+                        }
+                        .into());
+                    }
+                    self.insert(number, options.request.user.clone(), StreamState::Closed);
+                }
+                Ok(options)
+            });
+            match admitted {
+                Ok(options) => self.enqueue(number, Operation::Open(options), ticket, 0),
+                Err(problem) => self.fail_open(ticket, number, problem),
+            }
+        }
+        self.complete(ticket);
+        Ok(())
+    }
+
+    pub(super) fn fail_open(&mut self, ticket: Ticket, number: i64, problem: Problem) {
+        self.executor.api.metrics().count_rejection(problem.code);
+        if let Some(request) = self.requests.get(ticket) {
+            request.fail(number, problem);
+        }
+    }
+
+    pub(crate) fn send(&mut self, id: Option<i64>, frames: Vec<(i64, InnerFrame)>) {
+        let (ticket, mut unknown) = (self.requests.begin(id, RequestKind::Other), BTreeSet::new());
+        for (number, InnerFrame { bytes, id, request }) in frames {
+            let Some(stream) = self.table.get(&number) else {
+                unknown.insert(number);
+                continue;
+            };
+            if stream.queued_bytes >= STREAM_BACKLOG_MAX_BYTES || self.check_backlog().is_err() {
+                self.executor.api.metrics().count_rejection(Code::RateLimited);
+                self.output.deliver(&[number], outbound::payload(&outbound::error(id, &backlog_error())));
+                continue;
+            }
+            let is_part = matches!(&request, Ok(ClientRequest::WatchContacts(part)) if part.more);
+            let charged = self
+                .executor
+                .api
+                .rates()
+                .charge_user(&stream.user, request.as_ref().map_or(Cost::default(), ClientRequest::cost));
+            match request.and_then(|request| charged.map(|()| request)) {
+                Ok(request) => self.enqueue(number, Operation::Request(id, request), ticket, bytes),
+                Err(problem) => self.enqueue(number, Operation::Reject { id, problem, is_part }, ticket, 0),
+            }
+        }
+        if !unknown.is_empty() {
+            self.output.closed(&Vec::from_iter(unknown), "unknown");
+        }
+        self.complete(ticket);
+    }
+
+    pub(crate) fn close(&mut self, id: Option<i64>, streams: Vec<i64>, grace: bool) -> Result<(), Problem> {
+        self.check_backlog()?;
+        let ticket = self.requests.begin(id, RequestKind::Other);
+        streams.into_iter().for_each(|number| self.enqueue(number, Operation::Close { grace }, ticket, 0));
+        self.complete(ticket);
+        Ok(())
+    }
+
+    pub(crate) fn synced(&mut self, id: Option<i64>) -> Result<(), Problem> {
+        self.check_backlog()?;
+        self.requests.begin(id, RequestKind::Synced);
+        Ok(())
+    }
+
+    /// Continues with a new token, whose key may permit other rooms.
+    pub(crate) fn set_identity(&mut self, id: Option<i64>, identity: Arc<Identity>) -> Result<(), Problem> {
+        if identity.policy != self.executor.identity.policy {
+            self.check_backlog()?;
+            for number in Vec::from_iter(self.table.keys().copied()) {
+                self.enqueue(number, Operation::Rekey, NO_TICKET, 0);
+            }
+        }
+        self.executor.identity = identity;
+        id.into_iter().for_each(|id| self.output.push(&outbound::ok(id)));
+        Ok(())
+    }
+}

@@ -1,0 +1,69 @@
+//! Keeps the sessions that have no open stream, and ends those that the gateway does not name again.
+
+use super::{Finished, NO_TICKET, Streams};
+use crate::websocket::gateway::{
+    limits::{RETRY_AFTER, UNNAMED_IDLE, UNNAMED_MAX},
+    operation::{Detached, Operation, StreamState},
+    requests::Ticket,
+};
+use rollcall_presence::UserId;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+impl Streams {
+    /// Takes over the sessions of earlier connections.
+    pub(crate) fn resume(&mut self, kept: Vec<(i64, UserId)>, unsynced_for: Duration) {
+        let until = Instant::now() + UNNAMED_MAX.saturating_sub(unsynced_for);
+        (self.sync_by, self.has_detached) = (Some(until), true);
+        for (number, user) in kept {
+            let detached = Detached { user: user.clone(), until, is_named: false, is_new: false };
+            self.insert(number, user, StreamState::Detached(Box::new(detached)));
+        }
+    }
+
+    /// Executes a `synced` frame.
+    pub(super) fn sync(&mut self, ticket: Ticket) {
+        if self.sync_by.take().is_none() {
+            return self.complete(ticket);
+        }
+        self.expire(ticket, |detached| !detached.is_named);
+        self.mark_synced(ticket);
+    }
+
+    pub(super) fn mark_synced(&mut self, ticket: Ticket) {
+        let service = self.executor.service.clone();
+        self.tasks.spawn(async move {
+            let has_succeeded = service.mark_synced().await.is_ok();
+            if !has_succeeded {
+                sleep(RETRY_AFTER).await;
+            }
+            Finished::Sync { ticket, has_succeeded }
+        });
+    }
+
+    /// Ends the sessions whose time is up. Call it at intervals.
+    pub(crate) fn expire_unnamed(&mut self) {
+        let (now, is_idle) = (Instant::now(), self.last_open.elapsed() >= UNNAMED_IDLE);
+        if self.sync_by.is_some_and(|by| is_idle || by <= now) {
+            self.sync(NO_TICKET);
+        } else if self.has_detached {
+            // A stream that has just failed gets its time even if the gateway has long been idle.
+            self.expire(NO_TICKET, |detached| {
+                detached.until <= now || (is_idle && detached.until + UNNAMED_IDLE <= now + UNNAMED_MAX)
+            });
+        }
+    }
+
+    fn expire(&mut self, ticket: Ticket, is_due: impl Fn(&Detached) -> bool) {
+        let mut due = Vec::new();
+        self.has_detached = false;
+        for (number, stream) in &self.table {
+            if let Some(StreamState::Detached(detached)) = &stream.state {
+                self.has_detached = true;
+                let is_ending = stream.queue.back().is_some_and(|last| matches!(last.operation, Operation::Expire));
+                due.extend((is_due(detached) && !is_ending).then_some(*number));
+            }
+        }
+        due.into_iter().for_each(|number| self.enqueue(number, Operation::Expire, ticket, 0));
+    }
+}

@@ -1,0 +1,99 @@
+//! Applies the commands for the leases of gateways and for their streams.
+
+use super::{Relations, Transaction, rejected};
+use crate::{
+    command::{Command, EndCause, Intent},
+    gateway::{Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
+    id::{Device, GatewayId},
+    ledger::Ledger,
+    outcome::{CommandReply, Outcome, Rejection},
+    record::{Activity, Session, SessionKind, SessionStream},
+};
+
+/// Applies a command for the lease holder of `gateway`, committed in an entry of `term`. No user changes, so the revision stays.
+pub fn apply_to_lease(
+    ledger: &mut Ledger,
+    term: u64,
+    gateway: GatewayId,
+    lease: &mut Option<Lease>,
+    command: &Command,
+) -> Outcome {
+    if command.term != term {
+        return rejected(ledger, command, Rejection::Fenced { made: command.term, applied: term });
+    }
+    let attached_at = ledger.advance(command.at);
+    *lease = match (command.intent.clone(), lease.clone()) {
+        (Intent::Lease(LeaseCommand::Create(held_by)), None) => {
+            Some(Lease { gateway, epoch: 1, held_by, attached_at, unsynced_since: None })
+        }
+        (Intent::Lease(LeaseCommand::Attach(held_by, epoch)), Some(old))
+            if epoch.is_none_or(|epoch| epoch > old.epoch) =>
+        {
+            let (epoch, unsynced_since) =
+                (epoch.unwrap_or(old.epoch.saturating_add(1)), old.unsynced_since.or(Some(attached_at)));
+            Some(Lease { gateway, epoch, held_by, attached_at, unsynced_since })
+        }
+        (Intent::Lease(LeaseCommand::Synced(epoch)), Some(old)) if epoch == old.epoch => {
+            Some(Lease { unsynced_since: None, ..old })
+        }
+        (Intent::EndSession { attachment, .. }, Some(old)) if attachment.is_none_or(|epoch| epoch == old.epoch) => None,
+        (_, Some(_)) => return rejected(ledger, command, Rejection::OldAttachment),
+        (_, None) => return rejected(ledger, command, Rejection::UnknownSession),
+    };
+    let reply = lease.as_ref().map_or(CommandReply::Done, |lease| CommandReply::Session(lease.as_session()));
+    Outcome {
+        record_changed: true,
+        ended: lease.is_none().then(|| gateway.lease_id()).into_iter().collect(),
+        end_cause: command.intent.end_cause(),
+        ..Outcome::unchanged(ledger, command, Ok(reply))
+    }
+}
+
+impl<R: Relations> Transaction<'_, R> {
+    pub(super) fn execute_for_stream(
+        &mut self,
+        stream: StreamRef,
+        command: StreamCommand,
+    ) -> Result<CommandReply, Rejection> {
+        if self.relations.lease(stream.gateway).is_none_or(|lease| lease.epoch != stream.epoch) {
+            return Err(Rejection::OldAttachment);
+        }
+        let now = self.now;
+        let id = self.record.sessions.iter().find(|session| stream.owns(session)).map(|session| session.id.clone());
+        match (command, id) {
+            (StreamCommand::Open(OpenStream { session, device, activity }), None) => self.add_session(Session {
+                activity: activity.unwrap_or(Activity::Active),
+                stream: Some(SessionStream { number: stream.number, is_closed: false }),
+                ..Session::new(session, device.unwrap_or_else(Device::unknown), SessionKind::Gateway, now)
+            }),
+            (StreamCommand::Open(open), Some(id)) => {
+                let session = self.live_session(&id)?;
+                set_closed(session, false);
+                session.device = open.device.unwrap_or_else(|| session.device.clone());
+                session.activity = open.activity.unwrap_or(session.activity);
+                Ok(CommandReply::Session(session.clone()))
+            }
+            (StreamCommand::End | StreamCommand::Release, None) => Ok(CommandReply::Done),
+            (_, None) => Err(Rejection::UnknownSession),
+            (StreamCommand::Update(update), Some(id)) => self.change_session(&id, update),
+            (StreamCommand::End, Some(id)) => self.end(&id, None, EndCause::Closed, now),
+            (StreamCommand::Release, Some(id)) => {
+                let session = self.live_session(&id)?;
+                set_closed(session, true);
+                session.last_contact = now;
+                Ok(CommandReply::Done)
+            }
+            (StreamCommand::PutStatus(status, text, meta, expires_in_s), _) => {
+                self.execute(&Intent::PutStatus { status, text, meta, expires_in_s })
+            }
+            (StreamCommand::ClearStatus, _) => self.execute(&Intent::ClearStatus),
+        }
+    }
+}
+
+/// Each change is a new attachment, so that the end of an earlier grace period has no effect.
+fn set_closed(session: &mut Session, is_closed: bool) {
+    if let Some(stream) = session.stream.as_mut().filter(|stream| stream.is_closed != is_closed) {
+        (stream.is_closed, session.attachment) = (is_closed, session.attachment + 1);
+    }
+}

@@ -1,0 +1,123 @@
+//! Opens, changes and ends a user's sessions.
+
+use super::{Relations, Transaction};
+use crate::{
+    UnixMs,
+    command::{EndCause, Intent},
+    id::SessionId,
+    outcome::{Capacity, CommandReply, Rejection},
+    record::{ConnectionRef, Session, SessionKind, SessionMeta, SessionUpdate},
+    status::ManualStatus,
+};
+use alloc::boxed::Box;
+
+impl<R: Relations> Transaction<'_, R> {
+    pub(super) fn live_session(&mut self, id: &SessionId) -> Result<&mut Session, Rejection> {
+        self.record.sessions.iter_mut().find(|s| s.id == *id).ok_or(Rejection::UnknownSession)
+    }
+
+    /// Executes an intent that opens a session.
+    pub(super) fn open(&mut self, intent: &Intent) -> Result<CommandReply, Rejection> {
+        let now = self.now;
+        match intent.clone() {
+            Intent::OpenSession { session, device, activity, kind, held_by, resume_hash } => {
+                let attachment = u32::from(kind == SessionKind::WebSocket);
+                self.add_session(Session {
+                    activity,
+                    attachment,
+                    held_by,
+                    resume_hash,
+                    ..Session::new(session, device, kind, now)
+                })
+            }
+            Intent::OpenSessionWithStatus { session, device, activity, session_status } => self.add_session(Session {
+                activity,
+                session_status,
+                ..Session::new(session, device, SessionKind::Http, now)
+            }),
+            Intent::OpenSessionWithMeta(session, device, update) => {
+                self.add_session(self.updated(Session::new(session, device, SessionKind::Http, now), *update))
+            }
+            _ => Ok(CommandReply::Done),
+        }
+    }
+
+    pub(super) fn add_session(&mut self, opened: Session) -> Result<CommandReply, Rejection> {
+        if let Some(open) = self.record.session(&opened.id) {
+            return Ok(CommandReply::Session(open.clone())); // a node retried the request because it got no response
+        }
+        let max = self.policy.sessions_max;
+        if self.record.sessions.len() >= max as usize {
+            return Err(Rejection::LimitExceeded { what: Capacity::Sessions, max });
+        }
+        self.record.sessions.push(opened.clone());
+        Ok(CommandReply::Session(opened))
+    }
+
+    pub(super) fn attach(
+        &mut self,
+        id: &SessionId,
+        resume_hash: [u8; 32],
+        held_by: &ConnectionRef,
+    ) -> Result<CommandReply, Rejection> {
+        let (now, session) = (self.now, self.live_session(id)?);
+        if session.resume_hash != Some(resume_hash) {
+            return Err(Rejection::UnknownSession);
+        }
+        session.attachment += 1;
+        (session.held_by, session.last_contact) = (Some(held_by.clone()), now);
+        Ok(CommandReply::Session(session.clone()))
+    }
+
+    pub(super) fn change_session(&mut self, id: &SessionId, update: SessionUpdate) -> Result<CommandReply, Rejection> {
+        let session = self.live_session(id)?.clone();
+        if update.changes(&session) {
+            *self.live_session(id)? = self.updated(session, update);
+        }
+        Ok(CommandReply::Done)
+    }
+
+    fn updated(&self, mut session: Session, update: SessionUpdate) -> Session {
+        if let Some(object) = update.meta.filter(|meta| *meta != session.meta()) {
+            let newest = self.record.sessions.iter().filter_map(|other| Some(other.meta.as_ref()?.order)).max();
+            session.meta = (!object.is_empty())
+                .then(|| Box::new(SessionMeta { object, order: newest.map_or(0, |order| order + 1) }));
+        }
+        Session {
+            activity: update.activity.unwrap_or(session.activity),
+            session_status: update.session_status.unwrap_or(session.session_status),
+            last_contact: self.now,
+            ..session
+        }
+    }
+
+    pub(super) fn end(
+        &mut self,
+        id: &SessionId,
+        attachment: Option<u32>,
+        cause: EndCause,
+        last_contact: UnixMs,
+    ) -> Result<CommandReply, Rejection> {
+        let Some(at) = self.record.sessions.iter().position(|s| s.id == *id) else {
+            return Ok(CommandReply::Done); // the session has ended already
+        };
+        if attachment.is_some_and(|a| a != self.record.sessions[at].attachment) {
+            return Err(Rejection::OldAttachment);
+        }
+        let session = self.record.sessions.remove(at);
+        let heard = match cause {
+            EndCause::Closed => self.now,
+            EndCause::Expired | EndCause::NodeLost => last_contact.max(session.last_contact).min(self.now),
+        };
+        self.update_last_seen(heard);
+        self.ended.push(session.id);
+        Ok(CommandReply::Done)
+    }
+
+    /// Updates `last_seen`, unless the user is invisible.
+    fn update_last_seen(&mut self, last_contact: UnixMs) {
+        if self.record.setting.status != ManualStatus::Invisible {
+            self.record.shown.last_seen = self.record.shown.last_seen.max(Some(last_contact));
+        }
+    }
+}
