@@ -382,6 +382,8 @@ pub(crate) struct ReplayOptions {
 pub(crate) enum BenchLoad {
     /// Users change their status and their friends are notified
     Friends,
+    /// The same with streams on a few gateway connections, instead of a WebSocket per user
+    Gateways,
     /// Users only connect
     Connects,
     /// Opens one HTTP session for each user
@@ -434,6 +436,9 @@ pub(crate) struct BenchOptions {
     /// Total changes or reads per second; 0 means unlimited [default: 200, or 0 for writes and reads]
     #[arg(long, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     pub(crate) changes_per_s: Option<u32>,
+    /// Number of gateway connections for --load gateways
+    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    pub(crate) gateways: u32,
     /// Maximum number of changes in flight
     #[arg(long, default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) in_flight: u32,

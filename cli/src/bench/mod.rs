@@ -9,6 +9,7 @@
 
 mod connector;
 mod friends;
+mod gateways;
 mod population;
 mod report;
 mod requests;
@@ -28,7 +29,7 @@ use friends::FriendGraph;
 use futures::{StreamExt as _, stream};
 use population::Population;
 use report::render;
-use rollcall_client::{Client, ClientError, Server, SocketError};
+use rollcall_client::{Client, ClientError, GatewayError, Server, SocketError};
 use std::{
     io::Write as _,
     sync::{Arc, atomic::AtomicUsize},
@@ -56,6 +57,8 @@ pub(crate) enum BenchError {
     Client(#[from] ClientError),
     #[error("{}", .0.with_hint())]
     Socket(#[from] SocketError),
+    #[error(transparent)]
+    Gateway(#[from] GatewayError),
     #[error("{request} failed: {reason}")]
     Setup { request: String, reason: String },
     #[error("no population of {users} users was kept with this --prefix: create it with --load sessions --keep")]
@@ -95,7 +98,8 @@ pub(crate) async fn run(options: &BenchOptions) -> Result<bool, Failure> {
     let names: Vec<String> = (0..friends.user_count()).map(|n| format!("{prefix}{n:06}")).collect();
     let server = client::server(&options.client)?;
     let nodes = client::servers(&options.nodes, &options.client)?;
-    let setup_time = if population.is_some() { SETUP_TIME_MAX } else { Duration::ZERO };
+    let setup_time =
+        if population.is_some() || options.load == BenchLoad::Gateways { SETUP_TIME_MAX } else { Duration::ZERO };
     let token = credentials.service_during(options.duration + setup_time).map_err(Failure::failed)?;
     let client = Client::new(server, token.clone())?;
     let bench =
@@ -119,12 +123,15 @@ pub(crate) async fn run(options: &BenchOptions) -> Result<bool, Failure> {
 fn population(options: &BenchOptions, now: Duration) -> Result<Option<Population>, Failure> {
     let BenchOptions { users, contacts, history, keep, reuse, prefix, .. } = options;
     let users = match (options.load, users) {
-        (BenchLoad::Friends | BenchLoad::Connects, _) if contacts.or(*history).is_some() || *keep || *reuse => {
+        (BenchLoad::Friends | BenchLoad::Gateways | BenchLoad::Connects, _)
+            if contacts.or(*history).is_some() || *keep || *reuse =>
+        {
             return Err(Failure::usage(
                 "--contacts, --history, --keep and --reuse require --load sessions, writes or reads",
             ));
         }
-        (BenchLoad::Friends | BenchLoad::Connects, _) | (BenchLoad::Writes | BenchLoad::Reads, None) => {
+        (BenchLoad::Friends | BenchLoad::Gateways | BenchLoad::Connects, _)
+        | (BenchLoad::Writes | BenchLoad::Reads, None) => {
             return Ok(None);
         }
         (_, users) => users.unwrap_or(USERS),
@@ -163,7 +170,11 @@ fn friends(options: &BenchOptions) -> Result<FriendGraph, Failure> {
 impl Bench<'_> {
     /// The report, and whether every user received the latest acknowledged states.
     async fn measure(&self) -> Result<(String, bool), BenchError> {
-        let sockets = if self.population.is_some() { self.options.connections as usize } else { self.names.len() };
+        let sockets = match self.options.load {
+            BenchLoad::Gateways => self.options.gateways as usize,
+            _ if self.population.is_some() => self.options.connections as usize,
+            _ => self.names.len(),
+        };
         let limit = open_files::raise();
         if sockets as u64 + OWN_FILES > limit {
             return Err(BenchError::OpenFileLimit { sockets, limit });
@@ -173,7 +184,7 @@ impl Bench<'_> {
             return Ok((render(&self.measure_population(population).await?, json), true));
         }
         match self.options.load {
-            BenchLoad::Friends | BenchLoad::Connects => {
+            BenchLoad::Friends | BenchLoad::Gateways | BenchLoad::Connects => {
                 let report = self.measure_friends().await?;
                 Ok((render(&report, json), report.changed.as_ref().is_none_or(|changed| changed.complete)))
             }
@@ -186,6 +197,10 @@ impl Bench<'_> {
     /// The nodes that connections are spread over, at least one.
     fn servers(&self) -> Vec<Server> {
         if self.nodes.is_empty() { vec![self.client.server().clone()] } else { self.nodes.clone() }
+    }
+
+    fn friends_of(&self, user: usize) -> user::Friends {
+        user::Friends::new(self.friends.of(user).iter().map(|friend| (self.names[*friend].clone(), *friend)))
     }
 
     /// Deletes the simulated users, and reports how many could not be deleted.

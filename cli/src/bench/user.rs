@@ -13,6 +13,30 @@ use std::{
 };
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
+/// Capacity of a user's command channel: one change, and the request to settle.
+pub(super) const COMMANDS_MAX: usize = 2;
+
+/// A user's friends by id, each with its index and the number of its latest change that the user has received.
+pub(super) struct Friends(HashMap<String, (usize, u64)>);
+
+impl Friends {
+    pub(super) fn new(friends: impl Iterator<Item = (String, usize)>) -> Self {
+        Self(friends.map(|(id, index)| (id, (index, 0))).collect())
+    }
+
+    /// Counts a presence if it has a new change, and returns whether it has. One is sent again if only `stale` has changed.
+    pub(super) fn record(&mut self, presence: &Presence<'_>, stats: &BenchStats) -> bool {
+        let found = self.0.get_mut(&*presence.user).zip(presence.text.as_deref().and_then(ChangeMarker::read));
+        let Some(((_, known), mark)) = found.filter(|((_, known), mark)| mark.number > *known) else { return false };
+        stats.record_notification(std::mem::replace(known, mark.number), mark);
+        true
+    }
+
+    pub(super) fn is_caught_up(&self, stats: &BenchStats) -> bool {
+        self.0.values().all(|(friend, known)| *known >= stats.latest(*friend))
+    }
+}
+
 /// A command for a simulated user.
 pub(super) enum UserCommand {
     /// Change the status.
@@ -34,7 +58,7 @@ pub(super) struct SimulatedUser {
     pub(super) index: usize,
     pub(super) socket: Socket,
     pub(super) connector: Connector,
-    pub(super) friends: HashMap<String, usize>,
+    pub(super) friends: Friends,
     pub(super) stats: Arc<BenchStats>,
     pub(super) commands: mpsc::Receiver<UserCommand>,
     /// Receives the user's index once, after [`UserCommand::Settle`].
@@ -44,7 +68,6 @@ pub(super) struct SimulatedUser {
 impl SimulatedUser {
     /// Runs until the command channel closes, and then closes the socket.
     pub(super) async fn run(mut self) -> Result<(), SocketError> {
-        let mut known: HashMap<usize, u64> = HashMap::new();
         let mut in_flight: Option<(ChangeMarker, OwnedSemaphorePermit)> = None;
         let mut due: VecDeque<ScheduledChange> = VecDeque::new();
         let mut waiting = false;
@@ -68,7 +91,7 @@ impl SimulatedUser {
                     }
                 },
                 event = self.socket.recv() => match event {
-                    SocketEvent::Text(text) => self.handle_frame(&text, &mut known, &mut in_flight)?,
+                    SocketEvent::Text(text) => self.handle_frame(&text,  &mut in_flight)?,
                     SocketEvent::Ping => {}
                     // A lost node does not end the run: the user reconnects to the next one, which sends what was missed.
                     SocketEvent::Over(_) => {
@@ -79,7 +102,7 @@ impl SimulatedUser {
                     }
                 },
             }
-            if waiting && self.is_caught_up(&known) {
+            if waiting && self.friends.is_caught_up(&self.stats) {
                 waiting = false;
                 let _ = self.settled.send(self.index).await;
             }
@@ -95,9 +118,8 @@ impl SimulatedUser {
     }
 
     fn handle_frame(
-        &self,
+        &mut self,
         text: &str,
-        known: &mut HashMap<usize, u64>,
         in_flight: &mut Option<(ChangeMarker, OwnedSemaphorePermit)>,
     ) -> Result<(), SocketError> {
         let read = Frame::read(text)?;
@@ -114,26 +136,11 @@ impl SimulatedUser {
             _ => {
                 let mut has_notification = false;
                 for raw in &read.presences {
-                    let presence = Presence::read(raw)?;
-                    let friend = self.friends.get(&*presence.user);
-                    let mark = presence.text.as_deref().and_then(ChangeMarker::read);
-                    if let (Some(friend), Some(mark)) = (friend, mark) {
-                        let before = known.entry(*friend).or_default();
-                        // A presence is sent again if only `stale` has changed.
-                        if mark.number > *before {
-                            self.stats.record_notification(*before, mark);
-                            *before = mark.number;
-                            has_notification = true;
-                        }
-                    }
+                    has_notification |= self.friends.record(&Presence::read(raw)?, &self.stats);
                 }
                 self.stats.record_frame(has_notification);
             }
         }
         Ok(())
-    }
-
-    fn is_caught_up(&self, known: &HashMap<usize, u64>) -> bool {
-        self.friends.values().all(|friend| known.get(friend).copied().unwrap_or(0) >= self.stats.latest(*friend))
     }
 }

@@ -8,13 +8,12 @@ use super::{
     connector::Connector,
     report::{ChangesReport, FriendsReport},
     stats::BenchStats,
-    user::{ScheduledChange, SimulatedUser, UserCommand},
+    user::{COMMANDS_MAX, ScheduledChange, SimulatedUser, UserCommand},
 };
 use crate::{client, command_line::BenchLoad, terminal::note};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, TryFutureExt as _, TryStreamExt as _, stream};
 use rollcall_client::{ClientError, Frame, Server, Socket, SocketError, SocketEvent};
 use std::{
-    collections::HashMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -26,8 +25,6 @@ use tokio::{
 
 /// How long the users may take to receive the latest states after the last change.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Capacity of a user's command channel: one change, and the request to settle.
-const COMMANDS_MAX: usize = 2;
 /// The default rate of changes per second.
 const CHANGES_PER_S: u32 = 200;
 /// If nothing is received for this long, all users have been notified that their friends are online.
@@ -47,7 +44,10 @@ impl Bench<'_> {
         let connecting = Instant::now();
         let (settled, settling) = mpsc::channel(self.names.len().max(1));
         let mut tasks = JoinSet::new();
-        let commands = self.connect_users(&stats, &settled, &mut tasks).await?;
+        let (gateways, commands) = match self.options.load {
+            BenchLoad::Gateways => self.open_streams(&stats, &settled, &mut tasks).await?,
+            _ => (Vec::new(), self.connect_users(&stats, &settled, &mut tasks).await?),
+        };
         let connected = connecting.elapsed();
         for _ in 0..QUIET_TRIES {
             let before = stats.received();
@@ -65,7 +65,7 @@ impl Bench<'_> {
             bytes_each: memory_after.saturating_sub(memory_before) as f64 / people.max(1) as f64,
             changed: None,
         };
-        if self.options.load == BenchLoad::Friends {
+        if self.options.load != BenchLoad::Connects {
             note("changing statuses");
             let changing = Instant::now();
             self.change(&commands, &stats).await;
@@ -78,6 +78,9 @@ impl Bench<'_> {
         drop(commands);
         while let Some(task) = tasks.join_next().await {
             task??;
+        }
+        for gateway in gateways {
+            gateway.close().await;
         }
         Ok(report)
     }
@@ -94,7 +97,7 @@ impl Bench<'_> {
         &self,
         stats: &Arc<BenchStats>,
         settled: &mpsc::Sender<usize>,
-        tasks: &mut JoinSet<Result<(), SocketError>>,
+        tasks: &mut JoinSet<Result<(), BenchError>>,
     ) -> Result<Vec<mpsc::Sender<UserCommand>>, BenchError> {
         let nodes: Arc<[Server]> = self.servers().into();
         let opened = (0..self.names.len()).map(|index| {
@@ -106,10 +109,13 @@ impl Bench<'_> {
         while let Some((index, (connector, socket))) = opened.try_next().await? {
             let (sender, receiver) = mpsc::channel(COMMANDS_MAX);
             commands[index] = Some(sender);
-            let friends: HashMap<String, usize> =
-                self.friends.of(index).iter().map(|friend| (self.names[*friend].clone(), *friend)).collect();
+            let friends = self.friends_of(index);
             let (stats, settled) = (stats.clone(), settled.clone());
-            tasks.spawn(SimulatedUser { index, socket, connector, friends, stats, commands: receiver, settled }.run());
+            tasks.spawn(
+                SimulatedUser { index, socket, connector, friends, stats, commands: receiver, settled }
+                    .run()
+                    .err_into(),
+            );
         }
         Ok(commands.into_iter().flatten().collect())
     }

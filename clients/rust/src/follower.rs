@@ -1,32 +1,31 @@
 //! Watches presences over a WebSocket connection, and reconnects automatically.
 //!
-//! Owns the resume token, the known versions and the backoff, as `docs/reference/websocket.md` requires of clients.
-//! Reports each change once: a known version is reported again only if it is 0 or its `stale` flag has changed.
+//! Owns the resume token and the backoff, as `docs/reference/websocket.md` requires of clients.
 
 use crate::{
-    Answer, Backoff, ClientError, Ending, Event, Frame, Presence, PresenceUpdate, Room, Roster, Server, Socket,
-    SocketError, SocketEvent, SocketOptions, TokenSource, Update, Welcome,
+    Answer, Backoff, ClientError, Ending, Event, Frame, Room, Roster, Server, SessionUpdate, Socket, SocketError,
+    SocketEvent, SocketOptions, TokenSource, Update, Welcome,
     backoff::fraction,
     command,
     identity::{Identity, UserChanged},
     rooms::Rooms,
     rosters::Rosters,
     token::{fetch, time_to_renewal},
+    view::View,
 };
 use futures::future::BoxFuture;
 use rollcall_presence::limits::WATCH_FRAME_MAX_IDS;
 use serde_json::{Map, Value};
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::{Duration, SystemTime},
 };
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 /// The delay before retrying a failed token fetch. Most tokens remain valid for longer than this at that point.
-const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(60);
+pub(crate) const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The connection is considered dead after twice the ping interval plus this much silence.
-const SILENCE_SLACK: Duration = Duration::from_secs(5);
+pub(crate) const SILENCE_SLACK: Duration = Duration::from_secs(5);
 
 /// The options of a [`Follower`]: which users to watch, and whether to go online.
 pub struct Following {
@@ -77,18 +76,13 @@ pub struct Follower {
     tried: usize,
     identity: Option<Identity>,
     resume: Option<String>,
-    versions: BTreeMap<String, (u64, bool)>,
-    /// Users that were watched by name while the contacts are followed. The snapshot of the contacts lacks them.
-    named: BTreeSet<String>,
-    /// Contacts before the connection was lost that the new snapshot has not contained yet.
-    unconfirmed: BTreeSet<String>,
-    rooms: Rooms,
-    rosters: Rosters,
+    view: View,
+    /// What was set with `update_session`.
+    session: SessionUpdate,
+    /// Whether this connection has yet to send it.
+    is_session_due: bool,
     backoff: Backoff,
-    pending: VecDeque<Event>,
     goodbye: Option<(String, bool, Option<u64>)>,
-    /// The server rejected a frame and requested a delay until this time.
-    not_before: Option<Instant>,
 }
 
 enum FollowerState {
@@ -138,28 +132,31 @@ impl Follower {
 
     fn new(following: Following) -> Self {
         Self {
-            rooms: Rooms::new(following.device.is_some()),
-            rosters: Rosters::default(),
+            view: View::new(following.watched.is_none(), following.device.is_some()),
             following,
             state: FollowerState::Closed,
             tried: 0,
             identity: None,
             resume: None,
-            versions: BTreeMap::new(),
-            named: BTreeSet::new(),
-            unconfirmed: BTreeSet::new(),
+            session: SessionUpdate::default(),
+            is_session_due: false,
             backoff: Backoff::default(),
-            pending: VecDeque::new(),
             goodbye: None,
-            not_before: None,
         }
+    }
+
+    /// Changes this session, and any session that replaces it after a reconnect. A rejected update results in [`Event::Refused`].
+    pub fn update_session(&mut self, update: SessionUpdate) -> BoxFuture<'_, ()> {
+        self.session.merge(update);
+        self.is_session_due = true;
+        Box::pin(self.send_due())
     }
 
     /// Joins a room, and rejoins it after every reconnect. With a state, this session is a listed member; without one, a counted
     /// member. The token's `rooms` claim must include the room, unless the token has the `service` scope. An observer only
     /// watches the room, and its state is ignored.
     pub fn join(&mut self, room: &str, state: Option<Map<String, Value>>) -> BoxFuture<'_, ()> {
-        let frame = self.rooms.join(room, state);
+        let frame = self.view.rooms.join(room, state);
         Box::pin(async move {
             self.send(frame).await;
         })
@@ -167,7 +164,7 @@ impl Follower {
 
     /// Replaces this session's state in a room. Returns `false` if the session is not a listed member of the room.
     pub fn set_room_state(&mut self, room: &str, state: Map<String, Value>) -> BoxFuture<'_, bool> {
-        let frame = self.rooms.set_state(room, state);
+        let frame = self.view.rooms.set_state(room, state);
         Box::pin(async move {
             let Some(frame) = frame else { return false };
             // Without a connection the state is sent with the next one.
@@ -178,7 +175,7 @@ impl Follower {
 
     /// Leaves a room. Returns `false` if it was not joined.
     pub fn leave_room(&mut self, room: &str) -> BoxFuture<'_, bool> {
-        let was_joined = self.rooms.leave(room);
+        let was_joined = self.view.rooms.leave(room);
         let frame = command::leave(room);
         Box::pin(async move {
             if was_joined {
@@ -191,13 +188,13 @@ impl Follower {
     /// The last known state of a joined room.
     #[must_use]
     pub fn room(&self, room: &str) -> Option<&Room> {
-        self.rooms.get(room)
+        self.view.rooms.get(room)
     }
 
     /// Follows a group, also after every reconnect. [`recv_update`](Self::recv_update) delivers the changes of its roster. The user must be
     /// a member, unless the token has the `service` scope; otherwise the result is [`Event::Refused`].
     pub fn follow_group(&mut self, group: &str) -> BoxFuture<'_, ()> {
-        let frame = self.rosters.follow(group);
+        let frame = self.view.rosters.follow(group);
         Box::pin(async move {
             self.send(frame).await;
         })
@@ -205,7 +202,7 @@ impl Follower {
 
     /// Stops following a group. Returns `false` if it was not followed.
     pub fn unfollow_group(&mut self, group: &str) -> BoxFuture<'_, bool> {
-        let frame = self.rosters.unfollow(group).then(|| command::unfollow(group));
+        let frame = self.view.rosters.unfollow(group).then(|| command::unfollow(group));
         Box::pin(async move {
             let Some(frame) = frame else { return false };
             self.send(frame).await;
@@ -216,13 +213,13 @@ impl Follower {
     /// The last known roster of a followed group, once the first has arrived.
     #[must_use]
     pub fn roster(&self, group: &str) -> Option<&Roster> {
-        self.rosters.get(group)
+        self.view.rosters.get(group)
     }
 
     /// Sends a frame, such as those of [`command`]. Returns `false` if there is no connection.
     pub fn send(&mut self, frame: String) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            self.send_due_joins().await;
+            self.send_due().await;
             match &mut self.state {
                 FollowerState::Up { socket, .. } => socket.send(frame).await.is_ok(),
                 FollowerState::Down { .. } | FollowerState::Connecting(_) | FollowerState::Closed => false,
@@ -246,42 +243,41 @@ impl Follower {
         Box::pin(self.next_update())
     }
 
-    /// Rejoins rooms as they are now: the caller may have changed them while the connection was being opened.
-    async fn send_due_joins(&mut self) {
+    /// Restores the session's values and its rooms as they are now: the caller may have changed them while the connection was being opened.
+    async fn send_due(&mut self) {
         let FollowerState::Up { socket, .. } = &mut self.state else { return };
-        while let Some((room, frame)) = self.rooms.due(Instant::now()) {
+        if self.is_session_due {
+            let _ = socket.send(self.session.frame().to_string()).await;
+            self.is_session_due = false;
+        }
+        while let Some((room, frame)) = self.view.rooms.due(Instant::now()) {
             // If the socket is broken, the next read finds out.
             let _ = socket.send(frame).await;
-            self.rooms.sent(&room);
+            self.view.rooms.sent(&room);
         }
     }
 
     async fn next_update(&mut self) -> Update {
         loop {
-            self.send_due_joins().await;
-            if let Some(event) = self.pending.pop_front() {
-                return Update::Event(event);
+            self.send_due().await;
+            if let Some(update) = self.view.pending.pop_front() {
+                return update;
             }
             match &mut self.state {
                 FollowerState::Up { socket, idle_timeout, last_received, renew_at } => {
-                    if let Some(frame) = self.rosters.take_due(Instant::now()) {
+                    if let Some(frame) = self.view.rosters.take_due(Instant::now()) {
                         // If the socket is broken, the next read finds out.
                         let _ = socket.send(frame).await;
                         continue;
                     }
                     let silent = *last_received + *idle_timeout;
-                    let retry =
-                        self.rooms.next_retry().into_iter().chain(self.rosters.next_due()).min().unwrap_or(silent);
+                    let retry = self.view.next_due().unwrap_or(silent);
                     let received = timeout_at(silent.min(*renew_at).min(retry), socket.recv()).await;
                     if received.is_ok() {
                         *last_received = Instant::now();
                     }
                     match received {
-                        Ok(SocketEvent::Text(text)) => {
-                            if let Some(update) = self.handle_frame(&text) {
-                                return update;
-                            }
-                        }
+                        Ok(SocketEvent::Text(text)) => self.handle_frame(&text),
                         Ok(SocketEvent::Over(_)) => self.handle_disconnect(),
                         Err(_) if Instant::now() >= *renew_at => self.renew_token().await,
                         Err(_) if Instant::now() >= silent => self.handle_disconnect(),
@@ -296,12 +292,12 @@ impl Follower {
                     match attempt.await {
                         Ok(connected) => {
                             let resumed = self.attach(connected);
-                            self.pending.push_back(Event::Back(resumed));
+                            self.view.push(Event::Back(resumed));
                         }
                         // A retry would be rejected too.
                         Err(SocketError::Refused(ClientError::Unauthenticated { detail })) => {
                             self.state = FollowerState::Closed;
-                            self.pending.push_back(Event::Ended(Ending::Unauthenticated(detail)));
+                            self.view.push(Event::Ended(Ending::Unauthenticated(detail)));
                         }
                         Err(SocketError::Refused(ClientError::Token(error))) if error.is::<UserChanged>() => {
                             self.end_for_user_change().await;
@@ -336,7 +332,7 @@ impl Follower {
         let (tokens, device) = (Arc::clone(tokens), device.clone());
         let (resume, contacts) = (self.resume.clone(), watched.is_none());
         let watched = watched.as_deref().unwrap_or_default();
-        let frames: Vec<String> = watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.watch(users)).collect();
+        let frames: Vec<String> = watched.chunks(WATCH_FRAME_MAX_IDS).map(|users| self.view.watch(1, users)).collect();
         let earlier = self.identity.clone();
         Box::pin(async move {
             let token = fetch(&*tokens).await?;
@@ -364,18 +360,6 @@ impl Follower {
         })
     }
 
-    /// The frame that watches `users`.
-    fn watch(&self, users: &[String]) -> String {
-        // The first time, the users are sent without versions: the first snapshot then contains all of them.
-        if self.versions.is_empty() {
-            return command::watch(1, &users);
-        }
-        // For a stale presence, the version before is sent. With the presence's own version, the server would not
-        // report that it is no longer stale.
-        let known: BTreeMap<&str, u64> = users.iter().map(|user| (user.as_str(), self.known(user))).collect();
-        command::watch(1, &known)
-    }
-
     /// Switches to a new connection. Returns whether the session was resumed.
     fn attach(&mut self, connected: Connected) -> bool {
         let Connected { socket, welcome, identity, renew_at } = connected;
@@ -383,15 +367,11 @@ impl Follower {
         let idle_timeout = Duration::from_millis(welcome.ping_ms) * 2 + SILENCE_SLACK;
         self.state =
             FollowerState::Up { socket: Box::new(socket), idle_timeout, last_received: Instant::now(), renew_at };
-        self.rooms.reconnected();
-        self.rosters.reconnected();
-        if self.following.watched.is_none() {
-            self.unconfirmed = self.versions.keys().filter(|user| !self.named.contains(*user)).cloned().collect();
-        }
+        self.view.reconnected();
+        self.is_session_due = self.session != SessionUpdate::default();
         self.resume = welcome.resume;
         self.backoff.reset();
         self.goodbye = None;
-        self.not_before = None;
         welcome.resumed
     }
 
@@ -400,24 +380,24 @@ impl Follower {
         let wait = match self.goodbye.take() {
             Some((reason, false, _)) => {
                 self.state = FollowerState::Closed;
-                self.pending.push_back(Event::Ended(Ending::Goodbye(reason)));
+                self.view.push(Event::Ended(Ending::Goodbye(reason)));
                 return;
             }
             Some((_, true, Some(after_ms))) => Duration::from_millis(after_ms),
             _ => {
-                let requested = self.not_before.map(|at| at.saturating_duration_since(Instant::now()));
+                let requested = self.view.not_before.map(|at| at.saturating_duration_since(Instant::now()));
                 self.backoff.next(fraction()).max(requested.unwrap_or_default())
             }
         };
         self.tried = self.tried.wrapping_add(1);
         self.state = FollowerState::Down { until: Instant::now() + wait };
-        self.pending.push_back(Event::Lost(wait));
+        self.view.push(Event::Lost(wait));
     }
 
     /// Ends the follower and its session, and forgets the rooms and rosters of its user.
     async fn end_for_user_change(&mut self) {
-        (self.rooms, self.rosters) = (Rooms::new(false), Rosters::default());
-        self.pending.push_back(Event::Ended(Ending::user_changed()));
+        (self.view.rooms, self.view.rosters) = (Rooms::new(false), Rosters::default());
+        self.view.push(Event::Ended(Ending::user_changed()));
         if let FollowerState::Up { socket, .. } = std::mem::replace(&mut self.state, FollowerState::Closed) {
             socket.close().await;
         }
@@ -440,77 +420,13 @@ impl Follower {
         }
     }
 
-    /// Queues the events of a frame. A frame about a group has at most one update, which is returned instead.
-    fn handle_frame(&mut self, text: &str) -> Option<Update> {
-        let frame = Frame::read(text).ok()?;
-        match &*frame.kind {
-            "snapshot" | "presence" => {
-                for raw in frame.presences {
-                    let Ok(presence) = Presence::read(raw) else { continue };
-                    self.unconfirmed.remove(&*presence.user);
-                    if frame.id.is_some() && self.following.watched.is_none() {
-                        self.named.insert(presence.user.clone().into_owned());
-                    }
-                    if self.is_update(&presence) {
-                        self.versions.insert(presence.user.clone().into_owned(), (presence.version, presence.stale));
-                        let update = PresenceUpdate { presence: presence.into_owned(), json: raw.get().into() };
-                        self.pending.push_back(Event::Presence(Box::new(update)));
-                    }
-                }
-                // The snapshot of the contacts is the only one without an id.
-                if frame.kind == "snapshot" && frame.id.is_none() && !frame.more && !self.unconfirmed.is_empty() {
-                    let gone = std::mem::take(&mut self.unconfirmed);
-                    self.forget(gone.into_iter().collect());
-                }
+    fn handle_frame(&mut self, text: &str) {
+        match Frame::read(text) {
+            Ok(frame) if frame.kind == "goodbye" => {
+                self.goodbye = Some((frame.reason.unwrap_or_default(), frame.reconnect.unwrap_or(true), frame.after_ms))
             }
-            "unwatched" => self.forget(frame.users),
-            "members" | "room" | "removed" => self.pending.extend(self.rooms.handle_frame(text)),
-            "roster" | "group" | "unfollowed" => return self.rosters.handle_frame(text),
-            "error" => {
-                let after = frame.after_ms.map(Duration::from_millis);
-                let (code, detail) = (frame.code.unwrap_or_default(), frame.detail.unwrap_or_default());
-                if let Some(group) = frame.id.and_then(|id| self.rosters.requested_by(id)) {
-                    return self.rosters.handle_error(group, (code, detail), after);
-                }
-                if frame.id.is_some_and(|id| self.rooms.handle_error(id, after)) {
-                    return None;
-                }
-                if let Some(after) = after {
-                    self.not_before = Instant::now().checked_add(after);
-                }
-                self.pending.push_back(Event::Refused(code, detail));
-            }
-            "goodbye" => {
-                let reason = frame.reason.unwrap_or_default();
-                self.goodbye = Some((reason, frame.reconnect.unwrap_or(true), frame.after_ms));
-            }
-            // Responses to requests, and frame types of newer servers.
-            _ => {}
-        }
-        None
-    }
-
-    /// Reports that these users are no longer watched.
-    fn forget(&mut self, users: Vec<String>) {
-        for user in &users {
-            self.versions.remove(user);
-            self.unconfirmed.remove(user);
-        }
-        self.pending.push_back(Event::Unwatched(users));
-    }
-
-    /// The version to send as known for `user`. The server reports only newer ones.
-    fn known(&self, user: &str) -> u64 {
-        self.versions.get(user).map_or(0, |(version, stale)| version.saturating_sub(u64::from(*stale)))
-    }
-
-    fn is_update(&self, presence: &Presence<'_>) -> bool {
-        match self.versions.get(&*presence.user) {
-            None => true,
-            Some(&(version, stale)) => match presence.version {
-                0 => (version, stale) != (0, presence.stale),
-                newer => newer > version || (newer == version && stale != presence.stale),
-            },
+            Ok(frame) => self.view.apply(frame, text),
+            Err(_) => {}
         }
     }
 }

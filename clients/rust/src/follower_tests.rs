@@ -21,7 +21,7 @@ fn follower() -> Follower {
 fn show(follower: &mut Follower, version: u64, stale: bool) -> usize {
     let bob = json!({"user": "bob", "status": "online", "version": version, "stale": stale});
     follower.handle_frame(&json!({"type": "presence", "presences": [bob]}).to_string());
-    std::mem::take(&mut follower.pending).len()
+    std::mem::take(&mut follower.view.pending).len()
 }
 
 #[test]
@@ -37,9 +37,9 @@ fn what_was_stale_is_asked_for_again() {
     let mut follower = follower();
     let known = [(5, false), (5, true), (6, false), (0, false)].map(|(version, stale)| {
         show(&mut follower, version, stale);
-        follower.known("bob")
+        follower.view.known("bob")
     });
-    assert_eq!((known, follower.known("carol")), ([5, 4, 6, 0], 0));
+    assert_eq!((known, follower.view.known("carol")), ([5, 4, 6, 0], 0));
 }
 
 /// Accepts one connection and sends `frames`. Returns the query that the client connected with.
@@ -149,7 +149,7 @@ async fn contacts_that_a_new_snapshot_lacks_are_gone() {
         loop {
             match follower.recv().await {
                 Event::Lost(_) => follower.state = FollowerState::Down { until: Instant::now() }, // skips the random wait
-                Event::Unwatched(users) => break (users, follower.versions.into_keys().collect::<Vec<_>>()),
+                Event::Unwatched(users) => break (users, follower.view.versions.into_keys().collect::<Vec<_>>()),
                 _ => {}
             }
         }
@@ -232,9 +232,9 @@ async fn silence_is_noticed_by_calls_that_are_soon_cancelled() {
 async fn a_refusal_that_asks_to_wait_is_heeded() {
     let mut follower = follower();
     follower.handle_frame(r#"{"type":"error","id":null,"code":"rate_limited","detail":"","after_ms":90000}"#);
-    follower.pending.clear();
+    follower.view.pending.clear();
     follower.handle_disconnect();
-    assert_eq!(follower.pending.pop_front(), Some(Event::Lost(Duration::from_secs(90))));
+    assert_eq!(follower.view.pending.pop_front(), Some(Update::Event(Event::Lost(Duration::from_secs(90)))));
 }
 
 #[test]
@@ -242,10 +242,13 @@ fn a_goodbye_decides_whether_and_when_to_come_back() {
     let mut follower = follower();
     follower.handle_frame(r#"{"type":"goodbye","reason":"drain","reconnect":true,"after_ms":1200}"#);
     follower.handle_disconnect();
-    assert_eq!(follower.pending.pop_front(), Some(Event::Lost(Duration::from_millis(1_200))));
+    assert_eq!(follower.view.pending.pop_front(), Some(Update::Event(Event::Lost(Duration::from_millis(1_200)))));
     follower.handle_frame(r#"{"type":"goodbye","reason":"replaced","reconnect":false,"after_ms":null}"#);
     follower.handle_disconnect();
-    assert_eq!(follower.pending.pop_front(), Some(Event::Ended(Ending::Goodbye("replaced".into()))));
+    assert_eq!(
+        follower.view.pending.pop_front(),
+        Some(Update::Event(Event::Ended(Ending::Goodbye("replaced".into()))))
+    );
 }
 
 fn token_of(sub: &str) -> String {

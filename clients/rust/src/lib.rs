@@ -25,7 +25,7 @@
 //! ```
 //!
 //! A follower can also join rooms and follow groups: see [`Follower::join`] and [`Follower::follow_group`]. [`Everybody`] consumes the
-//! change feed of all users, for backends.
+//! change feed of all users, for backends. A [`Gateway`] carries the sessions of many users on one connection.
 //!
 //! [`Socket`] is the low-level WebSocket connection, for applications that handle frames and reconnects themselves.
 //!
@@ -37,16 +37,20 @@ pub mod command;
 mod event;
 mod follower;
 mod frame;
+mod gateway;
 mod groups;
 mod http;
 mod http_connection;
 mod identity;
+mod profiles;
 mod room_reads;
 mod rooms;
 mod rosters;
 mod server;
+mod session;
 mod socket;
 mod token;
+mod view;
 
 pub use backoff::{Backoff, fraction};
 pub use change_feed::{Everybody, EverybodyEvent};
@@ -54,13 +58,16 @@ pub use command::{Choice, Setting};
 pub use event::{Ending, Event, Member, PresenceUpdate, RoomChange, RosterChange, Update};
 pub use follower::{Follower, Following};
 pub use frame::{Frame, Presence, Status, UnreadableFrame};
+pub use gateway::{Gateway, GatewayError, GatewayOptions, Stream, StreamOptions};
 pub use groups::{GroupSize, Membership, MembershipPage, PresencePage, escape_group};
 pub use http::{Client, ClientError};
 pub use http_connection::HttpConnection;
+pub use profiles::Profile;
 pub use room_reads::{MemberPage, RoomPage, RoomTotal};
 pub use rooms::Room;
 pub use rosters::Roster;
 pub use server::{Authorities, Server, ServerError};
+pub use session::SessionUpdate;
 pub use socket::{Socket, SocketError, SocketEvent, SocketOptions, Text, Welcome};
 pub use token::{TokenError, TokenSource};
 

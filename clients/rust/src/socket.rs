@@ -37,9 +37,11 @@ use tokio_tungstenite::{
 
 /// The size of the read buffer. Small, because frames are small and a process may hold ten thousand sockets.
 const READ_BUFFER_BYTES: usize = 1_024;
+/// The same for a gateway, whose frames are larger.
+const GATEWAY_READ_BUFFER_BYTES: usize = 32 << 10;
 /// The limit of the write buffer. Commands are small.
 const WRITE_BUFFER_MAX_BYTES: usize = 256 * 1_024;
-/// Largest frame accepted, bytes: four times the server's maximum, so that the server can raise its own.
+/// Largest frame accepted, bytes: the server's maximum for a gateway.
 const FRAME_MAX_BYTES: usize = 1 << 20;
 /// How long to wait for the server's close frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -144,32 +146,62 @@ impl Socket {
 
     /// Like [`open`](Self::open), and also returns the user that the server has welcomed.
     pub(crate) async fn open_with_user(options: &SocketOptions<'_>) -> Result<(Self, Welcome, String), SocketError> {
-        timeout(CONNECT_TIMEOUT, Self::upgrade(options)).await.unwrap_or_else(|_| {
+        let config = WebSocketConfig::default()
+            .read_buffer_size(READ_BUFFER_BYTES)
+            .max_write_buffer_size(WRITE_BUFFER_MAX_BYTES);
+        Self::open_url(options.server, options.token, connect_url(options), config).await
+    }
+
+    /// Connects as a gateway with a service token, and waits for the server's welcome. [`Gateway`](crate::Gateway) is easier to use.
+    pub fn open_gateway<'a>(
+        server: &'a Server,
+        token: &'a str,
+        name: Option<&str>,
+        resume: Option<&str>,
+    ) -> Answer<'a, (Self, Welcome), SocketError> {
+        let mut url = socket_url(server, "gateway");
+        url.query_pairs_mut().extend_pairs(
+            [("name", name), ("resume", resume)].into_iter().filter_map(|(key, value)| Some((key, value?))),
+        );
+        let config = WebSocketConfig::default().read_buffer_size(GATEWAY_READ_BUFFER_BYTES);
+        Box::pin(async move {
+            Self::open_url(server, token, url, config).await.map(|(socket, welcome, _)| (socket, welcome))
+        })
+    }
+
+    async fn open_url(
+        server: &Server,
+        token: &str,
+        target: Url,
+        config: WebSocketConfig,
+    ) -> Result<(Self, Welcome, String), SocketError> {
+        timeout(CONNECT_TIMEOUT, Self::upgrade(server, token, target, config)).await.unwrap_or_else(|_| {
             Err(SocketError::Broken {
-                url: options.server.url.to_string(),
+                url: server.url.to_string(),
                 detail: "timed out waiting for the welcome frame".into(),
             })
         })
     }
 
-    async fn upgrade(options: &SocketOptions<'_>) -> Result<(Self, Welcome, String), SocketError> {
-        let url = options.server.url.to_string();
+    async fn upgrade(
+        server: &Server,
+        token: &str,
+        target: Url,
+        config: WebSocketConfig,
+    ) -> Result<(Self, Welcome, String), SocketError> {
+        let url = server.url.to_string();
         let broken = |detail: &dyn fmt::Display| SocketError::Broken { url: url.clone(), detail: detail.to_string() };
-        let transport = transport(options.server, &broken).await?;
-        let mut request = connect_url(options).as_str().into_client_request().map_err(|e| broken(&e))?;
-        let bearer = HeaderValue::from_str(&format!("Bearer {}", options.token)).map_err(|e| broken(&e))?;
+        let transport = transport(server, &broken).await?;
+        let mut request = target.as_str().into_client_request().map_err(|e| broken(&e))?;
+        let bearer = HeaderValue::from_str(&format!("Bearer {token}")).map_err(|e| broken(&e))?;
         request.headers_mut().insert(AUTHORIZATION, bearer);
-        let config = WebSocketConfig::default()
-            .read_buffer_size(READ_BUFFER_BYTES)
-            .write_buffer_size(0)
-            .max_write_buffer_size(WRITE_BUFFER_MAX_BYTES)
-            .max_message_size(Some(FRAME_MAX_BYTES))
-            .max_frame_size(Some(FRAME_MAX_BYTES));
+        let config =
+            config.write_buffer_size(0).max_message_size(Some(FRAME_MAX_BYTES)).max_frame_size(Some(FRAME_MAX_BYTES));
         let stream = match client_async_with_config(request, transport, Some(config)).await {
             Ok((stream, _)) => stream,
             Err(tungstenite::Error::Http(response)) => {
                 let body = String::from_utf8_lossy(response.body().as_deref().unwrap_or_default()).into_owned();
-                let source = handshake_error(options.server.url(), response.status().as_u16(), &body);
+                let source = handshake_error(server.url(), response.status().as_u16(), &body);
                 return Err(match retry_after(response.headers()) {
                     Some(after) => SocketError::Later { source, after },
                     None => source.into(),
@@ -281,11 +313,16 @@ fn welcomed_user(text: &str) -> String {
     frame["user"].as_str().unwrap_or_default().to_owned()
 }
 
-fn connect_url(options: &SocketOptions<'_>) -> Url {
-    let mut url = options.server.url.clone();
+fn socket_url(server: &Server, route: &str) -> Url {
+    let mut url = server.url.clone();
     // Cannot fail: http, https, ws and wss are all special schemes, which may replace each other.
-    let _ = url.set_scheme(if options.server.tls.is_some() { "wss" } else { "ws" });
-    url.set_path(&format!("{}/v1/connect", options.server.url.path().trim_end_matches('/')));
+    let _ = url.set_scheme(if server.tls.is_some() { "wss" } else { "ws" });
+    url.set_path(&format!("{}/v1/{route}", server.url.path().trim_end_matches('/')));
+    url
+}
+
+fn connect_url(options: &SocketOptions<'_>) -> Url {
+    let mut url = socket_url(options.server, "connect");
     {
         let mut query = url.query_pairs_mut();
         if let Some(device) = options.device {

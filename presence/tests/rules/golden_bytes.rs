@@ -38,6 +38,8 @@ fn a_session() -> Session {
         attachment: 3,
         held_by: Some(connection(2)),
         resume_hash: Some([0xab; 32]),
+        meta: None,
+        stream: None,
     }
 }
 
@@ -124,6 +126,7 @@ fn a_record() {
             history_next: 16,
             has_profile: true,
             groups: 0,
+            profile_mark_s: 0,
         },
         "0201056c756e6368077b2261223a317d01fd002c165b9301000001027331037765620101fbe803fb \
             d0070301026e32020201ababababababababababababababababababababababababababababababab \

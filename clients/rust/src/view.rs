@@ -1,0 +1,141 @@
+//! What one user's connection has received: versions, rooms and rosters. A follower and a gateway's stream each have one.
+//!
+//! Reports each change once: a known version is reported again only if it is 0 or its `stale` flag has changed.
+
+use crate::{Event, Frame, Presence, PresenceUpdate, Update, command, rooms::Rooms, rosters::Rosters};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    time::Duration,
+};
+use tokio::time::Instant;
+
+pub(crate) struct View {
+    watches_contacts: bool,
+    pub(crate) versions: BTreeMap<String, (u64, bool)>,
+    /// Users that were watched by name while the contacts are followed. The snapshot of the contacts lacks them.
+    named: BTreeSet<String>,
+    /// Contacts before the connection was lost that the new snapshot has not contained yet.
+    unconfirmed: BTreeSet<String>,
+    pub(crate) rooms: Rooms,
+    pub(crate) rosters: Rosters,
+    /// What the caller has yet to receive.
+    pub(crate) pending: VecDeque<Update>,
+    /// The server rejected a frame and requested a delay until this time.
+    pub(crate) not_before: Option<Instant>,
+}
+
+impl View {
+    pub(crate) fn new(watches_contacts: bool, has_session: bool) -> Self {
+        let (versions, named, unconfirmed, rosters, pending) = Default::default();
+        Self {
+            watches_contacts,
+            versions,
+            named,
+            unconfirmed,
+            rooms: Rooms::new(has_session),
+            rosters,
+            pending,
+            not_before: None,
+        }
+    }
+
+    pub(crate) fn push(&mut self, event: Event) {
+        self.pending.push_back(Update::Event(event));
+    }
+
+    /// Expects a new snapshot, and makes all joins and follows due.
+    pub(crate) fn reconnected(&mut self) {
+        self.rooms.reconnected();
+        self.rosters.reconnected();
+        if self.watches_contacts {
+            self.unconfirmed = self.versions.keys().filter(|user| !self.named.contains(*user)).cloned().collect();
+        }
+        self.not_before = None;
+    }
+
+    /// When the next join or follow is due.
+    pub(crate) fn next_due(&self) -> Option<Instant> {
+        self.rooms.next_retry().into_iter().chain(self.rosters.next_due()).min()
+    }
+
+    /// Queues the updates of a frame, which was parsed from `text`.
+    pub(crate) fn apply(&mut self, frame: Frame<'_>, text: &str) {
+        match &*frame.kind {
+            "snapshot" | "presence" => self.apply_presences(frame),
+            "unwatched" => self.forget(frame.users),
+            "members" | "room" | "removed" => self.pending.extend(self.rooms.handle_frame(text).map(Update::Event)),
+            "roster" | "group" | "unfollowed" => self.pending.extend(self.rosters.handle_frame(text)),
+            "error" => {
+                let after = frame.after_ms.map(Duration::from_millis);
+                let (code, detail) = (frame.code.unwrap_or_default(), frame.detail.unwrap_or_default());
+                if let Some(group) = frame.id.and_then(|id| self.rosters.requested_by(id)) {
+                    self.pending.extend(self.rosters.handle_error(group, (code, detail), after));
+                } else if !frame.id.is_some_and(|id| self.rooms.handle_error(id, after)) {
+                    self.not_before = after.map_or(self.not_before, |after| Instant::now().checked_add(after));
+                    self.push(Event::Refused(code, detail));
+                }
+            }
+            // Responses to requests, and frame types of newer servers.
+            _ => {}
+        }
+    }
+
+    fn apply_presences(&mut self, frame: Frame<'_>) {
+        for raw in frame.presences {
+            let Ok(presence) = Presence::read(raw) else { continue };
+            self.unconfirmed.remove(&*presence.user);
+            if frame.id.is_some() && self.watches_contacts {
+                self.named.insert(presence.user.clone().into_owned());
+            }
+            if self.is_update(&presence) {
+                self.versions.insert(presence.user.clone().into_owned(), (presence.version, presence.stale));
+                self.push(Event::Presence(Box::new(PresenceUpdate {
+                    presence: presence.into_owned(),
+                    json: raw.get().into(),
+                })));
+            }
+        }
+        // The snapshot of the contacts is the only one without an id.
+        if frame.kind == "snapshot" && frame.id.is_none() && !frame.more && !self.unconfirmed.is_empty() {
+            let gone = std::mem::take(&mut self.unconfirmed);
+            self.forget(gone.into_iter().collect());
+        }
+    }
+
+    /// The frame that watches `users`.
+    pub(crate) fn watch(&self, id: u64, users: &[String]) -> String {
+        // The first time, the users are sent without versions: the first snapshot then contains all of them.
+        if self.versions.is_empty() {
+            return command::watch(id, &users);
+        }
+        // For a stale presence, the version before is sent. With the presence's own version, the server would not
+        // report that it is no longer stale.
+        let known: BTreeMap<&str, u64> = users.iter().map(|user| (user.as_str(), self.known(user))).collect();
+        command::watch(id, &known)
+    }
+
+    /// Reports that these users are no longer watched.
+    pub(crate) fn forget(&mut self, users: Vec<String>) {
+        for user in &users {
+            self.versions.remove(user);
+            self.unconfirmed.remove(user);
+            self.named.remove(user);
+        }
+        self.push(Event::Unwatched(users));
+    }
+
+    /// The version to send as known for `user`. The server reports only newer ones.
+    pub(crate) fn known(&self, user: &str) -> u64 {
+        self.versions.get(user).map_or(0, |(version, stale)| version.saturating_sub(u64::from(*stale)))
+    }
+
+    fn is_update(&self, presence: &Presence<'_>) -> bool {
+        match self.versions.get(&*presence.user) {
+            None => true,
+            Some(&(version, stale)) => match presence.version {
+                0 => (version, stale) != (0, presence.stale),
+                newer => newer > version || (newer == version && stale != presence.stale),
+            },
+        }
+    }
+}
