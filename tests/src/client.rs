@@ -80,6 +80,8 @@ pub struct Client {
     http: reqwest::Client,
     /// For responses that never end. It has no timeout, since each event has its own deadline.
     endless: reqwest::Client,
+    /// The token of the gateway that carries this user's connections, if one does.
+    pub(crate) gateway: Option<String>,
 }
 
 impl Client {
@@ -107,6 +109,7 @@ impl Client {
             nodes: Arc::new(nodes),
             next,
             http,
+            gateway: None,
             endless: reqwest::Client::new(),
         }
     }
@@ -114,7 +117,7 @@ impl Client {
     /// The same user, but with all requests to the first node.
     #[must_use]
     pub fn at_one_node(&self) -> Self {
-        Self::new(&self.address, &self.id, self.token.clone())
+        Self { gateway: self.gateway.clone(), ..Self::new(&self.address, &self.id, self.token.clone()) }
     }
 
     /// The node for the next request.
@@ -234,7 +237,17 @@ impl Client {
 
     /// Opens a WebSocket with this query, such as `device=web&watch=none`, and reads the welcome.
     pub async fn connect(&self, query: &str) -> Socket {
-        Socket::connect(self.node(), &self.token, query).await
+        let Some(gateway) = &self.gateway else { return Socket::connect(self.node(), &self.token, query).await };
+        let mut socket = Socket::try_stream(self.node(), gateway, &self.token, query).await.expect("a stream");
+        let sessions = self.get("/v1/users/me/sessions").await.must(200);
+        socket.welcome["session"] =
+            sessions["sessions"].as_array().and_then(|all| all.last()).expect("a session")["session"].clone();
+        socket
+    }
+
+    /// Connects as a gateway, and reads the welcome.
+    pub async fn gateway(&self, query: &str) -> Socket {
+        Socket::try_gateway(self.node(), &self.token, query).await.expect("a gateway")
     }
 }
 

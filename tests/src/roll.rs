@@ -3,7 +3,7 @@
 //! All clients of a load share one list, and a test may change it while they run. A client that is refused at one address goes on to the
 //! next.
 
-use crate::{client::Client, cluster::ProcessCluster, token::Claims};
+use crate::{client::Client, cluster::ProcessCluster, socket::Socket, token::Claims};
 use rollcall_client::Server;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -17,6 +17,8 @@ pub(crate) fn server_at(address: &str) -> Server {
 pub struct Roll {
     addresses: Arc<Mutex<Vec<String>>>,
     secret: Arc<str>,
+    /// Whether every other room member and group follower connects through a gateway.
+    pub(crate) has_gateways: bool,
 }
 
 impl Roll {
@@ -27,7 +29,7 @@ impl Roll {
     #[must_use]
     pub fn new(addresses: Vec<String>, secret: &str) -> Self {
         assert!(!addresses.is_empty(), "a client knows a node");
-        Self { addresses: Arc::new(Mutex::new(addresses)), secret: secret.into() }
+        Self { addresses: Arc::new(Mutex::new(addresses)), secret: secret.into(), has_gateways: false }
     }
 
     /// The running nodes of a cluster.
@@ -73,5 +75,13 @@ impl Roll {
     #[must_use]
     pub fn client(&self, at: usize, id: &str, scope: &str) -> Client {
         Client::new(&self.address(at), id, self.token(id, scope))
+    }
+
+    /// Connects `user`, always in the same way.
+    pub(crate) async fn connect(&self, user: &str, address: &str, token: &str, query: &str) -> Result<Socket, String> {
+        if self.has_gateways && user.ends_with(['1', '3', '5', '7', '9']) {
+            return Socket::try_stream(address, &self.token("gateway", "service"), token, query).await;
+        }
+        Socket::try_connect(address, token, query).await
     }
 }

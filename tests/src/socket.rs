@@ -3,6 +3,8 @@
 //! Each frame passes through the [`Judge`], so no test can overlook a protocol violation. Waiting has deadlines. To show that
 //! nothing was sent, a test sends a ping and checks that nothing arrives before the answer; see [`fence`](Socket::fence).
 
+mod tunnel;
+
 use crate::{
     judge::Judge,
     room_judge::HeldRoom,
@@ -10,7 +12,7 @@ use crate::{
     upgrade::{Upgrade, upgrade},
     wait::DEADLINE,
 };
-use futures::{SinkExt, StreamExt};
+use futures::SinkExt;
 use serde_json::{Value, json};
 use std::io;
 use tokio::{
@@ -26,6 +28,7 @@ use tokio_tungstenite::{
         protocol::{CloseFrame, frame::coding::CloseCode},
     },
 };
+use tunnel::Tunnel;
 
 /// What a connection can deliver.
 #[derive(Debug)]
@@ -67,6 +70,8 @@ pub struct Socket {
     pub subprotocol: Option<String>,
     judge: Judge,
     next_id: u64,
+    /// Present if this is the only stream of a gateway.
+    tunnel: Option<Tunnel>,
 }
 
 impl Socket {
@@ -87,10 +92,22 @@ impl Socket {
     /// # Errors
     /// What happened instead of a welcome.
     pub async fn try_connect(address: &str, token: &str, query: &str) -> Result<Self, String> {
+        Self::try_connect_to("connect", address, token, query).await
+    }
+
+    /// Like [`try_connect`](Self::try_connect), as a gateway.
+    ///
+    /// # Errors
+    /// What happened instead of a welcome.
+    pub async fn try_gateway(address: &str, token: &str, query: &str) -> Result<Self, String> {
+        Self::try_connect_to("gateway", address, token, query).await
+    }
+
+    async fn try_connect_to(route: &str, address: &str, token: &str, query: &str) -> Result<Self, String> {
         let bearer = format!("Bearer {token}");
         let opening = async {
             let stream = TcpStream::connect(address).await.map_err(|e| e.to_string())?;
-            let request = request(address, query, &[("authorization", &bearer)]);
+            let request = request(address, &format!("{route}?{query}"), &[("authorization", &bearer)]);
             let mut socket = match upgrade(request, stream).await.map_err(|e| e.to_string())? {
                 Upgrade::Done(stream, subprotocol) => Self::of(*stream, subprotocol),
                 Upgrade::Refused(reply) => return Err(format!("HTTP error: {}", reply.status)),
@@ -105,7 +122,7 @@ impl Socket {
     }
 
     fn of(stream: WebSocketStream<TcpStream>, subprotocol: Option<String>) -> Self {
-        Self { stream, welcome: Value::Null, subprotocol, judge: Judge::default(), next_id: 1 }
+        Self { stream, welcome: Value::Null, subprotocol, judge: Judge::default(), next_id: 1, tunnel: None }
     }
 
     /// Connects with these headers and does not read any frame yet.
@@ -130,7 +147,7 @@ impl Socket {
     /// # Errors
     /// If the connection breaks or there is no answer. The inner error is a [`RefusedHandshake`] if the server refuses the handshake.
     pub async fn try_open_on(stream: TcpStream, query: &str, headers: &[(&str, &str)]) -> io::Result<HandshakeResult> {
-        let request = request(&stream.peer_addr()?.to_string(), query, headers);
+        let request = request(&stream.peer_addr()?.to_string(), &format!("connect?{query}"), headers);
         Ok(match timeout(DEADLINE, upgrade(request, stream)).await?? {
             Upgrade::Done(stream, subprotocol) => Ok(Self::of(*stream, subprotocol)),
             Upgrade::Refused(reply) => Err(RefusedHandshake {
@@ -253,7 +270,7 @@ impl Socket {
     /// # Panics
     /// If the connection is lost.
     pub async fn send(&mut self, frame: &Value) {
-        self.send_message(Message::text(frame.to_string())).await;
+        self.try_send(frame).await.expect("an open connection");
     }
 
     /// Like [`send`](Self::send), on a connection that may be lost.
@@ -261,7 +278,8 @@ impl Socket {
     /// # Errors
     /// If it is.
     pub async fn try_send(&mut self, frame: &Value) -> Result<(), Error> {
-        self.try_send_message(Message::text(frame.to_string())).await
+        let text = self.tunnel.as_ref().map_or_else(|| frame.to_string(), |tunnel| tunnel.wrap(frame).to_string());
+        self.try_send_message(Message::text(text)).await
     }
 
     /// Like [`send_message`](Self::send_message), on a connection that may be lost.
@@ -283,7 +301,7 @@ impl Socket {
     /// Waits for the next event without a deadline and without checking it, for clients that only measure.
     pub async fn next_patiently(&mut self) -> Delivered {
         loop {
-            match self.stream.next().await {
+            match self.next_message().await {
                 Some(Ok(Message::Text(text))) => {
                     return Delivered::Frame(serde_json::from_str(&text).unwrap_or_default());
                 }
@@ -302,7 +320,7 @@ impl Socket {
         // There is one deadline for the whole loop. Otherwise pings from the server could extend it forever.
         let until = Instant::now() + DEADLINE;
         loop {
-            match timeout_at(until, self.stream.next()).await.expect("a frame within the deadline") {
+            match timeout_at(until, self.next_message()).await.expect("a frame within the deadline") {
                 Some(Ok(Message::Text(text))) => {
                     let frame = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{e} in {text}"));
                     if let Err(broken) = self.judge.take(&frame) {
@@ -468,8 +486,8 @@ impl Socket {
     }
 }
 
-fn request(address: &str, query: &str, headers: &[(&str, &str)]) -> Request<()> {
-    let mut request = format!("ws://{address}/v1/connect?{query}").into_client_request().expect("a request");
+fn request(address: &str, target: &str, headers: &[(&str, &str)]) -> Request<()> {
+    let mut request = format!("ws://{address}/v1/{target}").into_client_request().expect("a request");
     for (name, value) in headers {
         let name = HeaderName::from_bytes(name.as_bytes()).expect("a header's name");
         request.headers_mut().append(name, HeaderValue::from_str(value).expect("a header's value"));

@@ -6,17 +6,21 @@
 use crate::{
     client::Client,
     cluster::{ClusterPlan, ProcessCluster},
-    token::Claims,
+    token::{Claims, claims_of},
 };
 use std::{
-    sync::atomic::{AtomicU64, AtomicUsize, Ordering},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering},
+    },
     thread,
 };
 
 /// A cluster and the addresses of its nodes.
 #[derive(Debug)]
 pub struct Stage {
-    cluster: ProcessCluster,
+    cluster: Arc<ProcessCluster>,
+    uses_gateways: bool,
     addresses: Vec<String>,
     next: AtomicUsize,
 }
@@ -44,7 +48,7 @@ impl StagePlan {
         });
         let cluster = starting.join().expect("a formed cluster");
         let addresses = cluster.addresses();
-        Stage { cluster, addresses, next: AtomicUsize::new(0) }
+        Stage { cluster: Arc::new(cluster), uses_gateways: false, addresses, next: AtomicUsize::new(0) }
     }
 }
 
@@ -53,6 +57,17 @@ impl Stage {
     #[must_use]
     pub fn of(nodes: usize) -> StagePlan {
         StagePlan(ProcessCluster::plan(nodes))
+    }
+
+    /// The same cluster, with users whose connections are streams of gateways.
+    #[must_use]
+    pub fn through_gateways(&self) -> Self {
+        Self {
+            cluster: self.cluster.clone(),
+            uses_gateways: true,
+            addresses: self.addresses.clone(),
+            next: AtomicUsize::new(0),
+        }
     }
 
     /// The cluster.
@@ -92,7 +107,11 @@ impl Stage {
         let mut addresses = self.addresses.clone();
         // Each client starts at another node, so that different users have their sockets on different nodes.
         addresses.rotate_left(self.next.fetch_add(1, Ordering::Relaxed) % self.addresses.len());
-        Client::in_turn(addresses, id, token)
+        let mut client = Client::in_turn(addresses, id, token);
+        if self.uses_gateways && claims_of(&client.token)["scope"] != "service" {
+            client.gateway = Some(Claims::of("the-gateway").with("scope", "service").sign(self.secret()));
+        }
+        client
     }
 
     /// A client with the scope `service`, which may act for every user.

@@ -1,5 +1,6 @@
 //! Creates tokens as an issuer would. They are signed by HS256 with the node's own key unless a test chooses otherwise.
 
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use serde_json::{Map, Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -77,4 +78,10 @@ impl Claims {
         header.kid.clone_from(&self.kid);
         encode(&header, &self.claims, key).expect("a token")
     }
+}
+
+/// The claims of a token, unverified.
+pub(crate) fn claims_of(token: &str) -> Value {
+    let payload = URL_SAFE_NO_PAD.decode(token.split('.').nth(1).expect("a JWT")).expect("base64");
+    serde_json::from_slice(&payload).expect("JSON")
 }

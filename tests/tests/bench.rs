@@ -45,6 +45,28 @@ async fn a_bench_measures_and_leaves_nobody_behind() {
     }
 }
 
+#[test]
+fn every_change_on_a_gateway_reaches_each_friend_or_is_superseded() {
+    let mut run = bench(&[
+        "--load",
+        "gateways",
+        "--gateways",
+        "2",
+        "--users",
+        "30",
+        "--friends",
+        "4",
+        "--duration",
+        "1s",
+        "--prefix",
+        "stream-",
+    ]);
+    assert_eq!(run.finish().code(), Some(0), "{}", run.output);
+    let printed = run.output.to_string();
+    let [received, superseded] = ["received", "superseded"].map(|word| figure(&printed, "notifications", word));
+    assert!(received > 0 && received + superseded == 4 * figure(&printed, "changes", "acknowledged"), "{printed}");
+}
+
 #[tokio::test]
 async fn a_bench_goes_on_when_a_node_is_lost() {
     let mut cluster = ProcessCluster::of(3).await;

@@ -51,13 +51,23 @@ async fn the_comparison_measures_every_row() {
     }
 }
 
-/// Runs parts of the scale scenario with few users. Checks that every result is reached, whatever its target.
-async fn scale(options: &str) -> Vec<(String, f64)> {
+/// Runs a large scenario with few users. Checks that every result is reached, whatever its target.
+async fn scale(scenario: Scenario, options: &str) -> Vec<(String, f64)> {
     // With fewer partitions, a fourth node counts as balanced before it leads any.
     let scale = ScalePlan::parse_from(
         format!("scale --partitions 8 --connections 8 --deadline-seconds 60 {options}").split(' '),
     );
-    let table = compare(&Plan { rounds: 1, scale, ..Plan::of(Crowd::ring(3, 2)) }, &[Scenario::Scale]).await;
+    let table = compare(
+        &Plan {
+            rounds: 1,
+            scale,
+            time: Duration::from_secs(1),
+            settling: Duration::ZERO,
+            ..Plan::of(Crowd::ring(3, 2))
+        },
+        &[scenario],
+    )
+    .await;
     let reached = table.scale.rows.iter().map(|row| Some((row.what.clone(), row.value?)));
     reached.collect::<Option<_>>().unwrap_or_else(|| panic!("a result is missing:\n{table}"))
 }
@@ -70,7 +80,7 @@ fn assert_positive(results: &[(String, f64)], wanted: &[&str]) {
 
 #[tokio::test]
 async fn the_scale_scenario_measures_writes_restarts_and_a_join() {
-    let results = scale("--parts writes,restart,join --users 300 --contacts 4 --rate-seconds 1").await;
+    let results = scale(Scenario::Scale, "--parts writes,restart,join --users 300 --contacts 4 --rate-seconds 1").await;
     let wanted = [
         "opening 300 sessions",
         "against the faster rate",
@@ -86,6 +96,19 @@ async fn the_scale_scenario_measures_writes_restarts_and_a_join() {
 #[tokio::test]
 async fn the_scale_scenario_measures_disk_space_and_a_catch_up() {
     let sizes = "--partition-users 100 --away-seconds 1 --away-rates 50 --history-users 20 --history 10";
-    let results = scale(&format!("--parts contacts,catch-up,history {sizes}")).await;
+    let results = scale(Scenario::Scale, &format!("--parts contacts,catch-up,history {sizes}")).await;
     assert_positive(&results, &["contacts imported", "rollcall compact", "in sync after", "history entries: disk"]);
+}
+
+#[tokio::test]
+async fn the_gateway_scenario_loses_only_the_users_of_a_dead_gateway() {
+    let results = scale(Scenario::Gateways, "--users 240 --steady-seconds 2 --gateway-changes-per-s 24").await;
+    assert_positive(&results, &["have their snapshot", "deliveries", "latency p99", "have resumed"]);
+    for (what, count) in [
+        ("a gateway dies: offline exactly once", 20.0),
+        ("a node dies: sessions lost", 0.0),
+        ("a node dies: users shown offline", 0.0),
+    ] {
+        assert!(results.contains(&(what.to_owned(), count)), "{what}: {results:?}");
+    }
 }

@@ -20,6 +20,7 @@ mod compat;
 mod config_check;
 mod conflation;
 mod cut_links;
+mod gateways;
 mod group_membership;
 mod ignored_claims;
 mod judged;

@@ -139,6 +139,8 @@ const NODE_BUGS: [Expectation; injected_bugs::ALL.len()] = [
     ("grace-does-not-pause", &["no-false-offline"], WHOLE_NODE_SEEDS),
     ("grace-never-continues", &["no-ghosts"], WHOLE_NODE_SEEDS),
     ("tracked-user-not-updated", &["invisible-members"], WHOLE_NODE_SEEDS),
+    ("stream-sees-all", &["no-revived-view"], 50),
+    ("replaced-gateway-ends-sessions", &["no-false-offline"], 50),
 ];
 
 const CONSENSUS_BUGS: [Expectation; rollcall_cluster::injected::ALL.len()] = [

@@ -76,6 +76,8 @@ pub(crate) struct World {
     pub(crate) has_groups: bool,
     /// Whether whole nodes are overloaded before the faults begin.
     pub(crate) has_overload: bool,
+    /// Whether some clients connect through gateways.
+    pub(crate) has_gateways: bool,
     /// The receiver of the room webhook, if whole nodes have one.
     pub(crate) room_receiver: Option<Mutex<RoomReceiver>>,
     /// The setting `limits.roster`.
@@ -152,6 +154,7 @@ impl World {
             suspends: seed.is_multiple_of(8),
             has_groups: has_groups(seed),
             has_overload: seed % 5 == 2,
+            has_gateways: seed % 7 < 3,
             room_receiver: (scope == Scope::WholeNodes && has_room_webhook(seed)).then(Mutex::default),
             roster_limit: ROSTER_LIMITS[usize::from(seed.is_multiple_of(5))],
             timeouts: Timeouts::of(seed),

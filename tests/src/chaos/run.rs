@@ -89,7 +89,8 @@ pub async fn run(plan: &ChaosPlan) -> Report {
     promises.required_faults =
         BTreeSet::from_iter(kinds.iter().map(|kind| kind.recorded().to_owned())).into_iter().collect();
     let recorder = Recorder::new(promises, &addresses);
-    let roll = Roll::of(&cluster);
+    let mut roll = Roll::of(&cluster);
+    roll.has_gateways = plan.previous.is_none();
     let mut members = ClusterMembers::new(cluster, recorder, roll, programs);
     if let Err(why) = members.whole("the start").await {
         members.fail(why);

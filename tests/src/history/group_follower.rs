@@ -47,7 +47,9 @@ impl GroupFollower {
         for (connection, place) in (0..).zip(place..) {
             let (address, query) = (self.roll.address(place), format!("watch=none&device=web{resume}"));
             let mut pause = AGAIN;
-            if let Ok(Ok(mut socket)) = timeout(WELCOME_MAX, Socket::try_connect(&address, &token, &query)).await {
+            if let Ok(Ok(mut socket)) =
+                timeout(WELCOME_MAX, self.roll.connect(&self.user, &address, &token, &query)).await
+            {
                 resume = socket.welcome["resume"].as_str().map_or_else(String::new, |token| format!("&resume={token}"));
                 pause += self.serve(&mut socket, connection).await.unwrap_or_default();
                 self.held.send_replace(HeldViews::default());

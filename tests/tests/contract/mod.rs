@@ -12,6 +12,7 @@ mod errors;
 mod events;
 mod everybody;
 mod frames;
+mod gateways;
 mod group_visibility;
 mod groups;
 mod history;
@@ -25,6 +26,7 @@ mod providers;
 mod reading;
 mod requests;
 mod resuming;
+mod rich_presence;
 mod room_lists;
 mod room_members;
 mod rosters;
@@ -34,6 +36,7 @@ mod sizes;
 mod sockets;
 mod status;
 mod streams;
+mod through_gateways;
 mod users_by_status;
 mod visibility;
 mod visibility_matrix;
@@ -80,5 +83,21 @@ fn open() -> &'static Stage {
     STAGE.get_or_init(|| {
         let plan = Stage::of(NODES).set("presence.visibility", "everyone");
         plan.set("limits.room_members", 2).set("limits.rooms", 3).start()
+    })
+}
+
+/// `limits.roster` on the stage [`with_rosters`]: just enough for a roster in two frames.
+const ROSTER_MAX: usize = 510;
+
+/// `limits.followed_groups` on the stage [`with_rosters`].
+const FOLLOWED_MAX: usize = 2;
+
+/// A stage with small limits and room patterns, whose HTTP sessions need no heartbeats.
+fn with_rosters() -> &'static Stage {
+    static STAGE: OnceLock<Stage> = OnceLock::new();
+    STAGE.get_or_init(|| {
+        let plan = Stage::of(NODES).set("limits.roster", ROSTER_MAX).set("limits.followed_groups", FOLLOWED_MAX);
+        let plan = plan.set("presence.session_ttl_ms", "1h").set("presence.grace_ms", LONG_GRACE_MS);
+        plan.set("auth.rooms", r#"["lobby", "team:{group}:open:*", "team:{group}:general"]"#).start()
     })
 }

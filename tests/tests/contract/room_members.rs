@@ -140,7 +140,7 @@ async fn whoever_is_only_counted_is_in_the_total_alone() {
 async fn an_observer_watches_a_room_and_is_not_in_it() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
-    let mut observer = bob.connect("session=false").await;
+    let mut observer = Socket::connect(&bob.address, &bob.token, "session=false").await;
     for entry in [json!({"state": {}}), json!({"listed": true})] {
         let mut frame = entry;
         (frame["type"], frame["room"]) = (json!("join"), json!(room));

@@ -71,6 +71,9 @@ impl Commits {
     /// Records an outcome. Other replicas and later starts report the same one again.
     pub(crate) fn record(&mut self, at: u64, outcome: &Outcome) {
         let (user, revision) = (&outcome.user, outcome.revision);
+        if user.as_lease_holder().is_some() {
+            return;
+        }
         if let Some(presence) = &outcome.presence {
             let is_online = presence.status != Status::Offline;
             let new = || Version { revision, at, is_online, presence: EncodedPresence::new(presence, false) };

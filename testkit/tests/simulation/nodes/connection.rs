@@ -20,6 +20,7 @@ use std::{
     future::poll_fn,
     ops::Range,
     sync::{Arc, atomic::Ordering},
+    task::{Context, Poll},
     time::Duration,
 };
 use tokio::time::{Instant, sleep_until, timeout};
@@ -88,7 +89,7 @@ impl<'a> OpenConnection<'a> {
             let ending = tokio::select! {
                 biased;
                 () = incarnation.ended() => None,
-                delivery = poll_fn(|cx| self.connection.poll_delivery(cx)) => self.take(delivery),
+                delivery = poll_fn(|cx| self.poll_delivery(cx)) => self.take(delivery),
                 () = sleep_until(next_operation) => {
                     let ending = if self.restore().await && !workload.is_quiet() { self.operate().await } else { None };
                     next_operation = Instant::now() + Duration::from_millis(workload.world.rng.within(OPERATION_MS));
@@ -98,6 +99,13 @@ impl<'a> OpenConnection<'a> {
             if let Some(ending) = ending {
                 return ending;
             }
+        }
+    }
+
+    fn poll_delivery(&mut self, cx: &mut Context<'_>) -> Poll<Delivery> {
+        match self.client.gateway.as_mut().map(|gateway| gateway.lease.poll_goodbye(cx)) {
+            Some(Poll::Ready((reason, after_ms))) => Poll::Ready(Delivery::Goodbye { reason, after_ms }),
+            _ => self.connection.poll_delivery(cx),
         }
     }
 
@@ -183,6 +191,12 @@ impl<'a> OpenConnection<'a> {
         }
         self.follow_groups().await;
         let is_complete = self.unwatched.is_empty() && self.unjoined.is_empty();
+        if let Some(gateway) =
+            self.client.gateway.as_mut().filter(|gateway| is_complete && gateway.unsynced_for.is_some())
+            && self.server.call(gateway.streams.mark_synced()).await == Some(Ok(()))
+        {
+            gateway.unsynced_for = None;
+        }
         self.view(|view| view.is_complete = is_complete);
         is_complete
     }

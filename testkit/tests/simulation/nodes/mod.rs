@@ -25,6 +25,7 @@
 
 mod commits;
 mod connection;
+mod gateway;
 mod http_client;
 mod invisible;
 mod liveness;

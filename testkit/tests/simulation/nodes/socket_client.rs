@@ -2,12 +2,16 @@
 
 use super::{
     connection::{Ending, OpenConnection},
+    gateway::{self, Connected},
     view::View,
     workload::{ClientState, Server, Workload},
 };
 use crate::lock;
 use rollcall_api::{
-    service::{ConnectRequest, Connection, Disconnect, GoodbyeReason, GroupScope, NewSession, Welcome},
+    service::{
+        ConnectRequest, ConnectedGateway, Connection, Disconnect, GatewayLease, GoodbyeReason, GroupScope, NewSession,
+        ServiceError, Welcome,
+    },
     wire::EncodedPresence,
 };
 use rollcall_presence::{Device, Meta, RoomId, SessionId, UserId, Viewer};
@@ -22,6 +26,8 @@ const NOTICE_MS: Range<u64> = 0..4_000;
 const AWAY_MS: Range<u64> = 0..20_000;
 /// Clients with a lower number always come back, so that every run ends with watchers.
 const PERMANENT_CLIENTS: usize = 3;
+/// The clients that use gateways, in the seeds that have them.
+const GATEWAY_CLIENTS: [usize; 3] = [0, 2, 4];
 
 /// What a client keeps between its connections.
 pub(super) struct SocketClient {
@@ -33,6 +39,8 @@ pub(super) struct SocketClient {
     pub(super) rooms: BTreeMap<RoomId, Meta>,
     /// Presences from the last connection, whose versions it sends with its next watch.
     pub(super) known: BTreeMap<UserId, Arc<EncodedPresence>>,
+    /// The gateway that carries its current connection, if one does.
+    pub(super) gateway: Option<ConnectedGateway>,
     resume: Option<String>,
     /// Whether an attempt to resume the session has failed, and may still take effect.
     has_pending_resume: bool,
@@ -43,21 +51,39 @@ impl SocketClient {
         let rooms = workload.rooms.iter().filter(|_| workload.world.rng.percent(60));
         let rooms = rooms.map(|room| (room.clone(), Meta::empty())).collect();
         let (follows_contacts, known) = (number % 3 == 2, BTreeMap::new());
-        Self { workload, number, user, follows_contacts, rooms, known, resume: None, has_pending_resume: false }
+        Self {
+            workload,
+            number,
+            user,
+            follows_contacts,
+            rooms,
+            known,
+            gateway: None,
+            resume: None,
+            has_pending_resume: false,
+        }
     }
 
     /// Returns only when the client has left for good.
     pub(super) async fn run(mut self) {
         let workload = Arc::clone(&self.workload);
         workload.set_state(self.number, ClientState::Connecting);
+        // A gateway's connection that is closed normally, but only once it has been replaced.
+        let mut replaced = None;
         loop {
             workload.pause(RECONNECT_MS).await;
             let Some(server) = workload.any_server() else { continue };
             let Some((session, mut connection)) = self.connect(&server).await else { continue };
+            replaced.take().map(tokio::spawn);
             let ending = OpenConnection::new(&mut self, &server, &session, &mut *connection).serve().await;
             workload.world.note(format_args!("c{} has ended its connection: {ending:?}", self.number));
             self.disconnect(&session, ending);
-            tokio::spawn(close(Arc::clone(&workload), server, connection, ending));
+            let lease = self.gateway.take().map(|gateway| gateway.lease);
+            if lease.is_some() && matches!(ending, Ending::Lost) && workload.world.rng.percent(50) {
+                replaced = Some(close(Arc::clone(&workload), server, (lease, connection), Ending::Closed));
+            } else {
+                tokio::spawn(close(Arc::clone(&workload), server, (lease, connection), ending));
+            }
             if matches!(ending, Ending::Closed | Ending::Disappeared) {
                 (self.resume, self.has_pending_resume) = (None, false);
                 if workload.world.room_receiver.is_some() {
@@ -86,7 +112,20 @@ impl SocketClient {
             setting: false,
         };
         let (sent, n) = (world.now(), server.incarnation.number);
-        let (welcome, connection) = match server.call(server.service().connect(request)).await {
+        let connecting = async {
+            if world.has_gateways && GATEWAY_CLIENTS.contains(&self.number) {
+                return gateway::connect(workload, server, request).await;
+            }
+            let (Welcome { session, resumed, resume, .. }, connection) = server.service().connect(request).await?;
+            Ok(Connected {
+                session: session.ok_or(ServiceError::Internal)?,
+                resumed,
+                resume,
+                connection,
+                gateway: None,
+            })
+        };
+        let Connected { session, resumed, resume, connection, gateway } = match server.call(connecting).await {
             Some(Ok(connected)) => connected,
             failure => {
                 world.note(format_args!(
@@ -98,14 +137,11 @@ impl SocketClient {
                 return None;
             }
         };
-        let Welcome { session: Some(session), resumed, resume, .. } = welcome else {
-            unreachable!("a session was requested");
-        };
         world.note(format_args!("c{} is {} at n{n} with {session}, resumed: {resumed}", self.number, self.user));
         if resumed {
             workload.count("resumed");
         }
-        self.resume = resume;
+        (self.resume, self.gateway) = (resume, gateway);
         lock(&workload.liveness).connected(&session, &server.incarnation, sent, world.now());
         let view = View {
             user: self.user.clone(),
@@ -146,15 +182,24 @@ impl SocketClient {
 }
 
 /// Does what the API does when a connection has ended.
-async fn close(workload: Arc<Workload>, server: Server, connection: Box<dyn Connection>, ending: Ending) {
+async fn close(
+    workload: Arc<Workload>,
+    server: Server,
+    (lease, connection): (Option<Box<dyn GatewayLease>>, Box<dyn Connection>),
+    ending: Ending,
+) {
     if matches!(ending, Ending::Lost | Ending::Disappeared) {
         sleep(Duration::from_millis(workload.world.rng.within(NOTICE_MS))).await;
     }
     server.incarnation.awake().await;
     if !server.incarnation.is_alive() {
         // Dropping it would make the dead node try to end the session forever.
-        return std::mem::forget(connection);
+        return std::mem::forget((lease, connection));
     }
     let is_closed = matches!(ending, Ending::Closed);
-    connection.close(if is_closed { Disconnect::Closed } else { Disconnect::Lost { last_contact: 0 } }).await;
+    let ending = if is_closed { Disconnect::Closed } else { Disconnect::Lost { last_contact: 0 } };
+    match lease {
+        Some(lease) => lease.close(ending).await,
+        None => connection.close(ending).await,
+    }
 }

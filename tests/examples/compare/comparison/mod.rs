@@ -63,12 +63,23 @@ pub(crate) enum Scenario {
     Groups,
     /// All sockets drop and resume: lost sessions, waits of writes, and CPU time per connection; runs only if named
     Storm,
+    /// A million users on twelve gateways, who watch 44 friends each: time, memory, latency and failures; runs only if named
+    Gateways,
 }
 
 impl Scenario {
     /// Whether it takes so long that it runs only if named.
     pub(crate) fn is_large(self) -> bool {
-        matches!(self, Self::Scale | Self::Failover | Self::Heartbeats | Self::Reconnects | Self::Groups | Self::Storm)
+        matches!(
+            self,
+            Self::Scale
+                | Self::Failover
+                | Self::Heartbeats
+                | Self::Reconnects
+                | Self::Groups
+                | Self::Storm
+                | Self::Gateways
+        )
     }
 }
 
@@ -153,6 +164,7 @@ pub(crate) async fn compare(plan: &Plan, scenarios: &[Scenario]) -> Table {
                 Scenario::Reconnects => scale::reconnects::measure(plan, &mut table.scale).await,
                 Scenario::Groups => scale::groups::measure(plan, &mut table.scale).await,
                 Scenario::Storm => scale::storm::measure(plan, &mut table.scale).await,
+                Scenario::Gateways => scale::gateways::measure(plan, &mut table.scale).await,
                 Scenario::Growth | Scenario::Kills => {}
             }
         }

@@ -9,6 +9,7 @@ mod guide;
 mod key_sets;
 mod mock;
 mod operation;
+mod profiles;
 
 use super::NODES;
 use jsonwebtoken::Algorithm;
@@ -37,7 +38,7 @@ fn stage() -> &'static Stage {
     STAGE.get_or_init(|| {
         let (rsa, same_kid) = (Signer::rsa(Algorithm::RS256), Signer::ed(2).named("local"));
         mock::publish("main", &[&key(), &same_kid, &rsa, &Signer::p256(), &Signer::p384(), &Signer::hmac()]);
-        for tenant in ["mapped", "rotating", "flooded"] {
+        for tenant in ["mapped", "named", "rotating", "flooded"] {
             mock::publish(tenant, &[&key()]);
         }
         mock::set("silent", Behavior::Silent);
@@ -49,7 +50,7 @@ fn stage() -> &'static Stage {
             "audience": ["web", "mobile"], "audience_claim": "azp", "user_claim": "https://example.com/id",
             "scope_claim": "access.roles", "scopes": ["service"], "groups_claim": "https://example.com/groups",
         });
-        let mut providers = vec![provider("main", &main), provider("mapped", &mapped)];
+        let mut providers = vec![provider("main", &main), provider("mapped", &mapped), provider("named", &json!({"name_claim": "name", "profile_claims": ["picture"]}))];
         let plain = ["rotating", "flooded", "silent", "oversized", "redirecting", "impostor"];
         providers.extend(plain.map(|tenant| provider(tenant, &json!({}))));
         providers.extend(guide::providers());
@@ -61,7 +62,8 @@ fn stage() -> &'static Stage {
             {"kid": "strict", "algorithm": "ES256", "file": file, "require": {"mfa": true}, "rooms_claim": "chat.rooms"},
         ]);
         let plan = Stage::of(NODES).set("auth.providers", inline(&json!(providers))).set("auth.keys", inline(&keys));
-        plan.set("auth.groups_claim", "groups").set("auth.rooms", "news").set("limits.groups", GROUPS_MAX).start()
+        let plan = plan.set("presence.users_edit_profiles", false);
+plan.set("auth.groups_claim", "groups").set("auth.rooms", "news").set("limits.groups", GROUPS_MAX).start()
     })
 }
 

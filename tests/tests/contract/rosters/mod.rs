@@ -4,26 +4,11 @@ mod following;
 mod large;
 mod rooms;
 
-use super::{LONG_GRACE_MS, NODES};
-use rollcall_tests::{Client, Socket, Stage};
+use super::{FOLLOWED_MAX, ROSTER_MAX, with_rosters as server};
+use rollcall_tests::{Client, Socket};
 use serde_json::{Value, json};
-use std::sync::OnceLock;
 
-/// `limits.roster` on the stage: just enough for a roster in two frames.
-const ROSTER_MAX: usize = 510;
-/// `limits.followed_groups` on the stage.
-const FOLLOWED_MAX: usize = 2;
 const OBSERVER: &str = "session=false&watch=none";
-
-/// A stage with small limits and room patterns, whose HTTP sessions need no heartbeats.
-fn server() -> &'static Stage {
-    static STAGE: OnceLock<Stage> = OnceLock::new();
-    STAGE.get_or_init(|| {
-        let plan = Stage::of(NODES).set("limits.roster", ROSTER_MAX).set("limits.followed_groups", FOLLOWED_MAX);
-        let plan = plan.set("presence.session_ttl_ms", "1h").set("presence.grace_ms", LONG_GRACE_MS);
-        plan.set("auth.rooms", r#"["lobby", "team:{group}:open:*", "team:{group}:general"]"#).start()
-    })
-}
 
 /// Changes a group's members. `list` is `add` or `remove`.
 async fn change(group: &str, list: &str, users: &[impl AsRef<str>]) {

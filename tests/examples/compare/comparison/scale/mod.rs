@@ -2,12 +2,14 @@
 //!
 //! Every wait has a deadline. A result that is not reached in time is reported as missed, and the run continues.
 //!
-//! The scenarios `failover`, `heartbeats`, `reconnects`, `groups` and `storm` use the same cluster and results, but fail on such a timeout.
+//! The scenarios `failover`, `heartbeats`, `reconnects`, `groups`, `storm` and `gateways` use the same cluster and results, but fail on such a timeout.
 
 mod budget;
 mod catch_up;
 mod cluster;
 pub(super) mod failover;
+mod friends;
+pub(super) mod gateways;
 mod graph;
 pub(super) mod groups;
 pub(super) mod heartbeats;
@@ -58,13 +60,13 @@ pub(crate) enum Part {
 // The parts and sizes of a run. Not a doc comment, which clap would show as the description of the whole command.
 #[derive(Debug, Parser)]
 #[command(
-    next_help_heading = "Options of scale, some of which apply to failover, heartbeats, reconnects, groups and storm"
+    next_help_heading = "Options of scale, some of which apply to failover, heartbeats, reconnects, groups, storm and gateways"
 )]
 pub(crate) struct ScalePlan {
     /// The parts to measure, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', default_value = "writes,restart,join,contacts,catch-up,history")]
     parts: Vec<Part>,
-    /// Users of the large cluster, and of `heartbeats`
+    /// Users of the large cluster, of `heartbeats` and of `gateways`
     #[arg(long, default_value_t = 1_000_000)]
     users: usize,
     /// Contacts of each of them
@@ -106,7 +108,7 @@ pub(crate) struct ScalePlan {
     /// Time limit for a startup or a catch-up; adding a node gets five times as long
     #[arg(long, default_value_t = 180)]
     deadline_seconds: u64,
-    /// Keep the data directories, keys and node logs in this directory. `failover`, `reconnects` and `storm` reuse the users of an earlier run
+    /// Keep the data directories, keys and node logs in this directory. `failover`, `reconnects`, `storm` and `gateways` reuse the users of an earlier run
     /// with the same sizes; for the other scenarios it must not hold an earlier run
     #[arg(long, value_name = "DIR")]
     keep: Option<PathBuf>,
@@ -119,7 +121,7 @@ pub(crate) struct ScalePlan {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Options of failover, reconnects and storm")]
+#[command(next_help_heading = "Options of failover, reconnects, storm and gateways")]
 struct SocketOptions {
     /// WebSocket clients [default: 12000 for failover, 15000 for reconnects, 18000 for storm]
     #[arg(long)]
@@ -139,9 +141,12 @@ struct SocketOptions {
     /// The rate of `reconnects`
     #[arg(long, default_value_t = 50, value_parser = value_parser!(u32).range(1..))]
     reconnects_per_s: u32,
-    /// The duration of `reconnects`
+    /// The duration of `reconnects`, and of the changes in `gateways`
     #[arg(long, default_value_t = 600)]
     steady_seconds: u64,
+    /// Status changes per second in `gateways`
+    #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u32).range(1..))]
+    gateway_changes_per_s: u32,
     /// Stored users of `storm`, who have 44 mutual contacts each
     #[arg(long, default_value_t = 100_000, value_parser = value_parser!(u32).range(100..))]
     storm_users: u32,

@@ -6,8 +6,8 @@ use super::{
     super::Plan,
     StormKind,
     cluster::{ScaleCluster, time_until},
-    ids::{id, in_key_order, mix},
-    pipeline::{Bulk, request},
+    friends::{CONTACTS, offline_once, start_cluster},
+    ids::id,
     results::{
         Results,
         Target::{self, AtLeast, AtMost},
@@ -21,9 +21,7 @@ use rustix::{
     thread::{CpuSet, sched_getaffinity, sched_setaffinity},
 };
 use std::{
-    cell::Cell,
     fs,
-    ops::Range,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -34,7 +32,6 @@ use tokio::{
 };
 
 const SOCKETS: usize = 18_000;
-const CONTACTS: usize = 44;
 const OUTAGE: Duration = Duration::from_secs(30);
 
 struct Crowd {
@@ -49,36 +46,13 @@ pub(in super::super) async fn measure(plan: &Plan, results: &mut Results) {
     let (options, partitions) = (&plan.scale.sockets, plan.scale.partitions);
     let (users, sockets) = (options.storm_users as usize, options.sockets.unwrap_or(SOCKETS));
     assert!(sockets <= users, "--sockets must not exceed --storm-users");
-    let mut cluster = ScaleCluster::start_unprobed(plan, &format!("storm-{users}-{partitions}"), partitions, &[]).await;
-    if !cluster.is_reused {
-        import(&cluster, users).await;
-        cluster.mark_reusable();
-    }
-    cluster.until_resident(Instant::now()).await.expect("the users were not loaded");
-    let is_empty = async || cluster.metric("rollcall_sessions").await == Some(0);
-    time_until(Instant::now(), cluster.deadline(), is_empty).await.expect("sessions of an earlier run remain");
-    sleep(plan.settling).await;
+    let mut cluster = start_cluster(plan, users).await;
     let mut crowd = connect(&cluster, sockets, results).await;
     cluster.start_probe(partitions);
     for kind in &options.storms {
         cluster.until_settled(Instant::now(), cluster.deadline()).await.expect("the cluster did not settle");
         storm(&mut cluster, &mut crowd, *kind, results).await;
     }
-}
-
-/// A user's contacts are at the same random distances before and after it, which makes them mutual.
-async fn import(cluster: &ScaleCluster<'_>, users: usize) {
-    let (nodes, order, step) = (&cluster.running, in_key_order(users), (users - 1) / CONTACTS);
-    let (token, ids): (_, Vec<String>) = (nodes.token("importer", "service"), (0..users).map(id).collect());
-    let distances: Vec<usize> = (0..CONTACTS / 2).map(|n| 1 + n * step + mix(n as u64 + 1) as usize % step).collect();
-    let add = |n: usize| {
-        let contacts = distances.iter().flat_map(|distance| [*distance, users - distance]);
-        let contacts: Vec<&str> = contacts.map(|distance| &*ids[(order[n] + distance) % users]).collect();
-        request("POST", &format!("/v1/users/{}/contacts", ids[order[n]]), &token, &format!(r#"{{"add":{contacts:?}}}"#))
-    };
-    Bulk { name: "contacts", nodes, requests: users, connections: cluster.plan.scale.connections, depth: 16 }
-        .run(add, |_, _| ())
-        .await;
 }
 
 async fn connect(cluster: &ScaleCluster<'_>, sockets: usize, results: &mut Results) -> Crowd {
@@ -163,19 +137,4 @@ async fn storm(cluster: &mut ScaleCluster<'_>, crowd: &mut Crowd, kind: StormKin
     ] {
         results.add(format!("{name}: {what}"), Some(count as f64), "", target);
     }
-}
-
-/// How many of the users have exactly one change in their history since a time, and to `offline`.
-async fn offline_once(cluster: &ScaleCluster<'_>, users: &Range<usize>, since_ms: u64) -> usize {
-    let (nodes, count) = (&cluster.running, Cell::new(0));
-    let token = nodes.token("reader", "service");
-    let read =
-        |n: usize| request("GET", &format!("/v1/users/{}/history?from={since_ms}", id(users.start + n)), &token, "");
-    let check = |_, body: &str| {
-        count.update(|count| {
-            count + usize::from(body.matches(r#""reason""#).count() == 1 && body.contains(r#""offline""#))
-        })
-    };
-    Bulk { name: "histories", nodes, requests: users.len(), connections: 4, depth: 16 }.run(read, check).await;
-    count.get()
 }

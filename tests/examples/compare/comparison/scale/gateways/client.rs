@@ -1,0 +1,187 @@
+//! A gateway that keeps state only for sampled watchers, so that it can hold millions of watches beside the nodes.
+
+use super::super::{
+    ids::{id, mix},
+    sockets::lock,
+};
+use hdrhistogram::Histogram;
+use rollcall_client::{Frame, Presence, Server, Socket, SocketEvent, Status};
+use rollcall_tests::{Roll, now_ms};
+use serde::Deserialize;
+use serde_json::{Value, json, value::RawValue};
+use std::{
+    collections::{HashMap, VecDeque},
+    ops::Range,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    time::{Interval, interval, sleep},
+};
+
+const STREAMS_PER_FRAME: usize = 500;
+const OPEN_FRAMES: usize = 2;
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// What all gateways have seen.
+#[derive(Default)]
+pub(super) struct Seen {
+    /// The distance between two sampled watchers.
+    pub(super) sample_step: usize,
+    /// For each of them, the version of each friend, or 0 if it is stale.
+    pub(super) samples: Mutex<HashMap<usize, HashMap<String, u64>>>,
+    /// Streams that have their snapshot on a current connection.
+    pub(super) ready: AtomicUsize,
+    pub(super) resumes: AtomicUsize,
+    pub(super) new_sessions: AtomicUsize,
+    pub(super) errors: AtomicUsize,
+    pub(super) expects_online: AtomicBool,
+    pub(super) shown_offline: AtomicUsize,
+    /// While it is measured: ms from the scheduled time of a change to each watcher.
+    pub(super) latency: Mutex<Option<Histogram<u64>>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct GatewayFrame<'a> {
+    #[serde(rename = "type")]
+    kind: &'a str,
+    #[serde(borrow)]
+    frames: Vec<Delivery<'a>>,
+    new: Vec<usize>,
+    failed: Vec<Value>,
+    streams: Vec<usize>,
+}
+
+#[derive(Deserialize)]
+struct Delivery<'a> {
+    to: Vec<usize>,
+    #[serde(borrow)]
+    frame: &'a RawValue,
+}
+
+pub(super) struct Gateway {
+    pub(super) index: usize,
+    /// A stream has the number of its user.
+    pub(super) users: Range<usize>,
+    pub(super) nodes: Roll,
+    pub(super) seen: Arc<Seen>,
+    /// The time between two status changes, while there are any.
+    pub(super) pace: watch::Receiver<Option<Duration>>,
+}
+
+/// The snapshots of one connection, which stop counting when it ends.
+struct Ready(Arc<Seen>, usize);
+
+impl Drop for Ready {
+    fn drop(&mut self) {
+        self.0.ready.fetch_sub(self.1, Relaxed);
+    }
+}
+
+impl Gateway {
+    pub(super) async fn run(mut self) {
+        let mut resume = None;
+        for attempt in self.index..usize::MAX {
+            let server = Server::at(&format!("http://{}", self.nodes.address(attempt))).expect("a URL");
+            match Socket::open_gateway(&server, &self.nodes.token("gateway", "service"), None, resume.as_deref()).await
+            {
+                Ok((socket, welcome)) => {
+                    resume = welcome.resume;
+                    self.seen.resumes.fetch_add(welcome.resumed.into(), Relaxed);
+                    self.serve(socket).await;
+                }
+                Err(error) => eprintln!("  gateway {}: {error}", self.index),
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn serve(&mut self, mut socket: Socket) -> Option<()> {
+        let (mut to_open, mut opening, mut is_synced) = (VecDeque::from_iter(self.users.clone()), 0, false);
+        let (mut ready, mut ticks, mut random) = (Ready(self.seen.clone(), 0), None::<Interval>, self.index as u64 + 1);
+        self.pace.mark_changed();
+        loop {
+            while opening < OPEN_FRAMES && !to_open.is_empty() {
+                let batch = to_open.drain(..to_open.len().min(STREAMS_PER_FRAME));
+                let streams: Vec<Value> =
+                    batch.map(|user| json!({"stream": user, "user": id(user), "device": "game"})).collect();
+                socket.send(json!({"type": "open", "id": 1, "streams": streams}).to_string()).await.ok()?;
+                opening += 1;
+            }
+            if opening == 0 && !std::mem::replace(&mut is_synced, true) {
+                socket.send(json!({"type": "synced"}).to_string()).await.ok()?;
+            }
+            tokio::select! {
+                Ok(()) = self.pace.changed() => ticks = self.pace.borrow().map(interval),
+                Some(due) = async { Some(ticks.as_mut()?.tick().await) } => {
+                    random = mix(random);
+                    let text = (now_ms() - due.elapsed().as_millis() as u64).to_string();
+                    let frame = json!({"type": "status", "status": "away", "text": text});
+                    let stream = self.users.start + random as usize % self.users.len();
+                    socket.send(json!({"type": "send", "frames": [{"stream": stream, "frame": frame}]}).to_string()).await.ok()?;
+                }
+                event = socket.recv() => match event {
+                    SocketEvent::Text(text) => opening -= usize::from(self.handle_frame(&text, &mut to_open, &mut ready)),
+                    SocketEvent::Ping => {}
+                    SocketEvent::Over(_) => return None,
+                },
+            }
+        }
+    }
+
+    /// Returns whether it is the response to an `open`.
+    fn handle_frame(&self, text: &str, to_open: &mut VecDeque<usize>, ready: &mut Ready) -> bool {
+        let GatewayFrame { kind, frames, new, failed, streams } = serde_json::from_str(text).expect("a frame");
+        if matches!(kind, "error" | "goodbye") {
+            eprintln!("  gateway {}: {text}", self.index);
+        }
+        self.seen.new_sessions.fetch_add(new.len(), Relaxed);
+        for failure in failed {
+            self.count_error(&failure.to_string());
+            to_open.push_back(failure["stream"].as_u64().expect("a stream") as usize);
+        }
+        to_open.extend(streams);
+        for Delivery { to, frame } in frames {
+            let text = frame.get();
+            if text.starts_with(r#"{"type":"snapshot""#) {
+                ready.1 += to.len();
+                self.seen.ready.fetch_add(to.len(), Relaxed);
+            } else if !text.starts_with(r#"{"type":"presence""#) {
+                self.count_error(text);
+            }
+            self.inspect(&to, text);
+        }
+        kind == "opened"
+    }
+
+    fn count_error(&self, text: &str) {
+        let count = self.seen.errors.fetch_add(1, Relaxed) + 1;
+        if count.is_power_of_two() {
+            eprintln!("  error {count}: {text}");
+        }
+    }
+
+    fn inspect(&self, to: &[usize], text: &str) {
+        let Seen { sample_step, samples, latency, expects_online, shown_offline, .. } = &*self.seen;
+        let sampled = || to.iter().filter(|user| *user % sample_step == 0);
+        let is_suspect = expects_online.load(Relaxed) && text.contains(r#""offline""#);
+        if !is_suspect && sampled().next().is_none() && lock(latency).is_none() {
+            return;
+        }
+        for raw in Frame::read(text).expect("a frame").presences {
+            let Presence { user, status, text, version, stale, .. } = Presence::read(raw).expect("a presence");
+            shown_offline.fetch_add(usize::from(is_suspect && status == Status::Offline), Relaxed);
+            if let Some((latency, due)) = lock(latency).as_mut().zip(text.and_then(|text| text.parse().ok())) {
+                latency.record_n(now_ms().saturating_sub(due), to.len() as u64).expect("a resizable histogram");
+            }
+            for watcher in sampled() {
+                lock(samples).entry(*watcher).or_default().insert(user.to_string(), if stale { 0 } else { version });
+            }
+        }
+    }
+}
