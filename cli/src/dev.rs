@@ -320,7 +320,9 @@ fn banner(nodes: &[RunningNode], options: &DevOptions) -> String {
     ));
     // A two-node cluster cannot tolerate the loss of a node.
     if let Some(victim) = nodes.get(1).filter(|_| nodes.len() > 2).and_then(|node| node.child.id()) {
-        text.push_str(&format!("Then run `kill -9 {victim}` to test failover: both users stay online.\n"));
+        text.push_str(&format!(
+            "Once no replica is moving, run `kill -9 {victim}` to test failover: both users stay online.\n"
+        ));
     }
     text.push_str(&format!(
         "\nCtrl-C stops all nodes. Their data stays in {data} for the next run; delete it to start over.\n\n"

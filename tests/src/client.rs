@@ -237,12 +237,17 @@ impl Client {
 
     /// Opens a WebSocket with this query, such as `device=web&watch=none`, and reads the welcome.
     pub async fn connect(&self, query: &str) -> Socket {
-        let Some(gateway) = &self.gateway else { return Socket::connect(self.node(), &self.token, query).await };
+        let Some(gateway) = &self.gateway else { return self.socket(query).await };
         let mut socket = Socket::try_stream(self.node(), gateway, &self.token, query).await.expect("a stream");
         let sessions = self.get("/v1/users/me/sessions").await.must(200);
         socket.welcome["session"] =
             sessions["sessions"].as_array().and_then(|all| all.last()).expect("a session")["session"].clone();
         socket
+    }
+
+    /// Like [`connect`](Self::connect), but never through a gateway: a stream has no token, and always has a session.
+    pub async fn socket(&self, query: &str) -> Socket {
+        Socket::connect(self.node(), &self.token, query).await
     }
 
     /// Connects as a gateway, and reads the welcome.

@@ -6,7 +6,8 @@ use futures::future::{join_all, try_join_all};
 use rollcall_client::{
     self as client, Event, Gateway, GatewayError, GatewayOptions, SessionUpdate, Stream, StreamOptions, Update,
 };
-use rollcall_tests::{Client, DEADLINE, ProcessCluster, Server, befriend, eventually};
+use rollcall_tests::{Client, DEADLINE, ProcessCluster, Server, Socket, befriend, eventually};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -77,7 +78,7 @@ async fn streams_keep_their_sessions_watches_and_rooms_when_one_node_or_all_are_
 
 #[tokio::test]
 async fn a_new_process_resumes_with_the_saved_token_and_ends_the_users_that_it_does_not_open() {
-    let server = Server::launch().set("presence.grace_ms", "1m").start();
+    let server = Server::launch().set("presence.grace_ms", "1m").set("limits.gateway_streams", 2).start();
     let ([alice, bob], service) = (server.people(["alice", "bob"]), server.service());
     let old = Gateway::connect(options(&service)).await.unwrap();
     let streams = try_join_all([old.open(&*alice.id), old.open(&*bob.id)]).await.unwrap();
@@ -191,4 +192,39 @@ async fn a_gateway_that_stops_reading_gets_only_the_latest_changes() {
         );
     }
     assert!(received.len() < CHANGES / 2, "{received:?}");
+}
+
+#[tokio::test]
+async fn the_client_leaves_a_frozen_node() {
+    let cluster = ProcessCluster::of(3).await;
+    let gateway =
+        Gateway::connect(options(&cluster.service(0)).or_at([1, 2].map(|at| server_of(&cluster.service(at)))))
+            .await
+            .unwrap();
+    let stream = gateway.open("alice").await.unwrap();
+    let node = Pid::from_raw(cluster.node(0).process().cast_signed()).unwrap();
+    kill_process(node, Signal::STOP).unwrap();
+    timeout(DEADLINE, stream.update(playing("chess"))).await.unwrap().unwrap();
+}
+
+#[tokio::test]
+async fn a_session_whose_stream_is_rejected_for_good_ends_with_synced() {
+    let server = Server::launch().set("presence.grace_ms", "1m").start();
+    let ([alice], service) = (server.people(["alice"]), server.service());
+    let (mut old, open) =
+        (service.gateway("").await, json!({"type": "open", "streams": [{"stream": 1, "user": alice.id}]}));
+    old.ask(open.clone()).await;
+    let (mut new, mut observers) = (service.gateway(&format!("resume={}", old.resume())).await, Vec::new());
+    old.ended().await;
+    while observers.len() < 64 {
+        observers.push(
+            eventually("an observer", async || {
+                Socket::try_connect(&alice.address, &alice.token, "session=false").await.ok()
+            })
+            .await,
+        );
+    }
+    assert_eq!(new.ask(open).await["failed"][0]["code"], "limit_exceeded");
+    new.must(json!({"type": "synced"})).await;
+    assert_eq!(service.sees(&alice.id).await["status"], "offline");
 }

@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 /// The delay before retrying a failed token fetch. Most tokens remain valid for longer than this at that point.
 pub(crate) const TOKEN_RETRY_DELAY: Duration = Duration::from_secs(60);
 /// The connection is considered dead after twice the ping interval plus this much silence.
-pub(crate) const SILENCE_SLACK: Duration = Duration::from_secs(5);
+const SILENCE_SLACK: Duration = Duration::from_secs(5);
 
 /// The options of a [`Follower`]: which users to watch, and whether to go online.
 pub struct Following {

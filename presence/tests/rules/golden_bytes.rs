@@ -4,10 +4,15 @@
 
 use crate::step::{connection, device, key, meta, session, user};
 use rollcall_presence::{
-    Activity, Audience, Command, CommandReply, Correction, EndCause, Entry, HistoryEntry, Intent, KeyTable, Ledger,
-    ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason, Rejection, Session,
-    SessionKind, SessionStatus, SessionStatusKind, Status, StatusSetting, TrueStatus, UserRecord, codec,
-    command::HISTORY_AGE_NEVER, outcome::Capacity, record::Shown,
+    Activity, Audience, Command, CommandReply, Correction, EndCause, Entry, GatewayId, HistoryEntry, Intent, KeyTable,
+    Ledger, ListChanges, ListKind, ManualStatus, Meta, Policy, Privacy, Profile, PublicPresence, Reason, Rejection,
+    Session, SessionKind, SessionStatus, SessionStatusKind, SessionUpdate, Status, StatusSetting, TrueStatus,
+    UserRecord, codec,
+    command::HISTORY_AGE_NEVER,
+    gateway::{Lease, LeaseCommand, OpenStream, StreamCommand, StreamRef},
+    outcome::Capacity,
+    profile_claim::ProfileClaim,
+    record::{SessionMeta, SessionStream, Shown},
 };
 use std::fmt::{Debug, Write as _};
 
@@ -362,4 +367,30 @@ fn a_word_of_each_enumeration() {
     );
     golden(&[ListKind::Contacts, ListKind::Blocks], "0001");
     golden(&[EndCause::Closed, EndCause::Expired, EndCause::NodeLost], "000102");
+}
+
+#[test]
+fn gateways_session_meta_and_profile_claims() {
+    let (gateway, object) = (GatewayId(5), meta(r#"{"a":1}"#));
+    let update = SessionUpdate { activity: Some(Activity::Idle), session_status: None, meta: Some(object.clone()) };
+    let stream = |command| Intent::Stream(StreamRef { gateway, epoch: 2, number: -3 }, Box::new(command));
+    let intents = vec![
+        Intent::OpenSessionWithMeta(session(1), device(0), Box::new(update.clone())),
+        Intent::UpdateSession(session(1), Box::default()),
+        Intent::ClaimProfile(ProfileClaim { name: Some("A".into()), meta: Meta::empty(), issued_at_s: 9 }),
+        Intent::Lease(LeaseCommand::Create(connection(2))),
+        Intent::Lease(LeaseCommand::Attach(connection(2), Some(4))),
+        Intent::Lease(LeaseCommand::Synced(4)),
+        stream(StreamCommand::Open(OpenStream { session: session(1), device: Some(device(0)), activity: None })),
+        stream(StreamCommand::Update(update)),
+        stream(StreamCommand::End),
+        stream(StreamCommand::Release),
+        stream(StreamCommand::PutStatus(ManualStatus::Away, None, Meta::empty(), Some(7))),
+        stream(StreamCommand::ClearStatus),
+    ];
+    let (meta, stream) =
+        (Some(Box::new(SessionMeta { object, order: 6 })), Some(SessionStream { number: 8, is_closed: true }));
+    let sessions = vec![Session { kind: SessionKind::Gateway, meta, stream, resume_hash: None, ..a_session() }];
+    let lease = Lease { gateway, epoch: 2, held_by: connection(2), attached_at: 10, unsynced_since: Some(11) };
+    golden(&(intents, UserRecord { sessions, profile_mark_s: 12, ..UserRecord::unknown() }, lease), "GOLD");
 }

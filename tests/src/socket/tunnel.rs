@@ -68,12 +68,6 @@ impl Socket {
         Ok(socket)
     }
 
-    /// Whether this is a gateway's stream.
-    #[must_use]
-    pub fn is_stream(&self) -> bool {
-        self.tunnel.is_some()
-    }
-
     pub(super) async fn next_message(&mut self) -> Option<Result<Message, Error>> {
         let Some(tunnel) = &mut self.tunnel else { return self.stream.next().await };
         loop {

@@ -152,8 +152,7 @@ async fn a_resume_keeps_what_is_named_again_and_the_replaced_connection_changes_
     old.close(Some(1000)).await;
     assert_eq!(open(&mut new, &[&kept]).await["new"], json!([]));
     assert_eq!(status(&forgotten).await, "online");
-    let members =
-        async || usual().service().get(&format!("/v1/rooms/{}/members", kept.id)).await.must(200)["total"].clone();
+    let members = async || usual().service().get(&format!("/v1/rooms/{}", kept.id)).await.must(200)["total"].clone();
     assert_eq!(members().await, 1);
     new.must(json!({"type": "synced"})).await;
     assert_eq!((kept.sees(&kept.id).await, status(&forgotten).await), (before, json!("offline")));
@@ -168,4 +167,15 @@ async fn a_resume_after_the_grace_period_gets_new_sessions() {
     let mut gateway = brief().service().gateway(&format!("resume={resume}")).await;
     assert_eq!(gateway.welcome["resumed"], false);
     assert_eq!(open(&mut gateway, &[&alice]).await["new"], json!([0]));
+}
+
+#[tokio::test]
+async fn the_frames_before_a_close_take_effect() {
+    let [alice] = usual().people(["alice"]);
+    let mut gateway = gateway_of(usual(), &[&alice]).await;
+    let frames =
+        ["away", "invisible"].map(|status| json!({"stream": 0, "frame": {"type": "status", "status": status}}));
+    gateway.send(&json!({"type": "send", "frames": frames})).await;
+    gateway.close(Some(1000)).await;
+    assert!(alice.get("/v1/users/me/status").await.body.contains("invisible"));
 }

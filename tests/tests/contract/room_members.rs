@@ -60,7 +60,7 @@ async fn a_token_names_the_rooms_that_its_user_may_join() {
     }
     for shape in [json!("*"), json!(["*", 7]), json!(["chat*"]), json!(vec!["*"; 101])] {
         let claims = Claims::of(&alice.id).with("rooms", shape.clone());
-        let mut other = server().holder(&alice.id, claims.sign(server().secret())).connect("watch=none").await;
+        let mut other = server().holder(&alice.id, claims.sign(server().secret())).socket("watch=none").await;
         assert_eq!(other.ask(join("lobby")).await["code"], "forbidden", "{shape}");
     }
     let mut service = server().service().connect("watch=none").await;
@@ -140,7 +140,7 @@ async fn whoever_is_only_counted_is_in_the_total_alone() {
 async fn an_observer_watches_a_room_and_is_not_in_it() {
     let [alice, bob] = members(server(), ["alice", "bob"]);
     let room = room_of(&alice);
-    let mut observer = Socket::connect(&bob.address, &bob.token, "session=false").await;
+    let mut observer = bob.socket("session=false").await;
     for entry in [json!({"state": {}}), json!({"listed": true})] {
         let mut frame = entry;
         (frame["type"], frame["room"]) = (json!("join"), json!(room));

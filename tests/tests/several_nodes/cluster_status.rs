@@ -1,6 +1,6 @@
 //! Every node can report the state of the whole cluster. A node without a quorum says what it cannot confirm.
 
-use rollcall_tests::{Piped, ProcessCluster, StatusAnswer};
+use rollcall_tests::{Piped, ProcessCluster, StatusAnswer, eventually};
 use serde_json::Value;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -87,6 +87,29 @@ async fn a_killed_node_is_unreachable_and_a_lone_survivor_says_what_it_cannot_co
     assert_eq!(asked(&cluster, 0, &[]).1, Some(0), "only if it is asked for");
     cluster.kill9(0);
     assert_eq!(asked(&cluster, 0, &["--check"]).1, Some(1), "nobody answers");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_synced_node_has_the_writes_that_it_missed_and_a_strict_check_fails_on_a_warning() {
+    let mut cluster = ProcessCluster::of(3).await;
+    cluster.kill9(2);
+    cluster
+        .until_status(0, "all is led", |s| s.led().values().sum::<usize>() == 8 && !s.led().contains_key("n3"))
+        .await;
+    for _ in 0..40 {
+        cluster.person(0, "user").open("web", "active").await;
+    }
+    let missed = cluster.status(0).await.expect("a status");
+    cluster.relaunch(2, |launch| launch.set("presence.grace_ms", 16_000));
+    cluster.restart(2);
+    let admin = cluster.admin(2);
+    eventually("n3 is synced", async || (admin.get("/readyz?synced=true").await.status == 200).then_some(())).await;
+    let has_applied = |(now, then): (&Value, &Value)| now["applied"]["n3"].as_u64() >= then["committed"].as_u64();
+    cluster
+        .until_status(2, "n3 has the writes", |s| s.partitions().iter().zip(missed.partitions()).all(has_applied))
+        .await;
+    let codes = || [asked(&cluster, 0, &["--check"]).1, asked(&cluster, 0, &["--check", "--strict"]).1];
+    eventually("only the strict check fails", async || (codes() == [Some(0), Some(3)]).then_some(())).await;
 }
 
 /// The output and the exit code of `rollcall status` for the node at `at`.

@@ -2,7 +2,7 @@
 
 use super::{
     inbound::{self, GatewayFrame},
-    limits::{COALESCE, FRAME_MAX_BYTES, READ_BUFFER_BYTES},
+    limits::{COALESCE, DRAIN_MAX, FRAME_MAX_BYTES, READ_BUFFER_BYTES},
     operation::Executor,
     streams::Streams,
 };
@@ -94,6 +94,9 @@ pub(super) async fn serve(
     let end = poll_fn(|cx| handler.poll_turn(cx).err().map_or(Poll::Pending, Poll::Ready)).await;
     if matches!(end, CloseCause::Goodbye(..) | CloseCause::Rejected(..)) {
         let _ = timeout(CLOSING_MAX, poll_fn(|cx| handler.poll_write(cx))).await;
+    } else {
+        // As on a socket, the frames before the close take effect.
+        let _ = timeout(DRAIN_MAX, poll_fn(|cx| handler.streams.poll_drained(cx))).await;
     }
     let GatewayHandler { api, mut socket, lease, streams, .. } = handler;
     let ending = if matches!(end, CloseCause::Closed) {

@@ -34,3 +34,5 @@ pub(super) const RETRY_AFTER: Duration = Duration::from_millis(100);
 pub(super) const UNNAMED_IDLE: Duration = Duration::from_secs(600);
 /// When they end even though the gateway keeps opening other streams, or keeps reconnecting.
 pub(super) const UNNAMED_MAX: Duration = Duration::from_secs(3_600);
+/// How long the frames before a close are still executed. Clients wait about ten seconds for its acknowledgment.
+pub(super) const DRAIN_MAX: Duration = Duration::from_secs(5);

@@ -165,8 +165,12 @@ impl Executor {
             return Ok((is_new, client.first_snapshot().await));
         }
         let (connection, is_new) = self.service.clone().open(number, request).await.inspect_err(|error| {
-            if matches!((error, &*state), (ServiceError::Unavailable { .. }, StreamState::Closed)) {
-                *state = StreamState::failed(identity.user.clone(), true); // the session may have been opened
+            match (matches!(error, ServiceError::Unavailable { .. }), &mut *state) {
+                (true, StreamState::Closed) => *state = StreamState::failed(identity.user.clone(), true), // the session may have been opened
+                (false, StreamState::Detached(detached)) => {
+                    (detached.is_named, detached.until) = (false, Instant::now())
+                }
+                _ => {}
             }
         })?;
         let mut client =

@@ -57,6 +57,7 @@ struct Stream {
     queued_bytes: usize,
     /// Whether it runs an operation, waits for its turn to do so, or waits for its `opened`.
     is_busy: bool,
+    is_inherited: bool,
     waker: Waker,
 }
 
@@ -82,6 +83,8 @@ pub(super) struct Streams {
     sync_by: Option<Instant>,
     /// Whether any stream may be detached.
     has_detached: bool,
+    /// Sessions of earlier connections that no operation has touched. A restarted gateway may open their users under new numbers.
+    inherited: usize,
 }
 
 impl Streams {
@@ -100,14 +103,24 @@ impl Streams {
             last_open: Instant::now(),
             sync_by: None,
             has_detached: false,
+            inherited: 0,
         }
     }
 
     fn insert(&mut self, number: i64, user: UserId, state: StreamState) {
-        let waker = self.wakeups.waker(number);
+        let (waker, is_inherited) = (self.wakeups.waker(number), matches!(state, StreamState::Detached(_)));
+        self.inherited += usize::from(is_inherited);
         self.table.insert(
             number,
-            Stream { user, state: Some(state), queue: VecDeque::new(), queued_bytes: 0, is_busy: false, waker },
+            Stream {
+                user,
+                state: Some(state),
+                queue: VecDeque::new(),
+                queued_bytes: 0,
+                is_busy: false,
+                is_inherited,
+                waker,
+            },
         );
     }
 
@@ -149,6 +162,17 @@ impl Streams {
         Ok(count > 0)
     }
 
+    /// Executes the remaining operations for a gateway that no longer reads.
+    pub(super) fn poll_drained(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.output = Output::default();
+        match self.poll_operations(cx) {
+            Ok(true) => cx.waker().wake_by_ref(),
+            Ok(false) if !self.tasks.is_empty() => {}
+            _ => return Poll::Ready(()),
+        }
+        Poll::Pending
+    }
+
     fn start(&mut self, number: i64, class: usize) {
         let Some(stream) = self.table.get_mut(&number) else { return };
         let Some((mut state, Queued { operation, ticket, bytes })) = stream.state.take().zip(stream.queue.pop_front())
@@ -158,6 +182,7 @@ impl Streams {
         stream.queued_bytes -= bytes;
         self.queued_bytes -= bytes;
         self.running[class] += 1;
+        self.inherited -= usize::from(std::mem::take(&mut stream.is_inherited));
         let (executor, never_waits) =
             (self.executor.clone(), matches!(operation, Operation::Begin(_) | Operation::Reject { .. }));
         let running = async move {

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     ClientError, Ending, Server, Socket, SocketError, SocketEvent, command,
-    follower::{SILENCE_SLACK, TOKEN_RETRY_DELAY},
+    follower::TOKEN_RETRY_DELAY,
     fraction,
     token::{fetch, time_to_renewal},
 };
@@ -21,9 +21,12 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 /// The longest delay between two attempts. Gateways are few, and must get several attempts within a grace period.
 const RECONNECT_DELAY_MAX: Duration = Duration::from_secs(2);
 
+/// The silence before a ping. After twice as long the node counts as dead, which leaves time to resume within the default grace period.
+const PING_AFTER: Duration = Duration::from_secs(4);
+
 struct Link {
     socket: Socket,
-    idle_timeout: Duration,
+
     renew_in: Duration,
 }
 
@@ -58,11 +61,11 @@ impl Connection {
         self.attempts += 1;
         let token = fetch(&**tokens).await?;
         let (socket, welcome) = Socket::open_gateway(server, &token, name.as_deref(), resume.as_deref()).await?;
-        let idle_timeout = Duration::from_millis(welcome.ping_ms) * 2 + SILENCE_SLACK;
-        self.link = Some(Link { socket, idle_timeout, renew_in: time_to_renewal(&token, SystemTime::now()) });
+
+        self.link = Some(Link { socket, renew_in: time_to_renewal(&token, SystemTime::now()) });
         let mut table = self.shared.lock();
         table.resume = welcome.resume;
-        table.reconnected();
+        table.reconnected(welcome.resumed);
         Ok(())
     }
 
@@ -79,7 +82,9 @@ impl Connection {
                 sleep(delay.min(RECONNECT_DELAY_MAX) + RETRY_DELAY.mul_f64(fraction())).await;
                 delay = match self.connect().await {
                     Ok(()) => break,
-                    Err(SocketError::Refused(ClientError::Unauthenticated { detail })) => {
+                    Err(SocketError::Refused(ClientError::Unauthenticated { detail }))
+                        if !self.options.tokens.renews() =>
+                    {
                         return Ending::Unauthenticated(detail);
                     }
                     Err(SocketError::Refused(ClientError::Refused { status: 403, detail, .. })) => {
@@ -93,12 +98,13 @@ impl Connection {
 
     /// Serves one connection. Returns the delay that the server requests before the next, or `None` if it was lost.
     async fn serve(&mut self) -> Option<Result<Duration, Ending>> {
-        let (Link { socket, idle_timeout, renew_in }, tokens) = (self.link.as_mut()?, &*self.options.tokens);
+        let (Link { socket, renew_in }, tokens) = (self.link.as_mut()?, &*self.options.tokens);
         let renew = |delay| async move {
             sleep(delay).await;
             fetch(tokens).await
         };
-        let (mut renewal, mut dead_at) = (pin!(renew(*renew_in)), Instant::now() + *idle_timeout);
+        let (mut renewal, mut dead_at) = (pin!(renew(*renew_in)), Instant::now() + 2 * PING_AFTER);
+        let mut has_pinged = false;
         loop {
             let now = Instant::now();
             let frames = self.shared.lock().next_frames(now);
@@ -111,6 +117,11 @@ impl Connection {
                 event = timeout_at(dead_at, socket.recv()) => event.ok()?,
                 () = self.shared.writable.notified() => continue,
                 () = sleep_until(due) => continue,
+                () = sleep_until(dead_at - PING_AFTER), if !has_pinged => {
+                    has_pinged = true;
+                    timeout_at(dead_at, socket.send(command::ping(0))).await.ok()?.ok()?;
+                    continue;
+                }
                 token = &mut renewal, if tokens.renews() => {
                     renewal.set(renew(token.as_ref().map_or(TOKEN_RETRY_DELAY, |token| time_to_renewal(token, SystemTime::now()))));
                     if let Ok(token) = token {
@@ -119,7 +130,7 @@ impl Connection {
                     continue;
                 }
             };
-            dead_at = Instant::now() + *idle_timeout;
+            (dead_at, has_pinged) = (Instant::now() + 2 * PING_AFTER, false);
             let text = match event {
                 SocketEvent::Text(text) => text,
                 SocketEvent::Ping => continue,
@@ -136,9 +147,12 @@ impl Connection {
         }
     }
 
-    pub(super) async fn close(self) {
-        if let Some(link) = self.link {
-            link.socket.close().await;
+    pub(super) async fn close(self, last_frames: Vec<String>) {
+        let Some(mut link) = self.link else { return };
+        let deadline = Instant::now() + PING_AFTER;
+        for frame in last_frames {
+            let _ = timeout_at(deadline, link.socket.send(frame)).await; // without a connection, all sessions get the grace period
         }
+        link.socket.close().await;
     }
 }

@@ -54,9 +54,9 @@ impl Gateway {
                     ending = connection.run() => (ending, false),
                     stop = stopped => (Ending::Goodbye("closed".into()), stop.is_ok()),
                 };
-                connection.shared.lock().end(&GatewayError::Closed(ending.to_string()));
+                let closes = connection.shared.lock().end(&GatewayError::Closed(ending.to_string()));
                 if ends_sessions {
-                    connection.close().await;
+                    connection.close(closes).await;
                 }
             });
             Ok(Self { shared, stop, task })

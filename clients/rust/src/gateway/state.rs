@@ -59,6 +59,8 @@ pub(super) struct StreamState {
     retry_at: Option<Instant>,
     last_id: u64,
     is_in_flight: bool,
+    /// Whether the server's session may be one that never got `session`.
+    pub(super) lacks_values: bool,
     session: SessionUpdate,
     watched: BTreeSet<String>,
 }
@@ -70,6 +72,7 @@ impl StreamState {
         Self {
             options,
             phase: Phase::Opening,
+            lacks_values: false,
             view,
             readable,
             opened,
@@ -88,18 +91,20 @@ impl StreamState {
         let StreamOptions { user, device, rooms, watches_contacts } = &self.options;
         let mut entry = json!({"stream": number, "user": user, "rooms": rooms, "watch": if *watches_contacts { "contacts" } else { "none" }});
         device.iter().for_each(|device| entry["device"] = json!(device));
+        self.session.frame().get("state").into_iter().for_each(|activity| entry["activity"] = activity.clone());
         entry.to_string()
     }
 
-    pub(super) fn handle_opened(&mut self) {
+    pub(super) fn handle_opened(&mut self, is_new: bool) {
+        let has_values = self.session != SessionUpdate::default();
+        self.lacks_values = has_values && (self.lacks_values || is_new);
         (self.phase, self.is_in_flight, self.retry_at) = (Phase::Open, false, None);
         self.view.reconnected();
         self.requests.retain(|(_, reply)| reply.is_some());
         for users in Vec::from_iter(self.watched.iter().cloned()).chunks(WATCH_FRAME_MAX_IDS) {
             self.requests.push_front((Request::Watch(users.to_vec()), None));
         }
-        // Also if the session is not reported as new: the response that said so may have been lost.
-        if self.session != SessionUpdate::default() {
+        if self.lacks_values {
             self.requests.push_front((Request::Update(self.session.clone()), None));
         }
         self.opened.take().into_iter().for_each(|reply| drop(reply.send(Ok(()))));
@@ -180,7 +185,10 @@ impl StreamState {
             };
         }
         match request {
-            Request::Update(update) => self.session.merge(update),
+            Request::Update(update) => {
+                self.session.merge(update);
+                self.lacks_values = false;
+            }
             Request::Watch(users) => self.watched.extend(users),
             Request::Unwatch(users) => {
                 self.watched.retain(|user| !users.contains(user));
@@ -198,7 +206,7 @@ mod tests {
 
     fn open_stream() -> StreamState {
         let mut state = StreamState::new("alice".into(), oneshot::channel().0);
-        state.handle_opened();
+        state.handle_opened(true);
         state
     }
 
@@ -229,7 +237,9 @@ mod tests {
             assert_eq!(state.next_frame(later), None);
             state.handle_frame(&json!({"type": code.map_or("ok", |_| "error"), "id": id, "code": code}).to_string());
         }
-        state.handle_opened();
+        state.handle_opened(false);
+        assert_eq!(state.next_frame(later), None);
+        state.handle_opened(true);
         assert!(state.next_frame(later).unwrap().contains("idle"));
     }
 }

@@ -43,6 +43,7 @@ pub(super) struct GatewayFrame<'a> {
     pub(super) id: Option<u64>,
     #[serde(borrow)]
     frames: Vec<Delivery<'a>>,
+    new: BTreeSet<u64>,
     failed: Vec<Failure>,
     streams: Vec<u64>,
     pub(super) reason: String,
@@ -117,14 +118,22 @@ impl Table {
         self.to_close.extend(self.ended.is_none().then_some(Closing { number, grace, _done: done }));
     }
 
-    pub(super) fn end(&mut self, error: &GatewayError) {
+    /// Returns the `close` frames that were still due.
+    pub(super) fn end(&mut self, error: &GatewayError) -> Vec<String> {
+        let closes = std::iter::from_fn(|| self.next_close()).collect();
         self.streams.values_mut().for_each(|state| state.end(error.clone()));
-        (self.to_close, self.closing) = Default::default();
+        self.closing.clear();
         self.ended = Some(error.clone());
+        closes
     }
 
     /// Makes everything due that a new connection needs.
-    pub(super) fn reconnected(&mut self) {
+    pub(super) fn reconnected(&mut self, resumed: bool) {
+        // An unanswered `open` may have created a session, which the next one does not report as new.
+        let unanswered: BTreeSet<_> = self.opening.values().flatten().collect();
+        self.streams
+            .iter_mut()
+            .for_each(|(number, state)| state.lacks_values |= !resumed || unanswered.contains(number));
         self.opening.clear();
         self.to_close.extend(self.closing.drain().flat_map(|(_, batch)| batch));
         Vec::from_iter(self.streams.keys().copied()).into_iter().for_each(|number| self.reopen(number));
@@ -199,7 +208,8 @@ impl Table {
             .values()
             .filter_map(|batch| batch.first())
             .chain(self.to_open.first())
-            .chain(self.dirty.first());
+            .chain(self.dirty.first())
+            .chain(self.timers.iter().map(|(_, number)| number));
         self.sync_at.take_if(|at| *at <= now && unfinished.all(|number| *number > self.last_restored))?;
         Some(r#"{"type":"synced","id":0}"#.to_owned())
     }
@@ -224,7 +234,7 @@ impl Table {
                         .get_mut(&number)
                         .filter(|state| state.phase == Phase::Opening)
                         .into_iter()
-                        .for_each(StreamState::handle_opened);
+                        .for_each(|state| state.handle_opened(frame.new.contains(&number)));
                     self.dirty.insert(number);
                 }
             }

@@ -1,7 +1,7 @@
 //! The frames `follow`, `unfollow`, `roster`, `group` and `unfollowed`, in small groups.
 
 use super::{
-    super::open, FOLLOWED_MAX, OBSERVER, change, follower, members, server, set_status, set_text, until_listed,
+    super::open, FOLLOWED_MAX, OBSERVER, change, follower, hide, members, server, set_status, set_text, until_listed,
 };
 use futures::future::join_all;
 use rollcall_tests::{Client, Socket, befriend};
@@ -67,6 +67,7 @@ async fn only_a_member_or_a_service_may_follow_and_an_outsider_cannot_tell_wheth
     for stage in [server(), open()] {
         let ([alice, eve], service) = (stage.people(["alice", "eve"]), stage.service());
         let group = format!("of-{}", alice.id);
+        hide(&eve).await;
         let (mut outsider, mut backend) = (eve.connect(OBSERVER).await, service.connect(OBSERVER).await);
         let unknown = outsider.ask(follow(&group)).await;
         assert_eq!((&unknown["type"], &unknown["code"]), (&json!("error"), &json!("forbidden")));
@@ -121,6 +122,7 @@ async fn a_connection_follows_a_limited_number_of_groups() {
 #[tokio::test]
 async fn offline_invisible_removed_blocked_and_deleted_members_are_gone_in_the_same_way() {
     let ([alice, bob], group) = members(["alice", "bob"]).await;
+    hide(&bob).await;
     let mut socket = follower(&bob, &group).await;
     let session = alice.open("web", "active").await;
     assert_listed(&mut socket, &group, &alice, 1).await;

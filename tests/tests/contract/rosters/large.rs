@@ -1,6 +1,6 @@
 //! Rosters of large groups: how they are split and paced, and what is sent above `limits.roster`.
 
-use super::{OBSERVER, ROSTER_MAX, change, follower, members, server, set_status, set_text, until_listed};
+use super::{OBSERVER, ROSTER_MAX, change, follower, hide, members, server, set_status, set_text, until_listed};
 use futures::{StreamExt as _, stream};
 use rollcall_tests::{Client, DEADLINE, Socket};
 use serde_json::{Value, json};
@@ -61,6 +61,7 @@ async fn a_roster_is_split_after_500_presences() {
 #[tokio::test]
 async fn rosters_and_changes_are_split_at_256_kib() {
     let ([alice], group) = members(["alice"]).await;
+    hide(&alice).await;
     let (ids, service) = (bring_online(&alice.id, 110).await, server().service());
     let status = json!({"status": "dnd", "text": "x".repeat(500), "meta": {"filler": "x".repeat(2_000)}});
     let set = async |id| drop(service.put(&format!("/v1/users/{id}/status"), status.clone()).await.must(200));

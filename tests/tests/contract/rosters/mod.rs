@@ -45,3 +45,8 @@ async fn until_listed(socket: &mut Socket, group: &str, presence: &Value) -> Vec
     let user = presence["user"].as_str().expect("a user");
     socket.until_roster(group, |roster| roster.of(user) == presence).await
 }
+
+/// Keeps a viewer out of rosters even as a gateway's stream, which always has a session.
+async fn hide(viewer: &Client) {
+    viewer.set_status(json!({"status": "invisible"})).await;
+}

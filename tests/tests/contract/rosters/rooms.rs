@@ -33,7 +33,7 @@ async fn removed(socket: &mut Socket, count: usize) -> Vec<String> {
 async fn members_meet_in_the_rooms_of_their_group() {
     let ([alice, bob], group) = members(["alice", "bob"]).await;
     let (mut of_alice, mut of_bob) = (alice.connect("watch=none").await, bob.connect("watch=none").await);
-    let mut observer = bob.connect(OBSERVER).await;
+    let mut observer = bob.socket(OBSERVER).await;
     for room in [format!("team:{group}:open:design"), format!("team:{group}:general")] {
         for socket in [&mut of_alice, &mut of_bob, &mut observer] {
             socket.join(&room, json!({})).await;
@@ -77,12 +77,12 @@ async fn leaving_a_group_removes_a_member_from_the_rooms_that_nothing_else_permi
     let lost = [format!("team:{group}:general"), format!("team:{group}:open:design")];
     let kept = [format!("team:{group}:open:guests"), format!("team:{other}:general"), "lobby".to_owned()];
     let guest = with_claim(&alice, &[&kept[0]]);
-    let (mut member, mut observer) = (guest.connect("watch=none").await, guest.connect(OBSERVER).await);
+    let (mut member, mut observer) = (guest.connect("watch=none").await, guest.socket(OBSERVER).await);
     for room in lost.iter().chain(&kept) {
         member.join(room, json!({})).await;
         observer.join(room, json!({})).await;
     }
-    let mut colleague = bob.connect(OBSERVER).await;
+    let mut colleague = bob.socket(OBSERVER).await;
     colleague.join(&lost[0], json!({})).await;
     colleague.until_room(&lost[0], |held| held.total == 1).await;
 

@@ -28,8 +28,8 @@ fn backlog_error() -> Problem {
 }
 
 impl Streams {
-    fn check_backlog(&self) -> Result<(), Problem> {
-        if self.queued_bytes + self.requests.bytes() < BACKLOG_MAX_BYTES { Ok(()) } else { Err(backlog_error()) }
+    fn check_backlog(&self, max_bytes: usize) -> Result<(), Problem> {
+        if self.queued_bytes + self.requests.bytes() < max_bytes { Ok(()) } else { Err(backlog_error()) }
     }
 
     pub(crate) fn open(
@@ -58,7 +58,7 @@ impl Streams {
                     ));
                 }
                 if !self.table.contains_key(&number) {
-                    if self.table.len() >= max as usize {
+                    if self.table.len() - self.inherited.min(max as usize) >= max as usize {
                         return Err(ServiceError::LimitExceeded {
                             what: "streams per gateway connection",
                             max: max.into(),
@@ -92,7 +92,9 @@ impl Streams {
                 unknown.insert(number);
                 continue;
             };
-            if stream.queued_bytes >= STREAM_BACKLOG_MAX_BYTES || self.check_backlog().is_err() {
+            // Flooding streams leave half of the backlog to the others.
+            let share = if stream.queue.is_empty() { BACKLOG_MAX_BYTES } else { BACKLOG_MAX_BYTES / 2 };
+            if stream.queued_bytes >= STREAM_BACKLOG_MAX_BYTES || self.check_backlog(share).is_err() {
                 self.executor.api.metrics().count_rejection(Code::RateLimited);
                 self.output.deliver(&[number], outbound::payload(&outbound::error(id, &backlog_error())));
                 continue;
@@ -115,7 +117,7 @@ impl Streams {
     }
 
     pub(crate) fn close(&mut self, id: Option<i64>, streams: Vec<i64>, grace: bool) -> Result<(), Problem> {
-        self.check_backlog()?;
+        self.check_backlog(BACKLOG_MAX_BYTES)?;
         let ticket = self.requests.begin(id, RequestKind::Other);
         streams.into_iter().for_each(|number| self.enqueue(number, Operation::Close { grace }, ticket, 0));
         self.complete(ticket);
@@ -123,7 +125,7 @@ impl Streams {
     }
 
     pub(crate) fn synced(&mut self, id: Option<i64>) -> Result<(), Problem> {
-        self.check_backlog()?;
+        self.check_backlog(BACKLOG_MAX_BYTES)?;
         self.requests.begin(id, RequestKind::Synced);
         Ok(())
     }
@@ -131,7 +133,7 @@ impl Streams {
     /// Continues with a new token, whose key may permit other rooms.
     pub(crate) fn set_identity(&mut self, id: Option<i64>, identity: Arc<Identity>) -> Result<(), Problem> {
         if identity.policy != self.executor.identity.policy {
-            self.check_backlog()?;
+            self.check_backlog(BACKLOG_MAX_BYTES)?;
             for number in Vec::from_iter(self.table.keys().copied()) {
                 self.enqueue(number, Operation::Rekey, NO_TICKET, 0);
             }
