@@ -192,8 +192,14 @@ class Blocking:
         self._portal = portal
         self._target = target
 
-    def __getattr__(self, name: str) -> "Blocking":
-        return Blocking(self._portal, getattr(self._target, "aclose" if name == "close" else name))
+    def __getattr__(self, name: str) -> Any:
+        value = getattr(self._target, "aclose" if name == "close" else name)
+        return value if isinstance(value, bool) else Blocking(self._portal, value)
+
+    @contextmanager
+    def _entered(self, manager: AbstractAsyncContextManager[Any]) -> Iterator["Blocking"]:
+        with self._portal.wrap_async_context_manager(manager) as value:
+            yield Blocking(self._portal, value)
 
     def __call__(self, *args: Any, **kwargs: Any) -> Any:
         result = self._target(*args, **kwargs)
@@ -202,7 +208,7 @@ class Blocking:
         if isinstance(result, AsyncIterator):
             return Blocking(self._portal, result)
         if isinstance(result, AbstractAsyncContextManager):
-            return self._portal.wrap_async_context_manager(result)
+            return self._entered(result)
         return result
 
     def __iter__(self) -> "Blocking":

@@ -171,3 +171,18 @@ def test_invalid_arguments_send_no_request(connect: Connect, script: Script) -> 
 def test_group_names_are_escaped_bytewise() -> None:
     ids = [escape_group(name) for name in ("/Back End", "aZ9._@+-|=", "~:%*\n", "é😀")]
     assert ids == ["~2FBack~20End", "aZ9._@+-|=", "~7E~3A~25~2A~0A", "~C3~A9~F0~9F~98~80"]
+
+
+def test_profiles_are_set_queried_in_parts_and_deleted(rollcall: Rollcall) -> None:
+    user = someone("alice")
+    assert rollcall.profiles.set(user, name="Alice", meta={"picture": "a.png"})["name"] == "Alice"
+    profiles = rollcall.profiles.query([*(f"nobody{n}" for n in range(500)), user])
+    assert profiles[500] == {"user": user, "name": "Alice", "meta": {"picture": "a.png"}}
+    rollcall.profiles.delete(user)
+    assert rollcall.profiles.get(user) == {"name": None, "meta": {}}
+
+
+def test_more_claims_cannot_widen_a_token(rollcall: Rollcall) -> None:
+    token = rollcall.create_token("alice", claims={"name": "Alice", "scope": "admin", "rooms": ["*"]})
+    claims = jwt.decode(token, options={"verify_signature": False})
+    assert (claims["name"], claims["scope"], claims.get("rooms")) == ("Alice", "user", None)

@@ -191,3 +191,14 @@ def test_the_app_keeps_the_highest_version_of_a_presence(app: App) -> None:
     app.deliver(path, "presence.reset")
     app.deliver(path, "presence.changed", presences=[{"user": "eve", "status": "dnd", "version": 1}])
     assert app.printed("eve") == ["eve is away", "eve is dnd"]
+
+
+def test_the_gateway_script_names_the_package_that_it_lacks_and_runs_with_it(project: Path, server: Server) -> None:
+    page = (PACKAGE / "../../docs/guides/gateways.md").read_text()
+    [code] = re.findall(r"^```python\n(.*?)^```$", page, re.MULTILINE | re.DOTALL)
+    code = code.replace("http://127.0.0.1:7700", server.url)
+    bare = subprocess.run(
+        [project / "venv/bin/python", "-c", code], cwd=project, capture_output=True, timeout=DEADLINE_S
+    )
+    assert b"pip install 'websockets" in bare.stderr
+    assert f"```text\n{run(project, 'env', f'PYTHONPATH={PACKAGE}/src', sys.executable, '-c', code)}```" in page

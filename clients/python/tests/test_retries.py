@@ -106,11 +106,28 @@ def test_a_held_session_is_extended_reopened_and_ended(rollcall: Rollcall) -> No
     assert rollcall.sessions.list(user) == []
 
 
+def test_a_held_session_is_reopened_with_its_latest_valid_values_and_can_end_early(rollcall: Rollcall) -> None:
+    user, sessions = someone("alice"), rollcall.sessions
+    with sessions.hold(user, status="dnd", text="in a call", meta={"game": "go"}) as held:
+        held.update(status="dnd", meta={"game": "chess"})
+        with pytest.raises(RollcallError, match="invalid_request"):
+            held.update(meta={"game": "x" * 2000})
+        sessions.end(user, sessions.list(user)[0]["session"])
+        held.update(activity="idle")
+        [new] = sessions.list(user)
+        assert (new["activity"], new["status"], new["text"], new["meta"]) == ("idle", "dnd", None, {"game": "chess"})
+        held.end()
+        held.update(activity="active")
+        assert sessions.list(user) == []
+
+
 def test_a_held_session_does_not_recreate_a_deleted_user(rollcall: Rollcall, caplog: pytest.LogCaptureFixture) -> None:
     user = someone("alice")
-    with rollcall.sessions.hold(user):
+    with rollcall.sessions.hold(user) as held:
         rollcall.users.delete(user)
         until(lambda: "its user was deleted" in caplog.text or rollcall.sessions.list(user))
+        held.update(activity="idle")
+        assert held.user_deleted is True
         assert rollcall.sessions.list(user) == []
     assert rollcall.presences.get(user)["last_seen"] is None
 

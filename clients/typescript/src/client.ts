@@ -3,8 +3,10 @@ import { closed, RollcallError } from './errors.js';
 import type { Group, MemberPage, PageOptions } from './group.js';
 import { Groups } from './groups.js';
 import { add, call, type Listener } from './listeners.js';
+import { SessionMeta } from './meta.js';
 import { observePage, type PageEvents } from './page.js';
 import { isNewer, toMyStatus, toPresence, type MyStatus, type Presence, type SettableStatus } from './presence.js';
+import { Profiles, type Profile } from './profiles.js';
 import type { ErrorFrame, ServerFrame, Welcome, WirePresence } from './protocol.js';
 import { bind, publish } from './reactivity.js';
 import { storeResume, takeNewerResume, takeResume } from './resume.js';
@@ -100,6 +102,8 @@ export class Rollcall {
 
   readonly #rooms: Rooms;
   readonly #groups: Groups;
+  readonly #profiles: Profiles;
+  readonly #meta: SessionMeta;
   #myStatus: MyStatus | null = null;
   #pendingStatus: PendingStatus | undefined;
   #activity: 'active' | 'idle' = 'active';
@@ -139,8 +143,10 @@ export class Rollcall {
     this.#rooms = new Rooms(this.#connection);
     // Groups share the requests for a new token with the rooms.
     this.#groups = new Groups(this.#rooms);
+    this.#profiles = new Profiles(this.#connection, () => this.#touch());
+    this.#meta = new SessionMeta(this.#connection, () => this.#currentActivity());
     this.#notifyProxy = publish(this, () => ({ connectionState: this.#state, revision: this.#revision }));
-    bind<Rollcall>(this, ['friends', 'presence', 'myStatus'], 'revision');
+    bind<Rollcall>(this, ['friends', 'presence', 'myStatus', 'profile'], 'revision');
     bind<Rollcall>(this, [
       'connect',
       'close',
@@ -153,6 +159,11 @@ export class Rollcall {
       'groupMembers',
       'setStatus',
       'setActivity',
+      'setSessionMeta',
+      'watchProfile',
+      'fetchProfiles',
+      'setProfile',
+      'deleteProfile',
     ]);
   }
 
@@ -161,6 +172,7 @@ export class Rollcall {
     if (this.#page) return;
     this.#page = new AbortController();
     this.#connection.resume ??= takeResume();
+    this.#meta.onPageShow();
     this.#listenLast = observePage(this.#idleAfter, this.#pageEvents, this.#page.signal);
     this.#connection.open();
   }
@@ -271,8 +283,47 @@ export class Rollcall {
     this.#sendActivity();
   }
 
+  /**
+   * Shows what the user is doing, such as `{ game: 'chess' }`, in the presence's `meta`. It ends with this session and
+   * leaves the manual status alone. Each call replaces the previous value, and `{}` clears it.
+   */
+  setSessionMeta(meta: Record<string, unknown>): void {
+    this.#meta.set(meta);
+  }
+
+  /** A profile that `watchProfile` has loaded. Returns the same object until it changes. */
+  profile(user: string): Profile | undefined {
+    return this.#profiles.cache.get(user);
+  }
+
+  /**
+   * Loads a profile, refreshes it every five minutes, and calls `listener` when `profile(user)` changes. Calls in the same
+   * task share a request. Returns a function that ends the watch.
+   */
+  watchProfile(user: string, listener: Listener<Profile | undefined> = () => {}): () => void {
+    return this.#profiles.watch(user, listener);
+  }
+
+  /** Fetches the profiles of any number of users, in the same order. It bypasses the cache. */
+  fetchProfiles(users: readonly string[]): Promise<Profile[]> {
+    return this.#profiles.query(users);
+  }
+
+  /** Replaces the user's whole profile. */
+  setProfile({ name, meta }: Partial<Omit<Profile, 'user'>>): Promise<void> {
+    return this.#profiles.write({ method: 'PUT', body: { name, meta } });
+  }
+
+  deleteProfile(): Promise<void> {
+    return this.#profiles.write({ method: 'DELETE' });
+  }
+
+  #currentActivity(): string {
+    return this.#frozen ? 'idle' : this.#activity;
+  }
+
   #sendActivity(): void {
-    const state = this.#frozen ? 'idle' : this.#activity;
+    const state = this.#currentActivity();
     if (state === this.#sentActivity || !this.#isOpen()) return;
     this.#sentActivity = state;
     this.#activityAcked = false;
@@ -294,6 +345,7 @@ export class Rollcall {
     hide: (isCached) => {
       this.#rooms.flush();
       storeResume(this.#connection.resume);
+      this.#meta.onPageHide();
       if (!isCached) return;
       // The next page of the site may resume the session and change its activity.
       this.#sentActivity = '';
@@ -302,6 +354,7 @@ export class Rollcall {
     show: () => {
       const newer = takeNewerResume();
       if (newer && !this.#isOpen()) this.#connection.resume = newer;
+      this.#meta.onPageShow();
       this.#connection.restore();
     },
   };
@@ -322,20 +375,26 @@ export class Rollcall {
     this.#emit('connection', state);
   }
 
-  #emit<E extends keyof Events>(event: E, value: Events[E]): boolean {
+  #touch(): void {
     this.#revision++;
     this.#notifyProxy();
+  }
+
+  #emit<E extends keyof Events>(event: E, value: Events[E]): boolean {
+    this.#touch();
     return call(this.#listeners.get(event) as Set<Listener<Events[E]>> | undefined, value);
   }
 
   /** Sends the activity, the pending status and the known contacts on a new connection. */
-  #welcome({ resumed }: Welcome, hasNewToken: boolean): void {
+  #welcome({ resumed, user }: Welcome, hasNewToken: boolean): void {
     this.#listenLast?.();
     if (!resumed) this.#sentActivity = 'active';
     // The server may have missed it. Each activity frame is a write, so it is resent only in this case.
     else if (!this.#activityAcked) this.#sentActivity = '';
     this.#sendActivity();
     this.#sendStatus();
+    this.#meta.onConnected(resumed);
+    this.#profiles.onConnected(user);
     this.#rooms.onConnected(hasNewToken);
     this.#groups.onConnected();
     const earlier = [...this.#sent.keys()];
@@ -578,6 +637,8 @@ export class Rollcall {
     this.#listIsOutdated = true;
     this.#complete = false;
     this.#myStatus = null;
+    this.#meta.onUserChanged();
+    this.#profiles.onUserChanged();
     this.#rooms.onUserChanged();
     this.#groups.onUserChanged();
     this.#emit('friends', this.#list);
@@ -586,6 +647,8 @@ export class Rollcall {
 
   #onDisconnected(): void {
     for (const stop of this.#watches.keys()) this.#watches.set(stop, true);
+    this.#meta.onClosed();
+    this.#profiles.onClosed();
     this.#page?.abort();
     this.#page = undefined;
     this.#frozen = false;

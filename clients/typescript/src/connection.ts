@@ -62,6 +62,12 @@ export interface ConnectionOptions {
   WebSocket?: new (url: string, protocols: string[]) => WebSocketLike;
 }
 
+export interface HttpRequest {
+  method?: string;
+  query?: Record<string, string>;
+  body?: object;
+}
+
 /** The callbacks of a connection. */
 export interface ConnectionOwner {
   /** The rooms to request a token for. */
@@ -191,11 +197,14 @@ export class Connection {
   }
 
   /** Sends an HTTP request to the server of the current connection, and returns the JSON response. */
-  async get(path: string, query: Record<string, string>, token: string, signal: AbortSignal): Promise<unknown> {
-    const url = endpointUrl('http', this.#baseUrl(), path, query);
+  async fetch(path: string, request: HttpRequest, token: string, signal: AbortSignal): Promise<unknown> {
+    const url = endpointUrl('http', this.#baseUrl(), path, request.query ?? {});
+    const json = request.body ? JSON.stringify(request.body) : null;
+    const headers = { authorization: `Bearer ${token}`, ...(json && { 'content-type': 'application/json' }) };
     let response, body;
     try {
-      response = await fetch(url, { headers: { authorization: `Bearer ${token}` }, signal });
+      response = await fetch(url, { method: request.method ?? 'GET', headers, body: json, signal });
+      if (response.status === 204) return;
       body = (await response.json()) as { code?: string; detail?: string };
     } catch (error) {
       throw unreachable(url, token, error);

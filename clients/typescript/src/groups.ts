@@ -1,13 +1,10 @@
 // All groups of a client. It follows them again after a reconnect or a new token, and fetches pages of members.
-import { RollcallError } from './errors.js';
 import { Group, type MemberPage, type PageOptions } from './group.js';
+import { overHttp, type Send } from './http.js';
 import { call } from './listeners.js';
 import { toPresence, type Presence } from './presence.js';
 import type { GroupFrame, WirePresence } from './protocol.js';
 import { Roster, type RosterOwner } from './roster.js';
-
-/** The timeout for a page, including `getToken`. */
-const PAGE_MAX_MS = 20_000;
 
 export class Groups {
   readonly #rosters = new Map<string, Roster>();
@@ -57,22 +54,10 @@ export class Groups {
   }
 
   page(id: string, options: PageOptions = {}): Promise<MemberPage> {
-    const abort = new AbortController();
-    return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
-        reject(new RollcallError('unreachable', `The request for the members of ${id} timed out. Try again.`));
-        abort.abort();
-      }, PAGE_MAX_MS);
-      void this.#fetchPage(id, options, abort.signal)
-        .then(resolve, reject)
-        .finally(() => clearTimeout(timer));
-    });
+    return overHttp(this.#owner.connection, `the members of ${id}`, (send) => this.#fetchPage(id, options, send));
   }
 
-  async #fetchPage(id: string, { status, limit = 100, cursor }: PageOptions, signal: AbortSignal): Promise<MemberPage> {
-    const { connection } = this.#owner;
-    const { tokens } = connection;
-    const token = tokens.isReusable() ? tokens.current : await tokens.fetch();
+  async #fetchPage(id: string, { status, limit = 100, cursor }: PageOptions, send: Send): Promise<MemberPage> {
     const members: Presence[] = [];
     let next = cursor ?? null;
     // The server may return a short or empty page before the end.
@@ -82,7 +67,7 @@ export class Groups {
         ...(status && { status: status.join() }),
         ...(next && { cursor: next }),
       };
-      const page = (await connection.get(`/v1/groups/${encodeURIComponent(id)}/members`, query, token, signal)) as {
+      const page = (await send(`/v1/groups/${encodeURIComponent(id)}/members`, { query })) as {
         presences: WirePresence[];
         next: string | null;
       };

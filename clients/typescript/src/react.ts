@@ -19,6 +19,7 @@ import {
   type MyStatus,
   type Options,
   type Presence,
+  type Profile,
   type RoomOptions,
 } from './index.js';
 import { JOINING, type Room, type RoomSnapshot } from './room.js';
@@ -85,6 +86,43 @@ export function usePresence(user: string, select: (presence: Presence | undefine
   const subscribe = useMemo(() => acrossUsers(rollcall, (changed) => rollcall.watch(user, changed)), [rollcall, user]);
   const read = useCallback(() => rollcall.presence(user), [rollcall, user]);
   return useSelected(subscribe, read, undefined, select);
+}
+
+/** Returns a user's profile, or `undefined` until it is known. Components that mount together share one request. */
+export function useProfile(user: string): Profile | undefined {
+  const rollcall = useRollcall();
+  const subscribe = useCallback((changed: () => void) => rollcall.watchProfile(user, changed), [rollcall, user]);
+  return useSyncExternalStore(
+    subscribe,
+    () => rollcall.profile(user),
+    () => undefined,
+  );
+}
+
+/** The values of each client's mounted `useSessionMeta` hooks, in the order of their last change. */
+const sessionMetas = new WeakMap<Rollcall, Set<object>>();
+
+/**
+ * Shows what the user is doing while the component is mounted: `useSessionMeta({ game: 'chess' })`. The keys of several
+ * components are merged, and the latest change wins.
+ */
+export function useSessionMeta(meta: Record<string, unknown>): void {
+  const rollcall = useRollcall();
+  const json = JSON.stringify(meta);
+  useEffect(() => {
+    const own = JSON.parse(json) as object;
+    const all = sessionMetas.get(rollcall) ?? new Set();
+    const send = () => rollcall.setSessionMeta(Object.assign({}, ...all) as Record<string, unknown>);
+    sessionMetas.set(rollcall, all.add(own));
+    send();
+    // The value describes the earlier user.
+    const stop = rollcall.on('reset', () => all.delete(own));
+    return () => {
+      stop();
+      all.delete(own);
+      send();
+    };
+  }, [rollcall, json]);
 }
 
 /** Returns the user's manual status, or `null` until it is known, and the function that sets it. */

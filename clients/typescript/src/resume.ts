@@ -2,16 +2,23 @@
 // storage when they duplicate a tab. Two tabs would then take the same session from each other.
 
 const KEY = 'rollcall.resume';
+const META_KEY = 'rollcall.meta';
 
 /** The token that this page stored last. */
 let stored: string | null = null;
 
 /** Returns the stored token and removes it. */
-export function takeResume(): string | null {
+export const takeResume = () => take(KEY);
+
+/** Whether the session of the stored token may have `meta`. */
+export const takeHasMeta = () => !!take(META_KEY);
+export const storeHasMeta = () => store(META_KEY, 'true');
+
+function take(key: string): string | null {
   try {
-    const token = sessionStorage.getItem(KEY);
-    sessionStorage.removeItem(KEY);
-    return token;
+    const value = sessionStorage.getItem(key);
+    sessionStorage.removeItem(key);
+    return value;
   } catch {
     // There is no storage, or the page may not use it.
     return null;
@@ -25,8 +32,12 @@ export function takeNewerResume(): string | null {
 }
 
 export function storeResume(token: string | null): void {
+  if (token) store(KEY, (stored = token));
+}
+
+function store(key: string, value: string): void {
   try {
-    if (token) sessionStorage.setItem(KEY, (stored = token));
+    sessionStorage.setItem(key, value);
   } catch {
     // The next page opens a new session.
   }

@@ -1,7 +1,7 @@
 // Tests the chat example in a real browser. CHROMIUM is its path. Without it, these tests are skipped.
 import { chromium, type Browser, type Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { startChat, type Chat } from './support/chat.js';
+import { startChat, type Example } from './support/example.js';
 import { Server, someone } from './support/server.js';
 
 const executablePath = process.env.CHROMIUM;
@@ -9,7 +9,7 @@ const until = (condition: () => unknown) => expect.poll(condition, { timeout: 40
 
 describe.runIf(executablePath)('in a browser', () => {
   let server: Server;
-  let chat: Chat;
+  let chat: Example;
   let browser: Browser;
 
   beforeAll(async () => {

@@ -1,10 +1,10 @@
 // Tests the backend of the chat example against a real server.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { startChat, type Chat } from './support/chat.js';
+import { startChat, type Example } from './support/example.js';
 import { Server, someone } from './support/server.js';
 
 let server: Server;
-let chat: Chat;
+let chat: Example;
 
 beforeAll(async () => {
   server = await Server.start();

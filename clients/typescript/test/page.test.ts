@@ -72,6 +72,38 @@ test('a user who is idle stays so in a new session', async () => {
   expect(activities()).toEqual(['idle']);
 });
 
+const metas = () => server.session.sent('activity').map(({ meta }) => meta);
+
+test('session meta is coalesced, retried, and sent again only to a new session', async () => {
+  const { rollcall, events } = await page();
+  server.rejects.activity = [{ code: 'unavailable', detail: 'no quorum', after_ms: 100 }];
+  for (const move of [1, 2, 3]) {
+    rollcall.setSessionMeta({ move });
+    await pass(40);
+  }
+  expect(metas()).toEqual([{ move: 1 }, { move: 3 }]);
+  server.rejects.activity = [{ code: 'invalid_request', detail: 'too deep' }];
+  rollcall.setSessionMeta({ move: 4 });
+  rollcall.setSessionMeta({ move: 'x'.repeat(2_000) });
+  await soon();
+  expect(events.error).toMatchObject([{ code: 'invalid_request' }, { code: 'invalid_request' }]);
+  server.session.end();
+  await pass(5_000);
+  expect(metas()).toEqual([]);
+  server.resume = 'forgotten';
+  server.session.end();
+  await pass(5_000);
+  expect(metas()).toEqual([{ move: 3 }]);
+});
+
+test('a reload clears the session meta of the previous page', async () => {
+  (await page()).rollcall.setSessionMeta({ game: 'chess' });
+  await soon();
+  window.dispatchEvent(new Event('pagehide'));
+  await page();
+  expect(metas()).toContainEqual({});
+});
+
 test('a page that wakes up finds a dead connection at once', async () => {
   const { events } = await page();
   server.silent = true;

@@ -11,7 +11,9 @@ import {
   useGroup,
   useMyStatus,
   usePresence,
+  useProfile,
   useRoom,
+  useSessionMeta,
 } from '../src/react.js';
 import { connected, pass, tokenFor } from './support/client.js';
 import { Mock, presence } from './support/mock.js';
@@ -59,6 +61,85 @@ async function show(content: ReactNode) {
 const settle = (ms = 0) => act(() => pass(ms));
 
 const change = (user: string, fields: object) => act(() => server.change(user, fields));
+
+const Name = ({ user }: { user: string }) => useProfile(user)?.name ?? '?';
+
+function Doing(meta: Record<string, unknown>) {
+  useSessionMeta(meta);
+  return null;
+}
+
+/** Gives every user the name that `name` returns. Returns the sizes of the queries. */
+function serveProfiles(name: () => string | Promise<string>): number[] {
+  const sizes: number[] = [];
+  vi.spyOn(globalThis, 'fetch').mockImplementation(async (_url, init) => {
+    const { users } = JSON.parse(init?.body as string) as { users: string[] };
+    sizes.push(users.length);
+    const fields = { name: await name(), meta: {} };
+    const profiles = users.map((user) => ({ user, ...fields }));
+    return { ok: true, json: () => Promise.resolve({ profiles }) } as Response;
+  });
+  return sizes;
+}
+
+test('useProfile batches, caches, refreshes and retries', async () => {
+  vi.spyOn(console, 'warn').mockReturnValue();
+  const name = vi.fn<() => string | Promise<string>>(() => 'A');
+  const sizes = serveProfiles(name);
+  const rows = Array.from({ length: 600 }, (_, n) => <Name key={n} user={String(n % 501)} />);
+  await show(<App>{rows}</App>);
+  expect(page.textContent).toBe('A'.repeat(600));
+  await show(
+    <App>
+      <Name user="7" />
+    </App>,
+  );
+  expect(sizes).toEqual([500, 1]);
+  name.mockRejectedValueOnce(new Error('offline')).mockReturnValue('B');
+  await settle(6 * 60_000);
+  expect(page.textContent).toBe('B');
+  expect(sizes).toEqual([500, 1, 1, 1]);
+});
+
+test('useSessionMeta merges the mounted components', async () => {
+  const party = <Doing key="party" party={2} />;
+  for (const content of [[party, <Doing key="game" game="go" />], [party], [party], []])
+    await show(
+      <StrictMode>
+        <App>{content}</App>
+      </StrictMode>,
+    );
+  expect(server.session.sent('activity').map(({ meta }) => meta)).toEqual([{ party: 2, game: 'go' }, { party: 2 }, {}]);
+});
+
+test('the next user gets neither the profiles nor the session meta of the previous one', async () => {
+  const pending: ((name: string) => void)[] = [];
+  serveProfiles(() => new Promise((resolve) => pending.push(resolve)));
+  const respond = (name: string) => {
+    pending.shift()?.(name);
+    return settle();
+  };
+  const { rollcall } = await connected(server);
+  await show(
+    <RollcallProvider client={rollcall}>
+      <Name user="bob" />
+      <Doing game="go" />
+    </RollcallProvider>,
+  );
+  await respond('Cached');
+  await settle(5 * 60_000);
+  expect([page.textContent, pending.length]).toEqual(['Cached', 1]);
+  rollcall.close();
+  server.user = 'other';
+  rollcall.connect();
+  await settle();
+  await respond('Late');
+  expect(page.textContent).toBe('?');
+  await respond('New');
+  expect(page.textContent).toBe('New');
+  expect(server.session.sent('activity')).toEqual([]);
+  rollcall.close();
+});
 
 test('the hooks show friends, a user, the own status and the connection', async () => {
   function All() {

@@ -41,6 +41,26 @@ test('friends see each other come, change and go', async () => {
   expect(one.events.error).toEqual([]);
 });
 
+test('friends see what a session is doing, and profiles', async () => {
+  const [alice, bob] = [someone('alice'), someone('bob')];
+  await server.befriend(alice, bob);
+  const [one, two] = [client(alice), client(bob)];
+  two.rollcall.setSessionMeta({ game: 'chess' });
+  await until(() => one.rollcall.presence(bob)?.meta).toEqual({ game: 'chess' });
+  two.rollcall.setSessionMeta({});
+  await until(() => one.rollcall.presence(bob)?.meta).toEqual({});
+
+  two.rollcall.watchProfile(bob);
+  await two.rollcall.setProfile({ name: 'Bob' });
+  await until(() => two.rollcall.profile(bob)?.name).toBe('Bob');
+  const name = computed(() => reactive(one.rollcall).profile(bob)?.name);
+  for (const user of ['not valid', bob]) one.rollcall.watchProfile(user);
+  await until(() => name.value).toBe('Bob');
+  expect(one.events.error).toMatchObject([{ code: 'invalid_request' }]);
+  await two.rollcall.deleteProfile();
+  await until(() => two.rollcall.profile(bob)).toEqual({ user: bob, name: null, meta: {} });
+});
+
 test('contacts come and go with the list of the app', async () => {
   const [alice, bob, carol] = [someone('alice'), someone('bob'), someone('carol')];
   await server.befriend(alice, bob);

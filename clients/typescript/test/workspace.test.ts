@@ -73,6 +73,11 @@ describe.runIf(executablePath)('the workspace example', () => {
     await until(() => sidebar(alice)).toEqual(['alice', 'bob', 'erin']);
     await until(() => sidebar(frank)).toEqual(['erin', 'frank']);
 
+    // Names and pictures come from the tokens.
+    const row = alice.locator('#online li[data-user="bob"]');
+    await until(() => row.textContent()).toBe('Bob');
+    await until(() => row.locator('img').evaluate((image: HTMLImageElement) => image.naturalWidth)).toBeGreaterThan(0);
+
     // Both workspaces have a channel with this name.
     await type(frank, 'for globex');
     await type(bob, 'for acme');
@@ -94,6 +99,8 @@ describe.runIf(executablePath)('the workspace example', () => {
       const room = client.room('acme:general');
       await until(() => room.status).toBe('rejected');
       await until(() => client.presence('alice')).toMatchObject({ status: 'offline', version: 0 });
+      expect(await client.fetchProfiles(['alice', 'erin'])).toMatchObject([{ name: null }, { name: 'Erin' }]);
+      await expect(client.setProfile({ name: 'Alice' })).rejects.toMatchObject({ code: 'forbidden' });
       await expect(client.groupMembers('acme')).rejects.toMatchObject({ code: 'forbidden' });
     } finally {
       client.close();

@@ -1,17 +1,17 @@
-// A user's name and picture. A real app takes them from its own directory: Rollcall knows only the ID.
+// A user's name and picture. Rollcall copies them from the user's token to their profile.
+import { useProfile } from 'rollcall-client/react';
 
-export const displayName = (user: string) => user.charAt(0).toUpperCase() + user.slice(1);
+export function Name({ user }: { user: string }) {
+  return useProfile(user)?.name ?? user;
+}
 
 export function Avatar({ user, status }: { user: string; status?: string | undefined }) {
-  const hue = (user.charCodeAt(0) * 137) % 360;
+  const profile = useProfile(user);
+  const name = profile?.name ?? user;
+  const picture = profile?.meta.picture;
   return (
-    <span
-      className="avatar"
-      role="img"
-      aria-label={status ?? displayName(user)}
-      data-status={status}
-      data-initial={displayName(user)[0]}
-      style={{ background: `oklch(0.55 0.13 ${String(hue)})` }}
-    />
+    <span className="avatar" role="img" aria-label={status ?? name} data-status={status} data-initial={name[0]}>
+      {typeof picture === 'string' && <img src={picture} alt="" />}
+    </span>
   );
 }

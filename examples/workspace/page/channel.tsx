@@ -1,7 +1,7 @@
 // A channel. Its room tells who is here and who is typing. The messages are stored by the app's backend.
 import { useEffect, useState, type SubmitEvent } from 'react';
 import { useRoom } from 'rollcall-client/react';
-import { Avatar, displayName } from './avatar.js';
+import { Avatar, Name } from './avatar.js';
 import { MESSAGE_MAX_LENGTH, type Message } from './config.js';
 import { currentToken } from './session.js';
 
@@ -82,7 +82,7 @@ export function Channel({ workspace, name, me }: { workspace: string; name: stri
         <button>Send</button>
       </form>
       <p id="typing" role="status">
-        {error || describeTyping(typists)}
+        {error || <Typing users={typists} />}
       </p>
     </main>
   );
@@ -97,7 +97,9 @@ function Messages({ channel, messages }: { channel: string; messages: Message[] 
           <li key={id}>
             <Avatar user={user} />
             <div>
-              <strong>{displayName(user)}</strong>
+              <strong>
+                <Name user={user} />
+              </strong>
               <time>{new Date(at).toLocaleTimeString([], { timeStyle: 'short' })}</time>
               <p>{text}</p>
             </div>
@@ -108,9 +110,15 @@ function Messages({ channel, messages }: { channel: string; messages: Message[] 
   );
 }
 
-function describeTyping(users: string[]): string {
-  if (!users.length) return '';
-  return `${new Intl.ListFormat('en').format(users.map(displayName))} ${users.length > 1 ? 'are' : 'is'} typing…`;
+function Typing({ users }: { users: string[] }) {
+  if (!users.length) return null;
+  const parts = new Intl.ListFormat('en').formatToParts(users);
+  const names = parts.map(({ type, value }) => (type === 'element' ? <Name key={value} user={value} /> : value));
+  return (
+    <>
+      {names} {users.length > 1 ? 'are' : 'is'} typing…
+    </>
+  );
 }
 
 /** Returns the messages of a channel. With `text`, it adds one first. */

@@ -1,7 +1,7 @@
 // The user's own status, which is the same in every tab and on every device.
 import type { SettableStatus } from 'rollcall-client';
 import { useMyStatus } from 'rollcall-client/react';
-import { Avatar, displayName } from './avatar.js';
+import { Avatar, Name } from './avatar.js';
 import { signOut } from './session.js';
 
 export function Me({ user }: { user: string }) {
@@ -22,7 +22,9 @@ export function Me({ user }: { user: string }) {
       }}
     >
       <Avatar user={user} status={mine?.status} />
-      <strong>{displayName(user)}</strong>
+      <strong>
+        <Name user={user} />
+      </strong>
       <button type="button" onClick={() => void signOut()}>
         Sign out
       </button>

@@ -2,7 +2,7 @@
 import { memo, useEffect, useState } from 'react';
 import type { MemberPage, PageOptions, Presence } from 'rollcall-client';
 import { useGroup, usePresence, useRollcall } from 'rollcall-client/react';
-import { Avatar, displayName } from './avatar.js';
+import { Avatar, Name } from './avatar.js';
 
 const NOT_OFFLINE = ['online', 'away', 'dnd'] as const;
 const PAGE_SIZE = 50;
@@ -80,7 +80,7 @@ const Row = memo(function Row({ member }: { member: Presence }) {
     <li data-user={member.user} data-status={member.status} data-stale={member.stale}>
       <Avatar user={member.user} status={member.status} />
       <span>
-        {displayName(member.user)}
+        <Name user={member.user} />
         <small>{describe(member)}</small>
       </span>
     </li>

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import Provider, { type Configuration, type JWK } from 'oidc-provider';
 import { AUDIENCE, CLIENT_ID, SCOPE } from '../page/config.js';
 import { loginPage } from './login.js';
+import { profileClaims } from './profile.js';
 
 const RESOURCE = 'urn:workspace:api';
 const TOKEN_SECONDS = 10 * 60;
@@ -80,7 +81,8 @@ export class IdentityProvider {
       clientBasedCORS: (_context, origin) => origin === this.#app,
       // The page reads the workspaces from the ID token, and Rollcall reads them from the access token.
       findAccount: (_context, sub) => ({ accountId: sub, claims: () => ({ sub, groups: this.#groups(sub) }) }),
-      extraTokenClaims: (_context, token) => ({ groups: 'accountId' in token ? this.#groups(token.accountId) : [] }),
+      extraTokenClaims: (_context, token) =>
+        'accountId' in token ? { groups: this.#groups(token.accountId), ...profileClaims(token.accountId) } : {},
     });
   }
 }

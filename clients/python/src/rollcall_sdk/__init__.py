@@ -1,24 +1,41 @@
 """The server SDK for Rollcall: `Rollcall` for synchronous code, and `AsyncRollcall` for asyncio."""
 
 from ._async.client import AsyncRollcall
+from ._async.held_session import AsyncHeldSession
 from ._errors import RollcallError
 from ._feed import FeedEvent
 from ._ids import escape_group
 from ._sync.client import Rollcall
+from ._sync.held_session import HeldSession
 from ._tokens import Algorithm
 from ._types import Room, SyncResult
 from ._webhooks import RoomChange, WebhookEvent, verify_webhook
-from .schemas import Contact, GroupSize, Member, OpenedSession, Presence, RoomTotal, Session, Status, UserGroup
+from .schemas import (
+    Contact,
+    GroupSize,
+    Member,
+    OpenedSession,
+    Presence,
+    Profile,
+    RoomTotal,
+    Session,
+    Status,
+    UserGroup,
+    UserProfile,
+)
 
 __all__ = [
     "Algorithm",
+    "AsyncHeldSession",
     "AsyncRollcall",
     "Contact",
     "FeedEvent",
     "GroupSize",
+    "HeldSession",
     "Member",
     "OpenedSession",
     "Presence",
+    "Profile",
     "Rollcall",
     "RollcallError",
     "Room",
@@ -28,6 +45,7 @@ __all__ = [
     "Status",
     "SyncResult",
     "UserGroup",
+    "UserProfile",
     "WebhookEvent",
     "escape_group",
     "verify_webhook",

@@ -1,4 +1,4 @@
-"""The primitives that differ between `_async` and `_sync`: sleeping, and running a worker in the background."""
+"""The primitives that differ between `_async` and `_sync`: sleeping, locks and background workers."""
 
 import asyncio
 import threading
@@ -10,6 +10,9 @@ from typing import Any
 # Waits for some seconds, or until the worker must stop. Returns whether the whole time has passed.
 SyncPause = Callable[[float], bool]
 AsyncPause = Callable[[float], Awaitable[bool]]
+
+SyncLock = threading.Lock
+AsyncLock = asyncio.Lock
 
 sync_sleep = time.sleep
 async_sleep = asyncio.sleep

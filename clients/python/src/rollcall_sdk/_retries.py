@@ -12,7 +12,7 @@ BACKOFF_MAX_S = 10.0
 # No retry starts later than this. The server remembers an idempotency key for ten minutes.
 RETRY_WINDOW_S = 120
 
-# Receives the errors that the change feed and held sessions recover from.
+# Receives the errors that the change feed, held sessions and gateways recover from.
 logger = logging.getLogger("rollcall_sdk")
 
 

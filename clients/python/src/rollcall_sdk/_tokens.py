@@ -65,11 +65,16 @@ class Signer:
     _service: tuple[str, float] = field(default=("", 0), init=False, repr=False)
 
     def user_token(
-        self, user: str, rooms: Iterable[str] | None, groups: Iterable[str] | None, expires_in: float
+        self,
+        user: str,
+        rooms: Iterable[str] | None,
+        groups: Iterable[str] | None,
+        extra: dict[str, Any],
+        expires_in: float,
     ) -> str:
         if not 0 < expires_in < math.inf:
             raise ValueError("expires_in must be a positive number of seconds")
-        claims = {
+        claims = extra | {
             self.groups_claim: None if groups is None else to_list(groups, "groups"),
             "rooms": None if rooms is None else to_list(rooms, "rooms"),
             "sub": user_id(user),

@@ -91,6 +91,18 @@ The error code.
 """
 
 
+class Profile(TypedDict):
+    """
+    A user's profile.
+    """
+
+    meta: Meta
+    name: str | None
+    """
+    The display name.
+    """
+
+
 RoomId: TypeAlias = str
 """
 A room ID: 1 to 128 characters from A-Z a-z 0-9 . _ ~ : @ + - | =. The IDs `.`, `..` and `query` are reserved.
@@ -130,9 +142,9 @@ An opaque, URL-safe session ID.
 """
 
 
-SessionKind: TypeAlias = Literal["http", "websocket"]
+SessionKind: TypeAlias = Literal["http", "websocket", "gateway"]
 """
-How the session is kept alive: by heartbeats or by a WebSocket.
+How the session is kept alive: by heartbeats, a WebSocket or a gateway.
 """
 
 
@@ -173,6 +185,15 @@ class Total(TypedDict):
     """
 
 
+class UnfollowedFrame(TypedDict):
+    """
+    The user is no longer a member of the group.
+    """
+
+    group: GroupId
+    type: Literal["unfollowed"]
+
+
 class UserGroup(TypedDict):
     """
     A group that the user is a member of.
@@ -201,6 +222,19 @@ UserId: TypeAlias = str
 """
 A user ID: 1 to 128 characters from A-Z a-z 0-9 . _ ~ : @ + - | =. The IDs `.`, `..` and `me` are reserved.
 """
+
+
+class UserProfile(TypedDict):
+    """
+    A user's profile, with the user's ID.
+    """
+
+    meta: Meta
+    name: str | None
+    """
+    The display name.
+    """
+    user: UserId
 
 
 class Block(TypedDict):
@@ -277,9 +311,13 @@ class Heartbeat(TypedDict):
     """
     The activity of the device.
     """
+    meta: NotRequired[Meta | None]
+    """
+    Up to 1024 bytes of compact JSON, with a maximum nesting depth of 100.
+    """
     status: NotRequired[SessionStatus | None]
     """
-    The session status.
+    The session status. Its `text` is shown only with dnd.
     """
     text: NotRequired[str | None]
     """
@@ -330,6 +368,44 @@ class MemberPage(TypedDict):
     """
 
 
+class MemberState(TypedDict):
+    """
+    The new state of a member.
+    """
+
+    member: MemberId
+    state: Meta
+    """
+    The complete new state.
+    """
+
+
+class MembersFrame(TypedDict):
+    """
+    All listed members of a room. Replaces the client's member list.
+    """
+
+    id: int | None
+    """
+    The ID of the client frame that this frame responds to.
+    """
+    me: str | None
+    """
+    This connection's member ID, or null if it is not listed.
+    """
+    members: list[Member]
+    more: bool
+    """
+    Whether more frames of this list follow.
+    """
+    room: RoomId
+    total: int
+    """
+    The number of sessions in the room, including counted members.
+    """
+    type: Literal["members"]
+
+
 class OpenSession(TypedDict):
     """
     The session to open. All fields are optional. With the status dnd, the user is shown as dnd for the lifetime of the session, unless a manual status overrides it.
@@ -343,9 +419,13 @@ class OpenSession(TypedDict):
     """
     The kind of device.
     """
+    meta: NotRequired[Meta | None]
+    """
+    Up to 1024 bytes of compact JSON, with a maximum nesting depth of 100.
+    """
     status: NotRequired[SessionStatus | None]
     """
-    The session status.
+    The session status. Its `text` is shown only with dnd.
     """
     text: NotRequired[str | None]
     """
@@ -381,7 +461,7 @@ class Presence(TypedDict):
     """
     meta: Meta
     """
-    The metadata of the manual status. It is empty while the user is offline.
+    The metadata of the manual status and of the live sessions. It is empty while the user is offline.
     """
     since: int | None
     """
@@ -401,6 +481,15 @@ class Presence(TypedDict):
     """
     Increases with every change. Keep the presence with the higher version. An equal version replaces the stored presence, and version 0 always does.
     """
+
+
+class PresenceFrame(TypedDict):
+    """
+    Presence changes of watched users, with at most one entry per user.
+    """
+
+    presences: list[Presence]
+    type: Literal["presence"]
 
 
 class PresencePage(TypedDict):
@@ -455,6 +544,39 @@ class Problem(TypedDict):
     """
 
 
+class Profiles(TypedDict):
+    """
+    Profiles in request order, including duplicates.
+    """
+
+    profiles: list[UserProfile]
+
+
+class RemovedFrame(TypedDict):
+    """
+    The connection was removed from a room, either by a service or because its new token does not allow the room.
+    """
+
+    room: RoomId
+    type: Literal["removed"]
+
+
+class RoomFrame(TypedDict):
+    """
+    The changes in a room since its previous frame.
+    """
+
+    changed: list[MemberState]
+    joined: list[Member]
+    left: list[MemberId]
+    room: RoomId
+    total: int
+    """
+    The number of sessions in the room, including counted members.
+    """
+    type: Literal["room"]
+
+
 class RoomPage(TypedDict):
     """
     A page of rooms.
@@ -471,6 +593,32 @@ class RoomPage(TypedDict):
     """
 
 
+class RosterFrame(TypedDict):
+    """
+    The members of a group who are not offline and are visible to the user. It replaces the client's list.
+    """
+
+    complete: bool
+    """
+    If false, too many members are online to list them.
+    """
+    group: GroupId
+    id: int | None
+    """
+    The ID of the client frame that this frame responds to.
+    """
+    more: bool
+    """
+    Whether more frames of this roster follow.
+    """
+    online: int
+    """
+    The number of members who are not offline.
+    """
+    presences: list[Presence]
+    type: Literal["roster"]
+
+
 class Session(TypedDict):
     """
     A live session.
@@ -482,6 +630,10 @@ class Session(TypedDict):
     last_heartbeat: int
     """
     When the session was last known to be alive, in Unix milliseconds.
+    """
+    meta: Meta
+    """
+    What the session adds to the `meta` of the presence.
     """
     opened: int
     """
@@ -503,6 +655,32 @@ class Sessions(TypedDict):
     sessions: list[Session]
 
 
+class SettingFrame(TypedDict):
+    """
+    The user's manual status. With setting=true, it is sent after the welcome and after every change.
+    """
+
+    setting: StatusSetting
+    type: Literal["setting"]
+
+
+class SnapshotFrame(TypedDict):
+    """
+    The current presences of newly watched users.
+    """
+
+    id: int | None
+    """
+    The ID of the client frame that this frame responds to.
+    """
+    more: bool
+    """
+    Whether more frames of this snapshot follow.
+    """
+    presences: list[Presence]
+    type: Literal["snapshot"]
+
+
 class Status(TypedDict):
     """
     The user's manual status, and the presence that others see.
@@ -510,3 +688,27 @@ class Status(TypedDict):
 
     presence: Presence
     setting: StatusSetting
+
+
+class UnwatchedFrame(TypedDict):
+    """
+    Users who were removed from the contacts and are no longer watched.
+    """
+
+    type: Literal["unwatched"]
+    users: list[UserId]
+
+
+class GroupFrame(TypedDict):
+    """
+    Changes of a roster.
+    """
+
+    gone: list[UserId]
+    group: GroupId
+    online: int
+    """
+    The number of members who are not offline.
+    """
+    presences: list[Presence]
+    type: Literal["group"]

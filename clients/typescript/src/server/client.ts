@@ -1,6 +1,7 @@
 // The entry point for backends: options, tokens, and the groups of calls.
+import { Gateway, type GatewayOptions } from './gateway/gateway.js';
 import { Groups } from './groups.js';
-import { ManualStatuses, Presences, Rooms, UserList, Users } from './resources.js';
+import { ManualStatuses, Presences, Profiles, Rooms, UserList, Users } from './resources.js';
 import { Sessions } from './sessions.js';
 import { Signer, type KeyOptions, type TokenOptions } from './tokens.js';
 import { Transport, type TransportOptions } from './transport.js';
@@ -14,6 +15,7 @@ export interface Options extends TransportOptions, KeyOptions {
 export class Rollcall {
   readonly presences: Presences;
   readonly status: ManualStatuses;
+  readonly profiles: Profiles;
   readonly sessions: Sessions;
   /** Adding bob to alice's contacts lets bob see alice. */
   readonly contacts: UserList;
@@ -23,6 +25,7 @@ export class Rollcall {
   readonly groups: Groups;
   readonly rooms: Rooms;
   readonly users: Users;
+  readonly #transport: Transport;
   readonly #signer: Signer | undefined;
   readonly #token: Options['token'];
 
@@ -32,14 +35,21 @@ export class Rollcall {
     this.#signer = options.key ? new Signer(options.key, options) : undefined;
     this.#token = options.token;
     const transport = new Transport(options, () => this.serviceToken());
+    this.#transport = transport;
     this.presences = new Presences(transport);
     this.status = new ManualStatuses(transport);
+    this.profiles = new Profiles(transport);
     this.sessions = new Sessions(transport);
     this.contacts = new UserList(transport, 'contacts');
     this.blocks = new UserList(transport, 'blocks');
     this.groups = new Groups(transport);
     this.rooms = new Rooms(transport);
     this.users = new Users(transport);
+  }
+
+  /** Connects a gateway, for a server that holds its users' connections itself. Requires the `ws` package. */
+  gateway(options: GatewayOptions = {}): Promise<Gateway> {
+    return Gateway.connect(this.#transport, options);
   }
 
   /** Signs a token for a user's browser or app. It makes no request. */

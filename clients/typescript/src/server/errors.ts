@@ -5,7 +5,9 @@ import type { ProblemCode } from './schemas.js';
  * - `unreachable`: the connection failed or was lost. `cause` is the underlying error.
  * - `timeout`: the server did not respond in time.
  * - `unexpected_response`: the response did not come from Rollcall, such as a proxy's error page.
- * - `revoked`: the server ended the change feed and does not allow a reconnect.
+ * - `revoked`: the server ended the change feed or a stream, and does not allow a reconnect.
+ * - `replaced`: another process has resumed the gateway.
+ * - `closed`: the stream or gateway was closed before or during the call.
  * - `invalid_signature`: a webhook could not be verified.
  * - All other codes come from the server.
  */
@@ -15,6 +17,8 @@ export type ErrorCode =
   | 'timeout'
   | 'unexpected_response'
   | 'revoked'
+  | 'replaced'
+  | 'closed'
   | 'invalid_signature'
   // Servers can send other codes. This form preserves autocompletion for the codes above.
   | (string & {});
@@ -62,7 +66,11 @@ export function isTransient(error: unknown): error is RollcallError {
 }
 
 /** Returns the error for a response that is not the expected one. */
-export function responseError(response: Response, body: string, requestId: string): RollcallError {
+export function responseError(
+  response: Pick<Response, 'status' | 'headers'>,
+  body: string,
+  requestId: string,
+): RollcallError {
   const retryAfter = /^\d+$/.exec(response.headers.get('retry-after') ?? '');
   const context = { status: response.status, requestId, retryAfter: retryAfter ? Number(retryAfter[0]) : undefined };
   const { code, detail, user_deleted } = (parseObject(body) ?? {}) as Record<string, unknown>;

@@ -5,7 +5,11 @@ export type { Options } from './client.js';
 export { RollcallError } from './errors.js';
 export type { ErrorCode } from './errors.js';
 export type { FeedEvent, FollowOptions } from './feed.js';
+export type { GatewayWelcome, StreamEvent } from './gateway/frames.js';
+export type { Gateway, GatewayOptions, StreamOptions } from './gateway/gateway.js';
+export type { CloseOptions, Stream, StreamEvents } from './gateway/stream.js';
 export type { SyncResult } from './groups.js';
+export type { HeldSession } from './held-session.js';
 export type { Changes, Ids } from './ids.js';
 export type { Room, StatusOptions } from './resources.js';
 export type {
@@ -19,12 +23,14 @@ export type {
   OpenSession,
   Presence,
   PresenceStatus,
+  Profile,
   RoomTotal,
   Session,
   SessionStatus,
   Status,
   StatusSetting,
   UserGroup,
+  UserProfile,
 } from './schemas.js';
 export type { Algorithm, TokenOptions } from './tokens.js';
 export { verifyWebhook } from './webhooks.js';

@@ -1,4 +1,4 @@
-// The calls for presences, manual statuses, contacts, blocks, rooms and users.
+// The calls for presences, manual statuses, profiles, contacts, blocks, rooms and users.
 import { follow, type FeedEvent, type FollowOptions } from './feed.js';
 import { chunks, roomPath, splitChanges, toArray, userPath, type Changes, type Ids } from './ids.js';
 import type * as wire from './schemas.js';
@@ -14,6 +14,13 @@ export interface StatusOptions {
   meta?: Record<string, unknown> | undefined;
   /** Seconds until the status expires. Default: never. */
   expiresIn?: number | undefined;
+}
+
+export function statusBody(status: wire.ManualStatus, { text, meta, expiresIn }: StatusOptions): object {
+  // JSON would turn NaN into null, which means never.
+  if (expiresIn !== undefined && !Number.isFinite(expiresIn))
+    throw new RangeError('expiresIn must be a number of seconds.');
+  return { status, text, meta, expires_in_s: expiresIn && Math.ceil(expiresIn) };
 }
 
 /** A room with all its listed members. Act on a user's absence only if `stale` is `false`. */
@@ -70,21 +77,45 @@ export class ManualStatuses {
   }
 
   /** Replaces the manual status. It does not bring the user online. */
-  async set(
-    user: string,
-    status: wire.ManualStatus,
-    { text, meta, expiresIn }: StatusOptions = {},
-  ): Promise<wire.Status> {
-    // JSON would turn NaN into null, which means never.
-    if (expiresIn !== undefined && !Number.isFinite(expiresIn))
-      throw new RangeError('expiresIn must be a number of seconds.');
-    const body = { status, text, meta, expires_in_s: expiresIn && Math.ceil(expiresIn) };
-    return this.#transport.call('PUT', `${userPath(user)}/status`, { body });
+  async set(user: string, status: wire.ManualStatus, options: StatusOptions = {}): Promise<wire.Status> {
+    return this.#transport.call('PUT', `${userPath(user)}/status`, { body: statusBody(status, options) });
   }
 
   /** Returns to the automatic status. */
   async clear(user: string): Promise<wire.Status> {
     return this.#transport.call('DELETE', `${userPath(user)}/status`);
+  }
+}
+
+export class Profiles {
+  readonly #transport: Transport;
+
+  constructor(transport: Transport) {
+    this.#transport = transport;
+  }
+
+  /** One user's profile. That of an unknown user is empty. */
+  async get(user: string): Promise<wire.Profile> {
+    return this.#transport.call('GET', `${userPath(user)}/profile`);
+  }
+
+  /** The profiles of any number of users, in the same order. */
+  async query(users: Ids): Promise<wire.UserProfile[]> {
+    const all = [];
+    for (const part of chunks(toArray(users, 'users'), QUERY_MAX_IDS)) {
+      const body = { users: part };
+      all.push(...(await this.#transport.call<wire.Profiles>('POST', '/profiles/query', { body })).profiles);
+    }
+    return all;
+  }
+
+  /** Replaces the whole profile. */
+  async set(user: string, { name, meta }: Partial<wire.Profile>): Promise<wire.Profile> {
+    return this.#transport.call('PUT', `${userPath(user)}/profile`, { body: { name, meta } });
+  }
+
+  async delete(user: string): Promise<void> {
+    await this.#transport.call('DELETE', `${userPath(user)}/profile`);
   }
 }
 

@@ -58,6 +58,16 @@ export interface components {
          * @enum {string}
          */
         GoodbyeReason: "drain" | "token_expired" | "replaced" | "revoked" | "slow" | "shutdown" | "isolated";
+        /** @description Changes of a roster. */
+        GroupFrame: {
+            gone: components["schemas"]["UserId"][];
+            group: components["schemas"]["GroupId"];
+            /** @description The number of members who are not offline. */
+            online: number;
+            presences: components["schemas"]["Presence"][];
+            /** @constant */
+            type: "group";
+        };
         /**
          * @description A group ID: 1 to 128 characters from A-Z a-z 0-9 . _ ~ @ + - | =. The IDs `.`, `..` and `me` are reserved.
          * @example acme
@@ -76,7 +86,9 @@ export interface components {
         Heartbeat: {
             /** @description The activity of the device. */
             activity?: components["schemas"]["Activity"] | null;
-            /** @description The session status. */
+            /** @description Up to 1024 bytes of compact JSON, with a maximum nesting depth of 100. */
+            meta?: components["schemas"]["Meta"] | null;
+            /** @description The session status. Its `text` is shown only with dnd. */
             status?: components["schemas"]["SessionStatus"] | null;
             /** @description Up to 512 bytes of UTF-8, without control characters. An empty string is treated as null. */
             text?: string | null;
@@ -114,6 +126,27 @@ export interface components {
             /** @description The number of sessions in the room. Group members by `user` to count users. */
             total: number;
         };
+        /** @description The new state of a member. */
+        MemberState: {
+            member: components["schemas"]["MemberId"];
+            /** @description The complete new state. */
+            state: components["schemas"]["Meta"];
+        };
+        /** @description All listed members of a room. Replaces the client's member list. */
+        MembersFrame: {
+            /** @description The ID of the client frame that this frame responds to. */
+            id: number | null;
+            /** @description This connection's member ID, or null if it is not listed. */
+            me: string | null;
+            members: components["schemas"]["Member"][];
+            /** @description Whether more frames of this list follow. */
+            more: boolean;
+            room: components["schemas"]["RoomId"];
+            /** @description The number of sessions in the room, including counted members. */
+            total: number;
+            /** @constant */
+            type: "members";
+        };
         /** @description Application-defined data. The server does not interpret it. */
         Meta: {
             [key: string]: unknown;
@@ -124,7 +157,9 @@ export interface components {
             activity?: components["schemas"]["Activity"] | null;
             /** @description The kind of device. */
             device?: components["schemas"]["Device"] | null;
-            /** @description The session status. */
+            /** @description Up to 1024 bytes of compact JSON, with a maximum nesting depth of 100. */
+            meta?: components["schemas"]["Meta"] | null;
+            /** @description The session status. Its `text` is shown only with dnd. */
             status?: components["schemas"]["SessionStatus"] | null;
             /** @description Up to 512 bytes of UTF-8, without control characters. An empty string is treated as null. */
             text?: string | null;
@@ -145,7 +180,7 @@ export interface components {
              * @example 1732400000000
              */
             last_seen: number | null;
-            /** @description The metadata of the manual status. It is empty while the user is offline. */
+            /** @description The metadata of the manual status and of the live sessions. It is empty while the user is offline. */
             meta: components["schemas"]["Meta"];
             /**
              * @description When this status began, in Unix milliseconds.
@@ -160,6 +195,12 @@ export interface components {
             user: components["schemas"]["UserId"];
             /** @description Increases with every change. Keep the presence with the higher version. An equal version replaces the stored presence, and version 0 always does. */
             version: number;
+        };
+        /** @description Presence changes of watched users, with at most one entry per user. */
+        PresenceFrame: {
+            presences: components["schemas"]["Presence"][];
+            /** @constant */
+            type: "presence";
         };
         /** @description A page of presences. */
         PresencePage: {
@@ -197,6 +238,33 @@ export interface components {
          * @enum {string}
          */
         ProblemCode: "not_found" | "method_not_allowed" | "unauthenticated" | "forbidden" | "unsupported_media_type" | "payload_too_large" | "invalid_request" | "unknown_session" | "conflict" | "limit_exceeded" | "rate_limited" | "internal" | "unavailable";
+        /** @description A user's profile. */
+        Profile: {
+            meta: components["schemas"]["Meta"];
+            /** @description The display name. */
+            name: string | null;
+        };
+        /** @description Profiles in request order, including duplicates. */
+        Profiles: {
+            profiles: components["schemas"]["UserProfile"][];
+        };
+        /** @description The connection was removed from a room, either by a service or because its new token does not allow the room. */
+        RemovedFrame: {
+            room: components["schemas"]["RoomId"];
+            /** @constant */
+            type: "removed";
+        };
+        /** @description The changes in a room since its previous frame. */
+        RoomFrame: {
+            changed: components["schemas"]["MemberState"][];
+            joined: components["schemas"]["Member"][];
+            left: components["schemas"]["MemberId"][];
+            room: components["schemas"]["RoomId"];
+            /** @description The number of sessions in the room, including counted members. */
+            total: number;
+            /** @constant */
+            type: "room";
+        };
         /**
          * @description A room ID: 1 to 128 characters from A-Z a-z 0-9 . _ ~ : @ + - | =. The IDs `.`, `..` and `query` are reserved.
          * @example chat-42
@@ -223,6 +291,21 @@ export interface components {
         RoomTotals: {
             rooms: components["schemas"]["RoomTotal"][];
         };
+        /** @description The members of a group who are not offline and are visible to the user. It replaces the client's list. */
+        RosterFrame: {
+            /** @description If false, too many members are online to list them. */
+            complete: boolean;
+            group: components["schemas"]["GroupId"];
+            /** @description The ID of the client frame that this frame responds to. */
+            id: number | null;
+            /** @description Whether more frames of this roster follow. */
+            more: boolean;
+            /** @description The number of members who are not offline. */
+            online: number;
+            presences: components["schemas"]["Presence"][];
+            /** @constant */
+            type: "roster";
+        };
         /** @description A live session. */
         Session: {
             activity: components["schemas"]["Activity"];
@@ -233,6 +316,8 @@ export interface components {
              * @example 1732400000000
              */
             last_heartbeat: number;
+            /** @description What the session adds to the `meta` of the presence. */
+            meta: components["schemas"]["Meta"];
             /**
              * @description When the session was opened, in Unix milliseconds.
              * @example 1732400000000
@@ -246,10 +331,10 @@ export interface components {
         /** @description An opaque, URL-safe session ID. */
         SessionId: string;
         /**
-         * @description How the session is kept alive: by heartbeats or by a WebSocket.
+         * @description How the session is kept alive: by heartbeats, a WebSocket or a gateway.
          * @enum {string}
          */
-        SessionKind: "http" | "websocket";
+        SessionKind: "http" | "websocket" | "gateway";
         /**
          * @description A session status. `online` means that the session has no status of its own.
          * @enum {string}
@@ -258,6 +343,22 @@ export interface components {
         /** @description Sessions in the order in which they were opened. */
         Sessions: {
             sessions: components["schemas"]["Session"][];
+        };
+        /** @description The user's manual status. With setting=true, it is sent after the welcome and after every change. */
+        SettingFrame: {
+            setting: components["schemas"]["StatusSetting"];
+            /** @constant */
+            type: "setting";
+        };
+        /** @description The current presences of newly watched users. */
+        SnapshotFrame: {
+            /** @description The ID of the client frame that this frame responds to. */
+            id: number | null;
+            /** @description Whether more frames of this snapshot follow. */
+            more: boolean;
+            presences: components["schemas"]["Presence"][];
+            /** @constant */
+            type: "snapshot";
         };
         /** @description The user's manual status, and the presence that others see. */
         Status: {
@@ -282,6 +383,18 @@ export interface components {
             /** @description The number of users in the list. */
             total: number;
         };
+        /** @description The user is no longer a member of the group. */
+        UnfollowedFrame: {
+            group: components["schemas"]["GroupId"];
+            /** @constant */
+            type: "unfollowed";
+        };
+        /** @description Users who were removed from the contacts and are no longer watched. */
+        UnwatchedFrame: {
+            /** @constant */
+            type: "unwatched";
+            users: components["schemas"]["UserId"][];
+        };
         /** @description A group that the user is a member of. */
         UserGroup: {
             /**
@@ -299,6 +412,13 @@ export interface components {
         };
         /** @description A user ID: 1 to 128 characters from A-Z a-z 0-9 . _ ~ : @ + - | =. The IDs `.`, `..` and `me` are reserved. */
         UserId: string;
+        /** @description A user's profile, with the user's ID. */
+        UserProfile: {
+            meta: components["schemas"]["Meta"];
+            /** @description The display name. */
+            name: string | null;
+            user: components["schemas"]["UserId"];
+        };
     };
     responses: never;
     parameters: never;
@@ -314,6 +434,7 @@ export type Contacts = components['schemas']['Contacts'];
 export type Device = components['schemas']['Device'];
 export type Goodbye = components['schemas']['Goodbye'];
 export type GoodbyeReason = components['schemas']['GoodbyeReason'];
+export type GroupFrame = components['schemas']['GroupFrame'];
 export type GroupId = components['schemas']['GroupId'];
 export type GroupSize = components['schemas']['GroupSize'];
 export type Heartbeat = components['schemas']['Heartbeat'];
@@ -321,29 +442,42 @@ export type ManualStatus = components['schemas']['ManualStatus'];
 export type Member = components['schemas']['Member'];
 export type MemberId = components['schemas']['MemberId'];
 export type MemberPage = components['schemas']['MemberPage'];
+export type MemberState = components['schemas']['MemberState'];
+export type MembersFrame = components['schemas']['MembersFrame'];
 export type Meta = components['schemas']['Meta'];
 export type OpenSession = components['schemas']['OpenSession'];
 export type OpenedSession = components['schemas']['OpenedSession'];
 export type Presence = components['schemas']['Presence'];
+export type PresenceFrame = components['schemas']['PresenceFrame'];
 export type PresencePage = components['schemas']['PresencePage'];
 export type PresenceStatus = components['schemas']['PresenceStatus'];
 export type Presences = components['schemas']['Presences'];
 export type Problem = components['schemas']['Problem'];
 export type ProblemCode = components['schemas']['ProblemCode'];
+export type Profile = components['schemas']['Profile'];
+export type Profiles = components['schemas']['Profiles'];
+export type RemovedFrame = components['schemas']['RemovedFrame'];
+export type RoomFrame = components['schemas']['RoomFrame'];
 export type RoomId = components['schemas']['RoomId'];
 export type RoomPage = components['schemas']['RoomPage'];
 export type RoomTotal = components['schemas']['RoomTotal'];
 export type RoomTotals = components['schemas']['RoomTotals'];
+export type RosterFrame = components['schemas']['RosterFrame'];
 export type Session = components['schemas']['Session'];
 export type SessionId = components['schemas']['SessionId'];
 export type SessionKind = components['schemas']['SessionKind'];
 export type SessionStatus = components['schemas']['SessionStatus'];
 export type Sessions = components['schemas']['Sessions'];
+export type SettingFrame = components['schemas']['SettingFrame'];
+export type SnapshotFrame = components['schemas']['SnapshotFrame'];
 export type Status = components['schemas']['Status'];
 export type StatusSetting = components['schemas']['StatusSetting'];
 export type Total = components['schemas']['Total'];
+export type UnfollowedFrame = components['schemas']['UnfollowedFrame'];
+export type UnwatchedFrame = components['schemas']['UnwatchedFrame'];
 export type UserGroup = components['schemas']['UserGroup'];
 export type UserGroups = components['schemas']['UserGroups'];
 export type UserId = components['schemas']['UserId'];
+export type UserProfile = components['schemas']['UserProfile'];
 export type $defs = Record<string, never>;
 export type operations = Record<string, never>;

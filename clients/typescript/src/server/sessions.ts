@@ -1,8 +1,8 @@
-// HTTP sessions, and holding one open with heartbeats.
-import { RollcallError } from './errors.js';
+// HTTP sessions.
+import { HeldSession } from './held-session.js';
 import { sessionPath, userPath } from './ids.js';
 import type { Heartbeat, OpenedSession, OpenSession, Session, Sessions as SessionList } from './schemas.js';
-import { pause, retryDelay, type Transport } from './transport.js';
+import type { Transport } from './transport.js';
 
 export class Sessions {
   readonly #transport: Transport;
@@ -35,45 +35,12 @@ export class Sessions {
    * Keeps a session open while `block` runs, and returns its result. If the session cannot be opened, `block` does not run.
    * Later failures go to `onError`, and a session that has ended early is opened again, unless the user was deleted.
    */
-  async hold<T>(user: string, options: OpenSession, block: () => T | Promise<T>): Promise<T> {
-    const stop = new AbortController();
-    const held = this.#keepAlive(user, options, await this.open(user, options), stop.signal);
+  async hold<T>(user: string, options: OpenSession, block: (session: HeldSession) => T | Promise<T>): Promise<T> {
+    const session = new HeldSession(this.#transport, user, options, await this.open(user, options));
     try {
-      return await block();
+      return await block(session);
     } finally {
-      stop.abort();
-      await held;
-    }
-  }
-
-  /** Sends heartbeats until the signal aborts, and then ends the session. It never rejects. */
-  async #keepAlive(user: string, options: OpenSession, opened: OpenedSession, signal: AbortSignal): Promise<void> {
-    let failures = 0;
-    let delay = opened.heartbeat_ms;
-    while (await pause(delay, signal)) {
-      try {
-        if (!(await this.#extend(user, opened.session, signal))) opened = await this.open(user, options);
-        failures = 0;
-        delay = opened.heartbeat_ms;
-      } catch (error) {
-        if (signal.aborted) break;
-        this.#transport.report(error);
-        if (error instanceof RollcallError && error.userDeleted) return;
-        delay = retryDelay(failures++, error);
-      }
-    }
-    // If this fails, the session expires on its own.
-    await this.end(user, opened.session).catch((error: unknown) => this.#transport.report(error));
-  }
-
-  /** Sends one heartbeat. Returns whether the session is still live. Throws if the user was deleted. */
-  async #extend(user: string, session: string, signal: AbortSignal): Promise<boolean> {
-    try {
-      await this.#transport.call('PUT', sessionPath(user, session), { once: true, signal });
-      return true;
-    } catch (error) {
-      if (error instanceof RollcallError && error.code === 'unknown_session' && !error.userDeleted) return false;
-      throw error;
+      await session.end();
     }
   }
 }

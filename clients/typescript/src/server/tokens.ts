@@ -24,6 +24,8 @@ export interface TokenOptions {
   rooms?: Ids | undefined;
   /** All of the user's groups. If the key has a `groups_claim`, using the token replaces the user's groups. */
   groups?: Ids | undefined;
+  /** More claims, such as those for the key's `name_claim` and `profile_claims`. They cannot set the SDK's own. */
+  claims?: Record<string, unknown> | undefined;
   /** The lifetime in seconds. Default: 600. */
   expiresIn?: number | undefined;
 }
@@ -46,10 +48,11 @@ export class Signer {
     this.#sign = algorithm === 'HS256' ? withSecret(Buffer.from(key)) : withPrivateKey(Buffer.from(key), algorithm);
   }
 
-  userToken(user: string, { rooms, groups, expiresIn = LIFETIME_S }: TokenOptions): string {
+  userToken(user: string, { rooms, groups, claims: extra, expiresIn = LIFETIME_S }: TokenOptions): string {
     if (!Number.isFinite(expiresIn) || expiresIn <= 0)
       throw new RangeError('expiresIn must be a positive number of seconds.');
     const claims = {
+      ...extra,
       [this.#options.groupsClaim ?? 'groups']: groups === undefined ? undefined : toArray(groups, 'groups'),
       rooms: rooms === undefined ? undefined : toArray(rooms, 'rooms'),
       sub: userId(user),

@@ -10,7 +10,7 @@ export interface TransportOptions {
   timeout?: number | undefined;
   /** How often a call is retried after a transient failure. Default: 5. */
   retries?: number | undefined;
-  /** Receives the errors that the change feed and held sessions recover from. Default: logs them to the console. */
+  /** Receives the errors that the change feed, held sessions and gateways recover from. Default: logs them to the console. */
   onError?: ((error: Error) => void) | undefined;
 }
 
@@ -51,7 +51,7 @@ export class Attempt {
 
   constructor(
     readonly url: string,
-    private readonly token: string,
+    readonly token: string,
     private readonly signal: AbortSignal | undefined,
   ) {
     if (signal?.aborted) this.close();
@@ -93,9 +93,9 @@ export class Attempt {
 
 export class Transport {
   readonly timeout: number;
-  readonly #retries: number;
+  readonly retries: number;
   readonly #onError: (error: Error) => void;
-  readonly #token: () => string | Promise<string>;
+  readonly token: () => string | Promise<string>;
   /** The first URL is the current one. */
   #urls: [string, ...string[]];
 
@@ -108,14 +108,14 @@ export class Transport {
     if (!Number.isInteger(retries) || retries < 0) throw new RangeError('retries must be 0 or a positive integer.');
     this.#urls = [first, ...others];
     this.timeout = timeout;
-    this.#retries = retries;
+    this.retries = retries;
     this.#onError = onError;
-    this.#token = token;
+    this.token = token;
   }
 
   /** Starts an attempt at the current URL. The caller closes it. */
   async attempt(signal?: AbortSignal): Promise<Attempt> {
-    const token = await this.#token();
+    const token = await this.token();
     return new Attempt(this.#urls[0], token, signal);
   }
 
@@ -151,7 +151,7 @@ export class Transport {
         if (!isTransient(error) || request.signal?.aborted) throw error;
         this.failOver(attempt);
         delay = retryDelay(failures, error);
-        if (request.once || failures >= this.#retries || performance.now() + delay > deadline) throw error;
+        if (request.once || failures >= this.retries || performance.now() + delay > deadline) throw error;
       } finally {
         attempt.close();
       }

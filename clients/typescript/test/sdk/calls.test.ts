@@ -191,13 +191,48 @@ test('a held session is extended, reopened and ended', async () => {
   expect(await rollcall.sessions.list(user)).toEqual([]);
 });
 
+test('a held session is reopened with its latest valid values, and can end early', async () => {
+  const user = someone('alice');
+  const { sessions } = rollcall;
+  await sessions.hold(user, { status: 'dnd', text: 'in a call', meta: { game: 'go' } }, async (held) => {
+    await held.update({ status: 'dnd', meta: { game: 'chess' } });
+    await expect(held.update({ meta: { game: 'x'.repeat(2_000) } })).rejects.toMatchObject({ code: 'invalid_request' });
+    for (const { session } of await sessions.list(user)) await sessions.end(user, session);
+    await Promise.all([held.update({ activity: 'idle' }), held.update({})]);
+    expect(await sessions.list(user)).toMatchObject([
+      { activity: 'idle', status: 'dnd', text: null, meta: { game: 'chess' } },
+    ]);
+    await held.end();
+    await held.update({ activity: 'active' });
+    expect(await sessions.list(user)).toEqual([]);
+  });
+});
+
+test('profiles are set, queried in parts, and deleted', async () => {
+  const user = someone('alice');
+  const profile = { name: 'Alice', meta: { picture: 'a.png' } };
+  expect(await rollcall.profiles.set(user, profile)).toEqual(profile);
+  const others = Array.from({ length: 500 }, (_, n) => `nobody${String(n)}`);
+  expect((await rollcall.profiles.query([...others, user]))[500]).toEqual({ user, ...profile });
+  await rollcall.profiles.delete(user);
+  expect(await rollcall.profiles.get(user)).toEqual({ name: null, meta: {} });
+});
+
+test('more claims cannot widen a token', () => {
+  const claims = claimsOf(rollcall.createToken('alice', { claims: { name: 'Alice', scope: 'admin', rooms: ['*'] } }));
+  expect(claims).toMatchObject({ name: 'Alice', scope: 'user' });
+  expect(claims).not.toHaveProperty('rooms');
+});
+
 test('a held session does not recreate a deleted user', async () => {
   const user = someone('alice');
   const errors: unknown[] = [];
   const { sessions } = new Rollcall({ url: server.url, key, onError: (error) => void errors.push(error) });
-  const remaining = await sessions.hold(user, {}, async () => {
+  const remaining = await sessions.hold(user, {}, async (held) => {
     await rollcall.users.delete(user);
     await until(async () => errors.length + (await sessions.list(user)).length).toBeGreaterThan(0);
+    await held.update({ activity: 'idle' });
+    expect(held.userDeleted).toBe(true);
     return sessions.list(user);
   });
   expect(remaining).toEqual([]);

@@ -71,6 +71,20 @@ test('require() loads it, and verifyWebhook names the package that it lacks', as
   );
 });
 
+test('the script of the gateway guide names the package that it lacks, and runs with it', async () => {
+  const page = await readFile('../../docs/guides/gateways.md', 'utf8');
+  const code = /^```js\n(.*?)^```$/ms.exec(page)?.[1] ?? '';
+  await writeFile(join(project, 'gateway.mjs'), code.replace('http://127.0.0.1:7700', server.url));
+  await expect(run('node', 'gateway.mjs')).rejects.toThrow('npm install ws');
+  await symlink(resolve('node_modules/ws'), join(project, 'node_modules/ws'));
+  onTestFinished(() => rm(join(project, 'node_modules/ws')));
+  expect(page).toContain(`\`\`\`text\n${await run('node', 'gateway.mjs')}\`\`\``);
+  await until(() => rollcall.presences.query(['alice', 'bob'])).toMatchObject([
+    { status: 'offline' },
+    { status: 'offline' },
+  ]);
+});
+
 test('it can be bundled for Node.js, but not for a browser', async () => {
   const stdin = { contents: "export * from 'rollcall-client/server'", resolveDir: project };
   const options = { stdin, bundle: true, write: false, external: ['node:*'] };

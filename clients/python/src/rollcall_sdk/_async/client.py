@@ -1,13 +1,13 @@
 """The entry point for backends: options, tokens, and the groups of calls."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Self
+from typing import Any, Self
 
 import httpx
 
 from .._tokens import LIFETIME_S, Algorithm, Signer, load_key
 from .groups import AsyncGroups
-from .resources import AsyncManualStatuses, AsyncPresences, AsyncRooms, AsyncUserList, AsyncUsers
+from .resources import AsyncManualStatuses, AsyncPresences, AsyncProfiles, AsyncRooms, AsyncUserList, AsyncUsers
 from .sessions import AsyncSessions
 from .transport import AsyncTransport
 
@@ -54,6 +54,7 @@ class AsyncRollcall:
         self._transport = AsyncTransport(url, self.service_token, timeout, retries, http_client)
         self.presences = AsyncPresences(self._transport)
         self.status = AsyncManualStatuses(self._transport)
+        self.profiles = AsyncProfiles(self._transport)
         self.sessions = AsyncSessions(self._transport)
         self.contacts = AsyncUserList(self._transport, "contacts")
         self.blocks = AsyncUserList(self._transport, "blocks")
@@ -67,6 +68,7 @@ class AsyncRollcall:
         *,
         rooms: Iterable[str] | None = None,
         groups: Iterable[str] | None = None,
+        claims: dict[str, Any] | None = None,
         expires_in: float = LIFETIME_S,
     ) -> str:
         """Signs a token for a user's browser or app. It makes no request.
@@ -75,9 +77,10 @@ class AsyncRollcall:
             user: The user ID.
             rooms: The rooms that the user may join: IDs, or patterns such as `match-*`.
             groups: All of the user's groups. If the key has a `groups_claim`, using the token sets them.
+            claims: More claims, as for the key's `name_claim` and `profile_claims`. They cannot set the SDK's own.
             expires_in: The lifetime in seconds.
         """
-        return self._require_signer().user_token(user, rooms, groups, expires_in)
+        return self._require_signer().user_token(user, rooms, groups, claims or {}, expires_in)
 
     def service_token(self) -> str:
         """The token that the SDK sends, for routes that have no method here. Never give it to a user."""

@@ -1,13 +1,26 @@
-"""The calls for presences, manual statuses, contacts, blocks, rooms and users."""
+"""The calls for presences, manual statuses, profiles, contacts, blocks, rooms and users."""
 
-import math
 from collections.abc import AsyncGenerator, AsyncIterator, Iterable
 from typing import Any, Literal, cast
 
+from .._bodies import status_body
 from .._feed import FeedEvent, Position
 from .._ids import QUERY_MAX_IDS, chunks, room_path, split_changes, to_list, user_path
 from .._types import Room
-from ..schemas import Contact, ManualStatus, MemberPage, Presence, Presences, RoomTotal, RoomTotals, Status, Total
+from ..schemas import (
+    Contact,
+    ManualStatus,
+    MemberPage,
+    Presence,
+    Presences,
+    Profile,
+    Profiles,
+    RoomTotal,
+    RoomTotals,
+    Status,
+    Total,
+    UserProfile,
+)
 from .feed import follow
 from .transport import AsyncTransport
 
@@ -61,13 +74,37 @@ class AsyncManualStatuses:
         expires_in: float | None = None,
     ) -> Status:
         """Replaces the manual status, for `expires_in` seconds or indefinitely. It does not bring the user online."""
-        seconds = None if expires_in is None else math.ceil(expires_in)
-        body = {"status": status, "text": text, "meta": meta, "expires_in_s": seconds}
+        body = status_body(status, text, meta, expires_in)
         return cast(Status, await self._transport.call("PUT", f"{user_path(user)}/status", body))
 
     async def clear(self, user: str) -> Status:
         """Returns to the automatic status."""
         return cast(Status, await self._transport.call("DELETE", f"{user_path(user)}/status"))
+
+
+class AsyncProfiles:
+    def __init__(self, transport: AsyncTransport) -> None:
+        self._transport = transport
+
+    async def get(self, user: str) -> Profile:
+        """One user's profile. That of an unknown user is empty."""
+        return cast(Profile, await self._transport.call("GET", f"{user_path(user)}/profile"))
+
+    async def query(self, users: Iterable[str]) -> list[UserProfile]:
+        """The profiles of any number of users, in the same order."""
+        profiles = []
+        for part in chunks(to_list(users, "users"), QUERY_MAX_IDS):
+            response: Profiles = await self._transport.call("POST", "/profiles/query", {"users": part})
+            profiles += response["profiles"]
+        return profiles
+
+    async def set(self, user: str, *, name: str | None = None, meta: dict[str, Any] | None = None) -> Profile:
+        """Replaces the whole profile."""
+        body = {"name": name, "meta": meta}
+        return cast(Profile, await self._transport.call("PUT", f"{user_path(user)}/profile", body))
+
+    async def delete(self, user: str) -> None:
+        await self._transport.call("DELETE", f"{user_path(user)}/profile")
 
 
 class AsyncUserList:

@@ -1,15 +1,13 @@
-"""HTTP sessions, and holding one open with heartbeats."""
+"""HTTP sessions."""
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from functools import partial
 from typing import Unpack, cast
 
-from .._concurrency import AsyncPause, async_background
-from .._errors import RollcallError
+from .._concurrency import async_background
 from .._ids import session_path, user_path
-from .._retries import logger, retry_delay
 from ..schemas import Heartbeat, OpenedSession, OpenSession, Session, Sessions
+from .held_session import AsyncHeldSession
 from .transport import AsyncTransport
 
 
@@ -35,40 +33,11 @@ class AsyncSessions:
         await self._transport.call("DELETE", session_path(user, session))
 
     @asynccontextmanager
-    async def hold(self, user: str, **options: Unpack[OpenSession]) -> AsyncIterator[None]:
+    async def hold(self, user: str, **options: Unpack[OpenSession]) -> AsyncIterator[AsyncHeldSession]:
         """Keeps a session open during the block. If the session cannot be opened, the block does not run.
 
         Later failures are logged, and a session that has ended early is opened again, unless the user was deleted.
         """
-        opened = await self.open(user, **options)
-        async with async_background(partial(self._keep_alive, user, options, opened)):
-            yield
-
-    async def _keep_alive(self, user: str, options: OpenSession, opened: OpenedSession, pause: AsyncPause) -> None:
-        """Sends heartbeats until it is stopped, and then ends the session. No error may reach the block."""
-        failures, delay = 0, opened["heartbeat_ms"] / 1000
-        while await pause(delay):
-            try:
-                if not await self._extend(user, opened["session"]):
-                    opened = await self.open(user, **options)
-                failures, delay = 0, opened["heartbeat_ms"] / 1000
-            except Exception as error:
-                if isinstance(error, RollcallError) and error.user_deleted:
-                    logger.warning("a held session has ended because its user was deleted: %s", error)
-                    return
-                logger.warning("cannot extend a held session: %s", error)
-                failures, delay = failures + 1, retry_delay(failures, error)
-        try:
-            await self.end(user, opened["session"])
-        except Exception as error:
-            logger.warning("cannot end a held session, which will expire on its own: %s", error)
-
-    async def _extend(self, user: str, session: str) -> bool:
-        """Sends one heartbeat. Returns whether the session is still live. Raises if the user was deleted."""
-        try:
-            await self._transport.call("PUT", session_path(user, session), once=True)
-        except RollcallError as error:
-            if error.code == "unknown_session" and not error.user_deleted:
-                return False
-            raise
-        return True
+        session = AsyncHeldSession(self._transport, user, options, await self.open(user, **options))
+        async with async_background(session._keep_alive):
+            yield session

@@ -33,8 +33,8 @@ class AsyncTransport:
             raise ValueError("retries must be 0 or a positive integer")
         self.urls = Urls(url)
         self.timeout = timeout
-        self._token = token
-        self._retries = retries
+        self.token = token
+        self.retries = retries
         self.pool = AsyncPool(http_client)
 
     def build(
@@ -51,7 +51,7 @@ class AsyncTransport:
             method,
             url,
             params={name: value for name, value in (query or {}).items() if value is not None},
-            headers={"authorization": f"Bearer {self._token()}", "x-request-id": str(uuid4()), **headers},
+            headers={"authorization": f"Bearer {self.token()}", "x-request-id": str(uuid4()), **headers},
             json=body,
             timeout=httpx.Timeout(self.timeout, read=read_timeout or self.timeout),
         )
@@ -83,7 +83,7 @@ class AsyncTransport:
                     raise
                 self.urls.fail_over(url)
                 delay = retry_delay(failures, error)
-                if once or failures >= self._retries or time.monotonic() + delay > deadline:
+                if once or failures >= self.retries or time.monotonic() + delay > deadline:
                     raise
             failures += 1
             await async_sleep(delay)

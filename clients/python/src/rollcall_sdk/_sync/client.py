@@ -2,13 +2,13 @@
 """The entry point for backends: options, tokens, and the groups of calls."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Self
+from typing import Any, Self
 
 import httpx
 
 from .._tokens import LIFETIME_S, Algorithm, Signer, load_key
 from .groups import SyncGroups
-from .resources import SyncManualStatuses, SyncPresences, SyncRooms, SyncUserList, SyncUsers
+from .resources import SyncManualStatuses, SyncPresences, SyncProfiles, SyncRooms, SyncUserList, SyncUsers
 from .sessions import SyncSessions
 from .transport import SyncTransport
 
@@ -55,6 +55,7 @@ class Rollcall:
         self._transport = SyncTransport(url, self.service_token, timeout, retries, http_client)
         self.presences = SyncPresences(self._transport)
         self.status = SyncManualStatuses(self._transport)
+        self.profiles = SyncProfiles(self._transport)
         self.sessions = SyncSessions(self._transport)
         self.contacts = SyncUserList(self._transport, "contacts")
         self.blocks = SyncUserList(self._transport, "blocks")
@@ -68,6 +69,7 @@ class Rollcall:
         *,
         rooms: Iterable[str] | None = None,
         groups: Iterable[str] | None = None,
+        claims: dict[str, Any] | None = None,
         expires_in: float = LIFETIME_S,
     ) -> str:
         """Signs a token for a user's browser or app. It makes no request.
@@ -76,9 +78,10 @@ class Rollcall:
             user: The user ID.
             rooms: The rooms that the user may join: IDs, or patterns such as `match-*`.
             groups: All of the user's groups. If the key has a `groups_claim`, using the token sets them.
+            claims: More claims, as for the key's `name_claim` and `profile_claims`. They cannot set the SDK's own.
             expires_in: The lifetime in seconds.
         """
-        return self._require_signer().user_token(user, rooms, groups, expires_in)
+        return self._require_signer().user_token(user, rooms, groups, claims or {}, expires_in)
 
     def service_token(self) -> str:
         """The token that the SDK sends, for routes that have no method here. Never give it to a user."""

@@ -1,16 +1,14 @@
 # Generated from _async/sessions.py by `just sdk`. Do not edit.
-"""HTTP sessions, and holding one open with heartbeats."""
+"""HTTP sessions."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import partial
 from typing import Unpack, cast
 
-from .._concurrency import SyncPause, sync_background
-from .._errors import RollcallError
+from .._concurrency import sync_background
 from .._ids import session_path, user_path
-from .._retries import logger, retry_delay
 from ..schemas import Heartbeat, OpenedSession, OpenSession, Session, Sessions
+from .held_session import HeldSession
 from .transport import SyncTransport
 
 
@@ -36,40 +34,11 @@ class SyncSessions:
         self._transport.call("DELETE", session_path(user, session))
 
     @contextmanager
-    def hold(self, user: str, **options: Unpack[OpenSession]) -> Iterator[None]:
+    def hold(self, user: str, **options: Unpack[OpenSession]) -> Iterator[HeldSession]:
         """Keeps a session open during the block. If the session cannot be opened, the block does not run.
 
         Later failures are logged, and a session that has ended early is opened again, unless the user was deleted.
         """
-        opened = self.open(user, **options)
-        with sync_background(partial(self._keep_alive, user, options, opened)):
-            yield
-
-    def _keep_alive(self, user: str, options: OpenSession, opened: OpenedSession, pause: SyncPause) -> None:
-        """Sends heartbeats until it is stopped, and then ends the session. No error may reach the block."""
-        failures, delay = 0, opened["heartbeat_ms"] / 1000
-        while pause(delay):
-            try:
-                if not self._extend(user, opened["session"]):
-                    opened = self.open(user, **options)
-                failures, delay = 0, opened["heartbeat_ms"] / 1000
-            except Exception as error:
-                if isinstance(error, RollcallError) and error.user_deleted:
-                    logger.warning("a held session has ended because its user was deleted: %s", error)
-                    return
-                logger.warning("cannot extend a held session: %s", error)
-                failures, delay = failures + 1, retry_delay(failures, error)
-        try:
-            self.end(user, opened["session"])
-        except Exception as error:
-            logger.warning("cannot end a held session, which will expire on its own: %s", error)
-
-    def _extend(self, user: str, session: str) -> bool:
-        """Sends one heartbeat. Returns whether the session is still live. Raises if the user was deleted."""
-        try:
-            self._transport.call("PUT", session_path(user, session), once=True)
-        except RollcallError as error:
-            if error.code == "unknown_session" and not error.user_deleted:
-                return False
-            raise
-        return True
+        session = HeldSession(self._transport, user, options, self.open(user, **options))
+        with sync_background(session._keep_alive):
+            yield session

@@ -34,8 +34,8 @@ class SyncTransport:
             raise ValueError("retries must be 0 or a positive integer")
         self.urls = Urls(url)
         self.timeout = timeout
-        self._token = token
-        self._retries = retries
+        self.token = token
+        self.retries = retries
         self.pool = SyncPool(http_client)
 
     def build(
@@ -52,7 +52,7 @@ class SyncTransport:
             method,
             url,
             params={name: value for name, value in (query or {}).items() if value is not None},
-            headers={"authorization": f"Bearer {self._token()}", "x-request-id": str(uuid4()), **headers},
+            headers={"authorization": f"Bearer {self.token()}", "x-request-id": str(uuid4()), **headers},
             json=body,
             timeout=httpx.Timeout(self.timeout, read=read_timeout or self.timeout),
         )
@@ -84,7 +84,7 @@ class SyncTransport:
                     raise
                 self.urls.fail_over(url)
                 delay = retry_delay(failures, error)
-                if once or failures >= self._retries or time.monotonic() + delay > deadline:
+                if once or failures >= self.retries or time.monotonic() + delay > deadline:
                     raise
             failures += 1
             sync_sleep(delay)

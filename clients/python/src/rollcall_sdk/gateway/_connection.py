@@ -1,0 +1,194 @@
+"""Keeps a gateway's WebSocket open: it reconnects, resumes, pings and renews the token. It knows no streams."""
+
+import asyncio
+import itertools
+import json
+import math
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from ssl import SSLContext
+from typing import Any, NoReturn, Protocol
+from urllib.parse import urlencode
+from uuid import uuid4
+
+import httpx
+import jwt
+
+from .._async.transport import AsyncTransport
+from .._errors import RollcallError, is_transient, response_error
+from .._retries import logger, retry_delay
+from ._frames import Frame, Outgoing, encode, frame_error
+
+try:
+    from websockets.asyncio.client import ClientConnection, connect
+    from websockets.exceptions import ConnectionClosed, InvalidStatus, WebSocketException
+except ImportError as error:
+    raise ImportError("a gateway requires another package: pip install 'websockets>=14'") from error
+
+# Seconds of silence before a ping, and before giving up. That leaves time to resume within the default grace period.
+PING_AFTER_S = 4
+LOST_AFTER_S = 8
+# The token is checked after half of its remaining lifetime, within these limits.
+RENEWAL_MIN_S = 1
+RENEWAL_MAX_S = 60
+
+
+class ConnectionOwner(Protocol):
+    # Set when `next_frame` may have something.
+    wake: asyncio.Event
+
+    def on_welcome(self, frame: Frame) -> None: ...
+    def on_frame(self, frame: Frame) -> None: ...
+    def on_lost(self) -> None: ...
+    def next_frame(self) -> Outgoing | None: ...
+
+
+class Connection:
+    def __init__(
+        self, transport: AsyncTransport, query: dict[str, str | None], ssl: SSLContext | None, owner: ConnectionOwner
+    ) -> None:
+        # Set from the welcome until the connection is lost.
+        self.socket: ClientConnection | None = None
+        self.was_connected = asyncio.Event()
+        self.is_closing = False
+        self._transport = transport
+        self._query = query
+        self._tls: dict[str, Any] = {"ssl": ssl} if ssl else {}
+        self._owner = owner
+        self._replies: dict[int, Callable[[Frame], object]] = {}
+        self._ids = itertools.count(1)
+        self._failures = 0
+        self._silence = 0
+
+    async def run(self) -> None:
+        """Raises if the first connection fails, or if the server does not allow a reconnect."""
+        while True:
+            url = self._transport.urls.current
+            try:
+                await self._connect(url)
+            except Exception as error:
+                if self.is_closing:
+                    return
+                if self._is_final(error):
+                    raise
+                logger.warning("the gateway is reconnecting: %s", error)
+                self._transport.urls.fail_over(url)
+                await asyncio.sleep(retry_delay(self._failures, error))
+                self._failures += 1
+
+    def _is_final(self, error: Exception) -> bool:
+        if self.was_connected.is_set():
+            return isinstance(error, RollcallError) and error.code in ("replaced", "revoked")
+        may_retry = isinstance(error, RollcallError) and is_transient(error)
+        return not may_retry or self._failures >= self._transport.retries
+
+    async def _connect(self, url: str) -> None:
+        """Runs one connection, and raises the reason for its end."""
+        token, request_id = self._transport.token(), str(uuid4())
+        query = urlencode({name: value for name, value in self._query.items() if value})
+        try:
+            socket = await connect(
+                f"ws{url.removeprefix('http')}/v1/gateway?{query}",
+                additional_headers={"authorization": f"Bearer {token}", "x-request-id": request_id},
+                open_timeout=self._transport.timeout,
+                compression=None,
+                ping_interval=None,
+                **self._tls,
+            )
+            await self._serve(socket, token)
+        except InvalidStatus as error:
+            rejection = error.response
+            response = httpx.Response(
+                rejection.status_code,
+                headers=list(rejection.headers.raw_items()),
+                content=bytes(rejection.body or b""),
+                request=httpx.Request("GET", url, headers={"x-request-id": request_id}),
+            )
+            raise response_error(response) from None
+        except TimeoutError as error:
+            raise RollcallError("timeout", f"{url} did not respond in time.", request_id=request_id) from error
+        except (OSError, WebSocketException) as error:
+            raise RollcallError("unreachable", f"The connection to {url} failed.", request_id=request_id) from error
+
+    async def _serve(self, socket: ClientConnection, token: str) -> None:
+        self._silence = 0
+        jobs = self._read(socket), self._write(), self._watch_silence(), self._renew(token)
+        tasks = [asyncio.create_task(job) for job in jobs]
+        try:
+            await asyncio.gather(*tasks)
+        finally:
+            for task in tasks:
+                task.cancel()
+            # A normal close would end all sessions.
+            socket.transport.abort()
+            self._replies.clear()
+            if self.socket:
+                self.socket = None
+                self._owner.on_lost()
+
+    async def _read(self, socket: ClientConnection) -> NoReturn:
+        while True:
+            frame = json.loads(await socket.recv())
+            self._silence = 0
+            match frame:
+                case {"type": "welcome"}:
+                    self.socket, self._failures, self._query["resume"] = socket, 0, frame["resume"]
+                    self.was_connected.set()
+                    self._owner.on_welcome(frame)
+                case {"type": "goodbye", "reason": reason}:
+                    code = "unavailable" if frame["reconnect"] else "replaced" if reason == "replaced" else "revoked"
+                    detail = f"The server closed the gateway's connection: {reason}."
+                    raise frame_error(frame | {"code": code, "detail": detail})
+                case {"type": "error", "id": None}:
+                    # It is unknown what was rejected, so everything is sent again on a new connection.
+                    raise frame_error(frame)
+                case {"id": int(number)} if number in self._replies:
+                    self._replies.pop(number)(frame)
+                    self._owner.wake.set()
+                case _:
+                    self._owner.on_frame(frame)
+            # `recv` does not yield while frames are buffered, and the streams' readers have to keep up.
+            await asyncio.sleep(0)
+
+    async def _write(self) -> NoReturn:
+        while True:
+            await self._owner.wake.wait()
+            self._owner.wake.clear()
+            if self._silence >= PING_AFTER_S:
+                await self._send(Outgoing({"type": "ping"}))
+            while self.socket and (outgoing := self._owner.next_frame()):
+                await self._send(outgoing)
+
+    async def _send(self, outgoing: Outgoing) -> None:
+        frame, on_reply = outgoing
+        if on_reply:
+            frame = frame | {"id": next(self._ids)}
+            self._replies[frame["id"]] = on_reply
+        # The reader reports the end, after a `goodbye` that may still be buffered.
+        with suppress(ConnectionClosed):
+            if self.socket:
+                await self.socket.send(encode(frame), text=True)
+
+    async def _watch_silence(self) -> NoReturn:
+        """Counting ticks, unlike reading a clock, does not mistake a blocked event loop for a silent server."""
+        while self._silence < LOST_AFTER_S:
+            await asyncio.sleep(1)
+            self._silence += 1
+            if self._silence == PING_AFTER_S:
+                self._owner.wake.set()
+        raise TimeoutError
+
+    async def _renew(self, accepted: str) -> NoReturn:
+        replies: asyncio.Queue[Frame] = asyncio.Queue()
+        while True:
+            left = jwt.decode(accepted, options={"verify_signature": False}).get("exp", math.inf) - time.time()
+            await asyncio.sleep(min(max(left / 2, RENEWAL_MIN_S), RENEWAL_MAX_S))
+            try:
+                if self.socket and (token := self._transport.token()) != accepted:
+                    await self._send(Outgoing({"type": "token", "token": token}, replies.put_nowait))
+                    if (reply := await replies.get())["type"] == "error":
+                        raise frame_error(reply)
+                    accepted = token
+            except Exception as error:
+                logger.warning("cannot renew the gateway's token: %s", error)

@@ -1,0 +1,92 @@
+"""The app's handle on one user's stream."""
+
+from collections.abc import Iterable
+from typing import Any, Self, Unpack, cast
+
+from .._bodies import status_body
+from .._ids import chunks, to_list
+from ..schemas import Heartbeat, ManualStatus
+from ._frames import MAX_ENTRIES, StreamEvent
+from ._stream_state import StreamState
+
+
+class Stream:
+    """A user's session, with that user's permissions. Calls take effect in order, and wait for a connection.
+
+    Read its events with `async for`. The loop ends if the app closes the stream or the gateway. Any other end raises.
+    """
+
+    def __init__(self, state: StreamState) -> None:
+        self.id = state.id
+        self.user: str = state.entry["user"]
+        self._state = state
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> StreamEvent:
+        if await self._state.until(lambda: self._state.events):
+            return cast(StreamEvent, self._state.events.pop(0))
+        raise self._state.closed_error() if self._state.error else StopAsyncIteration
+
+    async def wait_opened(self) -> None:
+        """Waits until the session is durable. Raises if the stream has ended."""
+        if not await self._state.until(lambda: self._state.phase == "open"):
+            raise self._state.closed_error()
+
+    async def update(self, **changes: Unpack[Heartbeat]) -> None:
+        """Changes the session. Omitted fields stay, but `status` also replaces `text`. An empty `meta` clears it."""
+        activity = changes.pop("activity", None)
+        await self._state.request("activity", state=activity, **changes).wait()
+
+    async def set_status(
+        self,
+        status: ManualStatus,
+        *,
+        text: str | None = None,
+        meta: dict[str, Any] | None = None,
+        expires_in: float | None = None,
+    ) -> None:
+        """Replaces the manual status on all of the user's devices. Call it only for the user's own choice."""
+        await self._state.request("status", **status_body(status, text, meta, expires_in)).wait()
+
+    async def clear_status(self) -> None:
+        await self._state.request("clear_status").wait()
+
+    async def watch(self, users: Iterable[str]) -> None:
+        """Watches users. Their presences arrive as events."""
+        await self._in_parts("watch", users)
+
+    async def unwatch(self, users: Iterable[str]) -> None:
+        await self._in_parts("unwatch", users)
+
+    async def follow(self, group: str) -> None:
+        """Follows the roster of one of the user's groups."""
+        await self._state.request("follow", group=group).wait()
+
+    async def unfollow(self, group: str) -> None:
+        await self._state.request("unfollow", group=group).wait()
+
+    async def join(self, room: str, *, state: dict[str, Any] | None = None, listed: bool = True) -> None:
+        """Joins a room that the stream's `rooms` permit. With `listed=False`, the member is only counted."""
+        await self._state.request("join", room=room, state=state, listed=listed).wait()
+
+    async def set_state(self, room: str, state: dict[str, Any]) -> None:
+        """Replaces the member's state. Consecutive calls for a room are coalesced while they wait."""
+        await self._state.request("state", room=room, state=state).wait()
+
+    async def leave(self, room: str) -> None:
+        await self._state.request("leave", room=room).wait()
+
+    async def close(self, *, grace: bool = False) -> None:
+        """Ends the session. Pending calls fail with `closed`. It does not wait for a connection.
+
+        With `grace`, the session stays for the grace period, so that a user who reconnects does not appear offline.
+        """
+        if done := self._state.owner.close(self._state, bool(grace)):
+            await done.wait()
+
+    async def _in_parts(self, kind: str, users: Iterable[str]) -> None:
+        requests = [self._state.request(kind, users=part) for part in chunks(to_list(users, "users"), MAX_ENTRIES)]
+        for request in requests:
+            await request.wait()

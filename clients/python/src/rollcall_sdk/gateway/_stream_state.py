@@ -1,0 +1,215 @@
+"""One stream's requests and events, and what the server has confirmed, from which a reopened stream is restored.
+
+One request is in flight at a time, so that a retry never overtakes a later request.
+"""
+
+import asyncio
+from collections.abc import Callable
+from copy import copy
+from dataclasses import dataclass
+from typing import Literal, Protocol
+
+from .._bodies import with_changes
+from .._errors import RollcallError
+from .._ids import chunks
+from .._retries import logger, retry_delay
+from ._frames import MAX_ENTRIES, RETRYABLE, Frame, checked_copy, frame_error
+
+# These limit the memory that one user can take up: during an outage, and by not reading.
+MAX_REQUESTS = 100
+# All watched users can change at once, each with an event of their own.
+MAX_EVENTS = 10_000
+
+
+class StreamOwner(Protocol):
+    def schedule(self, stream: "StreamState") -> None: ...
+    def on_restored(self, stream: "StreamState") -> None: ...
+    def close(self, stream: "StreamState", grace: bool, error: Exception | None = None) -> asyncio.Event | None: ...
+
+
+@dataclass(slots=True)
+class Request:
+    frame: Frame
+    # None for the requests that restore the stream, which come first.
+    done: asyncio.Future[Exception | None] | None = None
+
+    async def wait(self) -> None:
+        if self.done and (error := await asyncio.shield(self.done)):
+            raise error
+
+
+class StreamState:
+    def __init__(self, entry: Frame, has_session: bool, owner: StreamOwner) -> None:
+        self.id: int = entry["stream"]
+        self.entry = entry
+        # Whether there may be a session that an early `synced` would end.
+        self.has_session = has_session
+        self.owner = owner
+        self.phase: Literal["waiting", "opening", "open", "closed"] = "waiting"
+        self.error: Exception | None = None
+        self.events: list[Frame] = []
+        self._changed = asyncio.Event()
+        self._requests: list[Request] = []
+        self._last_id = 0
+        self._in_flight = False
+        self._failures = 0
+        self._timer: asyncio.TimerHandle | None = None
+        self._values: Frame = {}
+        # Whether the session may lack `_values`. Sending them is a durable write, which a resume must not cost.
+        self.lacks_values = False
+        self._users: set[str] = set()
+        self._groups: set[str] = set()
+        self._rooms: dict[str, Frame] = {}
+
+    async def until(self, condition: Callable[[], object]) -> bool:
+        """Waits for the condition. Returns False if the stream is closed instead."""
+        while not condition():
+            if self.phase == "closed":
+                return False
+            self._changed.clear()
+            await self._changed.wait()
+        return True
+
+    def closed_error(self) -> Exception:
+        # Many streams can end with one error, whose traceback would grow with each of them.
+        return copy(self.error) or RollcallError("closed", "The stream is closed. Open a new one.")
+
+    def request(self, kind: str, **fields: object) -> Request:
+        if self.phase == "closed":
+            raise self.closed_error()
+        frame = checked_copy(fields | {"type": kind})
+        if kind == "state" and len(self._requests) > 1:
+            last = self._requests[-1]
+            if last.frame["type"] == kind and last.frame.get("room") == frame.get("room"):
+                last.frame = frame
+                return last
+        if sum(1 for request in self._requests if request.done) >= MAX_REQUESTS:
+            raise RollcallError("limit_exceeded", "The stream has too many pending calls. Await the earlier ones.")
+        self._requests.append(Request(frame, asyncio.Future()))
+        if len(self._requests) == 1 and self.phase == "open":
+            self.owner.schedule(self)
+        return self._requests[-1]
+
+    def take(self) -> Frame:
+        """Returns the stream's entry for the next `open` frame, or for the next `send` frame once it is open."""
+        if self.phase != "open":
+            self.phase = "opening"
+            return self.entry
+        self._in_flight = True
+        self._last_id += 1
+        frame = self._requests[0].frame | {"id": self._last_id}
+        if frame["type"] == "activity":
+            frame.setdefault("state", self.entry.get("activity", "active"))
+        return {"stream": self.id, "frame": frame}
+
+    def on_opened(self, is_new: bool) -> None:
+        self.phase, self.has_session = "open", True
+        self.lacks_values = (self.lacks_values or is_new) and bool(self._values)
+        frames = [{"type": "activity", **self._values}] if self.lacks_values else []
+        frames += self._rooms.values()
+        frames += ({"type": "watch", "users": users} for users in chunks(list(self._users), MAX_ENTRIES))
+        frames += ({"type": "follow", "group": group} for group in self._groups)
+        self._requests = [*map(Request, frames), *(request for request in self._requests if request.done)]
+        self._advance()
+        # The reset makes unread events obsolete, except those that nothing will repeat.
+        self.events = [event for event in self.events if event["type"] in ("removed", "unfollowed")]
+        self._emit({"type": "reset"})
+
+    def on_interrupted(self) -> None:
+        """The stream has to be opened again."""
+        if self._timer:
+            self._timer.cancel()
+        phase, self.phase, self._in_flight = self.phase, "waiting", False
+        if phase == "open":
+            self._emit({"type": "stale"})
+
+    def retry(self, error: Exception | None) -> None:
+        if self.phase != "closed":
+            delay = retry_delay(self._failures, error)
+            self._timer = asyncio.get_running_loop().call_later(delay, self.owner.schedule, self)
+            self._failures += 1
+
+    def on_closed(self, error: Exception | None) -> None:
+        if self._timer:
+            self._timer.cancel()
+        self.phase, self.error = "closed", error
+        for request in self._requests:
+            if request.done:
+                request.done.set_result(self.closed_error())
+        self._requests.clear()
+        self.events.clear()
+        self._changed.set()
+
+    def receive(self, frame: Frame) -> None:
+        # Such a frame is for an earlier stream with this ID.
+        if self.phase != "open":
+            return
+        is_response = self._in_flight and frame.get("id") == self._last_id
+        if frame["type"] == "error":
+            # The server cannot name the ID of a frame that it cannot parse.
+            if is_response or (self._in_flight and frame["code"] == "invalid_request"):
+                self._finish(frame_error(frame))
+            else:
+                logger.warning("a stream received an error: %s", frame_error(frame))
+            return
+        if "id" in frame:
+            self._failures = 0
+        if is_response and not frame.get("more"):
+            self._finish(None)
+        if frame["type"] != "ok":
+            self._emit(frame)
+
+    def _finish(self, error: RollcallError | None) -> None:
+        self._in_flight = False
+        if error and error.code in RETRYABLE:
+            self.retry(error)
+            return
+        request = self._requests.pop(0)
+        self._advance()
+        if not error:
+            self._remember(request.frame)
+        if request.done:
+            request.done.set_result(error)
+        elif error:
+            logger.warning("cannot restore a part of a stream: %s", error)
+            match request.frame:
+                case {"room": room}:
+                    self._emit({"type": "removed", "room": room})
+                case {"group": group}:
+                    self._emit({"type": "unfollowed", "group": group})
+
+    def _advance(self) -> None:
+        if self._requests:
+            self.owner.schedule(self)
+        if not self._requests or self._requests[0].done:
+            self.owner.on_restored(self)
+
+    def _remember(self, frame: Frame) -> None:
+        """Applies a confirmed request, or an event."""
+        match frame["type"]:
+            case "activity":
+                if "state" in frame:
+                    self.entry["activity"] = frame["state"]
+                self._values, self.lacks_values = with_changes(self._values, frame), False
+            case "watch":
+                self._users.update(frame["users"])
+            case "unwatch":
+                self._users.difference_update(frame["users"])
+            case "follow":
+                self._groups.add(frame["group"])
+            case "unfollow" | "unfollowed":
+                self._groups.discard(frame["group"])
+            case "join":
+                self._rooms[frame["room"]] = frame
+            case "state" if frame["room"] in self._rooms:
+                self._rooms[frame["room"]]["state"] = frame["state"]
+            case "leave" | "removed":
+                self._rooms.pop(frame["room"], None)
+
+    def _emit(self, event: Frame) -> None:
+        self._remember(event)
+        self.events.append(event)
+        self._changed.set()
+        if len(self.events) > MAX_EVENTS:
+            error = RollcallError("slow", 'The stream has too many unread events. Read them, or set watch="none".')
+            self.owner.close(self, True, error)

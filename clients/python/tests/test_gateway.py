@@ -1,0 +1,244 @@
+"""Tests gateways against a real server, partly through a proxy that records and injects frames."""
+
+import asyncio
+import json
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from contextlib import asynccontextmanager, suppress
+from functools import wraps
+from typing import Any, ParamSpec
+
+import jwt
+import pytest
+from support import DEADLINE_S, KEY, Server, run_server, someone
+from websockets.asyncio.client import connect
+from websockets.asyncio.server import ServerConnection, serve
+from websockets.exceptions import ConnectionClosed
+
+from rollcall_sdk import AsyncRollcall, RollcallError
+from rollcall_sdk.gateway import Gateway, GatewayWelcome, Stream, _connection
+
+P = ParamSpec("P")
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """A server whose grace period outlasts every test."""
+    folder = tmp_path_factory.mktemp("server")
+    (folder / "auth.key").write_text(KEY)
+    with run_server(folder, "[cluster]\npartitions = 4\n[presence]\ngrace_ms = 120000") as running:
+        yield running
+
+
+@pytest.fixture
+def backend(server: Server) -> AsyncRollcall:
+    return AsyncRollcall(server.url, key=KEY)
+
+
+def with_deadline(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
+    return wraps(test)(lambda *args, **kwargs: asyncio.run(asyncio.wait_for(test(*args, **kwargs), DEADLINE_S)))
+
+
+class Relay:
+    client: ServerConnection
+
+    def __init__(self, target: str) -> None:
+        self.target = target.replace("http", "ws")
+        # The types of the gateway's frames, and of those within `send`.
+        self.sent: list[str] = []
+        # The next frame of each of these types fails with `unavailable`.
+        self.rejects: set[str] = set()
+        self.drops_resume = False
+        self.arrival = asyncio.Event()
+
+    @asynccontextmanager
+    async def gateway(self, **options: Any) -> AsyncIterator[Gateway]:
+        async with serve(self._serve, "127.0.0.1", 0) as proxy:
+            url = f"http://127.0.0.1:{next(iter(proxy.sockets)).getsockname()[1]}"
+            async with Gateway(AsyncRollcall(url, key=KEY, **options)) as gateway:
+                yield gateway
+
+    async def push(self, **frame: object) -> None:
+        await self.client.send(json.dumps(frame))
+
+    async def _serve(self, client: ServerConnection) -> None:
+        assert client.request
+        self.client = client
+        url = self.target + ("/v1/gateway" if self.drops_resume else client.request.path)
+        upstream = await connect(url, additional_headers={"authorization": client.request.headers["authorization"]})
+
+        async def respond() -> None:
+            async for text in upstream:
+                await client.send(text)
+
+        self.responding = responding = asyncio.create_task(respond())
+        with suppress(ConnectionClosed):
+            async for text in client:
+                if await self._passes(json.loads(text)):
+                    await upstream.send(text)
+        responding.cancel()
+        upstream.transport.abort()
+
+    async def _passes(self, frame: Any) -> bool:
+        entries = frame.get("frames", [])
+        self.sent += [entry["frame"]["type"] for entry in entries] or [frame["type"]]
+        self.arrival.set()
+        if frame["type"] not in self.rejects:
+            return True
+        self.rejects.remove(frame["type"])
+        error = {"type": "error", "code": "unavailable", "detail": "scripted", "after_ms": 0}
+        inner = [{"to": [entry["stream"]], "frame": error | {"id": entry["frame"]["id"]}} for entry in entries]
+        await (self.push(type="deliver", frames=inner) if inner else self.push(**error, id=frame["id"]))
+        return False
+
+
+async def event(stream: Stream, text: str) -> Any:
+    """Returns the next event whose JSON contains the text."""
+    return await anext(event async for event in stream if text in json.dumps(event))
+
+
+async def sessions(backend: AsyncRollcall, stream: Stream, count: int) -> list[Any]:
+    """Waits until the user has that many sessions."""
+    while True:
+        if len(found := await backend.sessions.list(stream.user)) == count:
+            return found
+        await asyncio.sleep(0.02)
+
+
+async def fails(call: Awaitable[object], code: str) -> None:
+    with pytest.raises(RollcallError, match=f"^{code}:"):
+        await call
+
+
+@with_deadline
+async def test_a_stream_sees_what_its_user_may_see_until_it_is_closed_or_revoked(backend: AsyncRollcall) -> None:
+    async with Gateway(backend) as gateway:
+        alice, bob = gateway.open(someone("alice")), gateway.open(someone("bob"), device="game", activity="idle")
+        await backend.contacts.update(bob.user, add=[alice.user])
+        await alice.watch([bob.user])
+        await bob.update(meta={"game": "chess"})
+        assert (await event(alice, "chess"))["presences"][0]["status"] == "away"
+        await bob.set_status("invisible")
+        await event(alice, "offline")
+        await bob.clear_status()
+        await event(alice, "chess")
+        await backend.blocks.update(bob.user, add=[alice.user])
+        await event(alice, '"version": 0')
+
+        second = gateway.open(bob.user)
+        await second.wait_opened()
+        await asyncio.gather(bob.close(grace=True), second.close())
+        assert [session["device"] for session in await backend.sessions.list(bob.user)] == ["game"]
+        assert [event async for event in bob] == []
+        await fails(bob.update(), "closed")
+        await backend.users.delete(alice.user)
+        await fails(event(alice, "nothing"), "revoked")
+
+
+@with_deadline
+async def test_batches_keep_the_limits_and_bad_input_harms_only_its_stream(server: Server) -> None:
+    async with (relay := Relay(server.url)).gateway() as gateway:
+        bad = gateway.open("not valid")
+        good, slow, *others = (gateway.open(someone("user"), watch="none") for _ in range(503))
+        await fails(bad.wait_opened(), "invalid_request")
+        await asyncio.gather(*(stream.wait_opened() for stream in (good, slow, *others)))
+        await asyncio.gather(
+            *(fails(each.update(meta={"a": "x" * 100_000}), "invalid_request") for each in others[:12])
+        )
+        for value in ("\ud800", float("nan"), "x" * 2_000_000):
+            with pytest.raises(ValueError, match=r"surrogates|JSON"):
+                await good.update(meta={"a": value})
+        await relay.push(type="deliver", frames=[{"to": [slow.id], "frame": {"type": "presence"}}] * 10_001)
+        await asyncio.gather(*(good.unwatch(["bob"]) for _ in range(100)), fails(good.update(), "limit_exceeded"))
+        await fails(anext(slow), "slow")
+        await asyncio.gather(*(stream.close() for stream in others))
+        assert relay.sent.count("open") + relay.sent.count("close") < 100
+
+
+@with_deadline
+async def test_a_resume_restores_subscriptions_and_a_new_session_its_values(
+    server: Server, backend: AsyncRollcall
+) -> None:
+    async with (relay := Relay(server.url)).gateway() as gateway:
+        user, room, group = someone("alice"), someone("room"), someone("group")
+        await backend.groups.update(group, add=[user])
+        alice, bob = gateway.open(user, rooms=["*"]), gateway.open(someone("bob"))
+        relay.rejects = {"send"}
+        await asyncio.gather(alice.update(activity="idle", meta={"move": 1}), alice.update(meta={"move": 2}))
+        await asyncio.gather(bob.wait_opened(), alice.watch(["carol"]), alice.follow(group), alice.join(room))
+        await asyncio.gather(alice.join("left"), alice.leave("left"))
+        await asyncio.gather(*(alice.set_state(room, {"x": x}) for x in range(200)))
+        [member] = (await backend.rooms.get(room))["members"]
+        assert member["state"] == {"x": 199}
+
+        relay.sent, relay.rejects = ["ping"], {"open", "synced"}
+        relay.client.transport.abort()
+        await event(bob, '"type": "stale"')
+        await bob.close()
+        await sessions(backend, bob, 0)
+        while relay.sent.count("synced") < 2:
+            await relay.arrival.wait()
+            relay.arrival.clear()
+        assert list(dict.fromkeys(relay.sent))[1:] == ["close", "open", "join", "watch", "follow", "synced"]
+        assert (await backend.rooms.get(room))["members"] == [member]
+        assert (await backend.rooms.get("left"))["members"] == []
+
+        relay.drops_resume = True
+        relay.client.transport.abort()
+        await alice.unwatch(["carol"])
+        for session in await sessions(backend, alice, 2):
+            assert (session["activity"], session["meta"]) == ("idle", {"move": 2})
+        await relay.push(type="closed", streams=[alice.id], reason="error")
+        await event(alice, '"type": "stale"')
+        await event(alice, "roster")
+        relay.rejects = {"close"}
+        await alice.close()
+        await sessions(backend, alice, 1)
+
+
+@with_deadline
+async def test_a_new_process_takes_over_with_the_resume_token(backend: AsyncRollcall) -> None:
+    welcomes: list[GatewayWelcome] = []
+    with suppress(LookupError):
+        async with Gateway(backend, on_connect=welcomes.append) as first:
+            alice, bob = first.open(someone("alice")), first.open(someone("bob"))
+            await asyncio.gather(alice.update(meta={"game": "go"}), bob.wait_opened())
+            raise LookupError
+    async with Gateway(backend, resume=welcomes[-1]["resume"], resume_window=600) as second:
+        await second.open(someone("carol")).update(activity="idle")
+        await second.open(alice.user, id=alice.id).wait_opened()
+        assert (await sessions(backend, alice, 1))[0]["meta"] == {"game": "go"}
+        await sessions(backend, bob, 1)
+        async with Gateway(backend, resume=welcomes[-1]["resume"], resume_window=0) as third:
+            await fails(second.wait_closed(), "replaced")
+            await sessions(backend, bob, 0)
+            await third.open(bob.user).wait_opened()
+    await sessions(backend, bob, 0)
+
+
+@with_deadline
+async def test_the_first_connection_fails_over_but_a_rejected_token_is_final(server: Server) -> None:
+    async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0) as broken:
+        url = f"http://127.0.0.1:{broken.sockets[0].getsockname()[1]}"
+        await fails(Gateway(AsyncRollcall(url, key=KEY, retries=0)).__aenter__(), "unreachable")
+        await fails(Gateway(AsyncRollcall([url, server.url], key="x" * 32)).__aenter__(), "unauthenticated")
+
+
+@with_deadline
+async def test_the_token_is_renewed_and_a_silent_connection_is_replaced(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def token() -> str:
+        claims = {"sub": "backend", "scope": "service", "exp": int(time.time()) + 2}
+        return jwt.encode(claims, KEY, headers={"kid": "local"})
+
+    async with (relay := Relay(server.url)).gateway(token=token) as gateway:
+        alice = gateway.open(someone("alice"))
+        await alice.wait_opened()
+        relay.responding.cancel()
+        with monkeypatch.context() as patch:
+            patch.setattr(_connection, "PING_AFTER_S", 1)
+            patch.setattr(_connection, "LOST_AFTER_S", 3)
+            await event(alice, '"type": "stale"')
+        await event(alice, "reset")
+        assert {"ping", "token"} <= set(relay.sent)

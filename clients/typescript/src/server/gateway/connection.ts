@@ -1,0 +1,198 @@
+// Keeps a gateway's WebSocket open: it reconnects, resumes, pings and renews the token. It knows nothing about streams.
+import { text } from 'node:stream/consumers';
+import type { WebSocket } from 'ws';
+import { claimsOf } from '../../identity.js';
+import { isTransient, responseError, RollcallError } from '../errors.js';
+import { pause, retryDelay, type Attempt, type Transport } from '../transport.js';
+import { frameError, type GatewayWelcome, type Incoming, type Notice, type Outgoing, type Reply } from './frames.js';
+
+/** Seconds of silence before a ping, and before giving up. That leaves time to resume within the default grace period. */
+const PING_AFTER_S = 4;
+const LOST_AFTER_S = 8;
+/** The token is checked after half of its remaining lifetime, within these limits. */
+const RENEWAL_MIN_MS = 1_000;
+const RENEWAL_MAX_MS = 60_000;
+
+export interface ConnectionOwner {
+  welcome(frame: GatewayWelcome): void;
+  receive(frame: Notice): void;
+  /** Returns the next frame to send. It is called only once the previous one is written. */
+  next(): Outgoing | undefined;
+  /** Unanswered requests will get no reply. */
+  lost(): void;
+}
+
+export class Connection {
+  readonly #stop = new AbortController();
+  readonly #replies = new Map<number, (reply: Reply) => void>();
+  /** Set from the welcome until the connection is lost. */
+  #socket: WebSocket | undefined;
+  #writing: WebSocket | undefined;
+  #wasConnected = false;
+  #failures = 0;
+  #lastId = 0;
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly query: { name: string | undefined; resume: string | undefined },
+    private readonly owner: ConnectionOwner,
+  ) {}
+
+  get isOpen(): boolean {
+    return !!this.#socket;
+  }
+
+  /** Resolves after `close`. Rejects if the first connection fails, or if the server does not allow a reconnect. */
+  async run(): Promise<void> {
+    const { signal } = this.#stop;
+    for (let delay = 0; await pause(delay, signal);) {
+      let attempt;
+      try {
+        attempt = await this.transport.attempt();
+        await this.#serve(attempt);
+      } catch (error) {
+        if (signal.aborted) return;
+        if (error instanceof RollcallError && ['replaced', 'revoked'].includes(error.code)) throw error;
+        if (!this.#wasConnected && (!isTransient(error) || this.#failures >= this.transport.retries)) throw error;
+        if (attempt) this.transport.failOver(attempt);
+        this.transport.report(error);
+        delay = retryDelay(this.#failures++, error);
+      }
+    }
+  }
+
+  close(code: number): void {
+    this.#socket?.close(code);
+    this.#stop.abort();
+  }
+
+  /** Sends what the owner has queued. Waiting for the next turn of the event loop lets batches form. */
+  flush(): void {
+    const socket = this.#socket;
+    if (!socket || this.#writing === socket) return;
+    this.#writing = socket;
+    const write = () => {
+      if (socket !== this.#socket) return;
+      const outgoing = this.owner.next();
+      if (outgoing) this.#send(outgoing, () => setImmediate(write));
+      else this.#writing = undefined;
+    };
+    setImmediate(write);
+  }
+
+  #send({ frame, onReply }: Outgoing, written?: () => void): void {
+    if (onReply) this.#replies.set(++this.#lastId, onReply);
+    this.#socket?.send(JSON.stringify({ ...frame, id: onReply && this.#lastId }), written);
+  }
+
+  /** Runs one connection, and throws the reason for its end. */
+  async #serve({ url, token, requestId }: Attempt): Promise<void> {
+    const Socket = await loadWebSocket();
+    this.#stop.signal.throwIfAborted();
+    const address = new URL(`${url.replace('http', 'ws')}/v1/gateway`);
+    for (const [name, value] of Object.entries(this.query)) if (value) address.searchParams.set(name, value);
+    const headers = { authorization: `Bearer ${token}`, 'x-request-id': requestId };
+    const socket = new Socket(address, { headers, perMessageDeflate: false });
+    const ended = new AbortController();
+    let timer;
+    try {
+      await new Promise((_, fail) => {
+        const lost = (cause?: Error) =>
+          fail(new RollcallError('unreachable', `The connection to ${url} failed.`, { requestId, cause }));
+        this.#stop.signal.onabort = () => this.#socket ?? lost();
+        // Counting ticks, unlike reading a clock, does not mistake a blocked event loop for a silent server.
+        let silence = 0;
+        timer = setInterval(() => {
+          if (++silence === PING_AFTER_S) this.#send({ frame: { type: 'ping' } });
+          if (silence >= (this.#socket ? LOST_AFTER_S : this.transport.timeout / 1_000))
+            fail(new RollcallError('timeout', `${url} did not respond in time.`, { requestId }));
+        }, 1_000);
+        socket.on('error', lost).on('close', () => lost());
+        socket.on('unexpected-response', (_request, response) => {
+          const headers = new Headers({ 'retry-after': response.headers['retry-after'] ?? '' });
+          const head = { status: response.statusCode ?? 0, headers };
+          text(response).then((body) => fail(responseError(head, body, requestId)), lost);
+        });
+        socket.on('message', (data: Buffer) => {
+          silence = 0;
+          try {
+            const frame = JSON.parse(String(data)) as Incoming;
+            if (frame.type === 'welcome') {
+              this.#socket = socket;
+              void this.#renew(token, ended.signal);
+            }
+            this.#receive(frame);
+          } catch (error) {
+            fail(error instanceof Error ? error : new Error(String(error)));
+          }
+        });
+      });
+    } finally {
+      clearInterval(timer);
+      ended.abort();
+      socket.removeAllListeners('message').terminate();
+      this.#replies.clear();
+      if (this.#socket) {
+        this.#socket = undefined;
+        this.owner.lost();
+      }
+    }
+  }
+
+  #receive(frame: Incoming): void {
+    switch (frame.type) {
+      case 'welcome':
+        this.#wasConnected = true;
+        this.#failures = 0;
+        this.query.resume = frame.resume;
+        this.owner.welcome(frame);
+        break;
+      case 'goodbye': {
+        const code = frame.reconnect ? 'unavailable' : frame.reason === 'replaced' ? 'replaced' : 'revoked';
+        throw frameError({ ...frame, code, detail: `The server closed the gateway's connection: ${frame.reason}.` });
+      }
+      case 'deliver':
+      case 'closed':
+        this.owner.receive(frame);
+        break;
+      case 'opened':
+      case 'ok':
+      case 'error': {
+        const id = frame.id ?? 0;
+        // It is unknown what was rejected, so everything is sent again on a new connection.
+        if (frame.type === 'error' && !id) throw frameError(frame);
+        this.#replies.get(id)?.(frame);
+        this.#replies.delete(id);
+        this.flush();
+      }
+    }
+  }
+
+  async #renew(accepted: string, signal: AbortSignal): Promise<void> {
+    while (await pause(renewalDelay(accepted), signal)) {
+      try {
+        const token = await this.transport.token();
+        if (token === accepted || signal.aborted) continue;
+        const reply = await new Promise<Reply>((onReply) => this.#send({ frame: { type: 'token', token }, onReply }));
+        if (reply.type === 'error') throw frameError(reply);
+        accepted = token;
+      } catch (error) {
+        this.transport.report(error);
+      }
+    }
+  }
+}
+
+function renewalDelay(token: string): number {
+  const left = Number(claimsOf(token).exp ?? Infinity) * 1_000 - Date.now();
+  return Math.min(Math.max(left / 2, RENEWAL_MIN_MS), RENEWAL_MAX_MS);
+}
+
+/** The package is an optional peer dependency, so that only gateways install it. */
+async function loadWebSocket() {
+  try {
+    return (await import('ws')).default;
+  } catch (cause) {
+    throw new Error('A gateway requires another package. Run: npm install ws', { cause });
+  }
+}

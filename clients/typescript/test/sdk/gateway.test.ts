@@ -1,0 +1,169 @@
+// Tests gateways against a real server.
+import { readFile } from 'node:fs/promises';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
+import { Rollcall, type GatewayOptions, type Options, type Stream, type StreamEvent } from '../../src/server/index.js';
+import { startRelay, type Sent } from '../support/relay.js';
+import { KEY, problem, script, until } from '../support/scripted.js';
+import { Server, someone } from '../support/server.js';
+
+const server = await Server.start({ ROLLCALL_CLUSTER__PARTITIONS: '4', ROLLCALL_PRESENCE__GRACE_MS: '120000' });
+const key = await readFile(server.keyFile);
+const rollcall = new Rollcall({ url: server.url, key });
+afterAll(() => server.remove());
+
+async function connect(options: Partial<Options> & GatewayOptions = {}) {
+  const gateway = await new Rollcall({ url: server.url, key, onError: () => {}, ...options }).gateway(options);
+  onTestFinished(() => gateway.close());
+  return gateway;
+}
+
+function record(stream: Stream): StreamEvent[] {
+  const events: StreamEvent[] = [];
+  stream.on('event', (event) => events.push(event));
+  return events;
+}
+
+const latest = (events: StreamEvent[]) =>
+  events.flatMap((event) => ('presences' in event ? event.presences : [])).at(-1);
+const sessionIds = async ({ user }: Stream) => (await rollcall.sessions.list(user)).map(({ session }) => session);
+const ended = (stream: Stream) => new Promise((resolve) => stream.on('close', resolve));
+const unavailable = ({ id }: Sent) => ({ type: 'error', id, code: 'unavailable', detail: 'scripted', after_ms: 1 });
+
+test('a stream sees what its user may see, until it is closed or revoked', async () => {
+  const users = [someone('alice'), someone('bob')] as const;
+  await server.befriend(...users);
+  const gateway = await connect();
+  const [alice, bob] = [gateway.open(users[0]), gateway.open(users[1], { device: 'game', activity: 'idle' })];
+  const events = record(alice);
+  await bob.update({ meta: { game: 'chess' } });
+  await until(() => latest(events)).toMatchObject({ status: 'away', devices: ['game'], meta: { game: 'chess' } });
+  await rollcall.blocks.update(bob.user, { add: [alice.user] });
+  await until(() => latest(events)).toMatchObject({ status: 'offline', version: 0 });
+
+  const second = gateway.open(bob.user);
+  await second.opened;
+  await Promise.all([bob.close({ grace: true }), second.close()]);
+  expect(await rollcall.sessions.list(bob.user)).toMatchObject([{ device: 'game', kind: 'gateway' }]);
+  await expect(bob.update({})).rejects.toMatchObject({ code: 'closed' });
+  const end = ended(alice);
+  await rollcall.users.delete(alice.user);
+  expect(await end).toMatchObject({ code: 'revoked' });
+});
+
+test('bad input harms only its stream or call', async () => {
+  const gateway = await connect();
+  const good = gateway.open(someone('alice'));
+  const bad = [
+    gateway.open('not valid'),
+    gateway.open('bob', { device: 'A B' }),
+    gateway.open('bob', { activity: 7 as never }),
+  ];
+  for (const { opened } of bad) await expect(opened).rejects.toMatchObject({ code: 'invalid_request' });
+  expect(() => gateway.open('bob', { id: good.id })).toThrow('no open stream');
+  await expect(good.join('secret')).rejects.toMatchObject({ code: 'forbidden' });
+  await expect(good.update({ meta: { text: '\ud800' } })).rejects.toThrow('Unicode');
+  await expect(good.update({ meta: { text: 'x'.repeat(2_000_000) } })).rejects.toThrow('128 KiB');
+  const deep: unknown = JSON.parse('['.repeat(200) + ']'.repeat(200));
+  await expect(good.update({ meta: { deep } })).rejects.toMatchObject({ code: 'invalid_request' });
+  const calls = Array.from({ length: 100 }, () => good.unwatch(['bob']));
+  await expect(good.clearStatus()).rejects.toMatchObject({ code: 'limit_exceeded' });
+  await Promise.all(calls);
+});
+
+test('frames are batched within the limits for entries and bytes', async () => {
+  const relay = await startRelay(server.url);
+  const gateway = await connect({ url: relay.url });
+  const streams = Array.from({ length: 501 }, () => gateway.open(someone('user'), { watch: 'none' }));
+  await Promise.all(streams.map(({ opened }) => opened));
+  const large = streams.slice(0, 12).map((stream) => stream.update({ meta: { text: 'x'.repeat(100_000) } }));
+  await Promise.all(large.map((call) => expect(call).rejects.toMatchObject({ code: 'invalid_request' })));
+  await Promise.all(streams.map((stream) => stream.close()));
+  expect(relay.sent.filter((type) => type === 'open' || type === 'close').length).toBeLessThan(100);
+});
+
+test('a resume restores subscriptions before synced, and only a new session gets the values again', async () => {
+  const relay = await startRelay(server.url);
+  const gateway = await connect({ url: relay.url });
+  const [user, room, group] = [someone('alice'), someone('room'), someone('group')];
+  await rollcall.groups.update(group, { add: [user] });
+  const [alice, bob] = [gateway.open(user, { rooms: ['*'] }), gateway.open(someone('bob'))];
+  const events = record(alice);
+  const values = { activity: 'idle', status: 'dnd', text: 'busy', meta: { game: 'go' } } as const;
+  await Promise.all([bob.opened, alice.update(values), alice.watch(['carol']), alice.follow(group), alice.join(room)]);
+  await Promise.all([alice.join('left'), alice.leave('left')]);
+  await Promise.all(Array.from({ length: 200 }, (_, x) => alice.setState(room, { x })));
+  const before = [await sessionIds(alice), (await rollcall.rooms.get(room)).members];
+  expect(before[1]).toMatchObject([{ state: { x: 199 } }]);
+
+  relay.sent.length = 0;
+  bob.on('event', ({ type }) => type === 'stale' && void bob.close({ grace: true }));
+  relay.intercept.set('open', unavailable).set('synced', unavailable);
+  relay.cut();
+  await until(() => relay.sent.filter((type) => type === 'synced').length).toBeGreaterThan(1);
+  expect(await sessionIds(bob)).toHaveLength(1);
+  expect([...new Set(relay.sent)]).toEqual(['close', 'open', 'join', 'watch', 'follow', 'synced']);
+  expect([await sessionIds(alice), (await rollcall.rooms.get(room)).members]).toEqual(before);
+  expect((await rollcall.rooms.get('left')).members).toEqual([]);
+
+  relay.dropsResume = true;
+  relay.cut();
+  await until(() => rollcall.sessions.list(user)).toMatchObject([values, values]);
+  events.length = 0;
+  relay.push({ type: 'closed', streams: [alice.id], reason: 'error' });
+  await until(() => events.map(({ type }) => type).join()).toMatch(/stale,reset.*roster/);
+});
+
+test('transient errors are retried in order', async () => {
+  const relay = await startRelay(server.url);
+  const alice = (await connect({ url: relay.url })).open(someone('alice'));
+  relay.intercept.set('close', unavailable).set('send', ({ frames = [] }) => ({
+    type: 'deliver',
+    frames: frames.map(({ stream, frame }) => ({ to: [stream], frame: unavailable(frame) })),
+  }));
+  await Promise.all([alice.update({ activity: 'idle', meta: { move: 1 } }), alice.update({ meta: { move: 2 } })]);
+  expect(await rollcall.sessions.list(alice.user)).toMatchObject([{ activity: 'idle', meta: { move: 2 } }]);
+  await alice.close();
+  expect(await sessionIds(alice)).toEqual([]);
+});
+
+test('a new process takes over with the resume token', async () => {
+  let resume = '';
+  const first = await connect({ onConnect: (welcome) => (resume = welcome.resume) });
+  const [alice, bob] = [first.open(someone('alice')), first.open(someone('bob'))];
+  await Promise.all([alice.opened, bob.opened]);
+  const before = await sessionIds(alice);
+  await first.close({ grace: true });
+
+  const second = await connect({ resume, resumeWindow: 600_000 });
+  await second.open(someone('carol')).update({ activity: 'idle' });
+  expect(await sessionIds(bob)).toHaveLength(1);
+
+  const third = await connect({ resume, resumeWindow: 0 });
+  third.open(alice.user, { id: alice.id });
+  expect(await second.closed).toMatchObject({ code: 'replaced' });
+  expect(() => second.open('dave')).toThrow('closed');
+  await until(() => sessionIds(bob)).toEqual([]);
+  expect(await sessionIds(alice)).toEqual(before);
+  await third.close();
+  await until(() => sessionIds(alice)).toEqual([]);
+});
+
+test('the first connection fails over, but a rejected token is final', async () => {
+  const busy = await script(problem(503, 'unavailable'));
+  await connect({ url: [busy.url, server.url] });
+  await expect(connect({ url: busy.url, retries: 0 })).rejects.toMatchObject({ code: 'unavailable' });
+  await expect(connect({ key: KEY })).rejects.toMatchObject({ code: 'unauthenticated', status: 401 });
+});
+
+test('the token is renewed, and a silent connection is replaced', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const relay = await startRelay(server.url);
+  const token = () => server.token('backend', { scope: 'service', exp: Math.floor(Date.now() / 1_000) + 2 });
+  const onConnect = vi.fn();
+  await connect({ url: relay.url, token, onConnect });
+  await until(() => relay.sent).toContain('token');
+  onConnect.mockClear();
+  vi.advanceTimersByTime(8_000);
+  await until(() => onConnect.mock.lastCall).toMatchObject([{ resumed: true }]);
+});

@@ -1,0 +1,55 @@
+// Connects one player's socket to their stream.
+/** @import { Rollcall, Stream } from 'rollcall-client/server' */
+/** @import { WebSocket } from 'ws' */
+
+const GAMES = ['chess', 'go', 'poker'];
+/** A player who does not read must not fill this server's memory. */
+const BUFFER_MAX_BYTES = 1 << 20;
+const PING_MS = 20_000;
+
+/**
+ * @param {WebSocket} socket
+ * @param {Stream} stream
+ * @param {Rollcall} rollcall
+ */
+export function servePlayer(socket, stream, rollcall) {
+  // The events contain only what this player may see, so they need no filtering.
+  stream.on('event', (event) => {
+    if (socket.bufferedAmount > BUFFER_MAX_BYTES) socket.terminate();
+    else socket.send(JSON.stringify(event));
+  });
+  stream.on('close', (error) => {
+    if (error) console.warn(error.message);
+    socket.close(1008, 'Your session has ended');
+  });
+
+  socket.on('message', (/** @type {Buffer} */ data) => {
+    run(String(data), stream, rollcall).catch(console.warn);
+  });
+
+  // The player stays online until the stream is closed, so this server has to detect a dead socket.
+  const deadline = setTimeout(() => socket.terminate(), 2 * PING_MS);
+  const pings = setInterval(() => socket.ping(), PING_MS);
+  socket.on('pong', () => deadline.refresh());
+  socket.on('close', (code) => {
+    clearTimeout(deadline);
+    clearInterval(pings);
+    // Unless the player has signed out, they may be back in a moment, here or on another server.
+    void stream.close({ grace: code !== 1000 });
+  });
+}
+
+/**
+ * Runs a command such as `play chess`.
+ * @param {string} line
+ * @param {Stream} stream
+ * @param {Rollcall} rollcall
+ */
+async function run(line, stream, rollcall) {
+  const [command, value = ''] = line.split(' ');
+  if (command === 'play') await stream.update({ meta: GAMES.includes(value) ? { game: value } : {} });
+  if (command === 'hide') await stream.setStatus('invisible');
+  if (command === 'show') await stream.clearStatus();
+  if (command === 'block') await rollcall.blocks.update(stream.user, { add: [value] });
+  if (command === 'unblock') await rollcall.blocks.update(stream.user, { remove: [value] });
+}
