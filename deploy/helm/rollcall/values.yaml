@@ -1,0 +1,125 @@
+# docs/operations/kubernetes.md has examples and procedures.
+
+# The name of the StatefulSet and the Service. By default, the release name, with "-rollcall" appended unless it contains "rollcall".
+fullnameOverride: ""
+
+# 1, or 3 to 64. Remove the nodes from the cluster before you lower it.
+replicas: 3
+
+image:
+  # No image is published. Push one to your own registry.
+  repository: rollcall
+  # By default, the chart's appVersion.
+  tag: ""
+  # Overrides the tag.
+  digest: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+keys:
+  # A Secret with auth.key and cluster.key. If empty, `helm install` generates the Secret NAME-keys, unless it exists.
+  existingSecret: ""
+
+# The content of rollcall.toml, including identity providers and webhooks: docs/reference/settings.md
+# The chart sets names, addresses, key files and certificates itself. A change restarts the pods one at a time.
+config:
+  http:
+    # Kubernetes and load balancers keep routing to a pod for a few seconds after SIGTERM.
+    shutdown_delay_ms: 10000
+  log:
+    format: json
+
+# Names of Secrets with files that `config` refers to. Each is mounted at /etc/rollcall-secrets/NAME/.
+secretMounts: []
+extraEnv: []
+
+tls:
+  client:
+    # A Secret with tls.crt and tls.key. Leave it empty if the Ingress terminates TLS.
+    existingSecret: ""
+    # The entry of that Secret that backups and checks trust. If empty, they trust public CAs.
+    caKey: ca.crt
+    # The URL that they use, if the certificate is not valid for the name of the Service.
+    url: ""
+  peer:
+    # A Secret with tls.crt, tls.key and ca.crt. The certificate must name every pod: NAME-0.NAME-peers, and so on.
+    existingSecret: ""
+
+zones:
+  # The pod label that holds the zone. Kubernetes 1.35 and later copy this one from the machine. If empty, nodes have no zone.
+  podLabel: topology.kubernetes.io/zone
+  # Whether a pod stays pending rather than unbalance the zones.
+  required: false
+
+# Two pods on a machine would be lost together. Turn this off only to try Rollcall on a small cluster.
+onePodPerMachine: true
+nodeSelector: {}
+nodeAffinity: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+
+resources:
+  requests:
+    cpu: 500m
+    # Half of the limit is the budget for users in memory: docs/operations/install.md#size-the-memory
+    memory: 1Gi
+  limits:
+    memory: 2Gi
+
+# Kubernetes does not allow changing these after the installation.
+persistence:
+  size: 10Gi
+  storageClass: ""
+
+# Time for external load balancers to add a restarted pod. Catch-up does not depend on it: the readiness probe waits for that.
+minReadySeconds: 30
+
+# Three replicas survive the loss of one, so evictions take one pod at a time.
+podDisruptionBudget:
+  enabled: true
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+ingress:
+  enabled: false
+  className: ""
+  host: ""
+  # A Secret with the certificate for the host.
+  tlsSecret: ""
+  # The idle timeout of WebSockets and event streams. It must exceed the longest ping interval.
+  timeoutSeconds: 3600
+  annotations: {}
+
+backup:
+  enabled: false
+  # In UTC. The alert RollcallBackupOld assumes a daily schedule.
+  schedule: "0 3 * * *"
+  keepDays: 14
+  # Needs room for two more backups than are kept. Choose a storage class that does not fail together with the nodes' volumes.
+  size: 20Gi
+  storageClass: ""
+  # Used instead of a new volume.
+  existingClaim: ""
+
+# Needs the Prometheus Operator. Otherwise, the pods have prometheus.io annotations.
+podMonitor:
+  enabled: false
+  # The rules in deploy/alerts.yml select this job. Each Rollcall cluster in a Prometheus needs its own.
+  job: rollcall
+  # The rules work with up to 60.
+  intervalSeconds: 15
+  # The labels that the podMonitorSelector of your Prometheus matches.
+  labels: {}
