@@ -70,9 +70,18 @@ openapi:
 sdk:
     clients/generated/check update
 
-# Build the release artifacts: the binary with its licenses, a Debian package, and checksums
-dist:
-    deploy/dist
+# Build all release artifacts; `--binary FILE` skips the compilation
+dist *args:
+    deploy/dist {{args}}
+
+# Test the built artifacts, and the chart on a local Kubernetes control plane; needs root
+check-release:
+    deploy/check-release artifacts
+    deploy/check-release kubernetes
+
+# Regenerate deploy/kubernetes/ and the root package.json
+manifests:
+    deploy/generate
 
 # Validate the files in deploy/ and test them with local nodes
 deploy:

@@ -22,6 +22,7 @@ RUN apt-get update \
 COPY LICENSE-APACHE LICENSE-MIT /usr/share/doc/rollcall/
 COPY deploy/rollcall-backup /usr/bin/rollcall-backup
 COPY --from=build /usr/bin/rollcall /usr/bin/rollcall
+# deploy/release/image.py also uses the rest of this file.
 ENV ROLLCALL_NODE__DATA_DIR=/var/lib/rollcall \
     ROLLCALL_HTTP__LISTEN=0.0.0.0:7700
 USER 10001

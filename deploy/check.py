@@ -14,33 +14,18 @@ import sys
 import tempfile
 import threading
 import time
-import tomllib
 from pathlib import Path
 
 import yaml
+from checks.chart import chart
+from checks.installs import git_installs
+from checks.sources import generated, packaged_docs, scripts
+from commands import TIMEOUT_S, run, tool, until
 
 HERE = Path(__file__).resolve().parent
 ROLLCALL = str(Path(os.environ["ROLLCALL"]).resolve())
-# A debug build on a busy machine takes this long to start three nodes.
-TIMEOUT_S = 90
 # Requests that a rolling restart behind HAProxy must not lose. A node that closes its port too early loses one in a few thousand.
 HAPROXY_REQUESTS = 10_000
-
-
-def tool(name, package):
-    found = shutil.which(name)
-    assert found, f"{name} is missing: install the package {package}"
-    return found
-
-
-def run(*command, status=0, env=None, **options):
-    """Returns the output of a command, which must exit with `status`."""
-    env = {**os.environ, **env} if env else None
-    done = subprocess.run(
-        [str(part) for part in command], env=env, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **options
-    )
-    assert done.returncode == status, f"{' '.join(map(str, command))} exited with {done.returncode}:\n{done.stdout}"
-    return done.stdout
 
 
 # Node settings from the deployment files.
@@ -68,7 +53,7 @@ def compose_nodes():
 
 def pods(folder):
     """The settings of each pod that `kubectl apply -k` creates from this directory."""
-    documents = yaml.safe_load_all(run(tool("kubectl", "kubernetes-client"), "kustomize", HERE / folder))
+    documents = yaml.safe_load_all(run(tool("kubectl", "kubernetes-client"), "--kubeconfig", os.devnull, "kustomize", HERE / folder))
     [stateful_set] = [document for document in documents if document["kind"] == "StatefulSet"]
     [container] = stateful_set["spec"]["template"]["spec"]["containers"]
     made = {}
@@ -76,7 +61,8 @@ def pods(folder):
         name = f"{stateful_set['metadata']['name']}-{ordinal}"
         settings = image_settings()
         for variable in container["env"]:
-            value = name if "valueFrom" in variable else variable["value"]
+            is_name = variable.get("valueFrom") == {"fieldRef": {"fieldPath": "metadata.name"}}
+            value = name if is_name else variable.get("value", "")
             settings[variable["name"]] = value.replace("$(ROLLCALL_NODE__NAME)", name)
         made[name] = settings
     return made
@@ -88,7 +74,7 @@ def manifests() -> str:
         folder = shutil.copytree(HERE / "kubernetes", Path(place) / "kubernetes")
         index = folder / "kustomization.yaml"
         index.write_text(index.read_text().replace("# - ", "- "))
-        return run(tool("kubectl", "kubernetes-client"), "kustomize", folder)
+        return run(tool("kubectl", "kubernetes-client"), "--kubeconfig", os.devnull, "kustomize", folder)
 
 
 def backup_jobs() -> list[tuple[list[str], dict[str, str]]]:
@@ -192,13 +178,6 @@ def get(address, path, method="GET", token=None, body=None):
         connection.close()
 
 
-def until(condition, why):
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out after {TIMEOUT_S} s: {why()}"
-        time.sleep(0.1)
-
-
 def make_keys(folder):
     """Generates the keys with the script of the `keys` service in compose.yml."""
     service = compose()["keys"]
@@ -237,7 +216,7 @@ def settings():
 
 def kubernetes():
     """Validates the manifests against the Kubernetes schemas, and requires one pod per machine."""
-    pod = yaml.safe_load((HERE / "kubernetes/statefulset.yaml").read_text())["spec"]["template"]
+    [pod] = [each["spec"]["template"] for each in yaml.safe_load_all(manifests()) if each["kind"] == "StatefulSet"]
     rules = pod["spec"].get("affinity", {}).get("podAntiAffinity", {}).get("requiredDuringSchedulingIgnoredDuringExecution", [])
     alone = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": pod["metadata"]["labels"]}}
     assert alone in rules, "two pods may share a machine"
@@ -249,8 +228,7 @@ def kubernetes():
 
 def systemd():
     """Runs systemd-analyze with the local binary. The Debian package must not start the units."""
-    units = tomllib.loads((HERE / "../cli/Cargo.toml").read_text())["package"]["metadata"]["deb"]["systemd-units"]
-    assert units.get("enable") is False and units.get("start") is False, "installing the package would create a single-node cluster"
+    assert "--no-enable --no-start" in (HERE / "debian/rules").read_text(), "installing the package would create a single-node cluster"
     analyze = tool("systemd-analyze", "systemd")
     with tempfile.TemporaryDirectory() as place:
         for unit in (HERE / "systemd").iterdir():
@@ -474,7 +452,8 @@ def backups() -> None:
 
 
 CLUSTER_PARTS = [nodes, stateful_set]
-PARTS = [dockerfile, settings, kubernetes, systemd, prometheus, proxies, backups, *CLUSTER_PARTS]
+FILE_PARTS = [scripts, generated, dockerfile, settings, kubernetes, chart, systemd, packaged_docs, prometheus]
+PARTS = [*FILE_PARTS, proxies, backups, git_installs, *CLUSTER_PARTS]
 
 
 def main(chosen):

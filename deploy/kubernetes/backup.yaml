@@ -1,13 +1,26 @@
-# A daily backup to a volume of its own. Enable it in kustomization.yaml.
+# Generated from deploy/helm/rollcall by deploy/generate. To customize it, use kustomization.yaml.
+# Needs room for two more backups than BACKUP_KEEP_DAYS. Choose a storage class that does not fail together with the nodes' volumes.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: rollcall-backups
+  labels:
+    app.kubernetes.io/name: rollcall-backup
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests:
+      storage: 20Gi
+---
 apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: rollcall-backup
-  # Not the labels of the nodes, which the Services and the disruption budget select.
-  labels: &labels
+  labels:
     app.kubernetes.io/name: rollcall-backup
 spec:
-  # The alert RollcallBackupOld assumes a daily schedule.
   schedule: "0 3 * * *"
   timeZone: Etc/UTC
   concurrencyPolicy: Forbid
@@ -17,23 +30,34 @@ spec:
       activeDeadlineSeconds: 21600
       template:
         metadata:
-          labels: *labels
+          # Not the labels of the nodes, which the Services and the disruption budget select.
+          labels:
+            app.kubernetes.io/name: rollcall-backup
         spec:
           restartPolicy: Never
           automountServiceAccountToken: false
           enableServiceLinks: false
           securityContext:
-            runAsNonRoot: true
-            runAsUser: 10001
-            runAsGroup: 10001
             fsGroup: 10001
             fsGroupChangePolicy: OnRootMismatch
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
             seccompProfile:
               type: RuntimeDefault
           containers:
             - name: backup
-              image: rollcall
-              command: [rollcall-backup, /var/lib/rollcall-backups]
+              image: rollcall:0.2.0
+              imagePullPolicy: IfNotPresent
+              terminationMessagePolicy: FallbackToLogsOnError
+              securityContext:
+                allowPrivilegeEscalation: false
+                readOnlyRootFilesystem: true
+                capabilities:
+                  drop: [ALL]
+              command:
+                - rollcall-backup
+                - /var/lib/rollcall-backups
               env:
                 - name: ROLLCALL_URL
                   value: http://rollcall:7700
@@ -47,21 +71,13 @@ spec:
                   memory: 64Mi
                 limits:
                   memory: 256Mi
-              securityContext:
-                allowPrivilegeEscalation: false
-                readOnlyRootFilesystem: true
-                capabilities:
-                  drop: [ALL]
               volumeMounts:
-                - name: backups
-                  mountPath: /var/lib/rollcall-backups
                 - name: keys
                   mountPath: /etc/rollcall
                   readOnly: true
+                - name: backups
+                  mountPath: /var/lib/rollcall-backups
           volumes:
-            - name: backups
-              persistentVolumeClaim:
-                claimName: rollcall-backups
             - name: keys
               secret:
                 secretName: rollcall-keys
@@ -69,16 +85,6 @@ spec:
                 items:
                   - key: auth.key
                     path: auth.key
----
-# Needs room for two more backups than BACKUP_KEEP_DAYS. Choose a storage class that does not fail together with the nodes' volumes.
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: rollcall-backups
-  labels:
-    app.kubernetes.io/name: rollcall-backup
-spec:
-  accessModes: [ReadWriteOnce]
-  resources:
-    requests:
-      storage: 20Gi
+            - name: backups
+              persistentVolumeClaim:
+                claimName: rollcall-backups

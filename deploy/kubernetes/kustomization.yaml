@@ -9,7 +9,7 @@ resources:
   - statefulset.yaml
   # Uncomment for a daily backup.
   # - backup.yaml
-# Build the image from deploy/Dockerfile, push it to your registry, and set newName.
+# Build the image with deploy/dist or deploy/Dockerfile, push it to your registry, and set newName.
 images:
   - name: rollcall
     newTag: 0.2.0

@@ -1,12 +1,28 @@
+# Generated from deploy/helm/rollcall by deploy/generate. To customize it, use kustomization.yaml.
+# Three replicas survive the loss of one.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: rollcall
+  labels:
+    app.kubernetes.io/name: rollcall
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: rollcall
+---
 # Client traffic, routed to ready pods.
 apiVersion: v1
 kind: Service
 metadata:
   name: rollcall
-  labels: &labels
+  labels:
     app.kubernetes.io/name: rollcall
 spec:
-  selector: *labels
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: rollcall
   ports:
     - name: http
       port: 7700
@@ -17,25 +33,14 @@ apiVersion: v1
 kind: Service
 metadata:
   name: rollcall-peers
-  labels: &labels
+  labels:
     app.kubernetes.io/name: rollcall
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: *labels
+  selector:
+    app.kubernetes.io/name: rollcall
   ports:
     - name: peer
       port: 7701
       targetPort: peer
----
-# Three replicas survive the loss of one.
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: rollcall
-  labels: &labels
-    app.kubernetes.io/name: rollcall
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: *labels

@@ -1,59 +1,87 @@
+# Generated from deploy/helm/rollcall by deploy/generate. To customize it, use kustomization.yaml.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: rollcall
+  labels:
+    app.kubernetes.io/name: rollcall
+data:
+  rollcall.toml: |
+    http.shutdown_delay_ms = 10000
+    log.format = "json"
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: rollcall
-  labels: &labels
+  labels:
     app.kubernetes.io/name: rollcall
 spec:
   serviceName: rollcall-peers
   replicas: 3
-  # Start all pods at once, because bootstrapping waits for every node.
+  # Start all pods at once, because none becomes ready without a quorum. Updates still replace one at a time.
   podManagementPolicy: Parallel
-  # Time for a restarted node to catch up, before the next one is stopped.
   minReadySeconds: 30
   selector:
-    matchLabels: *labels
+    matchLabels:
+      app.kubernetes.io/name: rollcall
   template:
     metadata:
-      labels: *labels
+      labels:
+        app.kubernetes.io/name: rollcall
       annotations:
-        prometheus.io/scrape: "true"
+        checksum/config: b151db15991d7ce829ae1ee182e0560608a7a5ae30aecb2c8a3ff9ed6e30978e
         prometheus.io/port: "7790"
+        prometheus.io/scrape: "true"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Leaves time to transfer leaderships and clients, after http.shutdown_delay_ms.
-      terminationGracePeriodSeconds: 60
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
         seccompProfile:
           type: RuntimeDefault
-      # One pod per machine, because two would be lost together. A spread constraint alone does not guarantee that. To try Rollcall on
-      # fewer than three machines, remove this block.
+      # Leaves 50 s to transfer leaderships and clients, after http.shutdown_delay_ms.
+      terminationGracePeriodSeconds: 60
       affinity:
+        # One pod per machine, because two would be lost together. A spread constraint alone does not guarantee that.
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
-                matchLabels: *labels
+                matchLabels:
+                  app.kubernetes.io/name: rollcall
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: *labels
+            matchLabels:
+              app.kubernetes.io/name: rollcall
       containers:
         - name: rollcall
-          image: rollcall
+          image: rollcall:0.2.0
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args: [serve, --config, /etc/rollcall/rollcall.toml]
           env:
             - name: ROLLCALL_NODE__NAME
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            # Without this label, the node has no zone.
+            - name: ROLLCALL_NODE__ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             # A subdirectory, because root owns the volume itself.
             - name: ROLLCALL_NODE__DATA_DIR
               value: /var/lib/rollcall/data
@@ -64,9 +92,6 @@ spec:
             # Health checks and metrics, on a port that the client Service does not expose.
             - name: ROLLCALL_HTTP__OPS_LISTEN
               value: 0.0.0.0:7790
-            # Kubernetes and load balancers keep routing to a pod for a few seconds after SIGTERM.
-            - name: ROLLCALL_HTTP__SHUTDOWN_DELAY_MS
-              value: "10000"
             - name: ROLLCALL_PEER__LISTEN
               value: 0.0.0.0:7701
             - name: ROLLCALL_PEER__ADVERTISE
@@ -79,8 +104,6 @@ spec:
               value: /etc/rollcall/cluster.key
             - name: ROLLCALL_AUTH__KEY_FILE
               value: /etc/rollcall/auth.key
-            - name: ROLLCALL_LOG__FORMAT
-              value: json
           ports:
             - name: http
               containerPort: 7700
@@ -96,36 +119,36 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Fails until the node has caught up once, so that rollouts and evictions wait for that. Later lag does not count.
+          # A startup probe would instead kill a node that needs long to catch up.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?synced=true
               port: ops
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 2
+            failureThreshold: 3
           resources:
-            requests:
-              cpu: 500m
-              # Half of the limit is the budget for users in memory: docs/operations/install.md#size-the-memory
-              memory: 1Gi
             limits:
               memory: 2Gi
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+            requests:
+              cpu: 500m
+              memory: 1Gi
           volumeMounts:
             - name: data
               mountPath: /var/lib/rollcall
-            - name: keys
+            - name: config
               mountPath: /etc/rollcall
               readOnly: true
       volumes:
-        - name: keys
-          secret:
-            secretName: rollcall-keys
+        - name: config
+          projected:
             defaultMode: 0440
+            sources:
+              - configMap:
+                  name: rollcall
+              - secret:
+                  name: rollcall-keys
   volumeClaimTemplates:
     - metadata:
         name: data

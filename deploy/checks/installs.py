@@ -1,0 +1,81 @@
+"""Installs the clients into empty directories, and runs the first example of their READMEs against a server."""
+
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+
+from commands import ROOT, TIMEOUT_S, copy_checkout, run, until
+
+# What the example expects of a browser. It ends when the page shows bob.
+PAGE = """
+const realFetch = fetch;
+globalThis.fetch = async (url, init) =>
+  url === '/rollcall-token' ? new Response(process.env.TOKEN) : realFetch(url, init);
+const document = { body: { set innerText(text) { if (text.includes('bob')) process.exit(0); } } };
+process.exitCode = 1;
+"""
+ENTRY_POINTS = """
+for (const name of ['rollcall-client', 'rollcall-client/react', 'rollcall-client/server']) {
+  require(name);
+  import(name);
+}
+"""
+
+
+@contextmanager
+def server(*command: str | Path, cwd: Path, env: Mapping[str, str] | None = None) -> Iterator[str]:
+    """Runs a node on free ports, and yields its URL."""
+    log = cwd / "server.log"
+    with log.open("w") as output:
+        ports = ["--http", "127.0.0.1:0", "--peer", "127.0.0.1:0"]
+        process = subprocess.Popen([*command, *ports], cwd=cwd, env=env, stdout=output, stderr=output)
+
+    def urls() -> list[str]:
+        assert process.poll() is None, log.read_text()
+        return re.findall(r"listening on (http://[\d.:]+)[,\s]", log.read_text())
+
+    try:
+        until(urls, log.read_text)
+        yield urls()[0]
+    finally:
+        process.kill()
+        process.wait()
+
+
+def first_example(client: str, language: str, url: str) -> str:
+    readme = (ROOT / "clients" / client / "README.md").read_text()
+    return re.sub(r"https?://[\w.:-]+", url, readme.split(f"```{language}\n")[1].split("```")[0])
+
+
+def check_clients(binary: Path, npm_source: str, pip_source: str, work: Path) -> None:
+    app = work / "app"
+    app.mkdir()
+    run("npm", "init", "--yes", cwd=app)
+    run("npm", "install", "--no-audit", "--no-fund", "--prefer-offline", npm_source, "react", cwd=app)
+    run("node", "--eval", ENTRY_POINTS, cwd=app)
+    assert (app / "node_modules/rollcall-client/dist/index.d.ts").exists(), "the package has no types"
+    python = work / "venv/bin/python"
+    run(sys.executable, "-m", "venv", "--without-pip", work / "venv")
+    run(sys.executable, "-m", "pip", "--python", python, "install", "--no-compile", pip_source, cwd=work)
+
+    with server(binary, cwd=work) as url:
+        run(binary, "status", "--wait", "1m", "--url", url, cwd=work)
+        token, status = run(python, "-c", first_example("python", "python", url), cwd=work).split()
+        assert status == "offline", status
+        run(binary, "connect", "bob", "alice", "--url", url, input="quit\n", cwd=work)
+        (app / "example.mjs").write_text(PAGE + first_example("typescript", "ts", url))
+        run("node", "--experimental-websocket", "example.mjs", env={"TOKEN": token}, cwd=app, timeout=TIMEOUT_S)
+
+
+def git_installs() -> None:
+    """npm and pip install the clients from a git URL."""
+    with tempfile.TemporaryDirectory() as directory:
+        url = f"git+{copy_checkout(Path(directory, 'repository')).as_uri()}"
+        check_clients(
+            Path(os.environ["ROLLCALL"]).resolve(), url, f"{url}#subdirectory=clients/python", Path(directory)
+        )

@@ -1,0 +1,259 @@
+"""Operates the packaged chart and image on a local control plane. Started by `deploy/check-release`."""
+
+import json
+import os
+import secrets
+import signal
+import sys
+import threading
+import time
+import traceback
+from pathlib import Path
+from typing import Any
+
+from checks.chart import ALL_FEATURES, WEBHOOK_SECRET
+from checks.container import Image
+from checks.control_plane import ControlPlane, create_certificate
+from checks.load import Load
+from checks.machines import Machines
+from checks.pod import Pod
+from commands import ROOT, run, until
+
+NODES = [f"rollcall-{ordinal}" for ordinal in range(3)]
+
+
+def passed(what: str) -> None:
+    print(f"ok       {what}")
+
+
+class Cluster:
+    def __init__(self, artifacts: Path, work: Path) -> None:
+        self.work = work
+        [self.chart] = artifacts.glob("rollcall-[0-9]*.tgz")
+        self.plane = ControlPlane(work / "control-plane")
+        self.helm, self.kubectl = self.plane.helm, self.plane.kubectl
+        self.machines = Machines(self.plane, Image(artifacts, work / "image"), work / "machines")
+        self.pods = self.machines.pods
+
+    def install(self, *options: str, status: int = 0) -> str:
+        # Only the probe paces the rollouts.
+        return self.helm(
+            "install", "rollcall", self.chart, "--wait", "--set=minReadySeconds=0", *options, status=status
+        )
+
+    def upgrade(self, *options: str, status: int = 0) -> str:
+        return self.helm("upgrade", "rollcall", self.chart, "--reuse-values", *options, status=status)
+
+    def uninstall(self) -> None:
+        self.helm("uninstall", "rollcall", "--ignore-not-found")
+        self.kubectl("delete", "jobs,pods", "--all")
+
+    def cli(self, *arguments: str) -> str:
+        return self.pods["rollcall-0"].exec("rollcall", *arguments)
+
+    def status(self) -> Any:
+        return json.loads(self.cli("status", "--json"))
+
+    def wait(self, nodes: int = 3) -> None:
+        self.kubectl("rollout", "status", "statefulset/rollcall", "--timeout=5m")
+        until(lambda: len(self.machines.endpoints.get("rollcall", [])) == nodes, lambda: self.machines.endpoints)
+        self.cli("status", "--wait=2m", f"--expect-nodes={nodes}")
+
+    def keys(self) -> Any:
+        return self.plane.get("secrets/rollcall-keys")["data"]
+
+
+def catch_up(cluster: Cluster) -> None:
+    """The first pod to restart misses many writes, and has a slow link. It must have them all when it turns ready."""
+    cluster.install()
+    cluster.wait()
+    missed: dict[int, int] = {}
+
+    def fall_behind(pod: Pod) -> None:
+        cluster.cli("bench", "--load=sessions", "--users=1500", "--contacts=100", "--connections=4", "--keep")
+        run("tc", "qdisc", "add", "dev", pod.link, "root", "tbf", "rate", "2mbit", "burst", "32kb", "latency", "50ms")
+        missed.update({each["id"]: each["committed"] for each in cluster.status()["partitions"]})
+
+    cluster.machines.before_start["rollcall-2"] = fall_behind
+    following = cluster.pods["rollcall-1"]
+    cluster.upgrade("--set=config.limits.rooms=78")
+    until(lambda: missed and (cluster.pods["rollcall-2"].ready or following.deleted), cluster.status, timeout_s=300)
+    # The other nodes may get no report over the slow link.
+    partitions = json.loads(cluster.pods["rollcall-2"].exec("rollcall", "status", "--json"))["partitions"]
+    applied = {each["id"]: each["applied"]["rollcall-2"] for each in partitions}
+    behind = {
+        partition: index - applied[partition] for partition, index in missed.items() if applied[partition] < index
+    }
+    assert not behind, f"the rollout continued while rollcall-2 lacked entries of these partitions: {behind}"
+    run("tc", "qdisc", "delete", "dev", cluster.pods["rollcall-2"].link, "root")
+    cluster.wait()
+    passed("a rollout waits for a pod that catches up slowly")
+
+
+def pause_briefly(cluster: Cluster) -> None:
+    pod = cluster.pods["rollcall-1"]
+    pod.process.send_signal(signal.SIGSTOP)
+    threading.Timer(2, pod.process.send_signal, [signal.SIGCONT]).start()
+    for _ in range(100):
+        assert pod.ready, "brief lag took a pod out of the Service"
+        time.sleep(0.1)
+
+
+def cold_start(cluster: Cluster) -> None:
+    """Kills and replaces all pods. Two must become ready without the first."""
+    released = threading.Event()
+    cluster.machines.before_start["rollcall-0"] = lambda _: released.wait()
+    for name in NODES:
+        cluster.pods[name].process.kill()
+    cluster.kubectl("delete", "pods", *NODES)
+    until(lambda: all(cluster.pods[name].ready for name in NODES[1:]), lambda: "a quorum did not become ready")
+    until(lambda: len(cluster.machines.endpoints.get("rollcall", [])) == 2, lambda: cluster.machines.endpoints)
+    error = cluster.kubectl(
+        "drain", cluster.pods["rollcall-1"].spec["nodeName"], "--dry-run=server", "--force", "--timeout=3s", status=1
+    )
+    assert "disruption budget" in error, error
+    released.set()
+    cluster.wait()
+
+
+def rollouts(cluster: Cluster) -> None:
+    assert "violates PodSecurity" in cluster.kubectl(
+        "run", "unrestricted", "--image=none", "--dry-run=server", status=1
+    )
+    cluster.install()
+    cluster.wait()
+    cluster.helm("test", "rollcall")
+    assert not any(cluster.pods[name].restarts for name in NODES), "a pod crashed"
+    passed("first start and helm test, under restricted Pod Security")
+
+    keys, load = cluster.keys(), Load(cluster.machines)
+    with load.running():
+        cluster.upgrade("--set=config.limits.rooms=77")
+        cluster.wait()
+        assert all("= 77" in cluster.pods[name].exec("cat", "/etc/rollcall/rollcall.toml") for name in NODES)
+        cluster.helm("rollback", "rollcall")
+        cluster.wait()
+        assert not any("= 77" in cluster.pods[name].exec("cat", "/etc/rollcall/rollcall.toml") for name in NODES)
+    passed(f"upgrade and rollback under load: {len(load.acknowledged)} writes, none failed")
+    # The partitions that the pod leads fail over, which rejects the writes in flight.
+    with load.running(allow_503=True):
+        pause_briefly(cluster)
+    passed("a pod that pauses for 2 s stays in the Service")
+    cold_start(cluster)
+    passed("cold start; the disruption budget protects the quorum")
+
+    cluster.uninstall()
+    cluster.install()
+    cluster.wait()
+    load.verify()
+    assert cluster.keys() == keys
+    passed("reinstallation; the keys and all acknowledged writes remain")
+    cluster.kubectl("delete", "secret", "rollcall-keys")
+    assert "restore it" in cluster.upgrade(status=1)
+    cluster.uninstall()
+    assert "restore it" in cluster.install(status=1)
+    passed("lost keys are not regenerated")
+
+
+def assert_check_failed(cluster: Cluster, error: str) -> None:
+    assert "scale-check" in error, error
+    logs = [cluster.pods.pop(name).log.read_text() for name in list(cluster.pods) if "scale-check" in name]
+    assert any("for: rollcall-3" in log for log in logs), f"{error}\n{logs}"
+    assert not cluster.pods["rollcall-3"].deleted
+
+
+def scaling(cluster: Cluster) -> None:
+    cluster.install("--set=replicas=1")
+    cluster.upgrade("--set=replicas=3")
+    cluster.wait()
+    first, load = cluster.pods["rollcall-0"], Load(cluster.machines)
+    with load.running():
+        cluster.upgrade("--set=replicas=4")
+        cluster.wait(4)
+        assert "rollcall remove rollcall-3" in cluster.upgrade("--set=replicas=3", status=1)
+        assert_check_failed(cluster, cluster.helm("rollback", "rollcall", status=1))
+        # Helm leaves the rejected rollback pending. This returns to the deployed revision.
+        cluster.helm("rollback", "rollcall")
+        cluster.cli("drain", "rollcall-3")
+        until(lambda: len(cluster.machines.endpoints["rollcall"]) == 3, lambda: "the drained pod is ready")
+        assert_check_failed(cluster, cluster.upgrade("--set=replicas=3", status=1))
+        cluster.cli("remove", "rollcall-3")
+        cluster.upgrade("--set=replicas=3")
+        cluster.kubectl("delete", "pvc", "data-rollcall-3")
+        cluster.wait()
+    load.verify()
+    assert not first.deleted, "scaling restarted a pod"
+    passed("scaling from 1 to 3, 4 and 3; no upgrade or rollback stops a member")
+
+    cluster.upgrade("--set=config.limits.misspelled=1")
+    until(lambda: cluster.pods["rollcall-2"].restarts, lambda: "the invalid setting was accepted")
+    cluster.helm("rollback", "rollcall")
+    cluster.wait()
+    assert not first.deleted, "the invalid setting reached a second pod"
+    passed("an invalid setting stops at one pod, and is rolled back")
+
+
+def features(cluster: Cluster) -> None:
+    create_certificate(cluster.work / "tls", ["DNS:rollcall", *(f"DNS:{name}.rollcall-peers" for name in NODES)])
+    cluster.kubectl("create", "secret", "generic", "certificate", f"--from-file={cluster.work}/tls")
+    cluster.kubectl("create", "secret", "generic", "webhooks", f"--from-literal=crm={WEBHOOK_SECRET}")
+    # The PodMonitor needs the Prometheus Operator.
+    cluster.install(f"--values={ALL_FEATURES}", "--set=podMonitor.enabled=false")
+    cluster.wait()
+    cluster.helm("test", "rollcall")
+    cluster.kubectl("create", "job", "first-backup", "--from=cronjob/rollcall-backup")
+    cluster.kubectl("wait", "job/first-backup", "--for=condition=Complete", "--timeout=90s")
+    status = cluster.status()
+    assert status["last_backup_at"], status
+    assert [webhook["name"] for webhook in status["webhooks"]] == ["crm"], status["webhooks"]
+    assert {node["zone"] for node in status["nodes"]} == {"a", "b", "c"}, status["nodes"]
+    cluster.upgrade("--wait")
+    passed("client and peer TLS, zones, a provider, a webhook and a backup")
+
+    last = cluster.pods["rollcall-2"]
+    cluster.upgrade("--set=tls.peer.existingSecret=")
+    until(lambda: cluster.pods["rollcall-2"] is not last, lambda: "the rollout did not start")
+    cluster.kubectl("delete", "pods", *NODES[:2])
+    cluster.wait()
+    passed("turning peer TLS off")
+
+
+def manifests(cluster: Cluster) -> None:
+    keys = [f"--from-literal={name}.key={secrets.token_hex()}" for name in ("auth", "cluster")]
+    cluster.kubectl("create", "secret", "generic", "rollcall-keys", *keys)
+    cluster.kubectl("apply", "--kustomize", ROOT / "deploy/kubernetes")
+    cluster.wait()
+    first = cluster.pods["rollcall-2"]
+    cluster.helm(
+        "install",
+        "rollcall",
+        cluster.chart,
+        "--take-ownership",
+        "--force-conflicts",
+        "--set=keys.existingSecret=rollcall-keys",
+    )
+    cluster.helm("test", "rollcall")
+    assert not first.deleted, "the adoption restarted a pod"
+    passed("the plain manifests, and their adoption by Helm")
+
+
+def abort(failure: threading.ExceptHookArgs) -> None:
+    traceback.print_exception(failure.exc_value)
+    os._exit(1)
+
+
+def main(artifacts: str, work: str, *chosen: str) -> None:
+    scenarios = {scenario.__name__: scenario for scenario in (catch_up, rollouts, scaling, features, manifests)}
+    if unknown := set(chosen) - scenarios.keys():
+        sys.exit(f"unknown scenario: {', '.join(unknown)}; choose from {', '.join(scenarios)}")
+    threading.excepthook = abort
+    cluster = Cluster(Path(artifacts), Path(work))
+    print(run("kube-apiserver", "--version").strip(), "and Helm", cluster.helm("version", "--short").strip())
+    for name in chosen or scenarios:
+        scenarios[name](cluster)
+        cluster.uninstall()
+        cluster.kubectl("delete", "pvc,secrets", "--all")
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,61 @@
+"""Copies files of the repository into a package, and keeps the links in its pages working."""
+
+import os
+import re
+import shutil
+from pathlib import Path
+
+# A relative link. Code is matched first, so that nothing in it is taken for one.
+LINK = re.compile(r"```.*?```|`[^`\n]*`|\[(?P<text>[^\[\]]*)\]\((?P<path>[^)#:\s]+)(?P<anchor>#[^)]*)?\)", re.DOTALL)
+
+# Each layout maps a path in the repository to one in the package.
+LICENSES = {name: name for name in ("LICENSE-APACHE", "LICENSE-MIT")}
+SHARED = {
+    **LICENSES,
+    **{name: name for name in ("CHANGELOG.md", "deploy/alerts.yml", "deploy/grafana.json", "deploy/haproxy.cfg")},
+    "config/rollcall.example.toml": "rollcall.example.toml",
+    "examples": "examples",
+}
+DEBIAN_DOCS = {**SHARED, "docs": "."}
+TARBALL = {
+    **SHARED,
+    "docs": "docs",
+    "README.md": "README.md",
+    "deploy/rollcall-backup": "rollcall-backup",
+    "deploy/systemd": "systemd",
+}
+
+
+def copy_file(source: Path, target: Path) -> None:
+    """Copies a file with standard permissions, whatever the umask of the checkout was."""
+    target.parent.mkdir(parents=True, exist_ok=True)
+    shutil.copyfile(source, target)
+    target.chmod(0o755 if source.stat().st_mode & 0o100 else 0o644)
+
+
+def relink(page: Path, checkout: Path, targets: dict[Path, Path]) -> str:
+    """The page with its links adjusted. A link to a file outside the package becomes text."""
+
+    def replace(link: re.Match[str]) -> str:
+        if not link["path"]:
+            return link[0]
+        linked = (page.parent / link["path"]).resolve()
+        if linked not in targets:
+            return f"{link['text']} (`{linked.relative_to(checkout)}` in the repository)"
+        return f"[{link['text']}]({os.path.relpath(targets[linked], targets[page].parent)}{link['anchor'] or ''})"
+
+    return LINK.sub(replace, page.read_text())
+
+
+def copy(checkout: Path, layout: dict[str, str], package: Path) -> None:
+    checkout = checkout.resolve()
+    targets = {
+        path: package / target / path.relative_to(checkout / source)
+        for source, target in layout.items()
+        for path in [checkout / source, *(checkout / source).rglob("*")]
+    }
+    for path, target in targets.items():
+        if not path.is_dir():
+            copy_file(path, target)
+        if path.suffix == ".md":
+            target.write_text(relink(path, checkout, targets))
