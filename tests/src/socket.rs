@@ -12,9 +12,9 @@ use crate::{
     upgrade::{Upgrade, upgrade},
     wait::DEADLINE,
 };
-use futures::SinkExt;
+use futures::{SinkExt, StreamExt};
 use serde_json::{Value, json};
-use std::io;
+use std::{collections::HashMap, io};
 use tokio::{
     net::TcpStream,
     time::{Instant, timeout, timeout_at},
@@ -101,6 +101,33 @@ impl Socket {
     /// What happened instead of a welcome.
     pub async fn try_gateway(address: &str, token: &str, query: &str) -> Result<Self, String> {
         Self::try_connect_to("gateway", address, token, query).await
+    }
+
+    /// Like [`try_connect`](Self::try_connect), through a gateway with `service_token`. A stream always has a session, and its welcome
+    /// lacks the session's id.
+    ///
+    /// # Errors
+    /// What happened instead of an open stream.
+    pub async fn try_stream(address: &str, service_token: &str, token: &str, query: &str) -> Result<Self, String> {
+        let query: HashMap<&str, &str> = query.split('&').filter_map(|pair| pair.split_once('=')).collect();
+        let resume = query.get("resume").map(|resume| format!("resume={resume}")).unwrap_or_default();
+        let mut socket = Self::try_gateway(address, service_token, &resume).await?;
+        socket.tunnel = Some(Tunnel::new(token, query));
+        socket.try_send(&json!({"id": 0, "token": token})).await.map_err(|error| error.to_string())?;
+        match socket.next_patiently().await {
+            Delivered::Frame(frame) if frame["type"] == "ok" => {
+                socket.welcome["resumed"] = (frame["new"] == json!([])).into()
+            }
+            other => return Err(format!("{other:?} instead of an open stream")),
+        }
+        Ok(socket)
+    }
+
+    async fn next_message(&mut self) -> Option<Result<Message, Error>> {
+        match &mut self.tunnel {
+            Some(tunnel) => tunnel.next(&mut self.stream).await,
+            None => self.stream.next().await,
+        }
     }
 
     async fn try_connect_to(route: &str, address: &str, token: &str, query: &str) -> Result<Self, String> {

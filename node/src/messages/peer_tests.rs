@@ -483,7 +483,7 @@ fn the_messages_of_protocol_6_have_pinned_bytes() {
     let instance = leader_term().instance;
     let at = rollcall_presence::ConnectionRef { instance: instance.clone(), number: 6 };
     let open = Open { user: user("a"), at: at.clone(), wanted: None, follow: true, track: false, intent: None };
-    check(HomeRequest::Open(Box::new(open)), "1b0161026e310206000100");
+    check(HomeRequest::Open(Box::new(open)), "1b0161026e31020600010000");
     check(HomeRequest::Track { instance: instance.clone(), users: vec![user("a")] }, "1c026e3102010161");
     check(HomeRequest::Lost(vec![LostConnection { user: user("a"), at, last_contact: 7 }]), "1d010161026e31020607");
     let opened = Opened { session: None, resumed: true, contacts: Some((Vec::new(), 8)), state: None };

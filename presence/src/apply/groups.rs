@@ -108,7 +108,7 @@ impl<R: Relations> Transaction<'_, R> {
         if let Some(deletion) =
             stored.mark.filter(|mark| mark.is_deletion && (self.is_known || !changed.list.is_empty()))
         {
-            self.mark_profile(deletion.at_s); // the group mark may be about to lose that time
+            self.mark_profile(deletion.at_s.min(self.now / 1_000)); // the group mark may be about to lose that time
         }
         let left = stored.ids().filter(|group| changed.added_at(group).is_none()).map(|group| (group, None));
         let joined = changed.list.iter().filter(|(group, _)| stored.added_at(group).is_none());

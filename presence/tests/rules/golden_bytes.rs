@@ -392,5 +392,11 @@ fn gateways_session_meta_and_profile_claims() {
         (Some(Box::new(SessionMeta { object, order: 6 })), Some(SessionStream { number: 8, is_closed: true }));
     let sessions = vec![Session { kind: SessionKind::Gateway, meta, stream, resume_hash: None, ..a_session() }];
     let lease = Lease { gateway, epoch: 2, held_by: connection(2), attached_at: 10, unsynced_since: Some(11) };
-    golden(&(intents, UserRecord { sessions, profile_mark_s: 12, ..UserRecord::unknown() }, lease), "GOLD");
+    golden(
+        &(intents, UserRecord { sessions, profile_mark_s: 12, ..UserRecord::unknown() }, lease),
+        "0c180273310377656201010001077b2261223a317d190273310000001a010141027b7d091b00026e3202021b01026e32 \
+            020201041b02041c050205000273310103776562001c0502050101010001077b2261223a317d1c050205021c05020503 \
+            1c050205040100027b7d01071c050205050000027b7d00010273310377656201020201077b2261223a317d06011001fb \
+            e803fbd0070301026e320202000000030000000000000004000c0502026e3202020a010b",
+    );
 }

@@ -29,6 +29,9 @@ except ImportError as error:
 # Seconds of silence before a ping, and before giving up. That leaves time to resume within the default grace period.
 PING_AFTER_S = 4
 LOST_AFTER_S = 8
+# For the same reason, attempts to reconnect are frequent and brief. Gateways are too few to cause a storm.
+RECONNECT_DELAY_MAX_S = 1.5
+RECONNECT_TIMEOUT_S = 6
 # The token is checked after half of its remaining lifetime, within these limits.
 RENEWAL_MIN_S = 1
 RENEWAL_MAX_S = 60
@@ -74,8 +77,15 @@ class Connection:
                     raise
                 logger.warning("the gateway is reconnecting: %s", error)
                 self._transport.urls.fail_over(url)
-                await asyncio.sleep(retry_delay(self._failures, error))
+                await asyncio.sleep(min(retry_delay(self._failures, error), RECONNECT_DELAY_MAX_S))
                 self._failures += 1
+
+    async def close(self, code: int) -> None:
+        """Sends the closes of streams first, which may ask for a grace period."""
+        while (outgoing := self._owner.next_frame()) and outgoing.frame["type"] == "close":
+            await self._send(outgoing)
+        if self.socket:
+            await self.socket.close(code)
 
     def _is_final(self, error: Exception) -> bool:
         if self.was_connected.is_set():
@@ -87,11 +97,12 @@ class Connection:
         """Runs one connection, and raises the reason for its end."""
         token, request_id = self._transport.token(), str(uuid4())
         query = urlencode({name: value for name, value in self._query.items() if value})
+        timeout = min(self._transport.timeout, RECONNECT_TIMEOUT_S if self.was_connected.is_set() else math.inf)
         try:
             socket = await connect(
                 f"ws{url.removeprefix('http')}/v1/gateway?{query}",
                 additional_headers={"authorization": f"Bearer {token}", "x-request-id": request_id},
-                open_timeout=self._transport.timeout,
+                open_timeout=timeout,
                 compression=None,
                 ping_interval=None,
                 **self._tls,

@@ -116,8 +116,7 @@ class Gateway:
             return
         self._end()
         try:
-            if self._connection.socket:
-                await self._connection.socket.close(CLOSE_WITH_GRACE if grace else CLOSE_NORMAL)
+            await self._connection.close(CLOSE_WITH_GRACE if grace else CLOSE_NORMAL)
         finally:
             self._task.cancel()
         await asyncio.wait([self._task])

@@ -9,6 +9,9 @@ import { frameError, type GatewayWelcome, type Incoming, type Notice, type Outgo
 /** Seconds of silence before a ping, and before giving up. That leaves time to resume within the default grace period. */
 const PING_AFTER_S = 4;
 const LOST_AFTER_S = 8;
+/** For the same reason, attempts to reconnect are frequent and brief. Gateways are too few to cause a storm. */
+const RECONNECT_DELAY_MAX_MS = 1_500;
+const RECONNECT_TIMEOUT_S = 6;
 /** The token is checked after half of its remaining lifetime, within these limits. */
 const RENEWAL_MIN_MS = 1_000;
 const RENEWAL_MAX_MS = 60_000;
@@ -56,12 +59,13 @@ export class Connection {
         if (!this.#wasConnected && (!isTransient(error) || this.#failures >= this.transport.retries)) throw error;
         if (attempt) this.transport.failOver(attempt);
         this.transport.report(error);
-        delay = retryDelay(this.#failures++, error);
+        delay = Math.min(retryDelay(this.#failures++, error), RECONNECT_DELAY_MAX_MS);
       }
     }
   }
 
-  close(code: number): void {
+  close(code: number, last: Outgoing[]): void {
+    for (const { frame } of last) this.#send({ frame });
     this.#socket?.close(code);
     this.#stop.abort();
   }
@@ -102,9 +106,10 @@ export class Connection {
         this.#stop.signal.onabort = () => this.#socket ?? lost();
         // Counting ticks, unlike reading a clock, does not mistake a blocked event loop for a silent server.
         let silence = 0;
+        const timeout = Math.min(this.transport.timeout / 1_000, this.#wasConnected ? RECONNECT_TIMEOUT_S : Infinity);
         timer = setInterval(() => {
           if (++silence === PING_AFTER_S) this.#send({ frame: { type: 'ping' } });
-          if (silence >= (this.#socket ? LOST_AFTER_S : this.transport.timeout / 1_000))
+          if (silence >= (this.#socket ? LOST_AFTER_S : timeout))
             fail(new RollcallError('timeout', `${url} did not respond in time.`, { requestId }));
         }, 1_000);
         socket.on('error', lost).on('close', () => lost());

@@ -141,7 +141,8 @@ export class Gateway {
 
   /** Closes all streams. With `grace`, another process can resume their sessions. */
   async close({ grace = false }: CloseOptions = {}): Promise<void> {
-    this.#connection.close(grace ? CLOSE_WITH_GRACE : CLOSE_NORMAL);
+    const closes = [...this.#closing].flatMap(() => this.#nextClose() ?? []);
+    this.#connection.close(grace ? CLOSE_WITH_GRACE : CLOSE_NORMAL, closes);
     this.#end();
     await this.closed;
   }

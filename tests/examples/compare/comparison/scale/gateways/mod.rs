@@ -62,6 +62,7 @@ pub(in super::super) async fn measure(plan: &Plan, results: &mut Results) {
     run.change().await;
     run.kill_gateway(first).await;
     run.kill_node().await;
+    run.tasks.shutdown().await;
 }
 
 impl Run<'_> {
