@@ -12,6 +12,11 @@ pub const ACTOR_IDLE_MS: u64 = 2_000;
 pub const ACTORS_PASSIVATED_PER_CHECK: usize = 20_000;
 /// Expiries that a partition starts per tick, and has in flight. This spreads mass expiries to 2,000 a second for each partition.
 pub const DUE_PER_TICK: usize = 200;
+/// The time between the ends of two sessions of a lost gateway in one partition, ms. All partitions end theirs at once, and other writes
+/// must not wait behind that fan-out.
+pub const STREAM_EXPIRY_STEP_MS: u64 = 15;
+/// The time over which these ends are spread at most, ms: users must not stay online for long because their gateway was large.
+pub const STREAM_EXPIRY_SPREAD_MS: u64 = 60_000;
 /// Session timers that a partition checks per tick, including those that are only set again because of a heartbeat: a few milliseconds of
 /// work. This covers 40,000 sessions a second.
 pub const TIMERS_CHECKED_PER_TICK: usize = 4_000;

@@ -17,7 +17,7 @@ pub(crate) fn server_at(address: &str) -> Server {
 pub struct Roll {
     addresses: Arc<Mutex<Vec<String>>>,
     secret: Arc<str>,
-    /// Whether every other room member and group follower connects through a gateway.
+    /// Whether every other group follower connects through a gateway.
     pub(crate) has_gateways: bool,
 }
 

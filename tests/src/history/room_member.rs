@@ -180,9 +180,7 @@ impl MemberTask {
             let address = self.via.clone().unwrap_or_else(|| self.roll.address(self.place));
             let query = format!("watch=none&device=web{resume}");
             let mut pause = AGAIN;
-            if let Ok(Ok(mut socket)) =
-                timeout(WELCOME_MAX, self.roll.connect(&self.user, &address, &token, &query)).await
-            {
+            if let Ok(Ok(mut socket)) = timeout(WELCOME_MAX, Socket::try_connect(&address, &token, &query)).await {
                 resume = socket.welcome["resume"].as_str().map_or_else(String::new, |token| format!("&resume={token}"));
                 let lost_at = self.stay(&mut socket, &mut pause).await;
                 lock(&self.record).loses_connection(lost_at);

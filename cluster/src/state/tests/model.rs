@@ -31,7 +31,7 @@ struct User {
 
 impl Relations for User {
     fn protocol_version(&self) -> u16 {
-        rollcall_presence::PROTOCOL_VERSION
+        rollcall_presence::PROTOCOL_WITH_PACKED_ROWS // the newest of the replicas
     }
 
     fn added_at(&self, list: ListKind, other: &UserId) -> Option<UnixMs> {

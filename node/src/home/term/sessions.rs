@@ -13,8 +13,8 @@ use crate::{
     home::{last_seen::ReportedLastSeen, nodes::HomeConfig, rooms::Moment},
     injected_bugs::{self, InjectedBug},
     limits::{
-        DUE_PER_TICK, LAST_SEEN_PER_MESSAGE, ROOM_REJOIN_MS, SESSION_WAIT_MS, STREAMS_PER_PAGE, TICK_MS,
-        TIMER_RETRY_MS, TIMERS_CHECKED_PER_TICK,
+        DUE_PER_TICK, LAST_SEEN_PER_MESSAGE, ROOM_REJOIN_MS, SESSION_WAIT_MS, STREAM_EXPIRY_SPREAD_MS,
+        STREAM_EXPIRY_STEP_MS, STREAMS_PER_PAGE, TICK_MS, TIMER_RETRY_MS, TIMERS_CHECKED_PER_TICK,
     },
     messages::{peer::SessionSeen, request::ListedSession},
 };
@@ -134,7 +134,12 @@ impl Sessions {
         let last_seen = self.table.get(slot).map_or(0, |live| live.unix_ms);
         if let Some(gateway) = user.as_lease_holder().and_then(|(gateway, _)| self.table.by_gateway.get_mut(&gateway)) {
             gateway.ended = Some((cause, last_seen));
-            gateway.streams.iter().for_each(|(_, stream)| self.timers.set(*stream, now.monotonic_ms));
+            let count = gateway.streams.len() as u64;
+            let spread_ms =
+                if cause == EndCause::Closed { 0 } else { STREAM_EXPIRY_SPREAD_MS.min(count * STREAM_EXPIRY_STEP_MS) };
+            for (n, (_, stream)) in (0..).zip(&gateway.streams) {
+                self.timers.set(*stream, now.monotonic_ms + n * spread_ms / count);
+            }
         }
         self.timers.clear(&slot);
         self.graces.remove(&slot);
