@@ -27,8 +27,8 @@ async fn the_status_has_exactly_the_listed_fields() {
     let whole = "cluster_id healthy last_backup_at moves nodes nodes_total nodes_up partitions protocol ring version warnings webhooks";
     assert_eq!(fields(&status), whole.split(' ').collect::<Vec<_>>());
     assert_eq!(fields(&status["ring"]), ["epoch", "partitions", "replication"]);
-    let node = "build connections disk_available_bytes disk_size_bytes down_since http name partitions_held partitions_led peer \
-        protocol replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes uptime_s user_actors version zone";
+    let node = "build connections disk_available_bytes disk_size_bytes down_since gateways http name partitions_held partitions_led \
+        peer protocol replica_lag_entries replica_lag_ms rss_bytes sessions state store_bytes uptime_s user_actors version zone";
     for row in status["nodes"].as_array().expect("nodes") {
         assert_eq!(fields(row), node.split(' ').collect::<Vec<_>>());
     }

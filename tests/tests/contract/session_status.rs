@@ -139,7 +139,7 @@ async fn an_activity_frame_takes_the_status_of_its_session() {
 }
 
 #[tokio::test]
-async fn a_session_carries_nothing_but_online_or_dnd_and_a_short_text() {
+async fn a_session_status_is_online_or_dnd_with_a_short_text() {
     let [alice] = server().people(["alice"]);
     let session = alice.open("web", "active").await;
     let path = format!("/v1/users/me/sessions/{session}");
@@ -148,7 +148,7 @@ async fn a_session_carries_nothing_but_online_or_dnd_and_a_short_text() {
         (json!({"status": "invisible"}), "status"),
         (json!({"status": "dnd", "text": "x".repeat(513)}), "text"),
         (json!({"status": "dnd", "text": "two\nlines"}), "text"),
-        (json!({"status": "dnd", "meta": {}}), "meta"),
+        (json!({"status": "dnd", "meta": []}), "meta"),
     ] {
         let opened = alice.post("/v1/users/me/sessions", bad.clone()).await.problem(400, "invalid_request");
         let heard = alice.put(&path, bad.clone()).await.problem(400, "invalid_request");

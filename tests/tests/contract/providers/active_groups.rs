@@ -26,7 +26,11 @@ async fn user_in_two() -> (String, Organization, Organization) {
     let join = async |colleague: Client| {
         let group = format!("of-{}", colleague.id);
         let _ = stage().service().put_bare(&format!("/v1/groups/{group}/members/{}", colleague.id)).await.must(204);
-        let _ = colleague.put("/v1/users/me/profile", json!({"name": "Colleague"})).await.must(200);
+        let _ = stage()
+            .service()
+            .put(&format!("/v1/users/{}/profile", colleague.id), json!({"name": "Colleague"}))
+            .await
+            .must(200);
         let tab = signed("active", &user.id, json!(group));
         let _ = tab.get(ME).await.must(200);
         Organization {
