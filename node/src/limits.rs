@@ -149,6 +149,10 @@ pub const COMPARE_RETRY_MS: u64 = 1_000;
 pub const SYNC_RETRY_MS: u64 = 300;
 /// How long a home may be unreachable before its users are marked stale, ms: an election is usually over by then.
 pub const HOME_LOST_MS: u64 = 2_000;
+/// The work of marking users as stale or fresh in one tick. A step is one user, so 50,000 watchers a second are notified at most.
+pub const STALE_STEPS_PER_TICK: usize = 20_000;
+/// The steps that the notification of one watcher counts as.
+pub const STALE_STEPS_PER_WATCHER: usize = 4;
 /// How long one step of an announcement may take, ms.
 pub const SYNC_DEADLINE_MS: u64 = 3_000;
 /// Partitions that are announced at once: limits the memory for their pages.

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     injected_bugs::{self, InjectedBug},
-    limits::{CONNECTION_FIXES_CONCURRENCY, SUBJECTS_PER_REQUEST},
+    limits::{ENTRIES_PER_PAGE, CONNECTION_FIXES_CONCURRENCY, SUBJECTS_PER_REQUEST},
     messages::{
         announcement::{AnnouncementPage, ConnectionCorrection, ConnectionEntry, ConnectionFix},
         batch::PartitionRequest,
@@ -20,7 +20,7 @@ use crate::{
         resume::ResumePoint,
     },
     subscriptions::{
-        announcements::{Announcement, Resumption, subject_pages},
+        announcements::{Resumption, connection_page, subject_pages}, registry::PartitionConnections, subject::Subject,
         outbox::Outbox,
         slot::Decision,
     },
@@ -47,8 +47,10 @@ struct Announcing<'a> {
 impl Announcing<'_> {
     /// Announces everything. Returns the number from which on connections are not included.
     async fn in_full(&mut self) -> Result<u64, HomeLost> {
-        let Announcement { pages, below } = self.sync.registry.announcement(self.partition);
-        self.send_pages(pages).await?;
+        let PartitionConnections { connections, below } = self.sync.registry.of_partition(self.partition);
+let subjects = self.sync.registry.subjects().of_partition(self.partition);
+for connections in connections.chunks(ENTRIES_PER_PAGE) { self.send_pages(vec![connection_page(connections)]).await?; }
+self.send_subjects(&subjects).await?;
         Ok(below)
     }
 
@@ -66,11 +68,17 @@ impl Announcing<'_> {
             recheck.extend(self.sync.registry.apply_changes(&changes));
             self.correct_connections(changes.connections).await;
         }
-        self.send_pages(subject_pages(&recheck)).await?;
+        self.send_subjects(&recheck).await?;
         Ok(Some(below))
     }
 
-    async fn send_pages(&mut self, pages: Vec<AnnouncementPage>) -> Result<(), HomeLost> {
+    /// Builds a few pages at a time: collecting all viewers of a large partition would block a worker.
+async fn send_subjects(&mut self, subjects: &[Arc<Subject>]) -> Result<(), HomeLost> {
+for subjects in subjects.chunks(ENTRIES_PER_PAGE) { self.send_pages(subject_pages(subjects)).await?; }
+Ok(())
+}
+
+async fn send_pages(&mut self, pages: Vec<AnnouncementPage>) -> Result<(), HomeLost> {
         for page in pages {
             self.note_sent(&page.connections, page.subjects.iter().map(|entry| &entry.user));
             let announced = page.subjects.clone();
@@ -127,7 +135,9 @@ impl HomeSync {
         partition: PartitionId,
         step: AnnouncementStep,
     ) -> Result<PeerReply, HomeLost> {
-        let instance = self.registry.instance().clone();
+        // A step for a local home waits for no socket, so the worker would not poll those of Raft either.
+tokio::task::yield_now().await;
+let instance = self.registry.instance().clone();
         self.request_once(partition, PeerRequest::Announce { partition, instance, step }).await
     }
 

@@ -3,7 +3,7 @@
 //! Events may come from any task. They only change values under their partition's lock; the resulting work runs in tasks of its own, with a
 //! limited number of announcements at once.
 
-use super::partition_sync::{Compared, PartitionSync, SyncEffect, SyncEvent};
+use super::{stale_marks::StaleMarks, partition_sync::{Compared, PartitionSync, SyncEffect, SyncEvent}};
 use crate::{
     clock::Clock,
     limits::{ANNOUNCE_CONCURRENCY, PAUSE_RECOVERY_MS, PAUSE_THRESHOLD_MS, SYNC_DEADLINE_MS},
@@ -33,10 +33,11 @@ use tokio::sync::Semaphore;
 
 /// Keeps all homes informed about this node's connections and watches.
 pub struct HomeSync {
-    /// One lock each: marking the users of a partition as stale must not hold up the batches of the others.
+    /// One lock each, so that no partition holds up the batches of the others.
     partitions: Vec<Mutex<PartitionSync>>,
     /// Users that homes sent presences of, although no connection here watches them. The homes are notified.
     unwatched_users: Mutex<HashSet<UserId>>,
+    stale_marks: Mutex<StaleMarks>,
     pub(super) homes: Arc<Homes>,
     pub(super) registry: Arc<ConnectionRegistry>,
     clock: Arc<dyn Clock>,
@@ -77,7 +78,7 @@ impl HomeSync {
         let spread = |n: u64| crate::limits::COMPARE_INTERVAL_MS * n / count.max(1);
         Arc::new(Self {
             partitions: (0..count).map(|n| Mutex::new(PartitionSync::new(now, spread(n)))).collect(),
-            unwatched_users: Mutex::default(),
+            unwatched_users: Mutex::default(), stale_marks: Mutex::default(),
             homes,
             registry,
             clock,
@@ -97,6 +98,7 @@ impl HomeSync {
         for effect in sync.on(event, self.clock.monotonic_ms()) {
             self.execute(partition, effect);
         }
+if sync.is_lost() { self.stale_marks.lock().cancel_fresh(partition); }
     }
 
     /// How much this node knows of the decisions that the home had made before it sent a batch; `None` if the batch is outdated.
@@ -235,6 +237,7 @@ impl HomeSync {
             }
             self.on(id, SyncEvent::Tick { in_use });
         }
+self.stale_marks.lock().tick();
         // After a pause, this node first has to find out which links are gone.
         let has_recovered = now.saturating_sub(self.resumed_at.load(Ordering::Relaxed)) >= PAUSE_RECOVERY_MS;
         if self.was_isolated.load(Ordering::Acquire) && has_recovered && self.is_settled() {
@@ -284,7 +287,8 @@ impl HomeSync {
         match effect {
             SyncEffect::Stale(stale) => {
                 tracing::debug!(%partition, stale, "partition staleness changed");
-                self.registry.set_stale(partition, stale);
+                let subjects = self.registry.subjects().of_partition(partition);
+self.stale_marks.lock().begin(partition, stale, subjects);
             }
             SyncEffect::Decided => self.registry.complete_decisions(partition),
             SyncEffect::Announce(from) => {

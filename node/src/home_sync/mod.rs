@@ -11,6 +11,7 @@ pub(crate) mod driver;
 pub(crate) mod member_feed;
 pub(crate) mod partition_sync;
 mod rooms;
+mod stale_marks;
 mod tracking;
 
 pub(crate) use driver::HomeSync;

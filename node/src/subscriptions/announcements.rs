@@ -14,14 +14,6 @@ use crate::{
 use rollcall_presence::PartitionId;
 use std::sync::Arc;
 
-/// Everything that this node announces to the home of a partition.
-#[derive(Debug)]
-pub struct Announcement {
-    /// Connections and watches, in pages of limited size.
-    pub pages: Vec<AnnouncementPage>,
-    /// Connections from this number on are not included.
-    pub below: u64,
-}
 
 /// What this node announces when it resumes.
 #[derive(Debug)]
@@ -41,23 +33,8 @@ impl ConnectionRegistry {
         self.subjects().watches(partition) || self.serves(partition) || self.rooms().has_any_of(partition)
     }
 
-    /// All connections and watches that concern the home of a partition.
-    #[must_use]
-    pub fn announcement(&self, partition: PartitionId) -> Announcement {
-        let PartitionConnections { connections, below } = self.of_partition(partition);
-        let mut paged = PageBuilder::default();
-        for of in &connections {
-            let mut entry = connection_entry(of);
-            if let Some(known) = &mut entry.follows {
-                of.outbox.contacts().iter().for_each(|user| known.add(user));
-            }
-            paged.with(1).connections.push(entry);
-        }
-        self.subjects().of_partition(partition).iter().for_each(|subject| paged.add_subject(subject));
-        Announcement { pages: paged.pages, below }
-    }
 
-    /// The same without viewers and contacts, so that the cost does not grow with the number of watches.
+    /// The connections and watched users of a partition, without viewers and contacts, so that the cost does not grow with the number of watches.
     #[must_use]
     pub fn resumption(&self, partition: PartitionId, from: ResumePoint) -> Resumption {
         let PartitionConnections { connections, below } = self.of_partition(partition);
@@ -77,6 +54,16 @@ impl ConnectionRegistry {
         let pages = pages.take_while(|page| !(page.connections.is_empty() && page.subjects.is_empty())).collect();
         Resumption { pages, recheck, below }
     }
+}
+
+/// The page that announces `connections` with their contacts.
+pub(crate) fn connection_page(connections: &[RegisteredConnection]) -> AnnouncementPage {
+let with_contacts = |of| {
+let mut entry = connection_entry(of);
+if let Some(known) = &mut entry.follows { of.outbox.contacts().iter().for_each(|user| known.add(user)); }
+entry
+};
+AnnouncementPage { connections: connections.iter().map(with_contacts).collect(), subjects: Vec::new() }
 }
 
 /// The pages that announce `subjects` with their viewers.

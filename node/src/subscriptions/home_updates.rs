@@ -1,4 +1,4 @@
-//! Applies the response to an announcement, and the loss or return of a home, to the watched users of a partition.
+//! Applies the response to an announcement to the watched users of a partition.
 
 use super::{latest::KnownDecisions, registry::ConnectionRegistry, subject::Subject};
 use crate::messages::{
@@ -12,10 +12,6 @@ use std::{
 };
 
 impl ConnectionRegistry {
-    /// Marks the partition's users as stale when their home is lost, and as fresh when it is back.
-    pub fn set_stale(&self, partition: PartitionId, stale: bool) {
-        self.subjects().of_partition(partition).iter().for_each(|subject| subject.set_stale(stale));
-    }
 
     /// Notes that a presence of the partition's users was stored without confirmation of a home. This causes another announcement.
     pub fn flag_unconfirmed(&self, partition: PartitionId) {

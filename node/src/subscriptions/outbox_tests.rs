@@ -283,7 +283,7 @@ fn what_is_not_worth_sending_holds_up_nothing() {
     let watch = Watch::of(&names.iter().map(String::as_str).collect::<Vec<_>>());
     let (last, others) = names.split_last().unwrap();
     for stale in [true, false] {
-        others.iter().for_each(|name| watch.subjects.get(&user(name)).unwrap().set_stale(stale));
+        others.iter().for_each(|name| _ = watch.subjects.get(&user(name)).unwrap().set_stale(stale));
     }
     watch.set_presence(last, 2, 2);
     assert_eq!(watch.versions(), [sent(last, 2)]);

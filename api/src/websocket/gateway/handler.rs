@@ -27,12 +27,12 @@ use hyper::upgrade::OnUpgrade;
 use serde_json::json;
 use std::{
     future::poll_fn,
-    pin::Pin,
+    pin::{Pin, pin},
     sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
-use tokio::time::{Sleep, sleep, timeout};
+use tokio::{task::yield_now, time::{Sleep, sleep, timeout}};
 use tokio_tungstenite::tungstenite::{
     Message,
     protocol::frame::{
@@ -126,7 +126,8 @@ impl GatewayHandler {
         let before = (self.streams.output.is_busy(), self.streams.output.is_full());
         let _pending = self.poll_write(cx)?;
         if has_worked || before != (self.streams.output.is_busy(), self.streams.output.is_full()) {
-            cx.waker().wake_by_ref();
+            // Unlike a plain wake-up, this lets the worker poll its sockets first. Raft must not wait for dozens of turns.
+let _pending = pin!(yield_now()).poll(cx);
         }
         Ok(())
     }
