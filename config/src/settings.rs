@@ -389,6 +389,9 @@ section! {
         /// WebSocket ping interval, in milliseconds. A connection that is silent for two intervals plus 5 s is considered dead.
         ping_interval_ms: u64 = 20_000, Constraint::Integer { min: 50, max: 3_600_000, unit: "ms" },
             "Shorter than the idle timeout of common proxies (60 s) and mobile networks (30 s)";
+        /// Longest ping interval that a client can request with `ping_ms`, in milliseconds. In effect at least the usual interval.
+        max_ping_interval_ms: u64 = 300_000, Constraint::Integer { min: 50, max: 3_600_000, unit: "ms" },
+            "A client that vanishes stays online this much longer. Keep it below the idle timeout of your proxies";
         /// Minimum interval between writes to a busy connection, in milliseconds. Up to 20, a WebSocket skips it while the node keeps up.
         flush_ms: u64 = 20, Constraint::Integer { min: 0, max: 10_000, unit: "ms" },
             "Batches socket writes during bursts. Users do not notice a 20 ms delay";

@@ -72,6 +72,7 @@ const REJECTED_CLOSE_BASE: u16 = 4_000;
 struct Admitted {
     identity: Arc<Identity>,
     request: ConnectRequest,
+    ping_ms: u64,
     welcome: Welcome,
     connection: Box<dyn Connection>,
 }
@@ -179,7 +180,9 @@ async fn check_handshake(
 
 /// Opens a user's connection.
 async fn admit(api: Api, identity: Arc<Identity>, query: Option<String>) -> Result<Admitted, Problem> {
-    let request = connect_request(&identity, query.as_deref())?;
+    let query = Query::parse(query.as_deref(), &["device", "watch", "session", "setting", "resume", "ping_ms"])?;
+let (request, presence) = (connect_request(&identity, &query)?, &api.options().presence);
+let ping_ms = query.integer("ping_ms", 0, u64::MAX)?.unwrap_or(0).min(presence.max_ping_interval_ms).max(presence.ping_interval_ms);
     api.rates().user(&identity, Cost { contacts: request.watch_contacts, ..Cost::write(0) })?;
     api.sync_claims(&identity).await?;
     let service = api.options().service.clone();
@@ -187,12 +190,11 @@ async fn admit(api: Api, identity: Arc<Identity>, query: Option<String>) -> Resu
     // This runs in a separate task, because a client that disconnects now must not stop the opening halfway.
     let connected = spawn_detached(async move { service.connect(connect_request).await });
     let (welcome, connection) = connected.await.ok_or(ServiceError::Internal)??;
-    Ok(Admitted { identity, request, welcome, connection })
+    Ok(Admitted { identity, request, ping_ms, welcome, connection })
 }
 
 /// Parses the query parameters.
-fn connect_request(identity: &Identity, query: Option<&str>) -> Result<ConnectRequest, Problem> {
-    let query = Query::parse(query, &["device", "watch", "session", "setting", "resume"])?;
+fn connect_request(identity: &Identity, query: &Query) -> Result<ConnectRequest, Problem> {
     let one_of = |name, yes, no| match query.get(name) {
         None => Ok(true),
         Some(value) if value == yes => Ok(true),
@@ -221,7 +223,7 @@ fn connect_request(identity: &Identity, query: Option<&str>) -> Result<ConnectRe
 async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Admitted, slot: Option<ConnectionPermit>) {
     let Ok(upgraded) = upgrade.await else { return };
     let open = api.options().connections.enter();
-    let Admitted { identity, request, welcome, connection } = admitted;
+    let Admitted { identity, request, ping_ms, welcome, connection } = admitted;
     let (handle, socket) = (ConnectionHandle::new(api.socket_writers().queue()), ServedSocket::new(upgraded).await);
     let mut handler = Box::new(ConnectionHandler::new(
         api,
@@ -232,7 +234,7 @@ async fn serve_socket(api: Api, upgrade: OnUpgrade, admitted: Admitted, slot: Op
         handle.clone().into(),
         handle.backpressure(),
     ));
-    let greeted = Box::pin(handler.send_welcome(&welcome)).await;
+    let greeted = Box::pin(handler.send_welcome(&welcome, ping_ms)).await;
     drop((request, welcome));
     let ended = match greeted {
         Ok(()) => handler.run(&handle).await,
